@@ -38,6 +38,16 @@ groups:
           description: "About {{ $value | humanize }} messages of queue {{ $labels.queue }} (account {{ $labels.tenant }}) were received too often without being deleted in the last 15 minutes."
           runbook: docs/operations/runbooks.md#dead-letters
 
+      - alert: HoldfastQuarantineGrows
+        expr: max by (job, tenant, queue) (holdfast_queue_jobs{state="quarantined"} - min_over_time(holdfast_queue_jobs{state="quarantined"}[15m])) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Jobs of {{ $labels.queue }} are being quarantined"
+          description: "The quarantine of queue {{ $labels.queue }} (account {{ $labels.tenant }}) grew by {{ $value | humanize }} jobs in the last 15 minutes."
+          runbook: docs/operations/runbooks.md#quarantine-grows
+
       - alert: HoldfastQueuesUnwatched
         expr: max by (job) (holdfast_metrics_series_dropped) > 0
         for: 15m

@@ -45,6 +45,8 @@ tests:
       - {series: 'holdfast_queue_oldest_message_age_seconds{job="holdfast", instance="a", tenant="000000000000", queue="orders"}', values: '0+60x60'}
       - {series: 'holdfast_queue_oldest_message_age_seconds{job="holdfast", instance="b", tenant="000000000000", queue="orders"}', values: '0+60x60'}
       - {series: 'holdfast_queue_dead_lettered_total{job="holdfast", instance="a", tenant="000000000000", queue="mails"}', values: '0x30 1+1x30'}
+      - {series: 'holdfast_queue_jobs{job="holdfast", instance="a", tenant="000000000000", queue="exports", state="quarantined"}', values: '0x30 1+1x30'}
+      - {series: 'holdfast_queue_jobs{job="holdfast", instance="a", tenant="000000000000", queue="replayed", state="quarantined"}', values: '90-1x60'}
       - {series: 'holdfast_queue_expired_total{job="holdfast", instance="a", tenant="000000000000", queue="logs"}', values: '0x30 1+1x30'}
     alert_rule_test:
       - eval_time: 15m
@@ -64,6 +66,7 @@ tests:
           - {labels: '{alertname="HoldfastAgeRising", queue="orders"}', value: 1}
           - {labels: '{alertname="HoldfastDeadLetters", queue="mails"}', value: 1}
           - {labels: '{alertname="HoldfastMessagesExpired", queue="logs"}', value: 1}
+          - {labels: '{alertname="HoldfastQuarantineGrows", queue="exports"}', value: 1}
 
   - name: the disk fills up by 1 GB in 5 minutes, and is full
     interval: 1m

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::install::{apt_install, apt_unpack, once, remove};
+use crate::install::{apt_dependencies, apt_install, apt_unpack, once, remove};
 use crate::tools::{capture, root, target_dir, works};
 
 const NODE_MAJOR_MIN: u32 = 20;
@@ -19,11 +19,12 @@ pub(crate) struct Installed {
     python_workers: PathBuf,
     node_modules: PathBuf,
     prometheus: PathBuf,
+    postgres: PathBuf,
 }
 
 impl Installed {
     /// Returns the variables by which the tests find the clients.
-    pub(crate) fn environment(&self) -> [(&'static str, PathBuf); 7] {
+    pub(crate) fn environment(&self) -> [(&'static str, PathBuf); 8] {
         [
             ("HOLDFAST_TEST_PYTHON", self.python.join("bin/python")),
             ("HOLDFAST_TEST_PYTHON_QUERY", self.python_query.join("bin/python")),
@@ -35,6 +36,7 @@ impl Installed {
             ("HOLDFAST_TEST_NODE", node()),
             ("HOLDFAST_TEST_NODE_MODULES", self.node_modules.clone()),
             ("HOLDFAST_TEST_PROMTOOL", self.prometheus.join("usr/bin/promtool")),
+            ("HOLDFAST_TEST_POSTGRES", self.postgres.clone()),
         ]
     }
 }
@@ -50,6 +52,7 @@ pub(crate) fn install() -> Result<Installed> {
         python_workers: home.join("python-workers"),
         node_modules: home.join("node/node_modules"),
         prometheus: home.join("prometheus"),
+        postgres: postgres(&home.join("postgres"))?,
     };
     python(&installed.python, "requirements.txt")?;
     python(&installed.python_query, "requirements-query.txt")?;
@@ -59,6 +62,38 @@ pub(crate) fn install() -> Result<Installed> {
         apt_unpack("prometheus", &installed.prometheus)
     })?;
     Ok(installed)
+}
+
+/// Returns the prefix that contains PostgreSQL. If the system has none, unpacks it: installing it would start a service.
+fn postgres(folder: &Path) -> Result<PathBuf> {
+    let mut versions = fs::read_dir("/usr/lib/postgresql")
+        .into_iter()
+        .flatten()
+        .flatten();
+    if versions.any(|version| version.path().join("bin/initdb").exists()) {
+        return Ok(PathBuf::from("/usr"));
+    }
+    once(folder, "postgresql", || {
+        // This also fetches the package lists.
+        apt_install(&["tzdata"])?;
+        let servers = apt_dependencies("postgresql")?;
+        let version = servers
+            .iter()
+            .find_map(|name| name.strip_prefix("postgresql-")?.parse().ok());
+        let version: u32 = version.context("apt has no PostgreSQL server: please install postgresql")?;
+        let mut needed = Vec::new();
+        for package in [
+            format!("postgresql-{version}"),
+            format!("postgresql-client-{version}"),
+        ] {
+            apt_unpack(&package, folder)?;
+            needed.extend(apt_dependencies(&package)?);
+        }
+        // LLVM is large, and the tests turn JIT compilation off.
+        needed.retain(|name| name.starts_with("lib") && !name.starts_with("libllvm"));
+        apt_install(&needed.iter().map(String::as_str).collect::<Vec<_>>())
+    })?;
+    Ok(folder.join("usr"))
 }
 
 /// Installs one of the lists that are kept with the tests.

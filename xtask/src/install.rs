@@ -51,6 +51,19 @@ pub(crate) fn apt_unpack(package: &str, folder: &Path) -> Result<()> {
     Ok(())
 }
 
+/// Returns the packages that a package depends on directly.
+pub(crate) fn apt_dependencies(package: &str) -> Result<Vec<String>> {
+    let listed = capture(
+        Command::new("apt-cache")
+            .args(["depends", package])
+            .env("LC_ALL", "C"),
+    )?;
+    let names = listed
+        .lines()
+        .filter_map(|line| line.trim().strip_prefix("Depends: "));
+    Ok(names.map(str::to_owned).collect())
+}
+
 /// Installs packages of the system; a machine without apt has to bring them itself.
 pub(crate) fn apt_install(packages: &[&str]) -> Result<()> {
     let wanted = packages.join(" ");
@@ -71,7 +84,13 @@ pub(crate) fn apt_install(packages: &[&str]) -> Result<()> {
     capture(apt().args(["update", "--quiet"]))?;
     let mut install = apt();
     install
-        .args(["install", "--yes", "--quiet", "--no-install-recommends"])
+        .args([
+            "install",
+            "--yes",
+            "--quiet",
+            "--no-install-recommends",
+            "--no-upgrade",
+        ])
         .args(packages);
     let advice = || match packages {
         [] => "apt-get does not work here".to_owned(),

@@ -25,6 +25,11 @@ pub(crate) fn of(table: &[Entry]) -> Value {
         let path = paths.entry(entry.path).or_insert_with(|| json!({}));
         path[entry.method.as_str().to_lowercase()] = operation(entry, schemas, &named);
     }
+    for [name, method, path, summary] in sqs_api::job_calls() {
+        let path = format!("{}{path}", crate::jobs::PREFIX);
+        let operation = job_operation(name, method, &path, summary);
+        paths.entry(path).or_insert_with(|| json!({}))[method.to_lowercase()] = operation;
+    }
     // Paths and queries are described where they are used.
     let unused: BTreeSet<_> = described
         .iter()
@@ -78,6 +83,29 @@ fn operation(entry: &Entry, schemas: &Schemas, named: &Map<String, Value>) -> Va
     }
     if entry.access == Access::Anyone {
         operation["security"] = json!([]);
+    }
+    operation
+}
+
+/// Describes a call of the jobs API, whose fields are on its own reference page.
+fn job_operation(name: &str, method: &str, path: &str, summary: &str) -> Value {
+    let names = path
+        .split('/')
+        .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
+    let parameter =
+        |name| json!({ "name": name, "in": "path", "required": true, "schema": { "type": "string" } });
+    let content = json!({ "application/json": { "schema": { "type": "object" } } });
+    let mut operation = json!({
+        "operationId": name[..1].to_lowercase() + &name[1..],
+        "summary": summary,
+        "parameters": names.map(parameter).collect::<Vec<_>>(),
+        "responses": {
+            "2XX": { "description": "See docs/reference/jobs.md", "content": content },
+            "default": { "$ref": "#/components/responses/Refusal" },
+        },
+    });
+    if matches!(method, "PUT" | "POST") {
+        operation["requestBody"] = json!({ "content": content });
     }
     operation
 }

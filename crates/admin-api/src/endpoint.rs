@@ -146,10 +146,7 @@ async fn read_call<E: Endpoint>(api: &AdminApi, request: Request) -> Result<Call
     let Path(path) = path.map_err(|refused| unreadable(refused.body_text()))?;
     let query = Query::try_from_uri(&parts.uri);
     let Query(query) = query.map_err(|refused| unreadable(refused.body_text()))?;
-    let actor = actor(
-        parts.headers.get(ACTOR).and_then(|name| name.to_str().ok()),
-        api.gate.is_dev,
-    );
+    let actor = actor(&parts.headers, api.gate.is_dev);
     let is_resumed = parts.headers.contains_key("last-event-id");
     let body = Bytes::from_request(Request::from_parts(parts, body), &()).await;
     let body = body.map_err(|refused| too_large(refused.status(), refused.body_text()))?;
@@ -162,7 +159,9 @@ async fn read_call<E: Endpoint>(api: &AdminApi, request: Request) -> Result<Call
     })
 }
 
-fn actor(claimed: Option<&str>, is_dev: bool) -> String {
+/// Returns who asks, for the notes.
+pub(crate) fn actor(headers: &http::HeaderMap, is_dev: bool) -> String {
+    let claimed = headers.get(ACTOR).and_then(|name| name.to_str().ok());
     let proof = if is_dev { "dev" } else { "admin token" };
     let is_plain = |name: &&str| {
         (1..=ACTOR_BYTES_MAX).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_graphic())

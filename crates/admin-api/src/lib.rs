@@ -19,6 +19,7 @@ mod directory;
 mod endpoint;
 mod endpoints;
 mod gate;
+mod jobs;
 mod keys;
 mod nodes;
 mod operations;

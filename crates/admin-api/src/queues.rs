@@ -1,5 +1,6 @@
 //! Queues as lists and events show them, and what stops and resumes their delivery.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use queue_core::{OperatorChange, QueueView};
@@ -52,6 +53,10 @@ pub(crate) struct Queue {
     received_total: u64,
     deleted_total: u64,
     dead_letter_queue: Option<String>,
+    retention_seconds: u32,
+    /// Background jobs by state; absent if the queue has none
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    jobs: BTreeMap<&'static str, u64>,
 }
 
 /// Whether a queue delivers messages
@@ -89,6 +94,8 @@ impl Queue {
             received_total: queue.totals.received,
             deleted_total: queue.totals.deleted,
             dead_letter_queue: policy.map(|policy| policy.dead_letter_queue.name.to_string()),
+            retention_seconds: attributes.message_retention_seconds,
+            jobs: queue.jobs().collect(),
         }
     }
 }

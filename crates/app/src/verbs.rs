@@ -4,8 +4,8 @@ use std::process::ExitCode;
 
 use clap::{ArgMatches, Command};
 use cli::{
-    backup, bench, check, cluster, context, doctor, environment, health, look, message, queue, redrive, tail,
-    tenant, top, transfer,
+    backup, bench, check, cluster, context, doctor, environment, health, jobs, look, message, outbox, queue,
+    redrive, tail, tenant, top, transfer,
 };
 
 use crate::{about, init, join, repair, restore, serve, settings, verify};
@@ -38,6 +38,18 @@ static VERBS: &[Verb] = &[
         reads: &[],
     },
     verb!(redrive::command, redrive::run, ["redrive list"]),
+    verb!(
+        jobs::command,
+        jobs::run,
+        [
+            "jobs list",
+            "jobs show",
+            "jobs timeline",
+            "jobs quarantine",
+            "jobs work"
+        ]
+    ),
+    verb!(outbox::command, outbox::run, ["outbox status"]),
     verb!(
         tenant::tenant_command,
         tenant::run_tenant,

@@ -4,13 +4,13 @@
 use std::time::Duration;
 
 use journal::{Place, ReplayError, Ticket};
-use queue_core::{Command, Effect, Entry, Outcome, QueueError, entry_hash};
+use queue_core::{Command, Effect, EnqueueEntry, Enqueued, Entry, Outcome, QueueError, entry_hash};
 use types::{LeaseToken, LogIndex, QueueKey, Timestamp};
 
 use crate::agreement::COMPARED_EVERY;
 use crate::batch::{Batch, Origin, Pending};
 use crate::owner::{Now, Owner, QUIET, Turn, missing};
-use crate::request::{Reply, Taken, WaiterId};
+use crate::request::{Reply, Submitted, Taken, WaiterId};
 use crate::waiters::Waiter;
 use crate::written::Written;
 
@@ -72,11 +72,17 @@ impl<R> Owner<R> {
             self.follow(&command, &applied.effects, turn);
             self.note_repeated(&applied.outcome, newest);
             turn.commit.count(&command, &applied.outcome);
+            for effect in &applied.effects {
+                if let Effect::Job { row, event } = *effect {
+                    self.job_log
+                        .report(&self.partition, (row, event), now.monotonic, &mut turn.jobs);
+                }
+            }
             self.await_confirmation(&command, &applied.outcome);
             if let Command::Receive { queue, .. } = command {
                 received_from.push(queue);
             }
-            self.answer(origin, applied.outcome, now, turn);
+            self.answer(&command, origin, applied.outcome, now, turn);
         }
         self.reuse(commands);
         self.park_the_idle();
@@ -274,7 +280,7 @@ impl<R> Owner<R> {
         for effect in effects {
             match effect {
                 Effect::Available(queue) => self.woken.extend(self.waiters.wake(*queue)),
-                Effect::Freed { .. } => {}
+                Effect::Freed { .. } | Effect::Job { .. } => {}
                 Effect::DeadLettered { .. } => turn.commit.dead_lettered += 1,
                 Effect::QueueDeleted(queue) => {
                     while let Some(waiter) = self.waiters.wake(*queue) {
@@ -320,6 +326,7 @@ impl<R> Owner<R> {
     /// Tells whoever waits for a command what it came to.
     fn answer(
         &mut self,
+        command: &Command,
         origin: Origin<R>,
         outcome: Result<Outcome, QueueError>,
         now: Now,
@@ -328,7 +335,7 @@ impl<R> Owner<R> {
         let reply = match outcome {
             Err(error) => Reply::Refused(error),
             Ok(Outcome::Done | Outcome::Queue(_)) => Reply::Done,
-            Ok(Outcome::Enqueued(results)) => Reply::Enqueued(results),
+            Ok(Outcome::Enqueued(results)) => self.enqueued(command, results),
             Ok(Outcome::Entries(results)) => Reply::Entries(results),
             Ok(Outcome::Moved(moved)) => Reply::Moved(moved),
             Ok(Outcome::Job(answer)) => Reply::Job(answer),
@@ -349,6 +356,26 @@ impl<R> Owner<R> {
             Origin::Client(client) => turn.replies.push((client, reply)),
             Origin::Waiter(waiter) => self.answer_waiter(waiter, reply, now, turn),
         }
+    }
+
+    /// Returns the answer to an enqueue. Callers of the jobs API get each job as it is now.
+    fn enqueued(&self, command: &Command, results: Vec<Result<Enqueued, QueueError>>) -> Reply {
+        if let Command::Enqueue { queue, entries } = command
+            && entries.iter().any(EnqueueEntry::is_job_call)
+        {
+            let submitted = entries.iter().zip(results).map(|(entry, result)| {
+                let found = entry
+                    .job
+                    .as_ref()
+                    .and_then(|new| self.partition.job(*queue, &new.spec.id));
+                Submitted {
+                    result,
+                    job: found.map(|(job, _)| job),
+                }
+            });
+            return Reply::Submitted(submitted.collect());
+        }
+        Reply::Enqueued(results)
     }
 
     fn answer_waiter(&mut self, waiter: Waiter<R>, reply: Reply, now: Now, turn: &mut Turn<R>) {

@@ -280,6 +280,9 @@ impl Committer {
         });
         self.counted = counters;
         self.shared.options.observer.committed(&commit);
+        for count in self.output.jobs.drain(..) {
+            self.shared.options.observer.job(count);
+        }
     }
 
     /// Does what is due for the log and the disk. Not for a reactor: its clients wait meanwhile.

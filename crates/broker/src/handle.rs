@@ -9,12 +9,9 @@ use std::task::{Context, Poll};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use job_core::{JobId, Word};
+use job_core::Word;
 use journal::JournalError;
-use queue_core::{
-    AttributeChange, Command, EnqueueEntry, Enqueued, Handle, JobAnswer, JobCall, MoveTask, QueueError,
-    TaskId,
-};
+use queue_core::{AttributeChange, Command, EnqueueEntry, Enqueued, Handle, MoveTask, QueueError, TaskId};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until};
 use types::{LogIndex, MessageId, QueueId, QueueKey, QueueName, TenantId, Term, Timestamp, WallTime, limits};
@@ -378,19 +375,6 @@ impl Broker {
         }
     }
 
-    /// Tells the owner what is to become of one job.
-    pub async fn tell_job(&self, key: QueueKey, call: JobCall) -> Result<JobAnswer, BrokerError> {
-        let call = Box::new(call);
-        let answer: Box<_> = self.write(key, |queue| Command::Job { queue, call }).await?;
-        Ok(*answer)
-    }
-
-    /// Returns a job as it stands.
-    pub async fn job(&self, key: QueueKey, id: JobId) -> Result<JobAnswer, BrokerError> {
-        let answer: Box<_> = self.ask(Request::Read(Read::Job { key, id })).await?;
-        Ok(*answer)
-    }
-
     /// Takes messages from the owner of this node. Dropping the future gives back what was taken for it.
     pub(crate) async fn receive_own(&self, mut receive: Receive) -> Result<Reply, BrokerError> {
         let waiter = WaiterId(self.last_waiter.fetch_add(1, Ordering::Relaxed));
@@ -520,7 +504,7 @@ impl Broker {
     }
 
     /// Makes a change of a queue.
-    async fn write<A: Answer>(
+    pub(crate) async fn write<A: Answer>(
         &self,
         key: QueueKey,
         command: impl FnOnce(QueueId) -> Command,

@@ -7,6 +7,7 @@
 
 #![forbid(unsafe_code)]
 
+mod admission;
 mod agreement;
 mod applied;
 mod backlog;
@@ -30,6 +31,8 @@ mod handle;
 mod import;
 mod inbox;
 mod inspect;
+mod job_log;
+mod jobs;
 mod leader;
 mod leadership;
 mod leading;
@@ -76,8 +79,9 @@ pub use handle::{Broker, ReceiveOptions, Received};
 pub use import::Import;
 pub use inbox::InboxLimits;
 pub use inspect::{Inspection, StateInspection, inspect};
+pub use jobs::JobContent;
 pub use leader::{ForwardError, Forwarding, Leader};
-pub use observer::{Commit, NoObserver, Observer};
+pub use observer::{Commit, JobCount, NoObserver, Observer};
 pub use operators::{PeekOptions, Peeked};
 pub use owner::{HeldLimits, Limits, Now, Owner, Turn};
 pub use permitted::Right;
@@ -89,8 +93,8 @@ pub use random::{OsRandom, Random, SeededRandom};
 pub use repair::{Dropped, Repair, repair};
 pub use replay::{Recovered, Restoring, recover, write_snapshot};
 pub use request::{
-    Input, Look, QueueDescription, QueuePage, Read, Receive, ReceivedMessage, Reply, Request, Shown, Taken,
-    WaiterId, Write,
+    Input, Look, QueueDescription, QueuePage, Read, Receive, ReceivedMessage, Reply, Request, Shown,
+    Submitted, Taken, WaiterId, Write,
 };
 pub use restore::{Incomplete, Restoration};
 pub use room::{Writable, reserve_bytes, segment_bytes_max};

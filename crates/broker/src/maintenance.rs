@@ -284,6 +284,11 @@ impl Maintenance {
         }
         let options = &site.shared.options;
         options.observer.cached(site.owner.contents.cached_bytes());
+        let partition = site.owner.partition();
+        let remembered = partition.jobs_remembered(site.owner.clock.now(now));
+        options
+            .observer
+            .ledger(partition.ledger().memory_bytes(), remembered);
         match site.journal.space() {
             Ok(Some(space)) => {
                 self.room.look(space, self.snapshots.next_bytes(site.owner));

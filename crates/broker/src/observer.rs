@@ -61,10 +61,29 @@ impl Commit {
     }
 }
 
+/// Something that happened to a job, as metrics count it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum JobCount {
+    /// It ended in the state of this name.
+    Ended(&'static str),
+    /// It was quarantined: one of the server's codes, or `worker` for a code that a worker chose.
+    Quarantined(&'static str),
+    /// It was submitted again.
+    Repeated,
+    /// A worker called with a lease that had ended.
+    LateCall,
+    /// An attempt succeeded or failed, so many milliseconds after its delivery.
+    Ran(u64),
+}
+
 /// Hears what happens on the commit thread. Must not block. Whoever counts something of it has that function.
 pub trait Observer: Debug + Send + Sync {
     /// A batch was committed and applied.
     fn committed(&self, _commit: &Commit) {}
+    /// Something happened to a job.
+    fn job(&self, _count: JobCount) {}
+    /// Jobs take so much memory, and a repeated submission is recognised for so long.
+    fn ledger(&self, _bytes: usize, _remembered: Duration) {}
     /// So many long polls are parked.
     fn parked(&self, _polls: usize) {}
     /// A message is received for the first time, so many milliseconds after it was sent.

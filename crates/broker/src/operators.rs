@@ -85,7 +85,7 @@ impl Broker {
     }
 
     /// Shows something of the state of this node.
-    async fn look<A: Answer>(&self, look: Look) -> Result<A, BrokerError> {
+    pub(crate) async fn look<A: Answer>(&self, look: Look) -> Result<A, BrokerError> {
         A::of(self.ask_own(Request::Look(look)).await?).map_err(refusal)
     }
 

@@ -23,12 +23,12 @@ use crate::batch::{Batch, Batches, Origin, Pending};
 use crate::contents::{Contents, ContentsSnapshot};
 use crate::copies::Copies;
 use crate::forwarded::ForwardedReceives;
-use crate::observer::Commit;
+use crate::job_log::JobLog;
+use crate::observer::{Commit, JobCount};
 use crate::receives::Peek;
 use crate::repeated::RepeatedLeases;
 use crate::replay::Recovered;
 use crate::request::{Input, Read, Reply, Request, Taken, WaiterId, Write};
-use crate::share::{self, Pool};
 use crate::state_clock::{HeardClock, StateClock};
 use crate::unconfirmed::Unconfirmed;
 use crate::waiters::{Waiter, Waiters};
@@ -91,6 +91,8 @@ pub struct Turn<R> {
     pub replies: Vec<(R, Reply)>,
     /// What was committed, for whoever counts.
     pub commit: Commit,
+    /// The same for jobs.
+    pub jobs: Vec<JobCount>,
     /// Queues whose access policy changed, with the text of the new one.
     pub policies: Vec<(QueueKey, Option<Arc<str>>)>,
     /// Whether the keys changed that seal receipt handles.
@@ -108,6 +110,7 @@ impl<R> Default for Turn<R> {
         Self {
             replies: Vec::new(),
             commit: Commit::default(),
+            jobs: Vec::new(),
             policies: Vec::new(),
             has_new_seal_keys: false,
             has_new_operations: false,
@@ -180,6 +183,9 @@ pub struct Owner<R> {
     pub(crate) batches: Batches<R>,
     /// When the owner was last told the time.
     pub(crate) monotonic: Duration,
+    /// Both clocks at the last step.
+    stepped: Now,
+    pub(crate) job_log: JobLog,
     /// From when on an idle partition is woken to remove expired messages.
     pub(crate) cleanup_from: Timestamp,
     /// Until then nothing is proposed that no client asked for: the journal has just refused a batch.
@@ -230,6 +236,8 @@ impl<R> Owner<R> {
             batches: Batches::new(1),
             monotonic: now.monotonic,
             cleanup_from: Timestamp::ZERO,
+            stepped: now,
+            job_log: JobLog::default(),
             quiet_until: Duration::ZERO,
             polls_ended: false,
             sends_refused: false,
@@ -308,13 +316,6 @@ impl<R> Owner<R> {
         self.last_bytes = last_bytes;
     }
 
-    /// Whether an account holds more than the disk still takes, while others have queues too: the rest is for them.
-    fn has_its_disk(&self, tenant: TenantId) -> bool {
-        let others = self.partition.queue_count() as u64 - self.partition.usage(tenant).queues;
-        let held = self.partition.held(tenant).bytes;
-        others > 0 && self.last_bytes.is_some_and(|last_bytes| held > last_bytes)
-    }
-
     /// Whether an account may have its share of deduplication ids: with less than half of them held none has.
     fn ids_are_many(&self) -> bool {
         self.partition.held_by_all().ids >= self.held.ids_max / 2
@@ -351,6 +352,7 @@ impl<R> Owner<R> {
     ) -> bool {
         debug_assert!(self.may_step(), "no more batches than are allowed");
         self.monotonic = now.monotonic;
+        self.stepped = now;
         self.cancel(inputs);
         // Mostly everything fits, in the order in which it came.
         let mut inputs = inputs.drain(..);
@@ -465,7 +467,7 @@ impl<R> Owner<R> {
             .chain(self.next_ids_over())
             .chain(self.partition.next_task())
             .map(|at| self.clock.monotonic_at(at));
-        work.into_iter().chain(timers).min()
+        work.into_iter().chain(timers).chain(self.next_start()).min()
     }
 
     /// Returns when deduplication ids are to be freed: at once if there are many.
@@ -479,10 +481,20 @@ impl<R> Owner<R> {
 
     /// Returns until when jobs must have ended that are to be forgotten; none while there is memory, or no such job.
     fn jobs_to_forget(&self, at: Timestamp) -> Option<Timestamp> {
-        let is_short = self.partition.jobs_memory() as u64 > self.held.jobs_memory_max;
-        let before = at.minus(JOBS_KEPT);
-        let first = self.partition.jobs_known_since().filter(|_| is_short)?;
-        (first < before).then_some(before)
+        let (ledger, before) = (self.partition.ledger(), at.minus(JOBS_KEPT));
+        let is_due = ledger.first_end()? <= before && self.monotonic >= self.quiet_until;
+        (is_due && ledger.memory_bytes() as u64 > self.held.jobs_memory_max).then_some(before)
+    }
+
+    /// Returns the monotonic time at which the next `run_at` of a job comes.
+    fn next_start(&self) -> Option<Duration> {
+        let run_at = self.partition.ledger().next_start()?;
+        let millis = run_at.as_millis().saturating_sub(self.stepped.wall.as_millis());
+        Some(
+            self.stepped
+                .monotonic
+                .saturating_add(Duration::from_millis(millis)),
+        )
     }
 
     fn needs_tick(&self, at: Timestamp, monotonic: Duration) -> bool {
@@ -495,6 +507,7 @@ impl<R> Owner<R> {
         let is_due = |time: Option<Timestamp>| time.is_some_and(|time| time <= at);
         let is_needed = self.partition.has_garbage()
             || is_due(self.partition.next_task())
+            || self.next_start().is_some_and(|start| start <= monotonic)
             || is_due(self.next_ids_over())
             || (!self.waiters.is_empty() && is_due(self.partition.next_due()))
             || (is_due(self.partition.next_expiry()) && (at >= self.cleanup_from || !self.batch.is_empty()));
@@ -604,83 +617,6 @@ impl<R> Owner<R> {
         }
     }
 
-    /// Returns the answer to a change that is not taken now, whatever the state says to it.
-    fn gate(&self, command: &Command) -> Result<(), Reply> {
-        if self.sends_refused && matches!(command, Command::Enqueue { .. }) {
-            return Err(Reply::NoRoom);
-        }
-        if self.level_ahead() < command.level() {
-            return Err(Reply::Refused(QueueError::LevelTooLow));
-        }
-        Ok(())
-    }
-
-    /// Returns the feature level at which a command will be applied that is proposed now.
-    fn level_ahead(&self) -> u32 {
-        let proposed = self.batches.commands().chain(&self.batch);
-        let raised = proposed.filter_map(|pending| {
-            if let Command::RaiseLevel { level } = pending.command {
-                Some(level)
-            } else {
-                None
-            }
-        });
-        raised.fold(self.partition.level(), u32::max)
-    }
-
-    /// Refuses a command that would make its account hold more than its limit of bytes, or than its share of memory or of
-    /// deduplication ids.
-    pub(crate) fn admit(&self, command: &Command) -> Result<(), Reply> {
-        let Some((tenant, added)) = self.partition.addition(command) else {
-            return Ok(());
-        };
-        if let Command::Enqueue { queue, entries } = command {
-            let is_too_much = self.partition.jobs_memory() as u64 / 2 > self.held.jobs_memory_max;
-            let has_new_jobs = || {
-                let has_jobs = entries.iter().any(|entry| entry.job.is_some());
-                has_jobs && !self.partition.are_repeated(*queue, entries)
-            };
-            if self.has_its_disk(tenant) || (is_too_much && has_new_jobs()) {
-                return Err(Reply::NoRoom);
-            }
-        }
-        let (all, own) = (self.partition.held_by_all(), self.partition.held(tenant));
-        let share_of = |pool, max, all, own, more| match more {
-            0 => Ok(()),
-            _ => share::check(max, all, own, more).map_err(|shortage| Reply::of_shortage(shortage, pool)),
-        };
-        let bytes = self.partition.check_bytes(tenant, added.bytes);
-        let admitted = bytes
-            .map_err(Reply::Refused)
-            .and_then(|()| {
-                share_of(
-                    Pool::DeduplicationIds,
-                    self.held.ids_max,
-                    all.ids,
-                    own.ids,
-                    added.ids,
-                )
-            })
-            .and_then(|()| {
-                share_of(
-                    Pool::Memory,
-                    self.held.memory_max,
-                    all.memory,
-                    own.memory,
-                    added.memory,
-                )
-            });
-        // Looked at last, as it takes a hash for each message.
-        if let Command::Enqueue { queue, entries } = command
-            && admitted.is_err()
-            && has_id(entries)
-            && self.partition.are_repeated(*queue, entries)
-        {
-            return Ok(());
-        }
-        admitted
-    }
-
     /// Takes one request: answers it from applied state, parks it, or makes it a command.
     fn accept(
         &mut self,
@@ -751,10 +687,6 @@ impl<R> Owner<R> {
         let empty = |waiter: Waiter<R>| (waiter.reply, Reply::Received(Vec::new()));
         turn.replies.extend(woken.into_iter().chain(parked).map(empty));
     }
-}
-
-fn has_id(entries: &[queue_core::EnqueueEntry]) -> bool {
-    entries.iter().any(|entry| entry.deduplication.is_some())
 }
 
 fn too_long() -> Reply {

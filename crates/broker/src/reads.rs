@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use job_core::JobId;
-use queue_core::{Delivery, Handle, JobAnswer, MessageView, QueueError};
-use types::{LeaseToken, QueueId, QueueKey, QueueName, TenantId, Timestamp};
+use queue_core::{Delivery, Handle, JobAnswer, QueueError};
+use types::{LeaseToken, QueueKey, QueueName, Slot, Timestamp, WallTime};
 
 use crate::owner::{Owner, Turn, missing};
 use crate::request::{Look, QueueDescription, QueuePage, Read, Reply, Shown, Taken};
@@ -22,8 +22,11 @@ impl<R> Owner<R> {
                 prefix,
                 after,
                 max,
-            } => Reply::Page(self.list(tenant, &prefix, after.as_ref(), max)),
-            Read::DescribeQueue { .. } | Read::Job { .. } | Read::Settle => {
+            } => Reply::Page(page(
+                self.partition.queue_names(tenant, &prefix, after.as_ref()),
+                max,
+            )),
+            Read::DescribeQueue { .. } | Read::Job { .. } | Read::Jobs { .. } | Read::Settle => {
                 return self.answer_settled(read, reply, at, turn);
             }
             Read::ListMoveTasks { source, max } => self.move_tasks(&source, max),
@@ -46,16 +49,8 @@ impl<R> Owner<R> {
         if self.partition.queue_id(key).is_none() {
             return missing();
         }
-        let names = self
-            .partition
-            .dead_letter_sources(key)
-            .filter(|name| after.is_none_or(|after| *name > after));
+        let names = self.partition.dead_letter_sources(key, after);
         Reply::Page(page(names, max))
-    }
-
-    fn list(&self, tenant: TenantId, prefix: &str, after: Option<&QueueName>, max: usize) -> QueuePage {
-        let names = self.partition.queue_names(tenant, after);
-        page(names.filter(|name| name.as_str().starts_with(prefix)), max)
     }
 
     /// Answers a read that timers may change when none is due: puts it off until then.
@@ -68,6 +63,13 @@ impl<R> Owner<R> {
         let answer = match &read {
             Read::DescribeQueue { key } => self.describe(key),
             Read::Job { key, id } => self.job(key, id),
+            Read::Jobs { key } => {
+                let summary = self
+                    .partition
+                    .queue_id(key)
+                    .and_then(|queue| self.partition.job_summary(queue, at));
+                summary.map_or_else(missing, |summary| Reply::Jobs(Box::new((self.index, summary))))
+            }
             Read::FindQueue { .. }
             | Read::ListQueues { .. }
             | Read::ListMoveTasks { .. }
@@ -123,36 +125,47 @@ impl<R> Owner<R> {
             }
             Look::State => Reply::State(Shown(Arc::new(self.partition.snapshot()))),
             Look::Contents(messages) => {
-                let there = messages
-                    .into_iter()
-                    .filter_map(|(queue, seen)| self.show(queue, &seen));
+                let there = messages.into_iter().filter_map(|(queue, seen)| {
+                    let is_same = |Taken { delivery, .. }: &Taken| {
+                        delivery.handle.queue == queue && delivery.payload == seen.payload
+                    };
+                    self.show(seen.slot).filter(is_same)
+                });
                 Reply::Received(there.collect())
+            }
+            Look::Jobs => Reply::Picture(Shown(Arc::new(self.partition.ledger().picture()))),
+            Look::JobContent(key, id) => {
+                let job = self
+                    .partition
+                    .queue_id(&key)
+                    .and_then(|queue| self.partition.job(queue, &id));
+                Reply::Received(job.and_then(|(_, slot)| self.show(slot?)).into_iter().collect())
             }
         }
     }
 
-    fn show(&self, queue: QueueId, seen: &MessageView) -> Option<Taken> {
-        let payload = self.partition.payload(seen.slot);
-        payload.filter(|payload| payload.queue == queue && payload.id == seen.payload)?;
+    /// Returns the content of a message as a receive would, without a lease or counts.
+    fn show(&self, slot: Slot) -> Option<Taken> {
+        let payload = self.partition.payload(slot)?;
         let delivery = Delivery {
             handle: Handle {
-                queue,
-                slot: seen.slot,
-                sequence: seen.sequence,
+                queue: payload.queue,
+                slot,
+                sequence: payload.sequence,
                 // No lease: what comes back with it is passed over.
                 token: LeaseToken(0),
             },
-            receive_count: seen.receive_count,
-            sent: seen.sent,
-            first_received: seen.first_received.unwrap_or_default(),
-            dead_letter_source: seen.dead_letter_source.clone(),
-            payload: seen.payload,
-            content_bytes: seen.content_bytes,
-            message_id: seen.message_id,
+            receive_count: 0,
+            sent: WallTime::default(),
+            first_received: WallTime::default(),
+            dead_letter_source: None,
+            payload: payload.id,
+            content_bytes: payload.content_bytes,
+            message_id: None,
             claim: None,
         };
         Some(Taken {
-            content: self.contents.get(seen.slot, seen.content_bytes),
+            content: self.contents.get(slot, payload.content_bytes),
             delivery,
             file: None,
         })

@@ -102,6 +102,7 @@ impl<R> Owner<R> {
         if waiter.worker.is_some() && self.partition.level() < JOBS_LEVEL {
             return Err(Reply::Refused(QueueError::LevelTooLow));
         }
+        self.admit_growth(waiter.queue)?;
         match waiter.attempt {
             Some(_) => self.admit(&self.receive_command(waiter, false)),
             None => Ok(()),
@@ -181,8 +182,11 @@ impl<R> Owner<R> {
             return None;
         };
         self.unconfirmed.as_ref()?;
-        let attributes = self.partition.queue(*queue)?.attributes();
-        attributes.redrive_policy.as_ref()?;
+        let attributes = self
+            .partition
+            .queue(*queue)
+            .filter(|queue| queue.limits_receives())?
+            .attributes();
         let timeout = visibility_timeout_seconds.unwrap_or(attributes.visibility_timeout_seconds);
         Some((*queue, timeout == 0))
     }

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use job_core::{JobId, Word};
+use job_core::{Job, JobId, Picture, Word};
 use journal::File;
 use queue_core::{
-    AttributeChange, Command, Counters, Delivery, Enqueued, JobAnswer, MessageView, MoveTask, OperatorChange,
-    PartitionSnapshot, QueueAttributes, QueueError, QueueView,
+    AttributeChange, Command, Counters, Delivery, Enqueued, JobAnswer, JobSummary, MessageView, MoveTask,
+    OperatorChange, PartitionSnapshot, QueueAttributes, QueueError, QueueView,
 };
 use types::{LogIndex, QueueId, QueueKey, QueueName, TenantId, Term, Timestamp, WallTime};
 
@@ -118,6 +118,10 @@ pub enum Read {
         key: QueueKey,
         id: JobId,
     },
+    /// The jobs of a queue in numbers.
+    Jobs {
+        key: QueueKey,
+    },
     /// Which entry was applied last: whatever was answered before is in it or in those before it.
     LastEntry,
     /// Answers when the timers are applied that were due when it came.
@@ -169,13 +173,14 @@ impl Request {
             Self::Write(write) => write.key.as_ref().map(|key| key.tenant),
             Self::Receive(receive) => Some(receive.key.tenant),
             Self::Read(read) => read.tenant(),
+            Self::Look(Look::JobContent(key, _)) => Some(key.tenant),
             Self::Release(_)
             | Self::Cancel { .. }
             | Self::Undelivered { .. }
             | Self::Delivered { .. }
             | Self::AdvanceClock { .. }
             | Self::FollowClock { .. }
-            | Self::Look(_)
+            | Self::Look(Look::Queues | Look::State | Look::Contents(_) | Look::Jobs)
             | Self::Internal(_)
             | Self::EndPolls => None,
         }
@@ -197,6 +202,7 @@ impl Read {
             Self::FindQueue { key }
             | Self::DescribeQueue { key }
             | Self::Job { key, .. }
+            | Self::Jobs { key }
             | Self::ListMoveTasks { source: key, .. }
             | Self::ListDeadLetterSources { key, .. } => Some(key.tenant),
             Self::ListQueues { tenant, .. } => Some(*tenant),
@@ -214,6 +220,10 @@ pub enum Look {
     State,
     /// The contents of messages, as far as they are still there; in the form of a receive, with handles that prove nothing.
     Contents(Vec<(QueueId, MessageView)>),
+    /// All jobs.
+    Jobs,
+    /// The content of a job's message, in the same form as [`Look::Contents`].
+    JobContent(QueueKey, JobId),
 }
 
 /// What is shown of a state. Two are the same only if they are the same one.
@@ -271,6 +281,10 @@ pub enum Reply {
     Entries(Vec<Result<(), QueueError>>),
     Moved(u64),
     Job(Box<JobAnswer>),
+    Submitted(Vec<Submitted>),
+    /// With the last entry that was applied.
+    Jobs(Box<(LogIndex, JobSummary)>),
+    Picture(Shown<Picture>),
     Tasks(Vec<MoveTask>),
     Page(QueuePage),
     Description(Box<QueueDescription>),
@@ -321,6 +335,9 @@ answers! {
     Entries: Vec<Result<(), QueueError>>,
     Moved: u64,
     Job: Box<JobAnswer>,
+    Submitted: Vec<Submitted>,
+    Jobs: Box<(LogIndex, JobSummary)>,
+    Picture: Shown<Picture>,
     Tasks: Vec<MoveTask>,
     Page: QueuePage,
     Description: Box<QueueDescription>,
@@ -337,6 +354,15 @@ impl Reply {
             Shortage::All => Self::NotTaken,
         }
     }
+}
+
+/// What became of one job that was submitted.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Submitted {
+    /// Its message, or why it was refused.
+    pub result: Result<Enqueued, QueueError>,
+    /// The job that has its id now.
+    pub job: Option<Job>,
 }
 
 /// One message of a receive, as the owner answers it.

@@ -52,7 +52,10 @@ impl Written {
         for effect in &applied.effects {
             match effect {
                 Effect::Freed { slot, content_bytes } => contents.clear(*slot, *content_bytes),
-                Effect::Available(_) | Effect::DeadLettered { .. } | Effect::QueueDeleted(_) => {}
+                Effect::Available(_)
+                | Effect::DeadLettered { .. }
+                | Effect::QueueDeleted(_)
+                | Effect::Job { .. } => {}
             }
         }
         let Command::Enqueue { entries, .. } = command else {

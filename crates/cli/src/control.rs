@@ -41,6 +41,12 @@ pub(crate) fn call_within(
     path: &str,
     token: Option<&str>,
 ) -> Result<Value, Failure> {
+    stop_dry_run(url, &method, path)?;
+    exchange(patience, url, method, path, token)
+}
+
+/// Ends a dry run before a call that changes something.
+pub(crate) fn stop_dry_run(url: &Endpoint, method: &Method, path: &str) -> Result<(), Failure> {
     let (name, input) = method.parts();
     if name != "GET" {
         dry_run::stop_before(|| {
@@ -48,7 +54,7 @@ pub(crate) fn call_within(
             (format!("send: {name} {path} to {url}"), change)
         })?;
     }
-    exchange(patience, url, method, path, token)
+    Ok(())
 }
 
 /// Calls also in a dry run: for whoever knows that nothing changes.
@@ -72,13 +78,18 @@ fn exchange(
     let answer = request.map_err(|error| error.to_string());
     let answer = answer.and_then(|request| client::ask(url, request, patience));
     let (head, body) = answer.map_err(|cause| unavailable(url, cause))?.into_parts();
-    let document: Value = serde_json::from_slice(&body).unwrap_or_default();
-    if head.status.is_success() {
+    document(url, head.status, &body)
+}
+
+/// Returns the document of an answer, or the refusal that it is.
+pub(crate) fn document(url: &Endpoint, status: StatusCode, body: &[u8]) -> Result<Value, Failure> {
+    let document: Value = serde_json::from_slice(body).unwrap_or_default();
+    if status.is_success() {
         return Ok(document);
     }
     Err(Failure {
         document: Some(document.clone()),
-        ..refusal(url, head.status, &document)
+        ..refusal(url, status, &document)
     })
 }
 
@@ -130,6 +141,14 @@ fn with_verbs(hint: String) -> String {
         ("GET /api/v1/tenants", "holdfast tenant list"),
         ("GET /api/v1/queues", "holdfast status"),
         ("GET /api/v1/operations", "holdfast ops list"),
+        (
+            "check the names in the path",
+            "list the jobs: holdfast jobs list QUEUE",
+        ),
+        (
+            "check the state of the job",
+            "check its state: holdfast jobs show QUEUE/ID",
+        ),
         ("GET /ready", "holdfast health --ready"),
         (
             "list what exists",

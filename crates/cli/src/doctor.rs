@@ -1,5 +1,6 @@
 //! `holdfast doctor`: what is wrong between this shell and its server, in the order in which one thing needs the other.
 
+use std::collections::BTreeSet;
 use std::env;
 use std::fs::{self, File};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -154,6 +155,7 @@ fn server(access: &Access, common: &Common, findings: &mut Vec<Finding>) {
     if let Ok(metrics) = crate::check::metrics(endpoint) {
         findings.extend(version(metrics.label("holdfast_build_info")));
         findings.extend(unsealed(metrics.metric("holdfast_access_keys_unsealed")));
+        findings.extend(remembered(metrics.metric("holdfast_jobs_remembered_seconds")));
     }
     findings.extend(credentials(access, &called));
     findings.extend(closed(common));
@@ -290,6 +292,37 @@ fn unsealed(keys: Option<f64>) -> Option<Finding> {
     ))
 }
 
+/// Jobs that are forgotten within a day of their end.
+fn remembered(seconds: Option<f64>) -> Option<Finding> {
+    let hours = seconds
+        .map(|seconds| seconds / 3_600.0)
+        .filter(|hours| *hours < 24.0)?;
+    Some(Finding::warning(
+        "jobs",
+        format!(
+            "ended jobs are forgotten after {hours:.1} hours: a job that is submitted again later runs again"
+        ),
+        "raise jobs.memory_bytes",
+    ))
+}
+
+/// Dead-letter queues that hold quarantined jobs, and delete them before 14 days are over.
+fn short_quarantines(queues: &Value) -> impl Iterator<Item = Finding> {
+    let sources = items(queues, "queues").filter(|queue| queue["jobs"]["quarantined"].as_u64() > Some(0));
+    let targets: BTreeSet<_> = sources
+        .map(|queue| (text(queue, "account"), text(queue, "dead_letter_queue")))
+        .collect();
+    items(queues, "queues").filter_map(move |queue| {
+        let (account, name) = targets.get(&(text(queue, "account"), text(queue, "name")))?;
+        let days = queue["retention_seconds"].as_f64()? / 86_400.0;
+        (days < 14.0).then(|| Finding::warning(
+            "jobs",
+            format!("dead-letter queue {name} of account {account} discards quarantined jobs after {days:.1} days"),
+            format!("holdfast queue set {name} --retention 14d --tenant {account}"),
+        ))
+    })
+}
+
 /// Whether the server takes the key; none if it takes no call at all.
 fn credentials(access: &Access, called: &Result<(), Failure>) -> Option<Finding> {
     Some(match called {
@@ -340,6 +373,7 @@ fn closed(common: &Common) -> Vec<Finding> {
         )
     });
     paused
+        .chain(short_quarantines(&queues))
         .chain(items(&tenants, "tenants").flat_map(limited))
         .collect()
 }

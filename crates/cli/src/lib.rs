@@ -22,9 +22,11 @@ pub mod health;
 #[cfg(test)]
 mod help;
 mod interrupt;
+pub mod jobs;
 pub mod look;
 pub mod message;
 mod operator;
+pub mod outbox;
 mod output;
 mod probe;
 mod progress;

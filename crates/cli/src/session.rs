@@ -5,7 +5,7 @@ use std::io::{self, BufRead, IsTerminal, Write};
 use std::sync::Arc;
 
 use clap::Args;
-use client::{Action, CallError, Client, Credentials, Endpoint};
+use client::{Action, CallError, Client, Credentials, Endpoint, Method};
 use serde_json::{Map, Value, json};
 use tokio::runtime::{Builder, Runtime};
 
@@ -148,6 +148,25 @@ impl Session {
         }
     }
 
+    /// Makes a call of the jobs API. [`Session::queue_url`] comes first: it finds the right port and account.
+    pub(crate) fn rest(&mut self, method: Method, path: &str) -> Result<Value, Failure> {
+        if let Some((operator, tenant)) = &self.tenant {
+            return operator.call(method, &format!("/tenants/{}{path}", part(tenant)));
+        }
+        control::stop_dry_run(&self.endpoint, &method, path)?;
+        let (name, input) = method.parts();
+        let body = if input.is_null() {
+            String::new()
+        } else {
+            input.to_string()
+        };
+        let name = name.parse().expect("it is the name of a method");
+        let answer = self.runtime.block_on(self.client.rest(name, path, body.into()));
+        let (status, body) =
+            answer.map_err(|error| control::unavailable(&self.endpoint, error.to_string()))?;
+        control::document(&self.endpoint, status, &body)
+    }
+
     /// Finds the account that an operator without a key means: the only one that has queues.
     fn sole_account(&self, what: &str) -> Result<(Operator, String), Failure> {
         let operator = Operator::find(&self.target, self.admin_token.clone())?;
@@ -180,6 +199,15 @@ impl Session {
         self.endpoint = Arc::new(found);
         self.client = client(&self.runtime, &self.endpoint, &self.credentials);
         true
+    }
+
+    /// Returns the SQS port and the key, for a verb with its own client. If the server is down, the endpoint stays as given.
+    pub(crate) fn into_sqs_access(mut self) -> (Arc<Endpoint>, Credentials) {
+        let probe = self.client.call(Action::ListQueues, r#"{"MaxResults":1}"#.into());
+        if is_no_api(&self.runtime.block_on(probe)) {
+            self.find_api();
+        }
+        (self.endpoint, self.credentials)
     }
 
     /// Returns the account that was named, as a part of a path.

@@ -1,11 +1,14 @@
 //! Rows of text under a header, for people.
 
+/// A longer cell does not widen its column.
+const WIDTH_MAX: usize = 1_000;
+
 /// Returns a table: columns as wide as their widest cell, two blanks between them, none at the end of a line.
 pub(crate) fn table<const N: usize>(header: [&str; N], rows: &[[String; N]]) -> String {
     let mut widths = header.map(|cell| cell.chars().count());
     for row in rows {
         for (width, cell) in widths.iter_mut().zip(row) {
-            *width = cell.chars().count().max(*width);
+            *width = cell.chars().count().min(WIDTH_MAX).max(*width);
         }
     }
     let line = |cells: [&str; N]| {

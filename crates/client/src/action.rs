@@ -14,6 +14,7 @@ pub enum Action {
     DeleteQueue,
     GetQueueAttributes,
     GetQueueUrl,
+    ListDeadLetterSourceQueues,
     ListMessageMoveTasks,
     ListQueues,
     PurgeQueue,
@@ -38,6 +39,7 @@ impl Action {
             Self::DeleteQueue => "AmazonSQS.DeleteQueue",
             Self::GetQueueAttributes => "AmazonSQS.GetQueueAttributes",
             Self::GetQueueUrl => "AmazonSQS.GetQueueUrl",
+            Self::ListDeadLetterSourceQueues => "AmazonSQS.ListDeadLetterSourceQueues",
             Self::ListMessageMoveTasks => "AmazonSQS.ListMessageMoveTasks",
             Self::ListQueues => "AmazonSQS.ListQueues",
             Self::PurgeQueue => "AmazonSQS.PurgeQueue",
@@ -58,9 +60,11 @@ impl Action {
     /// Whether it may change something. A receive does: it hides messages, and counts.
     pub const fn is_change(self) -> bool {
         match self {
-            Self::GetQueueAttributes | Self::GetQueueUrl | Self::ListMessageMoveTasks | Self::ListQueues => {
-                false
-            }
+            Self::GetQueueAttributes
+            | Self::GetQueueUrl
+            | Self::ListDeadLetterSourceQueues
+            | Self::ListMessageMoveTasks
+            | Self::ListQueues => false,
             Self::CancelMessageMoveTask
             | Self::ChangeMessageVisibility
             | Self::ChangeMessageVisibilityBatch

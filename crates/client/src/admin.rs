@@ -20,6 +20,8 @@ pub enum Method {
     Get,
     /// Makes or does something.
     Post(Value),
+    /// Creates something under a name.
+    Put(Value),
     /// Changes something.
     Patch(Value),
     /// Takes something away.
@@ -33,6 +35,7 @@ impl Method {
         match self {
             Self::Get => ("GET", &Value::Null),
             Self::Post(body) => ("POST", body),
+            Self::Put(body) => ("PUT", body),
             Self::Patch(body) => ("PATCH", body),
             Self::Delete => ("DELETE", &Value::Null),
         }

@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName};
-use http::{HeaderValue, Request, StatusCode};
+use http::{HeaderValue, Method, Request, StatusCode};
 use http_body_util::Full;
 use serde::Deserialize;
 use tokio::time::{Instant, Sleep, sleep_until, timeout};
@@ -98,10 +98,7 @@ impl Client {
 
     /// Calls an action with its JSON input and returns its JSON output.
     pub async fn call(&mut self, action: Action, input: Bytes) -> Result<Bytes, CallError> {
-        let now = SystemTime::now()
-            .duration_since(SystemTime::UNIX_EPOCH)
-            .map_or(0, |since| since.as_secs());
-        let signature = self.signer.sign(now, action, &input);
+        let signature = self.signer.sign(unix_seconds(), action, &input);
         let request = Request::post(self.endpoint.path.as_str())
             .header(HOST, &self.endpoint.host)
             .header(CONTENT_TYPE, HeaderValue::from_static(JSON))
@@ -114,6 +111,29 @@ impl Client {
             return Ok(body);
         }
         Err(refusal(status, &body))
+    }
+
+    /// Makes a signed plain HTTP call below the endpoint, and returns the answer whatever its status.
+    ///
+    /// Names and values in `path_and_query` must be percent-encoded, as [`crate::jobs::encode`] does it.
+    pub async fn rest(
+        &mut self,
+        method: Method,
+        path_and_query: &str,
+        body: Bytes,
+    ) -> Result<(StatusCode, Bytes), CallError> {
+        let target = self.endpoint.below(path_and_query.trim_start_matches('/'));
+        let signature = self.signer.sign_rest(unix_seconds(), &method, &target, &body);
+        let request = Request::builder()
+            .method(method)
+            .uri(target)
+            .header(HOST, &self.endpoint.host)
+            .header(CONTENT_TYPE, HeaderValue::from_static("application/json"))
+            .header(AMZ_DATE, signature.date)
+            .header(AUTHORIZATION, signature.authorization)
+            .body(Full::new(body))
+            .map_err(|error| CallError::no_answer("path", format!("cannot send the request: {error}")))?;
+        self.exchange(request).await
     }
 
     /// Asks for a page below the endpoint, unsigned.
@@ -178,6 +198,12 @@ impl AnswerLimit {
             self.0.as_mut().reset(until);
         }
     }
+}
+
+fn unix_seconds() -> u64 {
+    SystemTime::now()
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .map_or(0, |since| since.as_secs())
 }
 
 fn refusal(status: StatusCode, body: &[u8]) -> CallError {

@@ -4,7 +4,7 @@
 //! second and action: between two requests of a load only the body changes.
 
 use hmac::{Hmac, KeyInit, Mac};
-use http::HeaderValue;
+use http::{HeaderValue, Method};
 use sha2::{Digest, Sha256};
 
 use crate::action::Action;
@@ -14,6 +14,7 @@ use crate::endpoint::Endpoint;
 type KeyedHmac = Hmac<Sha256>;
 
 const SIGNED_HEADERS: &str = "content-type;host;x-amz-date;x-amz-target";
+const REST_SIGNED_HEADERS: &str = "host;x-amz-date";
 const SERVICE: &str = "sqs";
 const SECONDS_PER_DAY: u64 = 86_400;
 
@@ -58,15 +59,40 @@ impl Signer {
 
     /// Signs a call.
     pub(crate) fn sign(&mut self, unix_seconds: u64, action: Action, body: &[u8]) -> Signature {
-        let is_current = self
-            .second
-            .as_ref()
-            .is_some_and(|second| second.unix_seconds == unix_seconds);
-        let mut second = match self.second.take() {
-            Some(second) if is_current => second,
+        let mut second = self.take_second(unix_seconds);
+        let request = self.head(&mut second, action);
+        self.finish(second, request, SIGNED_HEADERS, body)
+    }
+
+    /// Signs a plain HTTP call whose path and query are already percent-encoded.
+    pub(crate) fn sign_rest(
+        &mut self,
+        unix_seconds: u64,
+        method: &Method,
+        target: &str,
+        body: &[u8],
+    ) -> Signature {
+        let second = self.take_second(unix_seconds);
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let request = Sha256::new_with_prefix(format!(
+            "{method}\n{}\n{}\nhost:{}\nx-amz-date:{}\n\n{REST_SIGNED_HEADERS}\n",
+            // SigV4 encodes the path a second time.
+            path.replace('%', "%25"),
+            canonical_query(query),
+            self.host,
+            second.date,
+        ));
+        self.finish(second, request, REST_SIGNED_HEADERS, body)
+    }
+
+    fn take_second(&mut self, unix_seconds: u64) -> Second {
+        match self.second.take() {
+            Some(second) if second.unix_seconds == unix_seconds => second,
             previous => self.second(unix_seconds, previous),
-        };
-        let mut request = self.head(&mut second, action);
+        }
+    }
+
+    fn finish(&mut self, second: Second, mut request: Sha256, headers: &str, body: &[u8]) -> Signature {
         request.update(hex(&Sha256::digest(body)));
 
         let mut mac = second.key.clone();
@@ -76,7 +102,7 @@ impl Signer {
         mac.update(&hex(&request.finalize()));
         let signature = hex(&mac.finalize().into_bytes());
         let mut authorization = format!(
-            "AWS4-HMAC-SHA256 Credential={}/{}, SignedHeaders={SIGNED_HEADERS}, Signature=",
+            "AWS4-HMAC-SHA256 Credential={}/{}, SignedHeaders={headers}, Signature=",
             self.credentials.access_key_id, second.scope
         )
         .into_bytes();
@@ -120,6 +146,16 @@ impl Signer {
         second.heads.push((action, head.clone()));
         head
     }
+}
+
+fn canonical_query(query: &str) -> String {
+    let pairs = query.split('&').filter(|pair| !pair.is_empty());
+    let mut pairs: Vec<_> = pairs
+        .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
+        .collect();
+    pairs.sort_unstable();
+    let pairs = pairs.iter().map(|(name, value)| format!("{name}={value}"));
+    pairs.collect::<Vec<_>>().join("&")
 }
 
 fn header(text: &[u8]) -> HeaderValue {
@@ -186,6 +222,12 @@ mod tests {
         };
         let endpoint = format!("http://{host}").parse().unwrap();
         Signer::new(credentials, &endpoint, "application/x-amz-json-1.0")
+    }
+
+    #[test]
+    fn a_query_is_sorted_by_name_and_then_by_value() {
+        assert_eq!(canonical_query(""), "");
+        assert_eq!(canonical_query("z&a-b=1&a=2&a=1"), "a=1&a=2&a-b=1&z=");
     }
 
     #[test]

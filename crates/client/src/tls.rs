@@ -33,6 +33,11 @@ pub fn named_authorities() -> Option<String> {
     CA_VARIABLES.into_iter().find_map(set)
 }
 
+/// Returns the certificate authorities in a file, or else the system's, for TLS to other kinds of server.
+pub fn trusted_roots(file: Option<&str>) -> Result<RootCertStore, String> {
+    roots(|_| file.map(str::to_owned))
+}
+
 /// Begins TLS with the server of a host. Files are read once, however many connections there are.
 pub(crate) async fn begin(host: &str, tcp: TcpStream) -> io::Result<TlsStream<TcpStream>> {
     static CONFIG: OnceLock<Result<Arc<ClientConfig>, String>> = OnceLock::new();

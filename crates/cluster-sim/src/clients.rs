@@ -81,10 +81,7 @@ const SENT_TO: std::ops::Range<u64> = 2..6;
 
 impl QueueSpec {
     pub(crate) fn key(self) -> QueueKey {
-        QueueKey {
-            tenant: TenantId::DEV,
-            name: self.name.parse().expect("the name of a queue"),
-        }
+        key(self.name)
     }
 
     fn is_fifo(self) -> bool {
@@ -113,6 +110,13 @@ impl QueueSpec {
         });
         let visibility = AttributeChange::VisibilityTimeout(self.visibility_seconds);
         redrive.into_iter().chain([visibility]).collect()
+    }
+}
+
+pub(crate) fn key(name: &str) -> QueueKey {
+    QueueKey {
+        tenant: TenantId::DEV,
+        name: name.parse().expect("the name of a queue"),
     }
 }
 
@@ -167,7 +171,7 @@ impl Client {
         self.leaves_percent = 0;
     }
 
-    fn draw_node(&mut self) -> usize {
+    pub(crate) fn draw_node(&mut self) -> usize {
         let nodes = self
             .directory
             .lock()
@@ -177,7 +181,7 @@ impl Client {
     }
 
     /// Asks a node, in its own process, as a connection to it would.
-    async fn ask<T, F>(&mut self, node: usize, request: impl FnOnce(Broker) -> F) -> Told<T>
+    pub(crate) async fn ask<T, F>(&mut self, node: usize, request: impl FnOnce(Broker) -> F) -> Told<T>
     where
         T: Send + 'static,
         F: Future<Output = Result<T, BrokerError>> + Send + 'static,
@@ -221,25 +225,24 @@ impl Client {
         }
     }
 
-    /// Makes a queue, as often as it takes.
     pub(crate) async fn create_queues(&mut self) {
         for queue in QUEUES {
-            loop {
-                let node = self.draw_node();
-                let asked = self
-                    .ask(node, |broker| async move {
-                        broker
-                            .create_queue(queue.key(), queue.attributes(), Vec::new())
-                            .await
-                    })
-                    .await;
-                if matches!(asked, Told::Answer(Ok(()))) {
-                    break;
-                }
-                sleep_until(Instant::now() + Duration::from_millis(100)).await;
-            }
-            self.trace.note(format_args!("queue {} is there", queue.name));
+            self.create_queue(queue.name, queue.attributes()).await;
         }
+    }
+
+    /// Makes a queue, as often as it takes.
+    pub(crate) async fn create_queue(&mut self, name: &'static str, attributes: Vec<AttributeChange>) {
+        loop {
+            let (node, attributes) = (self.draw_node(), attributes.clone());
+            let create =
+                |broker: Broker| async move { broker.create_queue(key(name), attributes, Vec::new()).await };
+            if matches!(self.ask(node, create).await, Told::Answer(Ok(()))) {
+                break;
+            }
+            sleep_until(Instant::now() + Duration::from_millis(100)).await;
+        }
+        self.trace.note(format_args!("queue {name} is there"));
     }
 
     /// Sends until the time is over.
@@ -481,7 +484,7 @@ fn delivery(message: &ReceivedMessage, is_fifo: bool) -> Delivery {
     }
 }
 
-fn entry(
+pub(crate) fn entry(
     id: MessageId,
     body: &str,
     group: Option<&str>,

@@ -102,6 +102,8 @@ impl Fault {
 /// Every so many seeds have clocks that run apart, full disks and syncs that fail beside the other faults. Not all do, so that
 /// those that found something before there were such faults are still the same runs.
 const WITH_MORE: u64 = 5;
+/// Seeds from this one on have jobs beside messages. Lower ones stay the runs that they were when they found something.
+pub(crate) const FIRST_WITH_JOBS: u64 = 1_000_000;
 /// How far the clocks of two machines may run apart, in thousandths.
 pub(crate) const DRIFT_PERMILLE_MAX: u64 = 20;
 
@@ -139,6 +141,8 @@ impl Plan {
         if seed.is_multiple_of(WITH_MORE) {
             plan.add_more(random);
         }
+        // Jobs replace some of the messages, so that a run takes about as long.
+        plan.producers -= u32::from(seed >= FIRST_WITH_JOBS);
         plan
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use history::jobs::{Drain, Worker};
 use history::{History, Recorder, Report, Verdict, check};
 use simulator::Random;
 use tokio::runtime::Runtime;
@@ -16,7 +17,7 @@ use crate::durability;
 use crate::ledger::Ledger;
 use crate::network::{SimNetwork, address};
 use crate::node::{Machine, Site, runtime, step};
-use crate::plan::{LASTS_MAX, Plan};
+use crate::plan::{FIRST_WITH_JOBS, LASTS_MAX, Plan};
 use crate::trace::Trace;
 
 /// How far time goes at once, in microseconds.
@@ -53,6 +54,15 @@ const REQUIRED: [(&str, u64); 5] = [
     (history::coverage::REDELIVERED, 1),
     (history::coverage::ORDERED, 3),
 ];
+/// The same for the jobs of a run that has them.
+const REQUIRED_OF_JOBS: [(&str, u64); 3] = [
+    (history::coverage::JOB_SUBMITTED, 5),
+    (history::coverage::JOB_SUCCEEDED, 1),
+    (history::coverage::JOB_RECLAIMED, 1),
+];
+/// The clients that work on jobs, and the longest pause between two calls of one.
+const WORKERS: std::ops::Range<u32> = 100..103;
+const WORKER_THINK: u64 = 150_000;
 
 /// What a run came to.
 #[derive(Debug)]
@@ -133,7 +143,13 @@ impl Run {
             }
         }
         let mut first = self.client(0);
-        let made = self.clients.spawn(async move { first.create_queues().await });
+        let has_jobs = self.has_jobs();
+        let made = self.clients.spawn(async move {
+            first.create_queues().await;
+            if has_jobs {
+                first.create_job_queues().await;
+            }
+        });
         if !self.until(FORMING_MAX, false, |run| {
             made.is_finished() && are_all_voters(&run.machines)
         }) {
@@ -157,10 +173,19 @@ impl Run {
             let client = self.client(producers + process);
             self.clients.spawn(client.consume(until, think));
         }
+        for process in WORKERS.filter(|_| has_jobs) {
+            let (client, mut random) = (self.client(process), Random::new(self.random.next_u64()));
+            let worker = Worker::new(process, WORKER_THINK, move |bound| random.below(bound));
+            self.clients.spawn(client.run_jobs(worker, until));
+        }
         self.until(lasts, true, |_| false);
         self.heal()?;
         self.until(until.saturating_sub(self.site.trace.now()), false, |_| false);
         self.drain()
+    }
+
+    fn has_jobs(&self) -> bool {
+        self.site.seed >= FIRST_WITH_JOBS
     }
 
     fn client(&mut self, process: u32) -> Client {
@@ -248,7 +273,7 @@ impl Run {
         states.len() == 1 && !states.contains(&None)
     }
 
-    /// Takes every message out, through each node in turn, until none has come for longer than any lease.
+    /// Takes every message out, through each node in turn, until none has come for longer than any lease. Ends every job.
     fn drain(&mut self) -> Option<u64> {
         let from = self.site.trace.now();
         self.site.trace.note(format_args!("draining"));
@@ -281,8 +306,14 @@ impl Run {
                 sleep_until(Instant::now() + Duration::from_millis(200)).await;
             }
         });
+        let jobs = self.has_jobs().then(|| {
+            let mut client = self.client(1_001);
+            client.stay();
+            self.clients
+                .spawn(client.run_jobs(Drain::new(&self.recorder), u64::MAX))
+        });
         let is_done = self.until(DRAINING_MAX, false, |run| {
-            drained.is_finished() && run.are_equal()
+            drained.is_finished() && jobs.iter().all(|jobs| jobs.is_finished()) && run.are_equal()
         });
         if !is_done {
             self.site
@@ -409,6 +440,7 @@ impl Run {
         let history = History {
             queues: QUEUES.iter().map(|queue| queue.recorded()).collect(),
             operations,
+            job_operations: self.recorder.job_operations(),
             faults,
             drained_from_micros: drained_from,
             straggle_micros: STRAGGLE,
@@ -416,7 +448,11 @@ impl Run {
             clock_error_micros: CLOCK_ERROR
                 + (LEASE_MICROS_MAX + AWAY_MAX) * self.site.plan.drift_permille / 1_000,
         };
-        let report = check(&history, &REQUIRED);
+        let mut required = REQUIRED.to_vec();
+        if self.has_jobs() {
+            required.extend(REQUIRED_OF_JOBS);
+        }
+        let report = check(&history, &required);
         let proof = proof(&history, &report);
         let (hash, lines) = trace.hash();
         let mut counts: Vec<_> = trace.counts().into_iter().collect();
@@ -438,11 +474,19 @@ fn proof(history: &History, report: &Report) -> Vec<String> {
     let Verdict::Fail(violations) = &report.verdict else {
         return Vec::new();
     };
-    let named: BTreeSet<usize> = violations
+    let named: BTreeSet<(bool, usize)> = violations
         .iter()
         .take(3)
-        .flat_map(|violation| violation.operations.iter().copied())
+        .flat_map(|violation| {
+            violation
+                .operations
+                .iter()
+                .map(|place| (violation.rule.is_about_jobs(), *place))
+        })
         .collect();
-    let text = |place| format!("{place}: {:?}", history.operations[place]);
+    let text = |(is_job, place): (bool, usize)| match is_job {
+        true => format!("{place}: {:?}", history.job_operations[place]),
+        false => format!("{place}: {:?}", history.operations[place]),
+    };
     named.into_iter().map(text).collect()
 }

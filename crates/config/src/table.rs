@@ -340,7 +340,8 @@ pub(crate) static JOBS_MEMORY_BYTES: Declared = Declared {
     variable: Some("HOLDFAST_JOBS_MEMORY_BYTES"),
     doc: "The memory for background jobs, about 150 bytes each. A job is remembered for 14 days after its end, and as long as that, \
           a second submission does not run it again. When this memory is short, the jobs that ended first are forgotten early, \
-          but none within an hour of its end. At twice this size, new jobs get 503.",
+          but none within an hour of its end. At twice this size, new jobs get 503; on a shared server, only those of the \
+          largest accounts do.",
     ..Declared::BLANK
 };
 

@@ -25,3 +25,19 @@ pub const PURGED: &str = "purge";
 pub const CHANGED: &str = "visibility change";
 /// Messages received while an earlier one of their group had been received before.
 pub const ORDERED: &str = "ordered pair";
+/// Jobs whose submission was accepted. Like the counters below, it leaves out the drain.
+pub const JOB_SUBMITTED: &str = "job submitted";
+/// Jobs that were submitted more than once.
+pub const JOB_RESUBMITTED: &str = "job resubmitted";
+/// Jobs that succeeded.
+pub const JOB_SUCCEEDED: &str = "job succeeded";
+/// Jobs that were claimed more than once.
+pub const JOB_RECLAIMED: &str = "job claimed again";
+/// Jobs with a worker that called too late.
+pub const JOB_LEASE_LOST: &str = "job lease lost";
+/// Jobs that were seen in quarantine.
+pub const JOB_QUARANTINED: &str = "job quarantined";
+/// Jobs that were replayed.
+pub const JOB_REPLAYED: &str = "job replayed";
+/// Jobs that only a bulk replay can have replayed.
+pub const JOB_BULK_REPLAYED: &str = "job replayed in bulk";

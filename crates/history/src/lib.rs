@@ -12,6 +12,8 @@
 
 mod check;
 pub mod coverage;
+mod job_call;
+pub mod jobs;
 pub mod operation;
 mod record;
 mod recorder;

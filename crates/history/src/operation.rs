@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 /// One attempt of one client to do something. A repetition of a call that nobody answered is an operation of its own.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Operation {
+pub struct Operation<C = Call, R = Reply> {
     /// Which client made it.
     pub process: u32,
     /// Which node it was sent to.
@@ -14,9 +14,9 @@ pub struct Operation {
     /// When its reply was there; `None` if there is none.
     pub returned_micros: Option<u64>,
     /// What was asked.
-    pub call: Call,
+    pub call: C,
     /// What was answered.
-    pub reply: Reply,
+    pub reply: R,
 }
 
 impl Operation {

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::Operation;
+use crate::job_call::JobOperation;
 
 /// What a run did to its servers and what clients saw of it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -11,6 +12,8 @@ pub struct History {
     pub queues: Vec<Queue>,
     /// What the clients did, in any order.
     pub operations: Vec<Operation>,
+    /// Their calls about jobs, which have queues of their own.
+    pub job_operations: Vec<JobOperation>,
     /// What was done to the servers.
     pub faults: Vec<Fault>,
     /// From when on everything was healed and every queue was emptied until nothing came for longer than the longest

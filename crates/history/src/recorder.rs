@@ -2,12 +2,14 @@
 
 use std::sync::{Mutex, PoisonError};
 
+use crate::job_call::{JobCall, JobOperation, JobReply};
 use crate::{Call, Fault, Operation, Reply};
 
 /// Collects what clients do. Shared by their threads or tasks; it holds a lock for the time of one push.
 #[derive(Debug, Default)]
 pub struct Recorder {
     operations: Mutex<Vec<Operation>>,
+    job_operations: Mutex<Vec<JobOperation>>,
     faults: Mutex<Vec<Fault>>,
 }
 
@@ -38,6 +40,35 @@ impl Recorder {
             operation.returned_micros = Some(returned_micros);
             operation.reply = reply;
         }
+    }
+
+    /// Like [`Recorder::invoke`], for a call about jobs.
+    pub fn invoke_job(&self, process: u32, node: u32, invoked_micros: u64, call: JobCall) -> Ticket {
+        let mut operations = self.job_operations.lock().unwrap_or_else(PoisonError::into_inner);
+        operations.push(Operation {
+            process,
+            node,
+            invoked_micros,
+            returned_micros: None,
+            call,
+            reply: JobReply::Unknown,
+        });
+        Ticket(operations.len() - 1)
+    }
+
+    /// Writes down the reply of a call about jobs.
+    pub fn complete_job(&self, ticket: Ticket, returned_micros: u64, reply: JobReply) {
+        let mut operations = self.job_operations.lock().unwrap_or_else(PoisonError::into_inner);
+        let operation = &mut operations[ticket.0];
+        (operation.returned_micros, operation.reply) = (Some(returned_micros), reply);
+    }
+
+    /// Returns the calls about jobs so far.
+    pub fn job_operations(&self) -> Vec<JobOperation> {
+        self.job_operations
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
     }
 
     /// Writes down what was done to the servers.

@@ -36,6 +36,28 @@ pub enum Rule {
     X1,
     /// Each receive has a handle of its own.
     H1,
+    /// A job has at most one accepted success.
+    J1,
+    /// No claim that begins after an answered success gets the job.
+    J2,
+    /// A job whose submission was answered has ended or is still there.
+    J3,
+    /// Two leases of a job never overlap.
+    J4,
+    /// A quarantined job is not delivered before its replay.
+    J5,
+    /// A lease is refused once a newer claim has got the job.
+    J6,
+}
+
+impl Rule {
+    /// Whether its violations point into [`History::job_operations`](crate::History::job_operations).
+    pub const fn is_about_jobs(self) -> bool {
+        matches!(
+            self,
+            Self::J1 | Self::J2 | Self::J3 | Self::J4 | Self::J5 | Self::J6
+        )
+    }
 }
 
 /// One promise that was not kept.
@@ -45,7 +67,7 @@ pub struct Violation {
     pub rule: Rule,
     /// The queue by its name.
     pub queue: String,
-    /// The id of the message, or the body if it has none.
+    /// The id of the message or job, or the body if it has none.
     pub message: String,
     /// The operations that prove it, by their place in the history.
     pub operations: Vec<usize>,

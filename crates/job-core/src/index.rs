@@ -11,12 +11,14 @@ const CHUNK: usize = 256;
 #[derive(Debug)]
 pub(crate) struct Index {
     shards: Vec<HashTable<u32>>,
+    /// What the shards have allocated.
+    bytes: usize,
 }
 
 impl Default for Index {
     fn default() -> Self {
         let shards = (0..SHARDS).map(|_| HashTable::new()).collect();
-        Self { shards }
+        Self { shards, bytes: 0 }
     }
 }
 
@@ -32,7 +34,10 @@ impl Index {
     }
 
     pub(crate) fn insert(&mut self, hash: u64, row: u32, hash_of: impl Fn(u32) -> u64) {
-        self.shards[shard_of(hash)].insert_unique(hash, row, |row| hash_of(*row));
+        let shard = &mut self.shards[shard_of(hash)];
+        self.bytes -= shard.allocation_size();
+        shard.insert_unique(hash, row, |row| hash_of(*row));
+        self.bytes += shard.allocation_size();
     }
 
     pub(crate) fn remove(&mut self, hash: u64, row: u32) {
@@ -47,7 +52,7 @@ impl Index {
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.shards.iter().map(HashTable::allocation_size).sum()
+        self.bytes
     }
 }
 
@@ -55,6 +60,8 @@ impl Index {
 #[derive(Debug, Default)]
 pub(crate) struct Places {
     chunks: Vec<Option<Box<Chunk>>>,
+    /// How many of them are allocated.
+    allocated: usize,
 }
 
 #[derive(Debug)]
@@ -89,6 +96,7 @@ impl Places {
             self.chunks.resize_with(at + 1, || None);
         }
         let chunk = self.chunks[at].get_or_insert_with(|| {
+            self.allocated += 1;
             let rows = [NO_ROW; CHUNK];
             Box::new(Chunk { rows, taken: 0 })
         });
@@ -105,6 +113,7 @@ impl Places {
         chunk.taken -= usize::from(before != NO_ROW);
         if chunk.taken == 0 {
             *place = None;
+            self.allocated -= 1;
         }
     }
 
@@ -113,7 +122,7 @@ impl Places {
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
-        let chunks = self.chunks.iter().flatten().count() * size_of::<Chunk>();
+        let chunks = self.allocated * size_of::<Chunk>();
         chunks + self.chunks.capacity() * size_of::<Option<Box<Chunk>>>()
     }
 }

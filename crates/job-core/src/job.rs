@@ -12,7 +12,7 @@ use crate::limits::{
     BACKOFF_SECONDS, BACKOFF_SECONDS_MAX, CRASHES_ALONE, CRASHES_MAX, DELIVERIES_MAX, ERROR_BYTES_MAX,
     UNSUPPORTED_MAX, UNSUPPORTED_SECONDS,
 };
-use crate::timeline::{EventKind, Timeline};
+use crate::timeline::{Event, EventKind, Timeline};
 use crate::{JobId, Word};
 
 /// When something happens.
@@ -35,8 +35,19 @@ pub struct NewJob {
     pub created: Option<WallTime>,
     /// Failed attempts after which it goes to the quarantine, if its queue is not to say.
     pub max_attempts: Option<u16>,
-    /// Whether it replays the job that is known by its id, with another payload.
-    pub is_replay: bool,
+    /// How it was submitted.
+    pub via: Via,
+}
+
+/// How a job was submitted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Via {
+    /// As an SQS message with a job id among its attributes.
+    Message,
+    /// As a new payload for a job that exists.
+    Replay,
+    /// By a call of the jobs API.
+    Call,
 }
 
 /// What a job is, whoever works on it.
@@ -95,6 +106,32 @@ pub enum State {
     Cancelled,
     /// It was given up.
     Discarded,
+}
+
+impl State {
+    /// All states, in the order of their numbers.
+    pub const ALL: [Self; 7] = [
+        Self::Queued,
+        Self::Running,
+        Self::Waiting,
+        Self::Quarantined,
+        Self::Succeeded,
+        Self::Cancelled,
+        Self::Discarded,
+    ];
+
+    /// Returns the name that clients see.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Queued => "queued",
+            Self::Running => "running",
+            Self::Waiting => "waiting",
+            Self::Quarantined => "quarantined",
+            Self::Succeeded => "succeeded",
+            Self::Cancelled => "cancelled",
+            Self::Discarded => "discarded",
+        }
+    }
 }
 
 /// What becomes of the message of a job.
@@ -192,29 +229,31 @@ pub enum Refused {
     LeaseLost,
 }
 
-/// A job.
+/// A job. Lists read its first four fields alone, see [`Picture`](crate::Picture).
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Job {
-    /// What was submitted.
-    pub spec: Spec,
-    /// Failed attempts after which it goes to the quarantine.
-    pub max_attempts: u16,
     /// Where it stands.
     pub state: State,
+    /// What was submitted.
+    pub spec: Spec,
+    /// Why the last attempt failed, or why it is in the quarantine.
+    pub error: Option<Failure>,
+    /// What happened to it.
+    pub events: Timeline,
+    /// Failed attempts after which it goes to the quarantine.
+    pub max_attempts: u16,
     /// How often it was replayed.
     pub epoch: u32,
     /// Deliveries since then that count.
     pub attempt: u32,
-    /// Why the last attempt failed, or why it is in the quarantine.
-    pub error: Option<Failure>,
     /// Its result, reserved or saved.
     pub result: Option<ResultRef>,
     /// How far its workers got.
     pub checkpoint: Option<Checkpoint>,
     /// Whether its worker is to stop.
     pub is_cancel_requested: bool,
-    /// What happened to it.
-    pub events: Timeline,
+    /// Whether its last worker has called with the lease, which proves that the delivery arrived.
+    pub is_confirmed: bool,
     /// How often it was submitted again, and when last.
     pub repetitions: Option<(u32, WallTime)>,
     /// Calls of workers that did not have it any more.
@@ -235,12 +274,12 @@ pub struct Job {
 
 /// Tells the leases of a job apart that may be about at one time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Lease([u8; 2]);
+pub struct Lease([u8; 3]);
 
 impl From<LeaseToken> for Lease {
     fn from(token: LeaseToken) -> Self {
-        let [low, high, ..] = token.0.to_le_bytes();
-        Self([low, high])
+        let [low, middle, high, ..] = token.0.to_le_bytes();
+        Self([low, middle, high])
     }
 }
 
@@ -271,11 +310,9 @@ impl Job {
         let mut events = Timeline::default();
         let created = new.created.unwrap_or(now.wall);
         events.push(EventKind::Created, created, 0, new.source.as_ref());
-        let came = match new.created {
-            Some(_) => EventKind::OutboxPublished,
-            None => EventKind::Enqueued,
-        };
-        events.push(came, now.wall, 0, None);
+        if new.created.is_some() {
+            events.push(EventKind::OutboxPublished, now.wall, 0, None);
+        }
         Self {
             spec: new.spec,
             max_attempts: new.max_attempts.unwrap_or(max_attempts),
@@ -286,6 +323,7 @@ impl Job {
             result: None,
             checkpoint: None,
             is_cancel_requested: false,
+            is_confirmed: false,
             events,
             repetitions: None,
             late_calls: 0,
@@ -310,6 +348,54 @@ impl Job {
         self.late_calls = self.late_calls.saturating_add(1);
     }
 
+    /// Returns its events, with those that the stored ones imply.
+    pub fn timeline(&self) -> Vec<Event<'_>> {
+        let has = |kind| self.events.iter().any(|event| event.kind == kind);
+        let mut timeline = Vec::new();
+        for event in self.events.iter() {
+            let implied = |kind| Event {
+                kind,
+                word: None,
+                ..event
+            };
+            let is_success = event.kind == EventKind::Succeeded;
+            if is_success && self.result.is_some() && !has(EventKind::ResultSaved) {
+                timeline.push(implied(EventKind::ResultSaved));
+            }
+            timeline.push(event);
+            if is_success {
+                timeline.push(implied(EventKind::AckSent));
+            } else if event.kind == EventKind::Created && !has(EventKind::OutboxPublished) {
+                timeline.push(implied(EventKind::Enqueued));
+            }
+        }
+        timeline
+    }
+
+    /// Applies a change, and reports each event that it caused.
+    pub fn observed<T>(
+        &mut self,
+        change: impl FnOnce(&mut Self) -> T,
+        mut report: impl FnMut(EventKind),
+    ) -> T {
+        let count = |job: &Self| job.events.iter().count() + job.events.left_out() as usize;
+        let (events, had_ended) = (count(self), self.has_ended());
+        let (repetitions, late_calls) = (self.repetitions, self.late_calls);
+        let result = change(self);
+        // A job can end by the same change that takes a delivery out of its timeline.
+        let ends = usize::from(self.has_ended() && !had_ended);
+        let added = count(self).saturating_sub(events).max(ends);
+        let old = self.events.iter().count().saturating_sub(added);
+        self.events.iter().skip(old).for_each(|event| report(event.kind));
+        if self.repetitions != repetitions {
+            report(EventKind::DuplicateSuppressed);
+        }
+        if self.late_calls != late_calls {
+            report(EventKind::LateCallRejected);
+        }
+        result
+    }
+
     /// Whether nothing more happens to it by itself.
     pub const fn has_ended(&self) -> bool {
         matches!(self.state, State::Succeeded | State::Cancelled | State::Discarded)
@@ -331,6 +417,7 @@ impl Job {
         self.attempt += 1;
         self.deliveries += 1;
         (self.is_claimed, self.lost, self.settled_by) = (is_claim, Lost::No, None);
+        self.is_confirmed = false;
         self.events
             .push(EventKind::Delivered, now.wall, u64::from(self.attempt), worker);
         Ok(())
@@ -365,6 +452,7 @@ impl Job {
     /// Its worker is at work, or back in time. Returns whether it is to stop.
     pub fn heartbeat(&mut self, checkpoint: Option<Checkpoint>, now: Moment) -> Result<bool, Refused> {
         self.regain(now)?;
+        self.is_confirmed = true;
         if checkpoint.is_some() && checkpoint != self.checkpoint {
             self.checkpoint = checkpoint;
             self.crashes = 0;
@@ -375,6 +463,16 @@ impl Job {
     /// Its worker says where the result will be, or is.
     pub fn set_result(&mut self, result: ResultRef, now: Moment) -> Result<(), Refused> {
         self.must_run()?;
+        self.is_confirmed = true;
+        if self.result.as_ref() == Some(&result)
+            && self
+                .events
+                .iter()
+                .last()
+                .is_some_and(|last| matches!(last.kind, EventKind::ResultReserved | EventKind::ResultSaved))
+        {
+            return Ok(());
+        }
         let kind = match result.saved {
             Some(_) => EventKind::ResultSaved,
             None => EventKind::ResultReserved,
@@ -388,7 +486,7 @@ impl Job {
     pub fn succeed(&mut self, result: Option<ResultRef>, now: Moment) -> Result<Verdict, Refused> {
         self.regain(now)?;
         self.result = result.or(self.result.take());
-        self.error = None;
+        (self.error, self.checkpoint) = (None, None);
         Ok(self.end(State::Succeeded, EventKind::Succeeded, now))
     }
 
@@ -485,8 +583,12 @@ impl Job {
             (State::Succeeded | State::Cancelled | State::Discarded, _) => return Err(Refused::Ended),
             (State::Queued | State::Running | State::Waiting, _) => return Err(Refused::NotQuarantined),
         }
-        if let Some((payload_version, digest)) = payload {
+        if let Some((payload_version, digest)) = payload
+            && digest != self.spec.digest
+        {
             (self.spec.payload_version, self.spec.digest) = (payload_version, digest);
+            // They describe work on the old payload.
+            (self.checkpoint, self.result) = (None, None);
         }
         self.epoch += 1;
         (self.attempt, self.deliveries, self.failures) = (0, 0, 0);
@@ -527,14 +629,18 @@ impl Job {
 
     /// Takes it back for a worker whose lease ended, if nobody has got it since. What counted against it counts no more.
     fn regain(&mut self, now: Moment) -> Result<(), Refused> {
+        // A delivery that was taken back left the timeline, and has arrived after all.
+        let kind = match self.lost {
+            Lost::Undelivered => EventKind::Delivered,
+            Lost::Lapsed | Lost::No => EventKind::LeaseRegained,
+        };
         if !self.take_loss_back() {
             return self.must_run();
         }
         if self.is_claimed {
             self.crashes = 0;
         }
-        self.events
-            .push(EventKind::LeaseRegained, now.wall, u64::from(self.attempt), None);
+        self.events.push(kind, now.wall, u64::from(self.attempt), None);
         Ok(())
     }
 
@@ -572,7 +678,8 @@ impl Job {
 
     fn quarantine(&mut self, code: Option<&'static str>, now: Moment) -> Verdict {
         if let Some(code) = code {
-            self.error = Some(Failure::new(FailureClass::Permanent, Word::known(code), ""));
+            let message = self.error.as_ref().map_or("", Failure::message);
+            self.error = Some(Failure::new(FailureClass::Permanent, Word::known(code), message));
         }
         self.state = State::Quarantined;
         self.lost = Lost::No;

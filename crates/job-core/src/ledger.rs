@@ -12,36 +12,11 @@ use std::sync::Arc;
 use cow::{CowDeque, CowVec};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use types::{QueueId, Slot, Timestamp};
+use types::{Slot, Timestamp, WallTime};
 
 use crate::index::{Index, Places};
-use crate::{Job, State};
-
-/// The queue that a job was submitted to, as it was between two purges.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct Home {
-    /// The queue.
-    pub queue: QueueId,
-    /// How often it had been purged.
-    pub generation: u32,
-}
-
-/// Where a job stands in its ledger.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RowId(u32);
-
-/// A job with its place. The first fields are its key, and are read alone.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Row {
-    /// Its queue.
-    pub home: Home,
-    /// The job.
-    pub job: Job,
-    /// The message that carries it; none once it has ended.
-    pub slot: Option<Slot>,
-    /// Its place among the jobs that ended, counted from 1; 0 if it has not.
-    ended: u64,
-}
+use crate::row::{Head, Mark};
+use crate::{Home, Job, Moment, Picture, Replay, ReplayPlan, ReplayStatus, Row, RowId, State};
 
 /// A job that ended: when, and its row. It counts only if that row says so too, as a job may have been replayed since.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,6 +43,12 @@ pub struct Tables {
     pub ended_before: u64,
     /// Where the search for rows of queues that are gone goes on.
     pub swept: u32,
+    /// The second of the state clock in which the last forgotten job had ended.
+    pub forgotten_second: Option<u32>,
+    /// The last number that a quarantined job or a bulk replay was given.
+    pub last_number: u64,
+    /// The latest bulk replay of each queue that has had one.
+    pub replays: BTreeMap<Home, Replay>,
 }
 
 impl Tables {
@@ -82,68 +63,82 @@ impl Tables {
 #[error("the tables of jobs contradict each other")]
 pub struct Damaged;
 
-/// All jobs of a partition.
+/// The jobs of one queue.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+struct Tally {
+    counts: Counts,
+    /// The length of their rows.
+    bytes: u64,
+}
+
+/// All jobs of a partition. Everything but the tables is rebuilt from them.
 #[derive(Debug, Default)]
 pub struct Ledger {
     tables: Tables,
     index: Index,
     places: Places,
     /// By queue. One that is not here was purged or deleted.
-    counts: BTreeMap<Home, Counts>,
+    tallies: BTreeMap<Home, Tally>,
     /// Rows of queues that are gone.
     stale: u64,
     bytes: usize,
+    scheduled: BTreeSet<(WallTime, RowId)>,
+    quarantined: BTreeMap<(Home, u64), RowId>,
+    /// Bulk replays by the time of their next step.
+    due: BTreeSet<(Timestamp, Home)>,
 }
 
 /// What a row takes beside its bytes: their counts, and what the allocator adds at most.
 const ROW_EXTRA_BYTES: usize = 2 * size_of::<usize>() + 8;
+/// What a row takes in the schedule or in the quarantine list.
+const LISTED_BYTES: usize = 48;
 
 impl Ledger {
     /// Returns the row of a job.
     pub fn find(&self, home: Home, id: &str) -> Option<RowId> {
-        let is_it = |row: u32| self.bytes_of(row).and_then(key) == Some((home, id));
+        let id = id.as_bytes();
+        let is_it = |row: u32| {
+            self.head(row)
+                .is_some_and(|head| (head.home, head.id) == (home, id))
+        };
         self.index.find(hash(home, id), is_it).map(RowId)
     }
 
     /// Returns the job that a message carries, and the queue that it was submitted to; none if the job is forgotten.
     pub fn at(&self, slot: Slot) -> Option<(RowId, Home)> {
         let row = self.places.get(slot.0)?;
-        let (home, _) = self.bytes_of(row).and_then(key)?;
-        self.counts.contains_key(&home).then_some((RowId(row), home))
+        let home = self.head(row)?.home;
+        self.tallies.contains_key(&home).then_some((RowId(row), home))
     }
 
     /// Returns a job with its place.
     pub fn read(&self, row: RowId) -> Row {
-        let bytes = self.bytes_of(row.0).expect("rows come from this ledger");
-        postcard::from_bytes(bytes).expect("a ledger reads what it wrote")
+        self.try_read(row).expect("rows come from this ledger")
     }
 
-    /// Forgets a job, and returns the message that carried it.
-    pub fn forget(&mut self, id: RowId) -> Option<Slot> {
-        let row = self.free(id.0);
-        if let Some(counts) = self.counts.get_mut(&row.home) {
-            counts[row.job.state as usize] -= 1;
-        }
-        row.slot
-    }
-
-    /// Returns when a job ended, if it has.
-    pub fn ended_at(&self, id: RowId) -> Option<Timestamp> {
-        let place = self.read(id).ended.checked_sub(self.tables.ended_before + 1)?;
-        let ended = self.tables.ended.get(place)?;
-        Some(Timestamp::from_millis(u64::from(ended.second) * 1_000))
+    /// Returns a job with its place, unless the row is free.
+    pub fn try_read(&self, row: RowId) -> Option<Row> {
+        self.bytes_of(row.0).map(Row::read)
     }
 
     /// Returns where a job stands.
     pub fn state(&self, row: RowId) -> State {
-        self.read(row).job.state
+        self.head(row.0).expect("rows come from this ledger").state
     }
 
-    /// Returns all jobs of a queue.
-    pub fn of(&self, home: Home) -> impl Iterator<Item = Row> {
-        let rows = self.tables.rows.iter().flatten();
-        let rows = rows.filter(move |bytes| key(bytes).is_some_and(|(of, _)| of == home));
-        rows.filter_map(|bytes| postcard::from_bytes(bytes).ok())
+    /// Returns the queue of a job.
+    pub fn home(&self, row: RowId) -> Home {
+        self.head(row.0).expect("rows come from this ledger").home
+    }
+
+    /// Returns all jobs as they are now.
+    pub fn picture(&self) -> Picture {
+        Picture(self.tables.rows.clone())
+    }
+
+    /// Whether the ledger holds no row.
+    pub const fn is_empty(&self) -> bool {
+        self.bytes == 0
     }
 
     /// Returns all messages that carry jobs.
@@ -153,33 +148,37 @@ impl Ledger {
 
     /// Returns all queues whose jobs are known.
     pub fn queues(&self) -> impl Iterator<Item = Home> {
-        self.counts.keys().copied()
+        self.tallies.keys().chain(self.tables.replays.keys()).copied()
     }
 
     /// Returns how many jobs of a queue are in each state.
     pub fn counts(&self, home: Home) -> Counts {
-        self.counts.get(&home).copied().unwrap_or_default()
+        self.tallies.get(&home).copied().unwrap_or_default().counts
+    }
+
+    /// Returns the length of the rows of a queue.
+    pub fn row_bytes(&self, home: Home) -> u64 {
+        self.tallies.get(&home).map_or(0, |tally| tally.bytes)
     }
 
     /// Adds a job that is carried by this message.
     pub fn add(&mut self, home: Home, job: Job, slot: Slot) -> RowId {
-        let hash = hash(home, &job.spec.id);
-        let row = match self.tables.free.pop() {
-            Some(row) => row,
-            None => {
-                self.tables.rows.push(None);
-                u32::try_from(self.tables.rows.len() - 1).expect("there are fewer jobs than messages")
-            }
-        };
-        self.counts.entry(home).or_default()[job.state as usize] += 1;
+        let hash = hash(home, job.spec.id.as_bytes());
+        let row = self.tables.free.pop().unwrap_or_else(|| {
+            self.tables.rows.push(None);
+            u32::try_from(self.tables.rows.len() - 1).expect("memory ends before rows do")
+        });
+        self.tallies.entry(home).or_default();
         self.places.set(slot.0, row);
+        let mark = job.spec.run_at.map_or(Mark::None, |_| Mark::Scheduled);
+        let slot = Some(slot);
         self.put(
-            row,
+            RowId(row),
             &Row {
                 home,
                 job,
-                slot: Some(slot),
-                ended: 0,
+                slot,
+                mark,
             },
         );
         let rows = &self.tables.rows;
@@ -189,52 +188,154 @@ impl Ledger {
 
     /// Changes a job. One that ends leaves its message. `at` is the state clock.
     pub fn change<T>(&mut self, id: RowId, at: Timestamp, change: impl FnOnce(&mut Job) -> T) -> T {
-        let mut row = self.read(id);
+        let mut row = self.take(id);
         let before = row.job.state;
         let result = change(&mut row.job);
-        if let Some(counts) = self.counts.get_mut(&row.home) {
-            counts[before as usize] -= 1;
-            counts[row.job.state as usize] += 1;
+        if row.job.state != before {
+            row.mark = self.next_mark(id, &row, at);
         }
-        match (row.ended > 0, row.job.has_ended()) {
-            (false, true) => {
-                let second = u32::try_from(at.as_millis() / 1_000).unwrap_or(u32::MAX);
-                let ended = Ended { second, row: id.0 };
-                row.ended = self.tables.ended_before + self.tables.ended.push_back(ended) + 1;
-                row.slot
-                    .take()
-                    .into_iter()
-                    .for_each(|slot| self.places.clear(slot.0));
-            }
-            (true, false) => row.ended = 0,
-            (true, true) | (false, false) => {}
+        if let Some(slot) = row.slot.take_if(|_| row.job.has_ended()) {
+            self.places.clear(slot.0);
         }
-        self.put(id.0, &row);
+        self.put(id, &row);
         result
+    }
+
+    /// Returns the mark of a row whose state has just changed, and tells the bulk replay that waits for it.
+    fn next_mark(&mut self, id: RowId, row: &Row, at: Timestamp) -> Mark {
+        let state = row.job.state;
+        if let Mark::Replayed(number) = row.mark {
+            if !row.job.has_ended() && state != State::Quarantined {
+                return row.mark;
+            }
+            if self
+                .replay(row.home)
+                .is_some_and(|replay| replay.number == number)
+            {
+                self.change_replay(row.home, |replay| replay.settle(state));
+            }
+        }
+        match state {
+            State::Queued | State::Running | State::Waiting => Mark::None,
+            State::Quarantined => Mark::Quarantined(self.next_number()),
+            State::Succeeded | State::Cancelled | State::Discarded => {
+                let second = u32::try_from(at.as_millis() / 1_000).unwrap_or(u32::MAX);
+                let position = self.tables.ended.push_back(Ended { second, row: id.0 });
+                Mark::Ended(self.tables.ended_before + position + 1)
+            }
+        }
+    }
+
+    const fn next_number(&mut self) -> u64 {
+        self.tables.last_number += 1;
+        self.tables.last_number
     }
 
     /// Gives a job another message.
     pub fn carry(&mut self, id: RowId, slot: Slot) {
-        let mut row = self.read(id);
+        let mut row = self.take(id);
         if let Some(before) = row.slot.replace(slot) {
             self.places.clear(before.0);
         }
         self.places.set(slot.0, id.0);
-        self.put(id.0, &row);
+        self.put(id, &row);
+    }
+
+    /// Returns the earliest `run_at` that a job waits for.
+    pub fn next_start(&self) -> Option<WallTime> {
+        self.scheduled.first().map(|(run_at, _)| *run_at)
+    }
+
+    /// Takes the next job off the schedule whose `run_at` has come, and returns it.
+    pub fn pop_start(&mut self, now: WallTime) -> Option<Row> {
+        let (_, id) = *self.scheduled.first().filter(|(run_at, _)| *run_at <= now)?;
+        Some(self.set_mark(id, Mark::None))
+    }
+
+    /// Returns the latest bulk replay of a queue.
+    pub fn replay(&self, home: Home) -> Option<&Replay> {
+        self.tables.replays.get(&home)
+    }
+
+    /// Starts a bulk replay, unless one is running. Returns whether it started.
+    pub fn start_replay(&mut self, home: Home, plan: ReplayPlan, now: Moment) -> bool {
+        if self
+            .replay(home)
+            .is_some_and(|replay| replay.status == ReplayStatus::Running)
+        {
+            return false;
+        }
+        let replay = Replay::new(plan, self.next_number(), now);
+        self.tables.replays.insert(home, replay);
+        self.change_replay(home, |_| {});
+        true
+    }
+
+    /// Cancels the bulk replay of a queue if it is running.
+    pub fn cancel_replay(&mut self, home: Home) {
+        self.change_replay(home, |replay| {
+            if replay.status == ReplayStatus::Running {
+                replay.status = ReplayStatus::Cancelled;
+            }
+        });
+    }
+
+    /// Returns the bulk replay that takes the next step, and when.
+    pub fn next_replay(&self) -> Option<(Timestamp, Home)> {
+        self.due.first().copied()
+    }
+
+    /// Returns the next quarantined job of a bulk replay, if the filter selects it. [`Ledger::advance_replay`] moves past it.
+    pub fn replay_candidate(&self, home: Home) -> Option<RowId> {
+        let replay = self.replay(home)?;
+        let row = *self.quarantined.get(&(home, replay.cursor))?;
+        replay.selects(&self.read(row).job).then_some(row)
+    }
+
+    /// Moves a bulk replay to its next job, and counts the last one if it was replayed.
+    pub fn advance_replay(&mut self, home: Home, replayed: Option<RowId>, at: Timestamp) {
+        let Some(&Replay { cursor, number, .. }) = self.replay(home) else {
+            return;
+        };
+        if let Some(row) = replayed {
+            self.set_mark(row, Mark::Replayed(number));
+        }
+        let next = self
+            .quarantined
+            .range((home, cursor + 1)..=(home, u64::MAX))
+            .next();
+        let cursor = next.map_or(number, |((_, next), _)| *next);
+        self.change_replay(home, |replay| {
+            replay.cursor = cursor;
+            replayed.into_iter().for_each(|_| replay.count(at));
+        });
+    }
+
+    fn change_replay(&mut self, home: Home, change: impl FnOnce(&mut Replay)) {
+        let Some(replay) = self.tables.replays.get_mut(&home) else {
+            return;
+        };
+        if let Some(due) = replay.due() {
+            self.due.remove(&(due, home));
+        }
+        change(replay);
+        replay.complete_if_done();
+        self.due.extend(replay.due().map(|due| (due, home)));
     }
 
     /// Frees the row of a message that is gone, whose job was forgotten before.
     pub fn free_forgotten(&mut self, slot: Slot) {
         if let Some(row) = self.places.get(slot.0) {
-            self.stale -= 1;
-            self.free(row);
+            self.free(RowId(row));
         }
     }
 
     /// Forgets all jobs of a queue: it was purged or deleted. Their rows are swept out later.
     pub fn forget_queue(&mut self, home: Home) {
-        let counts = self.counts.remove(&home).unwrap_or_default();
-        self.stale += counts.iter().sum::<u64>();
+        self.cancel_replay(home);
+        self.tables.replays.remove(&home);
+        let tally = self.tallies.remove(&home).unwrap_or_default();
+        self.stale += tally.counts.iter().sum::<u64>();
     }
 
     /// Returns how many rows are to be swept out.
@@ -252,57 +353,55 @@ impl Ledger {
             let row = self.tables.swept;
             let is_last = row as usize + 1 >= self.tables.rows.len();
             self.tables.swept = if is_last { 0 } else { row + 1 };
-            let home = self.bytes_of(row).and_then(key).map(|(home, _)| home);
-            if home.is_some_and(|home| !self.counts.contains_key(&home)) {
-                self.stale -= 1;
-                parted.extend(self.free(row).slot);
+            if self
+                .head(row)
+                .is_some_and(|head| !self.tallies.contains_key(&head.home))
+            {
+                parted.extend(self.free(RowId(row)).slot);
             }
         }
         most
     }
 
-    /// Forgets jobs that ended before this time of the state clock, the first to end first. Returns how many it looked at, and adds
-    /// the queues that had them.
-    pub fn forget_ended(&mut self, before: Timestamp, most: u32, had_some: &mut BTreeSet<Home>) -> u32 {
-        for looked in 0..most {
+    /// Forgets up to `most` jobs that ended before this time of the state clock, the first to end first. Returns their queues.
+    pub fn forget_ended(&mut self, before: Timestamp, most: u32) -> BTreeSet<Home> {
+        let mut homes = BTreeSet::new();
+        for _ in 0..most {
             let first = self.tables.ended.front().copied();
-            let is_due = |ended: &Ended| u64::from(ended.second) < before.as_millis() / 1_000;
-            let Some(ended) = first.filter(is_due) else {
-                return looked;
+            let Some(ended) = first.filter(|ended| end_of(ended.second) <= before) else {
+                break;
             };
-            let place = self.tables.forgotten() + 1;
+            let mark = Mark::Ended(self.tables.forgotten() + 1);
             self.tables.ended.pop_front();
-            let Some(bytes) = self.bytes_of(ended.row) else {
-                continue;
-            };
-            let row: Row = postcard::from_bytes(bytes).expect("a ledger reads what it wrote");
-            if row.ended == place {
-                match self.counts.get_mut(&row.home) {
-                    Some(counts) => {
-                        counts[row.job.state as usize] -= 1;
-                        had_some.insert(row.home);
-                    }
-                    None => self.stale -= 1,
-                }
-                self.free(ended.row);
+            if self
+                .try_read(RowId(ended.row))
+                .is_some_and(|row| row.mark == mark)
+            {
+                self.tables.forgotten_second = Some(ended.second);
+                homes.insert(self.free(RowId(ended.row)).home);
             }
         }
-        most
+        homes
     }
 
-    /// Returns when the first of the jobs ended that are still known: since then every repetition is recognised.
+    /// Returns the earliest time for which [`Ledger::forget_ended`] has work.
+    pub fn first_end(&self) -> Option<Timestamp> {
+        self.tables.ended.front().map(|ended| end_of(ended.second))
+    }
+
+    /// Returns the time since which every job that ended is still known; none if no job was forgotten yet.
     pub fn remembers_since(&self) -> Option<Timestamp> {
-        let first = self.tables.ended.front();
-        first.map(|ended| Timestamp::from_millis(u64::from(ended.second) * 1_000))
+        self.tables.forgotten_second.map(end_of)
     }
 
-    /// Returns the bytes that all jobs take, their index included.
+    /// Returns the bytes that all jobs take, their indexes included.
     pub fn memory_bytes(&self) -> usize {
         let Tables {
             rows, free, ended, ..
         } = &self.tables;
         let tables = rows.memory_bytes() + free.memory_bytes() + ended.memory_bytes();
-        self.bytes + tables + self.index.memory_bytes() + self.places.memory_bytes()
+        let lists = (self.scheduled.len() + self.quarantined.len()) * LISTED_BYTES;
+        self.bytes + tables + lists + self.index.memory_bytes() + self.places.memory_bytes()
     }
 
     /// Returns what a snapshot keeps.
@@ -313,29 +412,30 @@ impl Ledger {
     /// Rebuilds a ledger from what a snapshot kept. `is_there` says which queues were neither purged nor deleted.
     pub fn restore(tables: Tables, is_there: impl Fn(Home) -> bool) -> Result<Self, Damaged> {
         let mut ledger = Self::default();
-        for (at, bytes) in tables.rows.iter().enumerate() {
+        for (at, bytes) in (0..).zip(tables.rows.iter()) {
             let Some(bytes) = bytes else { continue };
             let row: Row = postcard::from_bytes(bytes).map_err(|_| Damaged)?;
-            let at = u32::try_from(at).map_err(|_| Damaged)?;
-            match is_there(row.home) {
-                true => ledger.counts.entry(row.home).or_default()[row.job.state as usize] += 1,
-                false => ledger.stale += 1,
+            if is_there(row.home) {
+                ledger.tallies.entry(row.home).or_default();
             }
             if let Some(slot) = row.slot {
-                let is_taken = ledger.places.get(slot.0).is_some();
-                if is_taken {
+                if ledger.places.get(slot.0).is_some() {
                     return Err(Damaged);
                 }
                 ledger.places.set(slot.0, at);
             }
-            ledger.bytes += bytes.len() + ROW_EXTRA_BYTES;
-            let hash = hash(row.home, &row.job.spec.id);
+            ledger.enter(RowId(at), &row, bytes.len());
+            let hash = hash(row.home, row.job.spec.id.as_bytes());
             ledger.index.insert(hash, at, |row| hash_of(&tables.rows, row));
         }
         let is_free = |row: &u32| tables.rows.get(*row as usize).is_some_and(Option::is_none);
         if ledger.index.len() + tables.free.len() != tables.rows.len() || !tables.free.iter().all(is_free) {
             return Err(Damaged);
         }
+        let replays = tables.replays.iter();
+        ledger.due = replays
+            .filter_map(|(home, replay)| Some((replay.due()?, *home)))
+            .collect();
         ledger.tables = tables;
         Ok(ledger)
     }
@@ -344,74 +444,116 @@ impl Ledger {
         self.tables.rows.get(row as usize)?.as_deref()
     }
 
-    fn put(&mut self, row: u32, content: &Row) {
-        let bytes: Arc<[u8]> = postcard::to_allocvec(content)
-            .expect("plain values always encode")
-            .into();
-        let place = self.tables.rows.get_mut(row as usize);
-        let place = place.expect("rows come from this ledger");
-        self.bytes += bytes.len() + ROW_EXTRA_BYTES;
-        let before = place.replace(bytes);
-        self.bytes -= before.map_or(0, |before| before.len() + ROW_EXTRA_BYTES);
+    fn head(&self, row: u32) -> Option<Head<'_>> {
+        self.bytes_of(row).map(|bytes| Head::read(bytes).0)
+    }
+
+    fn set_mark(&mut self, id: RowId, mark: Mark) -> Row {
+        let row = Row {
+            mark,
+            ..self.take(id)
+        };
+        self.put(id, &row);
+        row
+    }
+
+    /// Fills an empty row.
+    fn put(&mut self, id: RowId, row: &Row) {
+        let bytes = row.to_bytes();
+        self.enter(id, row, bytes.len());
+        let place = self.tables.rows.get_mut(id.0 as usize);
+        *place.expect("rows come from this ledger") = Some(bytes);
+    }
+
+    /// Adds a row of this length to the counts and lists.
+    fn enter(&mut self, id: RowId, row: &Row, length: usize) {
+        self.bytes += length + ROW_EXTRA_BYTES;
+        match self.tallies.get_mut(&row.home) {
+            Some(tally) => {
+                tally.counts[row.job.state as usize] += 1;
+                tally.bytes += length as u64;
+            }
+            None => self.stale += 1,
+        }
+        if let (Mark::Scheduled, Some(run_at)) = (row.mark, row.job.spec.run_at) {
+            self.scheduled.insert((run_at, id));
+        } else if let Mark::Quarantined(number) = row.mark {
+            self.quarantined.insert((row.home, number), id);
+        }
+    }
+
+    /// Empties a row, takes it out of the counts and lists, and returns what it held.
+    fn take(&mut self, id: RowId) -> Row {
+        let bytes = self.tables.rows.get_mut(id.0 as usize).and_then(Option::take);
+        let bytes = bytes.expect("rows come from this ledger");
+        let row = Row::read(&bytes);
+        self.bytes -= bytes.len() + ROW_EXTRA_BYTES;
+        match self.tallies.get_mut(&row.home) {
+            Some(tally) => {
+                tally.counts[row.job.state as usize] -= 1;
+                tally.bytes -= bytes.len() as u64;
+            }
+            None => self.stale -= 1,
+        }
+        if let (Mark::Scheduled, Some(run_at)) = (row.mark, row.job.spec.run_at) {
+            self.scheduled.remove(&(run_at, id));
+        } else if let Mark::Quarantined(number) = row.mark {
+            self.quarantined.remove(&(row.home, number));
+        }
+        row
     }
 
     /// Frees a row, and returns what it held.
-    fn free(&mut self, row: u32) -> Row {
-        let content = self.read(RowId(row));
-        self.index.remove(hash(content.home, &content.job.spec.id), row);
-        if let Some(slot) = content.slot {
+    fn free(&mut self, id: RowId) -> Row {
+        let row = self.take(id);
+        self.index
+            .remove(hash(row.home, row.job.spec.id.as_bytes()), id.0);
+        if let Some(slot) = row.slot {
             self.places.clear(slot.0);
         }
-        let place = self.tables.rows.get_mut(row as usize);
-        let before = place.and_then(Option::take);
-        self.bytes -= before.map_or(0, |before| before.len() + ROW_EXTRA_BYTES);
-        self.tables.free.push(row);
-        content
+        self.tables.free.push(id.0);
+        row
     }
 
     /// Panics if the ledger contradicts itself. For tests: it reads everything.
     pub fn check_invariants(&self) {
-        let is_there = |home| self.counts.contains_key(&home);
+        let is_there = |home| self.tallies.contains_key(&home);
         let rebuilt = Self::restore(self.tables.clone(), is_there).expect("the tables fit together");
-        let counted = |ledger: &Self| {
-            let counts = ledger.counts.iter();
-            let counts = counts.filter(|(_, counts)| **counts != Counts::default());
-            counts.map(|(home, counts)| (*home, *counts)).collect::<Vec<_>>()
-        };
-        assert_eq!(counted(self), counted(&rebuilt), "jobs by queue and state");
+        let mut tallies = self.tallies.clone();
+        tallies.retain(|_, tally| *tally != Tally::default());
+        assert_eq!(tallies, rebuilt.tallies, "jobs by queue and state");
         assert_eq!(self.stale, rebuilt.stale, "rows of queues that are gone");
         assert_eq!(self.bytes, rebuilt.bytes, "bytes of rows");
         assert_eq!(self.places.len(), rebuilt.places.len(), "messages of jobs");
-        for (at, bytes) in self.tables.rows.iter().enumerate() {
+        assert_eq!(self.scheduled, rebuilt.scheduled, "jobs that wait for run_at");
+        assert_eq!(self.quarantined, rebuilt.quarantined, "jobs in quarantine");
+        assert_eq!(self.due, rebuilt.due, "bulk replays");
+        for (at, bytes) in (0..).zip(self.tables.rows.iter()) {
             let Some(bytes) = bytes else { continue };
-            let row: Row = postcard::from_bytes(bytes).expect("a ledger reads what it wrote");
-            let at = u32::try_from(at).expect("rows are 32 bits");
-            assert_eq!(
-                self.find(row.home, &row.job.spec.id),
-                Some(RowId(at)),
-                "the index"
-            );
-            let carried = row.slot.and_then(|slot| self.places.get(slot.0));
-            assert_eq!(carried, row.slot.map(|_| at), "the message of {:?}", row.job);
-            assert_eq!(row.ended > 0, row.job.has_ended(), "the end of {:?}", row.job);
-            assert_eq!(
-                row.slot.is_none(),
-                row.job.has_ended(),
-                "the end of {:?}",
-                row.job
-            );
+            let Row {
+                home,
+                job,
+                slot,
+                mark,
+            } = Row::read(bytes);
+            assert_eq!(self.find(home, &job.spec.id), Some(RowId(at)), "the index");
+            let carried = slot.and_then(|slot| self.places.get(slot.0));
+            assert_eq!(carried, slot.map(|_| at), "the message of {job:?}");
+            assert_eq!(slot.is_none(), job.has_ended(), "the end of {job:?}");
+            assert_eq!(matches!(mark, Mark::Ended(_)), job.has_ended(), "{job:?}");
+            let is_quarantined = job.state == State::Quarantined;
+            assert_eq!(matches!(mark, Mark::Quarantined(_)), is_quarantined, "{job:?}");
         }
     }
 }
 
-/// Reads the key of a row alone.
-fn key(bytes: &[u8]) -> Option<(Home, &str)> {
-    let (key, _) = postcard::take_from_bytes(bytes).ok()?;
-    Some(key)
+/// Returns when a second of the state clock ends.
+fn end_of(second: u32) -> Timestamp {
+    Timestamp::ZERO.plus_seconds(second).plus_seconds(1)
 }
 
 /// Returns the hash of a key. Nobody can choose ids so that many have the same.
-fn hash(home: Home, id: &str) -> u64 {
+fn hash(home: Home, id: &[u8]) -> u64 {
     let hash = Sha256::new()
         .chain_update(home.queue.0.to_le_bytes())
         .chain_update(home.generation.to_le_bytes())
@@ -423,18 +565,7 @@ fn hash(home: Home, id: &str) -> u64 {
 
 fn hash_of(rows: &CowVec<Option<Arc<[u8]>>>, row: u32) -> u64 {
     let bytes = rows.get(row as usize).and_then(Option::as_deref);
-    bytes.and_then(key).map_or(0, |(home, id)| hash(home, id))
-}
-
-impl State {
-    /// All states, in the order of [`Counts`].
-    pub const ALL: [Self; 7] = [
-        Self::Queued,
-        Self::Running,
-        Self::Waiting,
-        Self::Quarantined,
-        Self::Succeeded,
-        Self::Cancelled,
-        Self::Discarded,
-    ];
+    bytes
+        .map(Head::read)
+        .map_or(0, |(head, _)| hash(head.home, head.id))
 }

@@ -12,11 +12,18 @@ mod job;
 mod ledger;
 pub mod limits;
 mod name;
+mod picture;
+mod replay;
+mod row;
 mod timeline;
 
 pub use job::{
     Checkpoint, Failure, FailureClass, Job, Lease, Moment, NewJob, Refused, ResultRef, Spec, State, Verdict,
+    Via,
 };
-pub use ledger::{Counts, Damaged, Ended, Home, Ledger, Row, RowId, Tables};
+pub use ledger::{Counts, Damaged, Ended, Ledger, Tables};
 pub use name::{JobId, Name, NotAName, Word};
+pub use picture::{Group, Picture, Quarantine, Search};
+pub use replay::{Filter, Replay, ReplayPlan, ReplayStatus};
+pub use row::{Home, Row, RowId};
 pub use timeline::{Event, EventKind, Timeline};

@@ -28,3 +28,7 @@ pub const EVENTS_MAX: usize = 64;
 pub const ERROR_BYTES_MAX: usize = 256;
 /// How long an ended job is remembered, if there is room: that is how long a repetition is recognised.
 pub const REMEMBERED_SECONDS: u32 = 14 * 24 * 3_600;
+/// Quarantined jobs that bulk replays look at in one command.
+pub const REPLAY_STEPS_MAX: u32 = 256;
+/// Groups that a summary of a quarantine shows.
+pub const GROUPS_MAX: usize = 1_000;

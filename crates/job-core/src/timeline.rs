@@ -57,7 +57,7 @@ kinds! {
     Created = 0 "job_created",
     /// An outbox sent it.
     OutboxPublished = 1 "outbox_published",
-    /// It was submitted.
+    /// It was submitted directly. Not stored.
     Enqueued = 2 "enqueued",
     /// A worker got it. Its number is the attempt, its word the worker, if that has a name.
     Delivered = 3 "delivered",
@@ -87,6 +87,12 @@ kinds! {
     Replayed = 15 "replayed",
     /// It was given up. Its word says why.
     Discarded = 16 "discarded",
+    /// Its message was deleted, in the commit of its success. Not stored.
+    AckSent = 17 "ack_sent",
+    /// It was submitted again. Counted, not stored.
+    DuplicateSuppressed = 18 "duplicate_suppressed",
+    /// A worker called with a lease that had ended. Counted, not stored.
+    LateCallRejected = 19 "late_call_rejected",
 }
 
 /// The events of a job: the first ones, the last ones, and how many there were between them.
@@ -127,7 +133,11 @@ impl Timeline {
 
     /// Returns the events in their order.
     pub fn iter(&self) -> impl Iterator<Item = Event<'_>> {
-        let mut rest = &self.bytes[..];
+        Self::read(&self.bytes)
+    }
+
+    /// Returns the events in these stored bytes.
+    pub(crate) fn read(mut rest: &[u8]) -> impl Iterator<Item = Event<'_>> {
         let mut at = 0;
         std::iter::from_fn(move || {
             let (&first, after) = rest.split_first()?;

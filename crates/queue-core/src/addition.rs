@@ -65,6 +65,7 @@ impl Partition {
             | Command::RaiseLevel { .. }
             | Command::Operate(_)
             | Command::Job { .. }
+            | Command::ReplayJobs { .. }
             | Command::ForgetJobs { .. }
             | Command::Compare => None,
         }

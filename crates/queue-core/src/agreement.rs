@@ -152,6 +152,7 @@ impl RunningHash {
             match effect {
                 Effect::Freed { slot, .. } => self.add(u64::from(slot.0)),
                 Effect::DeadLettered { from } => self.add(from.0),
+                Effect::Job { event, .. } => self.add(*event as u64),
                 Effect::Available(_) | Effect::QueueDeleted(_) => {}
             }
         }

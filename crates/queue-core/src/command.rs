@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use job_core::{NewJob, Word};
+use job_core::{NewJob, ReplayPlan, Via, Word};
 use serde::{Deserialize, Serialize};
 use types::{MessageId, QueueId, QueueKey, Timestamp, limits};
 
@@ -175,6 +175,13 @@ pub enum Command {
         /// The call.
         call: Box<JobCall>,
     },
+    /// Starts or cancels the bulk replay of a queue's quarantined jobs. From [`JOBS_LEVEL`](crate::JOBS_LEVEL) on.
+    ReplayJobs {
+        /// The queue that the jobs were submitted to.
+        queue: QueueId,
+        /// What to replay; `None` cancels the replay that is running.
+        plan: Option<Box<ReplayPlan>>,
+    },
     /// Forgets jobs that ended, the first to end first: memory is short. From [`JOBS_LEVEL`](crate::JOBS_LEVEL) on.
     ForgetJobs {
         /// Those that ended from then on stay.
@@ -195,6 +202,7 @@ impl Command {
             | Self::TagQueue { queue, .. }
             | Self::UntagQueue { queue, .. }
             | Self::Job { queue, .. }
+            | Self::ReplayJobs { queue, .. }
             | Self::StartMoveTask { source: queue, .. }
             | Self::CancelMoveTask { source: queue, .. } => Some(queue),
             Self::CreateQueue { .. }
@@ -240,6 +248,7 @@ impl Command {
             | Self::RaiseLevel { .. }
             | Self::Operate(_)
             | Self::Job { .. }
+            | Self::ReplayJobs { .. }
             | Self::ForgetJobs { .. }
             | Self::Compare => 0,
         }
@@ -263,6 +272,13 @@ pub struct EnqueueEntry {
     pub deduplication: Option<Deduplication>,
     /// The job that the message carries. From [`JOBS_LEVEL`](crate::JOBS_LEVEL) on.
     pub job: Option<Box<NewJob>>,
+}
+
+impl EnqueueEntry {
+    /// Whether it came by the jobs API, where each entry succeeds or fails by itself and is answered with its job.
+    pub fn is_job_call(&self) -> bool {
+        self.job.as_ref().is_some_and(|job| job.via != Via::Message)
+    }
 }
 
 /// What a FIFO queue recognises a repeated send by.

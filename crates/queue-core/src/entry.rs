@@ -62,6 +62,8 @@ pub mod kind {
     pub const CLAIM: u8 = 25;
     /// From [`JOBS_LEVEL`](crate::JOBS_LEVEL) on.
     pub const FORGET_JOBS: u8 = 26;
+    /// From [`JOBS_LEVEL`](crate::JOBS_LEVEL) on.
+    pub const REPLAY_JOBS: u8 = 27;
 }
 
 const NO_DEDUPLICATION: u8 = 0;
@@ -316,6 +318,7 @@ fn put_fields(out: &mut Vec<u8>, command: &Command, key: Option<&QueueKey>, cont
         Command::RaiseLevel { level } => put_u32(out, *level),
         Command::Operate(change) => put_postcard(out, change),
         Command::Job { queue, call } => put_queue_with(out, *queue, key, call),
+        Command::ReplayJobs { queue, plan } => put_queue_with(out, *queue, key, plan),
         Command::ForgetJobs { before } => put_u64(out, before.as_millis()),
         Command::AddSealKey { key } => out.extend_from_slice(key),
         Command::SetLimits { in_flight_max } => put_u64(out, *in_flight_max),
@@ -390,7 +393,7 @@ impl Command {
     pub fn level(&self) -> u32 {
         match kind_of(self) {
             kind::OPERATE => OPERATOR_LEVEL,
-            kind::ENQUEUE_JOBS | kind::JOB | kind::CLAIM | kind::FORGET_JOBS => JOBS_LEVEL,
+            kind::ENQUEUE_JOBS..=kind::REPLAY_JOBS => JOBS_LEVEL,
             _ => 0,
         }
     }
@@ -432,6 +435,7 @@ pub fn kind_of(command: &Command) -> u8 {
         Command::Operate(_) => kind::OPERATE,
         Command::Job { .. } => kind::JOB,
         Command::ForgetJobs { .. } => kind::FORGET_JOBS,
+        Command::ReplayJobs { .. } => kind::REPLAY_JOBS,
     }
 }
 
@@ -494,6 +498,10 @@ fn fields(
         kind::JOB => {
             let (queue, call) = named.queue_with(decoder)?;
             Command::Job { queue, call }
+        }
+        kind::REPLAY_JOBS => {
+            let (queue, plan) = named.queue_with(decoder)?;
+            Command::ReplayJobs { queue, plan }
         }
         kind::FORGET_JOBS => Command::ForgetJobs {
             before: Timestamp::from_millis(decoder.u64()?),

@@ -92,8 +92,12 @@ impl Partition {
         let is_there = |home: Home| self.queue(home.queue).is_some() && self.home(home.queue) == home;
         assert!(self.jobs.queues().all(is_there), "jobs of a queue that is gone");
         for queue in self.queues.values() {
-            let jobs: u64 = self.jobs.counts(self.home(queue.id())).iter().sum();
-            assert_eq!(queue.jobs, jobs, "jobs of {}", queue.key());
+            assert_eq!(
+                queue.job_bytes,
+                self.job_bytes(queue.id()),
+                "jobs of {}",
+                queue.key()
+            );
         }
         let is_marked = |slot: &Slot| self.slab.header(*slot).is_job;
         let named: Vec<_> = self.jobs.slots().collect();

@@ -1,6 +1,8 @@
 //! What can be asked of one job, and what the answer says. Both are stored or sent: variants come at the end.
 
-use job_core::{Checkpoint, Failure, Job, JobId, Refused, ResultRef, Word};
+use std::time::Duration;
+
+use job_core::{Checkpoint, Counts, Failure, Home, Job, JobId, Refused, Replay, ResultRef, Word};
 use serde::{Deserialize, Serialize};
 use types::WallTime;
 
@@ -16,6 +18,21 @@ pub struct JobCall {
 }
 
 impl JobCall {
+    /// Whether a worker stores a checkpoint or a result while the job goes on.
+    pub const fn stores_more(&self) -> bool {
+        matches!(
+            self.step,
+            JobStep::Work(
+                _,
+                WorkStep::SetResult(_)
+                    | WorkStep::Heartbeat {
+                        checkpoint: Some(_),
+                        ..
+                    }
+            )
+        )
+    }
+
     /// Whether a worker says that the job has ended well.
     pub const fn is_success(&self) -> bool {
         matches!(self.step, JobStep::Work(_, WorkStep::Succeed(_)))
@@ -78,4 +95,17 @@ pub struct JobAnswer {
     pub refused: Option<Refused>,
     /// Until when its worker keeps it, after a heartbeat.
     pub lease_until: Option<WallTime>,
+}
+
+/// The jobs of a queue in numbers.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JobSummary {
+    /// What the ledger knows the queue by.
+    pub home: Home,
+    /// How many jobs are in each state.
+    pub counts: Counts,
+    /// How far back a repeated submission is recognised.
+    pub remembered: Duration,
+    /// Its latest bulk replay.
+    pub replay: Option<Replay>,
 }

@@ -5,21 +5,34 @@
 //! given up. A message and its job name each other ([`Header::is_job`](crate::header::Header), [`Ledger::at`](job_core::Ledger::at));
 //! when they part, both forget it.
 
-use std::collections::BTreeSet;
-use std::time::Duration;
-
-use job_core::limits::{MAX_ATTEMPTS_DEFAULT, REMEMBERED_SECONDS};
-use job_core::{Home, Job, Moment, NewJob, Refused, RowId, State, Verdict, Word};
-use types::{LeaseToken, QueueId, Slot, Timestamp, WallTime};
+use job_core::limits::MAX_ATTEMPTS_DEFAULT;
+use job_core::{EventKind, Home, Job, Ledger, Moment, NewJob, Refused, RowId, State, Verdict, Via, Word};
+use types::{LeaseToken, QueueId, Slot, WallTime};
 
 use crate::codec::DecodeError;
 use crate::header::Delivery;
-use crate::{EnqueueEntry, Enqueued, Handle, Partition, QueueError};
+use crate::{Effect, EnqueueEntry, Enqueued, Handle, Partition, QueueError};
 
 /// How long a job is held back that cannot go to a quarantine, until that is tried again.
 pub(crate) const HELD_SECONDS: u32 = 15 * 60;
 
 impl Partition {
+    /// Returns all jobs.
+    pub fn ledger(&self) -> &Ledger {
+        &self.jobs
+    }
+
+    /// Changes a job, reports its new events, and counts its bytes for its account. Its message stays as it is.
+    pub(crate) fn update_job<T>(&mut self, row: RowId, change: impl FnOnce(&mut Job, Moment) -> T) -> T {
+        let now = self.moment();
+        let report = |event| self.effects.push(Effect::Job { row, event });
+        let result = self
+            .jobs
+            .change(row, now.at, |job| job.observed(|job| change(job, now), report));
+        self.recount_jobs(self.jobs.home(row).queue);
+        result
+    }
+
     pub(crate) fn moment(&self) -> Moment {
         Moment {
             at: self.clock,
@@ -56,63 +69,57 @@ impl Partition {
         Some((job, slot))
     }
 
-    /// Returns the job that a submission repeats. None if nobody knows the id, or if the job was given up or forgotten: then it begins
-    /// anew.
-    fn repeated(&self, queue: QueueId, id: &str) -> Option<(RowId, State)> {
-        let row = self.jobs.find(self.home(queue), id)?;
-        let is_remembered = |ended: Timestamp| ended.plus_seconds(REMEMBERED_SECONDS) > self.clock;
-        let state = self.jobs.state(row);
-        let is_known = match state {
-            State::Queued | State::Running | State::Waiting => true,
-            State::Quarantined => self.jobs.read(row).slot.is_some_and(|slot| self.is_live(slot)),
-            State::Succeeded | State::Cancelled => self.jobs.ended_at(row).is_some_and(is_remembered),
-            State::Discarded => false,
-        };
-        is_known.then_some((row, state))
-    }
-
     /// Whether a message carries a job that is known already: then nothing is added.
     pub(crate) fn is_known_job(&self, queue: QueueId, entry: &EnqueueEntry) -> bool {
-        let job = entry.job.as_ref().filter(|new| !new.is_replay);
-        job.is_some_and(|new| self.repeated(queue, &new.spec.id).is_some())
+        let new = entry.job.as_ref().filter(|new| new.via != Via::Replay);
+        new.is_some_and(|new| {
+            self.job(queue, &new.spec.id)
+                .is_some_and(|(job, _)| !is_moved_back(&job, new))
+        })
     }
 
     /// Whether a message carries another job than the one that is known by its id.
     pub(crate) fn is_other_job(&self, queue: QueueId, entry: &EnqueueEntry) -> bool {
-        let job = entry.job.as_ref().filter(|new| !new.is_replay);
-        job.is_some_and(|new| {
-            let known = self.repeated(queue, &new.spec.id);
-            known.is_some_and(|(row, _)| self.jobs.read(row).job.spec.digest != new.spec.digest)
+        entry.job.as_ref().is_some_and(|new| {
+            let known = self.job(queue, &new.spec.id);
+            known.is_some_and(|(job, _)| job.spec.digest != new.spec.digest)
         })
     }
 
-    /// Answers for a job that was submitted before, or refuses another one of that name; none for a new one. One in quarantine runs
-    /// again: whoever moves messages by sending and deleting them would lose it otherwise.
+    /// Answers a submission whose id is known, or refuses it; none if its message is to be added.
+    ///
+    /// A repeated submission changes nothing, with one exception. SQS tools redrive a message by receiving it from the dead-letter
+    /// queue, sending it to its own queue and deleting it. Dropping that send as a duplicate would lose the job, so it is a replay.
     pub(crate) fn submitted_before(
         &mut self,
         queue: QueueId,
         entry: &EnqueueEntry,
         new: &NewJob,
     ) -> Option<Result<Enqueued, QueueError>> {
-        if new.is_replay {
+        if new.via == Via::Replay {
             return self.refuse_replay(queue, &new.spec.id).map(Err);
         }
-        let (row, state) = self.repeated(queue, &new.spec.id)?;
-        let (now, digest) = (self.moment(), new.spec.digest);
-        let is_same = self.jobs.change(row, now.at, |job| {
-            let is_same = job.spec.digest == digest;
-            is_same.then(|| job.repeat(now)).is_some()
-        });
-        if !is_same {
+        let row = self.known_job(queue, &new.spec.id)?;
+        let known = self.jobs.read(row);
+        if known.job.spec.digest != new.spec.digest {
             return Some(Err(QueueError::JobConflict));
         }
-        let slot = self.jobs.read(row).slot;
-        if let Some(slot) = slot.filter(|_| state == State::Quarantined) {
-            self.replay(slot, queue);
+        if is_moved_back(&known.job, new) {
+            return None;
+        }
+        let is_being_moved = |slot: &Slot| {
+            let header = self.slab.header(*slot);
+            header.queue != queue && header.delivery == Delivery::InFlight
+        };
+        match known.slot.filter(is_being_moved) {
+            Some(slot) if new.via == Via::Message => self.replay(slot, queue),
+            Some(_) | None => self.update_job(row, Job::repeat),
         }
         Some(Ok(Enqueued {
             message_id: entry.message_id,
-            sequence: slot.map_or_else(Default::default, |slot| self.slab.header(slot).sequence),
+            sequence: known
+                .slot
+                .map_or_else(Default::default, |slot| self.slab.header(slot).sequence),
             slot: None,
         }))
     }
@@ -135,7 +142,10 @@ impl Partition {
     pub(crate) fn replay(&mut self, slot: Slot, home: QueueId) {
         if self.slab.header(slot).queue == home {
             self.tell_job(slot, |job, now| job.replay(None, now));
-            return;
+            // Its message group has waited for it.
+            if self.queues[&home].is_fifo() {
+                return;
+            }
         }
         let origin = self.slab.history(slot).origin;
         let (clock, wall) = (self.clock, self.wall);
@@ -150,15 +160,8 @@ impl Partition {
     /// Begins a job whose message was just added.
     pub(crate) fn submit(&mut self, slot: Slot, new: &NewJob) {
         let home = self.home(self.slab.header(slot).queue);
-        let known = self.jobs.find(home, &new.spec.id);
-        if let Some(row) = known.filter(|_| new.is_replay) {
+        if let Some(row) = self.jobs.find(home, &new.spec.id) {
             return self.replay_with(row, slot, new);
-        }
-        if let Some(row) = known {
-            let before = self.jobs.forget(row);
-            before
-                .into_iter()
-                .for_each(|slot| self.slab.header_mut(slot).is_job = false);
         }
         self.slab.header_mut(slot).is_job = true;
         let policy = self.queues[&home.queue].attributes().redrive_policy.as_ref();
@@ -168,19 +171,18 @@ impl Partition {
             max_attempts.unwrap_or(MAX_ATTEMPTS_DEFAULT),
             self.moment(),
         );
-        self.jobs.add(home, job, slot);
+        let (row, event) = (self.jobs.add(home, job, slot), EventKind::Enqueued);
+        self.effects.push(Effect::Job { row, event });
         self.recount_jobs(home.queue);
     }
 
     /// Gives a job another message, and lets it run again.
     fn replay_with(&mut self, row: RowId, slot: Slot, new: &NewJob) {
-        let (now, before) = (self.moment(), self.jobs.read(row).slot);
+        let before = self.jobs.read(row).slot;
         let payload = (new.spec.payload_version, new.spec.digest);
-        let replayed = self
-            .jobs
-            .change(row, now.at, |job| job.replay(Some(payload), now));
-        debug_assert!(replayed.is_ok(), "it was asked before");
         self.jobs.carry(row, slot);
+        let replayed = self.update_job(row, |job, now| job.replay(Some(payload), now));
+        debug_assert!(replayed.is_ok(), "it was asked before");
         self.slab.header_mut(slot).is_job = true;
         if let Some(before) = before {
             self.slab.header_mut(before).is_job = false;
@@ -198,8 +200,7 @@ impl Partition {
         event: impl FnOnce(&mut Job, Moment) -> Result<Verdict, Refused>,
     ) -> Option<Result<(), Refused>> {
         let row = self.job_at_home(slot)?;
-        let now = self.moment();
-        let verdict = self.jobs.change(row, now.at, |job| event(job, now));
+        let verdict = self.update_job(row, event);
         Some(verdict.map(|verdict| self.obey(slot, verdict)))
     }
 
@@ -266,7 +267,7 @@ impl Partition {
         let row = self.job_at_home(slot)?;
         let has_it = self.has_job(slot, row, handle);
         if !has_it {
-            self.jobs.change(row, self.clock, Job::reject);
+            self.update_job(row, |job, _| job.reject());
         }
         Some(has_it.then_some(row))
     }
@@ -307,7 +308,7 @@ impl Partition {
             return Some(false);
         }
         let heard = self.tell_job(slot, |job, now| match seconds {
-            0 => job.lapse(now),
+            0 => job.lapse(now).inspect(|_| job.is_confirmed = true),
             _ => job.heartbeat(None, now).map(|_| Verdict::Keep),
         })?;
         let goes_on = heard.is_ok() && seconds > 0;
@@ -337,8 +338,7 @@ impl Partition {
             return true;
         };
         self.slab.history_mut(slot).take_back(handle.token);
-        let now = self.moment();
-        let verdict = self.jobs.change(row, now.at, |job| job.undeliver(now));
+        let verdict = self.update_job(row, Job::undeliver);
         let is_over = verdict == Ok(Verdict::Remove);
         if is_over {
             self.obey(slot, Verdict::Remove);
@@ -361,21 +361,18 @@ impl Partition {
 
     /// Removes a message, and discards its job for this reason.
     pub(crate) fn give_up(&mut self, slot: Slot, reason: &'static str) {
-        self.discard_job(slot, reason);
+        if self.slab.header(slot).is_job {
+            self.discard_job(slot, reason);
+        }
         self.remove(slot);
     }
 
-    /// Discards the job of a message, wherever it lies. From now on it is a message like any other.
+    /// Discards the job that a message carries, wherever it lies. From now on it is a message like any other.
     pub(crate) fn discard_job(&mut self, slot: Slot, reason: &'static str) {
-        if !std::mem::take(&mut self.slab.header_mut(slot).is_job) {
-            return;
-        }
-        let now = self.moment();
+        self.slab.header_mut(slot).is_job = false;
         match self.jobs.at(slot) {
             Some((row, _)) => {
-                let ended = self
-                    .jobs
-                    .change(row, now.at, |job| job.discard(Word::known(reason), now));
+                let ended = self.update_job(row, |job, now| job.discard(Word::known(reason), now));
                 debug_assert!(ended.is_ok(), "a job that has ended has no message");
             }
             None => self.jobs.free_forgotten(slot),
@@ -389,13 +386,12 @@ impl Partition {
             .jobs
             .at(slot)
             .map(|(row, home)| (row, home.queue, self.jobs.state(row)));
-        let now = self.moment();
         match job {
             Some((_, home, State::Quarantined)) if home == from => {}
             // A move task may lead from a queue to itself.
             Some((_, home, _)) if home == from && home == target => {}
             Some((row, home, _)) if home == target => {
-                let replayed = self.jobs.change(row, now.at, |job| job.replay(None, now));
+                let replayed = self.update_job(row, |job, now| job.replay(None, now));
                 debug_assert!(replayed.is_ok(), "a job elsewhere is in quarantine");
             }
             Some(_) | None => self.discard_job(slot, "moved"),
@@ -410,30 +406,6 @@ impl Partition {
             self.slab.header_mut(slot).is_job = false;
         }
         looked
-    }
-
-    /// Forgets jobs that ended long ago.
-    pub(crate) fn forget_jobs(&mut self, most: u32) {
-        let remembered = Duration::from_secs(REMEMBERED_SECONDS.into());
-        let before = self.clock.since(Timestamp::ZERO).saturating_sub(remembered);
-        self.forget_jobs_before(Timestamp::ZERO.plus(before), most);
-    }
-
-    /// Forgets jobs that ended before this time, the first to end first.
-    pub(crate) fn forget_jobs_before(&mut self, before: Timestamp, most: u32) {
-        let mut homes = BTreeSet::new();
-        self.jobs.forget_ended(before, most, &mut homes);
-        homes.into_iter().for_each(|home| self.recount_jobs(home.queue));
-    }
-
-    /// Returns the memory that all jobs take.
-    pub fn jobs_memory(&self) -> usize {
-        self.jobs.memory_bytes()
-    }
-
-    /// Returns when the first of the jobs ended that are still known.
-    pub fn jobs_known_since(&self) -> Option<Timestamp> {
-        self.jobs.remembers_since()
     }
 
     /// Marks the messages that carry jobs, after the state was read back.
@@ -460,4 +432,10 @@ impl Partition {
         };
         self.hide_as(slot, to, self.ends_after(seconds));
     }
+}
+
+/// Whether an SQS client sends a job back that was taken out of its dead-letter queue.
+fn is_moved_back(job: &Job, new: &NewJob) -> bool {
+    let code = job.error.as_ref().map(|error| &*error.code);
+    new.via == Via::Message && job.state == State::Discarded && matches!(code, Some("deleted" | "moved"))
 }

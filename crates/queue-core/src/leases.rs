@@ -3,7 +3,7 @@
 use types::{LeaseToken, QueueId, Slot, Timestamp};
 
 use crate::history::NO_HISTORY;
-use crate::{Handle, Partition};
+use crate::{Handle, Partition, Queue};
 
 impl Partition {
     /// Returns the newest lease: later ones have higher tokens.
@@ -17,13 +17,10 @@ impl Partition {
         (history.token == handle.token).then_some(history.visible_at)
     }
 
-    /// Returns the last leases of messages in queues that have a dead-letter queue, each with its end, if that is not before
+    /// Returns the last leases of messages in queues that limit receives, each with its end, if that is not before
     /// this time. One that hid nothing ended when it began.
     pub fn buriable_leases(&self, since: Timestamp) -> Vec<(Handle, Timestamp)> {
-        let can_bury = |id: &QueueId| {
-            let queue = self.queues.get(id);
-            queue.is_some_and(|queue| queue.attributes().redrive_policy.is_some())
-        };
+        let can_bury = |id: &QueueId| self.queue(*id).is_some_and(Queue::limits_receives);
         if !self.queues.keys().any(can_bury) {
             return Vec::new();
         }

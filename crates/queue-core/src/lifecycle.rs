@@ -144,8 +144,10 @@ impl Partition {
 
     /// Frees the slot of a message that is in no list any more.
     pub(crate) fn free(&mut self, slot: Slot) {
-        self.discard_job(slot, "purged");
         let header = *self.slab.header(slot);
+        if header.is_job {
+            self.discard_job(slot, "purged");
+        }
         if header.group != NO_GROUP {
             self.groups.release(header.group);
         }
@@ -225,6 +227,9 @@ impl Partition {
         // Counted down last: a queue may be its own dead-letter queue, and then both groups are one.
         if old.group != NO_GROUP {
             self.groups.release(old.group);
+        }
+        if old.delivery == Delivery::Delayed {
+            self.time_first_delay(old.queue);
         }
     }
 }

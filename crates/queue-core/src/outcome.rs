@@ -1,6 +1,6 @@
 //! What a command came to, and what the state machine wants done outside.
 
-use job_core::Job;
+use job_core::{EventKind, Job, RowId};
 use serde::{Deserialize, Serialize};
 use types::{LogIndex, MessageId, QueueId, QueueKey, Sequence, Slot, WallTime};
 
@@ -118,4 +118,11 @@ pub enum Effect {
     },
     /// The queue is gone: its waiters end.
     QueueDeleted(QueueId),
+    /// Something happened to a job: the proposer logs and counts it.
+    Job {
+        /// The job.
+        row: RowId,
+        /// What happened.
+        event: EventKind,
+    },
 }

@@ -23,7 +23,7 @@ use crate::{Applied, Command, Effect, Handle, Operations, Outcome, Payload, Runn
 pub struct Context {
     /// The state clock of the batch.
     pub at: Timestamp,
-    /// The wall clock of the batch, which users read and nothing is decided by.
+    /// The wall clock of the batch, which users read. It decides only when jobs with a `run_at` start.
     pub wall: WallTime,
     /// The journal entry.
     pub index: LogIndex,
@@ -132,7 +132,10 @@ impl Partition {
     pub fn apply(&mut self, context: Context, command: &Command) -> Applied {
         self.clock = self.clock.max(context.at);
         self.wall = context.wall;
-        self.work(context, matches!(command, Command::Tick));
+        // A delivery that did not arrive is taken back before its lease lapses, which could quarantine a job that no worker saw.
+        if self.jobs.is_empty() || !matches!(command, Command::GiveBack { .. }) {
+            self.work(context, matches!(command, Command::Tick));
+        }
         let outcome = commands::apply(self, context, command);
         let applied = Applied {
             outcome,
@@ -160,7 +163,7 @@ impl Partition {
         let moves = self.run_tasks(budget.moves.min(budget.transitions - settled));
         let reclaimed = self.reclaim(budget.reclaim_slots);
         if is_tick {
-            self.forget_jobs(budget.reclaim_slots);
+            self.run_job_timers();
             self.forget_ids(budget.reclaim_slots);
         } else {
             let left = &mut self.work_left;
@@ -190,26 +193,35 @@ impl Partition {
         self.queues.get(&id)
     }
 
-    /// Returns the names of a tenant's queues that follow `after`, in order.
+    /// Returns the names of a tenant's queues that start with `prefix` and follow `after`, in order. It looks at no others.
     pub fn queue_names<'a>(
         &'a self,
         tenant: TenantId,
+        prefix: &'a str,
         after: Option<&'a QueueName>,
     ) -> impl Iterator<Item = &'a QueueName> {
+        // Only the suffix of a FIFO queue has a dot.
+        let first = prefix
+            .split_once('.')
+            .map_or_else(|| prefix.parse(), |(stem, _)| format!("{stem}.fifo").parse());
         self.names
-            .range(first_key(tenant)..)
-            .map(|(key, _)| key)
-            .take_while(move |key| key.tenant == tenant)
-            .map(|key| &key.name)
-            .filter(move |name| after.is_none_or(|after| *name > after))
+            .range(first_key(tenant, first.ok().as_ref().max(after))..)
+            .take_while(move |(key, _)| key.tenant == tenant && key.name.as_str().starts_with(prefix))
+            .map(|(key, _)| &key.name)
+            .skip_while(move |name| Some(*name) == after)
     }
 
-    /// Returns the names of a tenant's queues that have this one as their dead-letter queue, in order.
-    pub fn dead_letter_sources<'a>(&'a self, key: &'a QueueKey) -> impl Iterator<Item = &'a QueueName> {
+    /// Returns the names of a tenant's queues that have this one as their dead-letter queue and follow `after`, in order.
+    pub fn dead_letter_sources<'a>(
+        &'a self,
+        key: &'a QueueKey,
+        after: Option<&'a QueueName>,
+    ) -> impl Iterator<Item = &'a QueueName> {
         self.redrives
-            .range((key.clone(), first_key(key.tenant))..)
+            .range((key.clone(), first_key(key.tenant, after))..)
             .take_while(move |(dlq, source)| dlq == key && source.tenant == key.tenant)
             .map(|(_, source)| &source.name)
+            .skip_while(move |name| Some(*name) == after)
     }
 
     /// Enters a queue among the sources of its dead-letter queue.
@@ -468,6 +480,9 @@ impl Partition {
 
     /// Looks at the next slots for purged messages and frees them. Returns how many it looked at.
     fn reclaim(&mut self, slots: u32) -> u32 {
+        if !self.has_garbage() {
+            return 0;
+        }
         let swept = self.sweep_jobs(slots);
         for looked in swept..slots {
             if self.garbage == 0 {
@@ -504,9 +519,12 @@ fn redrive(queue: &Queue) -> Option<(QueueKey, QueueKey)> {
     Some((policy.dead_letter_queue.clone(), queue.key().clone()))
 }
 
-fn first_key(tenant: TenantId) -> QueueKey {
+/// Returns where a list begins: at this name, or before all of them.
+fn first_key(tenant: TenantId, from: Option<&QueueName>) -> QueueKey {
     // "-" sorts before every other character of a queue name.
-    let name = "-".parse().expect("a hyphen is a queue name");
+    let name = from
+        .cloned()
+        .unwrap_or_else(|| "-".parse().expect("a hyphen is a queue name"));
     QueueKey { tenant, name }
 }
 
@@ -577,6 +595,31 @@ mod tests {
         };
         let entries = vec![entry; messages];
         Command::Enqueue { queue, entries }
+    }
+
+    #[test]
+    fn a_list_finds_what_a_scan_of_all_names_finds() {
+        let mut partition = Partition::default();
+        let names = ["-", "a", "a-b", "a.fifo", "ab", "ab.fifo", "b"];
+        for name in names {
+            apply(&mut partition, 0, &create(name, Vec::new()));
+        }
+        for prefix in ["", "a.", "a.fi", "a.x", "aa", "a b", ".", "c"]
+            .into_iter()
+            .chain(names)
+        {
+            for after in ["", "aa", "z"].into_iter().chain(names) {
+                let name = after.parse().ok();
+                let found = partition.queue_names(TenantId::DEV, prefix, name.as_ref());
+                let expected = names
+                    .into_iter()
+                    .filter(|name| name.starts_with(prefix) && *name > after);
+                assert!(
+                    found.map(QueueName::as_str).eq(expected),
+                    "{prefix:?} after {after:?}"
+                );
+            }
+        }
     }
 
     #[test]

@@ -116,8 +116,8 @@ pub struct Queue {
     pub(crate) held: Held,
     /// What it takes without messages and ids: its attributes, its tags and the jobs that it knows.
     pub(crate) own_bytes: u64,
-    /// Jobs that it knows, with those that have ended.
-    pub(crate) jobs: u64,
+    /// What its jobs take of that, with those that have ended.
+    pub(crate) job_bytes: u64,
     pub(crate) totals: Totals,
     /// Whether nothing is delivered: an operator said so.
     pub(crate) is_paused: bool,
@@ -152,7 +152,7 @@ impl Queue {
             bytes: 0,
             held: Held::default(),
             own_bytes: 0,
-            jobs: 0,
+            job_bytes: 0,
             totals: Totals::default(),
             is_paused: false,
             in_flight_max: limits::IN_FLIGHT_MAX,
@@ -223,6 +223,16 @@ impl Queue {
             Order::Fifo(fifo) => !fifo.ready.is_empty(),
         };
         available && !self.is_at_limit() && !self.is_paused
+    }
+
+    /// Whether it knows jobs, ended ones included.
+    pub const fn has_jobs(&self) -> bool {
+        self.job_bytes > 0
+    }
+
+    /// Whether too many receives take a message out of delivery: the queue has a dead-letter queue, or jobs.
+    pub fn limits_receives(&self) -> bool {
+        self.has_jobs() || self.attributes().redrive_policy.is_some()
     }
 
     /// Whether a delay or a lease hides messages, so that its end brings one.

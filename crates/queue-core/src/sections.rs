@@ -10,7 +10,9 @@ use std::sync::Arc;
 
 use job_core::{Ended, Home, Ledger, Tables};
 
-use crate::codec::{DecodeError, Decoder, put_block, put_u32, put_u64, read_block, write_block};
+use crate::codec::{
+    DecodeError, Decoder, postcard, put_block, put_postcard, put_u32, put_u64, read_block, write_block,
+};
 use crate::vectors::{RestoreError, read_vec, write_all, write_vec};
 
 const END: u8 = 0;
@@ -18,10 +20,14 @@ const JOBS: u8 = 1;
 
 /// Writes all sections.
 pub(crate) fn write(out: &mut dyn Write, jobs: &Tables) -> io::Result<()> {
-    if !jobs.rows.is_empty() || jobs.forgotten() > 0 {
+    if !jobs.rows.is_empty() || jobs.last_number > 0 {
         let mut places = vec![JOBS];
         put_u64(&mut places, jobs.forgotten());
         put_u32(&mut places, jobs.swept);
+        put_postcard(
+            &mut places,
+            &(jobs.forgotten_second, jobs.last_number, &jobs.replays),
+        );
         write_block(out, &places)?;
         write_vec(out, &jobs.rows, |out, row| {
             put_block(out, row.as_deref().unwrap_or_default())
@@ -46,6 +52,7 @@ pub(crate) fn read(input: &mut dyn Read, is_there: impl Fn(Home) -> bool) -> Res
             JOBS => {
                 jobs.ended_before = decoder.u64()?;
                 jobs.swept = decoder.u32()?;
+                (jobs.forgotten_second, jobs.last_number, jobs.replays) = postcard(&mut decoder)?;
                 decoder.finish()?;
                 jobs.rows = read_vec(input, |decoder| {
                     let row = decoder.block()?;

@@ -118,14 +118,15 @@ impl Partition {
         of_source.rev().map(|(_, task)| task)
     }
 
-    /// Returns when a running task has something to do next.
+    /// Returns when a move task, or a timer of jobs, has something to do next.
     pub fn next_task(&self) -> Option<Timestamp> {
-        self.running.first().map(|(at, _)| *at)
+        let task = self.running.first().map(|(at, _)| *at);
+        task.into_iter().chain(self.next_job_timer()).min()
     }
 
     /// Lets due tasks take a step each, again and again; at most `budget` steps in all. Returns how many it was.
     pub(crate) fn run_tasks(&mut self, budget: u32) -> u32 {
-        if self.next_task().is_none_or(|at| at > self.clock) {
+        if self.running.first().is_none_or(|(at, _)| *at > self.clock) {
             return 0;
         }
         let due = self.running.iter().take_while(|(at, _)| *at <= self.clock);

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{AddAssign, SubAssign};
 
-use job_core::Home;
 use types::{QueueId, TenantId, Timestamp};
 
 use crate::agreement::ATTEMPTS_LEVEL;
@@ -96,8 +95,8 @@ const GROUPED_MESSAGE_BYTES: u64 = 640;
 const ID_BYTES: u64 = 64;
 /// How many deduplication ids a receive counts as that can be repeated: it names up to ten messages.
 pub(crate) const ATTEMPT_IDS: u64 = 8;
-/// A job that is known, also when it has ended and its message is gone.
-const JOB_BYTES: u64 = 192;
+/// A job besides its row, also when it has ended and its message is gone.
+const JOB_BYTES: u64 = 96;
 /// A tag besides its texts.
 const TAG_BYTES: u64 = 64;
 /// A policy is kept in the state, where calls look it up, and as what it was read as, which takes up to twice its length.
@@ -108,6 +107,8 @@ struct Account {
     usage: Usage,
     held: Held,
     quotas: Quotas,
+    /// What its jobs take of `held`.
+    job_bytes: u64,
 }
 
 /// The accounts that have a queue or a quota.
@@ -384,7 +385,7 @@ impl Settings {
 
 impl Queue {
     fn own_bytes(&self) -> u64 {
-        self.record.settings.bytes() + self.jobs * JOB_BYTES
+        self.record.settings.bytes() + self.job_bytes
     }
 
     /// Returns the deduplication ids that the queue holds.
@@ -413,22 +414,37 @@ impl Partition {
         held
     }
 
-    /// Counts the jobs of a queue again: some have come or gone.
+    /// Returns how many bytes an account may hold.
+    pub fn bytes_max(&self, tenant: TenantId) -> Option<u64> {
+        self.accounts.by_tenant.get(&tenant)?.quotas.bytes_max
+    }
+
+    /// Returns what the jobs of an account take.
+    pub fn held_by_jobs(&self, tenant: TenantId) -> u64 {
+        self.accounts
+            .by_tenant
+            .get(&tenant)
+            .map_or(0, |account| account.job_bytes)
+    }
+
+    /// Returns what the jobs of a queue take.
+    pub(crate) fn job_bytes(&self, id: QueueId) -> u64 {
+        let home = self.home(id);
+        self.jobs.counts(home).iter().sum::<u64>() * JOB_BYTES + self.jobs.row_bytes(home)
+    }
+
+    /// Counts the jobs of a queue again: they have changed.
     pub(crate) fn recount_jobs(&mut self, id: QueueId) {
-        if let Some(queue) = self.queues.get_mut(&id) {
-            let generation = queue.record.generation;
-            let jobs = self
-                .jobs
-                .counts(Home {
-                    queue: id,
-                    generation,
-                })
-                .iter()
-                .sum();
-            if std::mem::replace(&mut queue.jobs, jobs) != jobs {
-                self.accounts.recount_own(queue);
-            }
-        }
+        let now = self.queue(id).map_or(0, |_| self.job_bytes(id));
+        let Some(queue) = self.queues.get_mut(&id) else {
+            return;
+        };
+        let before = std::mem::replace(&mut queue.job_bytes, now);
+        queue.own_bytes = queue.own_bytes + now - before;
+        self.accounts
+            .replace(queue, Held::of_memory(before), Held::of_memory(now));
+        let account = self.accounts.of(queue.key().tenant);
+        account.job_bytes = account.job_bytes + now - before;
     }
 
     /// Refuses what would make an account hold more bytes than it may.
@@ -456,7 +472,9 @@ mod tests {
                 (QUEUE_BYTES + FIFO_BYTES) >> 10
             ),
             format!("| a tag | its length and {TAG_BYTES} bytes |"),
-            format!("| a background job, until 14 days after its end | {JOB_BYTES} bytes |"),
+            format!(
+                "| a background job, until 14 days after its end | its id, timeline, error and result as they are stored, and {JOB_BYTES} bytes |"
+            ),
             format!(
                 "and {MESSAGE_BYTES} bytes; in a FIFO queue {FIFO_MESSAGE_BYTES}, with a message group in a standard queue \
                  {GROUPED_MESSAGE_BYTES} |"

@@ -4,6 +4,7 @@ use std::collections::BinaryHeap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use job_core::{Counts, Home, State};
 use types::{MessageId, QueueId, QueueKey, Sequence, Slot, WallTime};
 
 use crate::attributes::QueueAttributes;
@@ -30,6 +31,7 @@ pub struct QueueView {
     pub is_paused: bool,
     /// The age of its oldest message.
     pub oldest: Option<Duration>,
+    jobs: Counts,
 }
 
 /// Which messages of a queue are looked at when not all can be.
@@ -55,6 +57,16 @@ impl QueueView {
     /// Returns the tags in the order of their keys.
     pub fn tags(&self) -> impl Iterator<Item = (&str, &str)> {
         self.settings.tags.iter().map(|(key, value)| (&**key, &**value))
+    }
+
+    /// Returns how many jobs are in each state, by its name; nothing if the queue has no jobs.
+    pub fn jobs(&self) -> impl Iterator<Item = (&'static str, u64)> {
+        let has_jobs = self.jobs != Counts::default();
+        State::ALL
+            .map(State::name)
+            .into_iter()
+            .zip(self.jobs)
+            .filter(move |_| has_jobs)
     }
 
     /// Returns when the queue was created.
@@ -126,6 +138,7 @@ impl Partition {
             queues,
             slab,
             clock,
+            jobs,
             ..
         } = self;
         let view = |id: &QueueId| {
@@ -138,6 +151,10 @@ impl Partition {
                 bytes: queue.bytes,
                 held_bytes: queue.held.bytes,
                 totals: queue.totals,
+                jobs: jobs.counts(Home {
+                    queue: *id,
+                    generation: queue.record.generation,
+                }),
                 is_paused: queue.is_paused,
                 oldest: oldest.map(|(age_from, _)| clock.since(age_from)),
             })

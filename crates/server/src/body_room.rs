@@ -1,11 +1,13 @@
 //! Room for the bodies of requests and for answers that their clients do not read, which all connections share. It is taken as bytes
 //! come, never for what a head declares.
 //!
-//! The beginning of a body counts for nothing, like a head. From [`SMALL_BYTES`] on a body that is on its way is an upload,
-//! and uploads end when room runs short: first those that name no key of this server, then those from addresses that have
-//! never sent a valid one, then those from the address that takes the most room, the slowest of them first. So whoever sends what
-//! fits is served, however many declare much, send slowly, or stop before the end. An answer that the kernel does not take whole counts like an upload until its client has read it; if it
-//! ends, its connection closes.
+//! The beginning of a body counts for nothing, like a head. From [`SMALL_BYTES`] on a body that is on its way is an upload, and
+//! uploads end when room runs short: first those that name no key of this server, then those of an account that takes more than half
+//! of the room, then those from addresses that have never sent a valid key of their account, then those of the account that takes
+//! the most room, the slowest first. An answer that the kernel does not take whole counts like an upload until its client has read
+//! it; if it ends, its connection closes.
+//!
+//! A whole body cannot be ended. So the whole bodies of one account take no more room than whole bodies leave free.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
@@ -16,6 +18,7 @@ use std::time::Instant;
 
 use telemetry::{Metrics, RefusalReason};
 use tracing::debug;
+use types::TenantId;
 
 use crate::admission::counted_as;
 use crate::connection::Connection;
@@ -32,8 +35,21 @@ pub(crate) enum Standing {
     Stranger,
     /// Somebody who names one: its id is no secret.
     NamesKey,
-    /// Somebody who names one, from an address from which a key was accepted.
-    Known,
+    /// Somebody who names one, from an address from which a key of the same account was accepted.
+    Known(TenantId),
+}
+
+/// The rank of all accounts.
+const KNOWN_RANK: u8 = 2;
+
+impl Standing {
+    const fn rank(self) -> u8 {
+        match self {
+            Self::Stranger => 0,
+            Self::NamesKey => 1,
+            Self::Known(_) => KNOWN_RANK,
+        }
+    }
 }
 
 /// The room, and who is taking it.
@@ -51,10 +67,13 @@ struct Uploads {
     by_id: HashMap<u64, Arriving>,
     by_sender: HashMap<Sender, Sending>,
     /// In the order in which their uploads end: by standing, the one that takes the most steps of room first.
-    order: BTreeSet<(Standing, Reverse<u64>, Option<IpAddr>)>,
+    order: BTreeSet<(u8, Reverse<u64>, Sender)>,
+    /// Bytes of whole bodies that are not small: by standing, and in all.
+    whole: HashMap<Standing, u64>,
+    whole_bytes: u64,
 }
 
-/// Whose uploads end one after the other: those of one standing from one address.
+/// Whose uploads end one after the other: those of one account, or else of one standing from one address.
 type Sender = (Standing, Option<IpAddr>);
 
 /// What comes from one sender.
@@ -81,6 +100,8 @@ struct Arriving {
 pub(crate) struct Held<'a> {
     room: &'a BodyRoom,
     bytes: u64,
+    /// Whose share it counts for.
+    sender: Option<Standing>,
 }
 
 /// A body that is on its way. Dropped, it gives its room back.
@@ -95,7 +116,8 @@ impl Uploads {
     fn add(&mut self, connection: &Connection, standing: Standing, is_answer: bool) -> u64 {
         self.last_id += 1;
         let (id, stepped) = (self.last_id, Instant::now());
-        let sender = (standing, connection.client().map(counted_as));
+        let address = connection.client().filter(|_| standing.rank() < KNOWN_RANK);
+        let sender = (standing, address.map(counted_as));
         let upload = Arriving {
             connection: connection.clone(),
             sender,
@@ -141,8 +163,7 @@ impl Uploads {
 
     /// Changes what comes from a sender, and its place in the order.
     fn change(&mut self, sender: Sender, change: impl FnOnce(&mut Sending)) {
-        let (standing, address) = sender;
-        let place = |sending: &Sending| (standing, Reverse(sending.bytes / STEP_BYTES), address);
+        let place = |sending: &Sending| (sender.0.rank(), Reverse(sending.bytes / STEP_BYTES), sender);
         let sending = self.by_sender.entry(sender).or_default();
         let before = place(sending);
         change(sending);
@@ -158,11 +179,19 @@ impl Uploads {
         }
     }
 
-    /// Returns the upload that ends first, with the standing of whoever sends it.
-    fn first(&self) -> Option<(Standing, u64)> {
-        let (standing, _, address) = *self.order.first()?;
-        let (_, id) = self.by_sender.get(&(standing, address))?.uploads.first()?;
-        Some((standing, *id))
+    /// Returns the upload that ends first for somebody of this standing. An account is protected up to `fair_bytes`.
+    fn first(&self, standing: Standing, fair_bytes: u64) -> Option<u64> {
+        let lowest = self.order.first().filter(|(rank, ..)| *rank <= standing.rank());
+        let largest = self
+            .order
+            .range((KNOWN_RANK, Reverse(u64::MAX), (Standing::Stranger, None))..)
+            .next();
+        let greedy = largest.filter(|(_, Reverse(steps), _)| {
+            standing != Standing::Stranger && steps * STEP_BYTES > fair_bytes
+        });
+        let stranger = lowest.filter(|(.., (of, _))| *of == Standing::Stranger);
+        let (.., sender) = stranger.or(greedy).or(lowest)?;
+        self.by_sender.get(sender)?.uploads.first().map(|(_, id)| *id)
     }
 }
 
@@ -179,7 +208,11 @@ impl BodyRoom {
     /// Takes room for a whole body. There is none only if no upload can end for it.
     pub(crate) fn hold(&self, bytes: u64, standing: impl FnOnce() -> Standing) -> Option<Held<'_>> {
         let before = self.held_bytes.fetch_add(bytes, Ordering::Relaxed);
-        let held = Held { room: self, bytes };
+        let held = Held {
+            room: self,
+            bytes,
+            sender: None,
+        };
         if bytes == 0 || before + bytes <= self.bytes_max {
             return Some(held);
         }
@@ -212,11 +245,10 @@ impl BodyRoom {
         }
     }
 
-    /// Ends uploads until everything fits, and returns whether it does. Nobody ends for somebody of lower standing.
+    /// Ends uploads until everything fits, and returns whether it does.
     fn make_room(&self, uploads: &mut Uploads, standing: Standing) -> bool {
         while self.held_bytes.load(Ordering::Relaxed) > self.bytes_max {
-            let first = uploads.first().filter(|(of, _)| *of <= standing);
-            let Some((_, id)) = first else {
+            let Some(id) = uploads.first(standing, self.bytes_max / 2) else {
                 return false;
             };
             if let Some(ended) = uploads.remove(id) {
@@ -248,9 +280,34 @@ impl BodyRoom {
     }
 }
 
+impl Held<'_> {
+    /// Counts the body for its account; none if that has its share. Those who have proved no account have one share together.
+    pub(crate) fn within_share(mut self, standing: impl FnOnce() -> Standing) -> Option<Self> {
+        if self.bytes <= SMALL_BYTES {
+            return Some(self);
+        }
+        let sender = standing();
+        let mut uploads = self.room.uploads();
+        let free = self.room.bytes_max.saturating_sub(uploads.whole_bytes);
+        if uploads.whole.get(&sender).is_some_and(|own| *own >= free) {
+            self.room.count_refusal();
+            return None;
+        }
+        *uploads.whole.entry(sender).or_default() += self.bytes;
+        uploads.whole_bytes += self.bytes;
+        self.sender = Some(sender);
+        Some(self)
+    }
+}
+
 impl Drop for Held<'_> {
     fn drop(&mut self) {
         self.room.give_back(self.bytes);
+        let Some(sender) = self.sender else { return };
+        let mut uploads = self.room.uploads();
+        uploads.whole_bytes -= self.bytes;
+        let own = uploads.whole.remove(&sender).unwrap_or(self.bytes) - self.bytes;
+        uploads.whole.extend((own > 0).then_some((sender, own)));
     }
 }
 
@@ -299,6 +356,7 @@ impl<'a> Upload<'a> {
                 Some(Held {
                     room,
                     bytes: upload.bytes,
+                    sender: None,
                 })
             }
         }
@@ -322,6 +380,11 @@ mod tests {
     use crate::open_files::OpenFiles;
 
     const KIB: usize = 1024;
+    const KNOWN: Standing = Standing::Known(TenantId::DEV);
+
+    fn account(last: u8) -> Standing {
+        Standing::Known(format!("{last:012}").parse().unwrap())
+    }
 
     /// Has room for 1 MiB.
     fn room() -> BodyRoom {
@@ -343,12 +406,12 @@ mod tests {
         let room = room();
         let small = upload(&room, 8, Standing::Stranger);
         assert_eq!(held(&room), 0);
-        let mut long = upload(&room, 100, Standing::Known);
-        assert!(long.grow(200 * KIB, &Connections::default().open(None), || Standing::Known));
+        let mut long = upload(&room, 100, KNOWN);
+        assert!(long.grow(200 * KIB, &Connections::default().open(None), || KNOWN));
         assert_eq!(held(&room), 200 * 1024);
         let whole = [
             small.complete(8 * KIB, || Standing::Stranger),
-            long.complete(200 * KIB, || Standing::Known),
+            long.complete(200 * KIB, || KNOWN),
         ];
         assert!(whole.iter().all(Option::is_some));
         assert_eq!(held(&room), 208 * 1024);
@@ -357,27 +420,34 @@ mod tests {
     }
 
     #[test]
+    fn whole_bodies_of_one_account_leave_room_for_others() {
+        let room = room();
+        let hold = |last: u8| room.hold(128 * 1024, || KNOWN)?.within_share(|| account(last));
+        let bodies = [1, 2].map(|last| std::iter::from_fn(|| hold(last)).collect::<Vec<_>>());
+        assert_eq!(bodies.each_ref().map(Vec::len), [4, 2]);
+        drop(bodies);
+        assert_eq!((held(&room), room.uploads().whole.len()), (0, 0));
+    }
+
+    #[test]
     fn strangers_end_first_and_then_the_slowest() {
         let room = room();
-        let known = [
-            upload(&room, 300, Standing::Known),
-            upload(&room, 300, Standing::Known),
-        ];
+        let known = [upload(&room, 300, KNOWN), upload(&room, 300, KNOWN)];
         let strangers = [
             upload(&room, 200, Standing::Stranger),
             upload(&room, 200, Standing::Stranger),
         ];
         let ended = || [&known[0], &known[1], &strangers[0], &strangers[1]].map(Upload::has_ended);
         assert_eq!(ended(), [false; 4]);
-        let first = room.hold(100 * 1024, || Standing::Known).unwrap();
+        let first = room.hold(100 * 1024, || KNOWN).unwrap();
         assert_eq!(ended(), [false, false, true, false]);
-        let second = room.hold(300 * 1024, || Standing::Known).unwrap();
+        let second = room.hold(300 * 1024, || KNOWN).unwrap();
         assert_eq!(ended(), [false, false, true, true]);
         assert!(
             room.hold(100 * 1024, || Standing::Stranger).is_none(),
             "a stranger ends no other"
         );
-        let third = room.hold(100 * 1024, || Standing::Known).unwrap();
+        let third = room.hold(100 * 1024, || KNOWN).unwrap();
         assert_eq!(ended(), [true, false, true, true]);
         let refused = room
             .metrics
@@ -386,7 +456,7 @@ mod tests {
         assert_eq!(refused, 4);
         drop((first, second, third));
         let [_, last] = known;
-        assert!(last.complete(300 * KIB, || Standing::Known).is_some());
+        assert!(last.complete(300 * KIB, || KNOWN).is_some());
         assert_eq!(held(&room), 0);
     }
 
@@ -394,10 +464,10 @@ mod tests {
     fn an_answer_that_nobody_reads_takes_room_and_its_connection_closes_when_others_need_it() {
         let room = room();
         let [first, second] = [(); 2].map(|()| Connections::default().open(None));
-        let unread = room.keep_unread(700 * 1024, &first, Standing::Known);
-        let other = room.keep_unread(100 * 1024, &second, Standing::Known);
+        let unread = room.keep_unread(700 * 1024, &first, KNOWN);
+        let other = room.keep_unread(100 * 1024, &second, KNOWN);
         assert_eq!(held(&room), 800 * 1024);
-        let whole = room.hold(300 * 1024, || Standing::Known);
+        let whole = room.hold(300 * 1024, || KNOWN);
         assert!(whole.is_some());
         assert_eq!((first.order(), second.order()), (Order::Close, Order::Serve));
         drop((unread, other, whole));
@@ -407,7 +477,7 @@ mod tests {
     #[test]
     fn the_id_of_a_key_alone_proves_little() {
         let room = room();
-        let known = upload(&room, 300, Standing::Known);
+        let known = upload(&room, 300, KNOWN);
         let names_key = upload(&room, 700, Standing::NamesKey);
         let held = room.hold(500 * 1024, || Standing::NamesKey);
         assert!(held.is_some() && names_key.has_ended() && !known.has_ended());
@@ -419,15 +489,17 @@ mod tests {
         let metrics = Arc::new(Metrics::new(&[]));
         let admission = Admission::new(100, None, OpenFiles::raise(0), metrics);
         let mut connections = Connections::default();
-        let mut upload = |address: &str, kib: usize| {
+        let mut upload = |address: &str, standing, kib: usize| {
             let place = admission.admit(address.parse().unwrap(), &0).unwrap();
             let (connection, mut upload) = (connections.open(Some(place)), room.begin());
-            assert!(upload.grow(kib * KIB, &connection, || Standing::Known));
+            assert!(upload.grow(kib * KIB, &connection, || standing));
             upload
         };
-        let honest = upload("10.0.0.1", 100);
-        let stalled: Vec<_> = (0..12).map(|_| upload("10.0.0.2", 70)).collect();
-        let whole = room.hold(400 * 1024, || Standing::Known);
+        let honest = upload("10.0.0.1", account(1), 200);
+        let stalled: Vec<_> = (0..12)
+            .map(|last| upload(&format!("10.0.1.{last}"), account(2), 65))
+            .collect();
+        let whole = room.hold(200 * 1024, || Standing::NamesKey);
         assert!(
             whole.is_some() && !honest.has_ended(),
             "it is the slowest, and takes little"
@@ -443,19 +515,16 @@ mod tests {
     fn whoever_trickles_is_slower_than_whoever_sends() {
         let room = room();
         let connection = Connections::default().open(None);
-        let (mut trickles, mut sends) = (
-            upload(&room, 65, Standing::Known),
-            upload(&room, 10, Standing::Known),
-        );
-        assert!(trickles.grow(66 * KIB, &connection, || Standing::Known));
+        let (mut trickles, mut sends) = (upload(&room, 65, KNOWN), upload(&room, 10, KNOWN));
+        assert!(trickles.grow(66 * KIB, &connection, || KNOWN));
         for kib in (64..=1_000).step_by(64) {
-            assert!(sends.grow(kib * KIB, &connection, || Standing::Known));
+            assert!(sends.grow(kib * KIB, &connection, || KNOWN));
         }
         assert!(trickles.has_ended() && !sends.has_ended());
-        assert!(!trickles.grow(67 * KIB, &connection, || Standing::Known));
-        assert!(trickles.complete(67 * KIB, || Standing::Known).is_none());
+        assert!(!trickles.grow(67 * KIB, &connection, || KNOWN));
+        assert!(trickles.complete(67 * KIB, || KNOWN).is_none());
         // It needs more than there is, and nobody else is there.
-        assert!(!sends.grow(1_025 * KIB, &connection, || Standing::Known));
+        assert!(!sends.grow(1_025 * KIB, &connection, || KNOWN));
         assert_eq!(held(&room), 0);
     }
 }

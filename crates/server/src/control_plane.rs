@@ -121,6 +121,7 @@ async fn queue_samples(plane: &ControlPlane) -> Vec<QueueSample> {
         dead_lettered: queue.totals.dead_lettered,
         expired: queue.totals.expired,
         deduplicated: queue.totals.deduplicated,
+        jobs: queue.jobs().collect(),
     };
     queues.iter().map(sample).collect()
 }

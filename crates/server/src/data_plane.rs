@@ -17,7 +17,7 @@ use crate::admission::{Admission, Admitted};
 use crate::body_room::BodyRoom;
 use crate::connection::{Connections, WATCHDOG};
 use crate::health::Health;
-use crate::known_addresses::KnownAddresses;
+use crate::known_addresses::{AccountAddresses, KnownAddresses};
 use crate::refused::Refused;
 use crate::tls::Tls;
 
@@ -46,6 +46,8 @@ pub(crate) struct DataPlane {
     pub(crate) bodies: BodyRoom,
     /// Addresses from which a key was accepted.
     pub(crate) known: Arc<KnownAddresses>,
+    /// The same by account.
+    pub(crate) accounts: AccountAddresses,
     pub(crate) refused: Refused,
 }
 

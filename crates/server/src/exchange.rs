@@ -15,6 +15,7 @@ use telemetry::LastAccount;
 use tokio::net::TcpStream;
 use tokio::task::yield_now;
 use tracing::debug;
+use types::TenantId;
 
 use crate::body_room::{Held, Standing, Upload};
 use crate::connection::{Connection, Order};
@@ -187,9 +188,15 @@ impl DataPlane {
         started: Instant,
         last: &mut LastAccount,
     ) {
-        let is_first = last.account().is_none() && answer.tenant.is_some();
-        if let (true, Some(client)) = (is_first, socket.connection().client()) {
+        if let Some(account) = answer
+            .tenant
+            .filter(|account| last.account() != Some(account.as_u64()))
+            && let Some(client) = socket.connection().client()
+        {
             self.known.add(client);
+            if self.asks_for_keys() {
+                self.accounts.add(account, client);
+            }
         }
         self.observe(answer, started, last);
         // Whoever was refused because there is too much to do is no stranger.
@@ -272,13 +279,14 @@ impl DataPlane {
     }
 
     /// Says how much somebody is missed who names a key of this server or not, and comes from there.
-    fn standing(&self, has_known_key: bool, client: Option<IpAddr>) -> Standing {
-        match (has_known_key, client.is_some_and(|client| self.known.has(client))) {
-            // Where nobody is asked for a key, all are the same.
-            _ if !self.asks_for_keys() => Standing::Stranger,
-            (false, _) => Standing::Stranger,
-            (true, false) => Standing::NamesKey,
-            (true, true) => Standing::Known,
+    fn standing(&self, account: Option<TenantId>, client: Option<IpAddr>) -> Standing {
+        // Where nobody is asked for a key, all are the same.
+        match account.filter(|_| self.asks_for_keys()) {
+            None => Standing::Stranger,
+            Some(account) if client.is_some_and(|client| self.accounts.has(account, client)) => {
+                Standing::Known(account)
+            }
+            Some(_) => Standing::NamesKey,
         }
     }
 
@@ -298,7 +306,7 @@ impl DataPlane {
         let encoded = encode(asked, answer.status, answer.headers(), &answer.body, next);
         match answer.body.len() > SHORT_BYTES {
             // Boxed, as connections that wait need no memory for it.
-            true => Box::pin(self.write_long(socket, &encoded, answer.request_bytes)).await?,
+            true => Box::pin(self.write_long(socket, &encoded, answer.request_bytes, answer.tenant)).await?,
             false => socket.write(&encoded).await?,
         }
         if let Some(take) = answer.take {
@@ -315,6 +323,7 @@ impl DataPlane {
         socket: &mut Socket<impl Stream>,
         answer: &Encoded<'_>,
         request_bytes: usize,
+        account: Option<TenantId>,
     ) -> io::Result<()> {
         let connection = socket.connection().clone();
         let bytes = (answer.rest.len() + request_bytes) as u64;
@@ -323,7 +332,7 @@ impl DataPlane {
         poll_fn(|context| {
             let polled = writing.as_mut().poll(context);
             if polled.is_pending() && unread.is_none() {
-                let standing = self.standing(connection.has_known_key(), connection.client());
+                let standing = self.standing(account, connection.client());
                 unread = Some(self.bodies.keep_unread(bytes, &connection, standing));
             }
             polled
@@ -340,11 +349,15 @@ impl DataPlane {
     ) -> Result<(Cow<'b, [u8]>, Held<'_>), BodyError> {
         let has_known_key = || self.api.knows_key_of(&head.request());
         let client = socket.connection().client();
-        let standing = || self.standing(has_known_key(), client);
+        let standing = || self.standing(self.api.claimed_account(&head.request()), client);
         if let Some(body) = whole(head.framing, after) {
             socket.keep(&after[body.len()..]);
             let held = self.bodies.hold(body.len() as u64, standing);
-            return Ok((Cow::Borrowed(body), held.ok_or(OVERLOADED)?));
+            return Ok((
+                Cow::Borrowed(body),
+                held.and_then(|held| held.within_share(standing))
+                    .ok_or(OVERLOADED)?,
+            ));
         }
         if matches!(head.framing, Framing::Length(bytes) if bytes > BODY_BYTES_MAX) {
             return Err(BodyError::Refused(Refusal::BodyTooLarge));
@@ -375,7 +388,11 @@ impl DataPlane {
                 Framing::Chunked => arriving.read_chunked(after).await?,
             };
             let held = arriving.upload.complete(body.len(), standing);
-            Ok((Cow::Owned(body), held.ok_or(OVERLOADED)?))
+            Ok((
+                Cow::Owned(body),
+                held.and_then(|held| held.within_share(standing))
+                    .ok_or(OVERLOADED)?,
+            ))
         })
         .await
     }

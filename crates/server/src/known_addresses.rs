@@ -5,6 +5,8 @@ use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use types::TenantId;
+
 use crate::admission::counted_as;
 
 /// Most addresses that are remembered; the one that was seen longest ago is forgotten first.
@@ -34,6 +36,22 @@ impl KnownAddresses {
 
     pub(crate) fn has(&self, address: IpAddr) -> bool {
         self.lock().contains_key(&counted_as(address))
+    }
+}
+
+/// The same for each account, so that no account pushes out the addresses of another.
+#[derive(Debug, Default)]
+pub(crate) struct AccountAddresses(Mutex<HashMap<TenantId, KnownAddresses>>);
+
+impl AccountAddresses {
+    pub(crate) fn add(&self, account: TenantId, address: IpAddr) {
+        let mut accounts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        accounts.entry(account).or_default().add(address);
+    }
+
+    pub(crate) fn has(&self, account: TenantId, address: IpAddr) -> bool {
+        let accounts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        accounts.get(&account).is_some_and(|known| known.has(address))
     }
 }
 

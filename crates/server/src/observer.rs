@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use admin_api::{Directory, SecretBox};
-use broker::{Commit, Observer};
+use broker::{Commit, JobCount, Observer};
 use journal::Space;
 use queue_core::Operations;
 use telemetry::Metrics;
@@ -26,6 +26,21 @@ impl Observer for MetricsObserver {
         if commit.syncs > 0 {
             metrics.fsync.observe(commit.sync_nanos);
         }
+    }
+
+    fn job(&self, count: JobCount) {
+        match count {
+            JobCount::Ended(state) => self.0.jobs_ended.increment(state),
+            JobCount::Quarantined(reason) => self.0.jobs_quarantined.increment(reason),
+            JobCount::Repeated => self.0.jobs_repeated.increment(),
+            JobCount::LateCall => self.0.jobs_late_calls.increment(),
+            JobCount::Ran(millis) => self.0.job_run.observe(millis),
+        }
+    }
+
+    fn ledger(&self, bytes: usize, remembered: Duration) {
+        self.0.jobs_memory.set(bytes as u64);
+        self.0.jobs_remembered.set(remembered.as_secs());
     }
 
     fn operated(&self, operations: &Operations) {

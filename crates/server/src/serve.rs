@@ -412,6 +412,7 @@ fn data_plane(
     );
     let bodies = BodyRoom::new(options.server.request_bytes_in_flight_max, metrics.clone());
     DataPlane {
+        accounts: Default::default(),
         known: tls.as_ref().map(Tls::known).unwrap_or_default(),
         api,
         health,

@@ -95,6 +95,7 @@ fn plane(broker: &Broker) -> DataPlane {
         admission: Admission::new(1, None, OpenFiles::raise(0), metrics.clone()),
         tls: None,
         traces: None,
+        accounts: Default::default(),
         bodies: BodyRoom::new(1 << 20, metrics.clone()),
         refused: Refused::new(),
         known: Arc::default(),
@@ -213,7 +214,7 @@ fn a_connection_takes_little_memory() {
     let connection = Connections::default().open(None);
     let (_ours, theirs) = duplex(1);
     let bytes = size_of_val(&plane.serve(theirs, &connection));
-    assert!(bytes <= 1_600, "{bytes} bytes");
+    assert!(bytes <= 1_664, "{bytes} bytes");
     broker.stop();
     commit_thread.join().unwrap();
 }

@@ -12,6 +12,7 @@ use crate::access::{self, Entrance};
 use crate::actions;
 use crate::answer::OK;
 use crate::long_work::LongWork;
+use crate::pictures::Pictures;
 use crate::request_id::RequestId;
 use crate::tenant_requests::TenantRequests;
 use crate::wire::{self, Input, Protocol};
@@ -33,6 +34,7 @@ pub struct Api {
     /// None if a tenant may have any number of them.
     tenant_requests: Arc<TenantRequests>,
     long_work: Arc<LongWork>,
+    pictures: Arc<Pictures>,
 }
 
 /// Why a server refuses a request without calling the API.
@@ -75,6 +77,7 @@ impl Api {
             )),
             options: Arc::new(options),
             long_work: Arc::new(LongWork::new()),
+            pictures: Arc::new(Pictures::new()),
         }
     }
 
@@ -99,7 +102,8 @@ impl Api {
         self.claimed_account(request).is_some()
     }
 
-    fn claimed_account(&self, request: &Request<'_>) -> Option<TenantId> {
+    /// Returns the account of that key.
+    pub fn claimed_account(&self, request: &Request<'_>) -> Option<TenantId> {
         self.verifier
             .claimed_account(request.headers, request.query, self.broker.wall_now())
     }
@@ -132,9 +136,47 @@ impl Api {
         };
         let entry = actions::find(action);
         let entry = entry.ok_or_else(|| refuse(&ApiError::InvalidAction(action.to_owned())))?;
-        let context = Context {
+        let context = self.operator_context(tenant, host, Protocol::Json, entry.name);
+        let input = Input::Json(input);
+        let reply = (entry.call)(&context, &input)
+            .await
+            .map_err(|error| refuse(&error))?;
+        reply.take.into_iter().for_each(Take::delivered);
+        Ok(reply.body)
+    }
+
+    /// Does the same for a call of the jobs API, and returns the status and the body of its answer or refusal.
+    pub async fn call_jobs_for(
+        &self,
+        tenant: TenantId,
+        (method, path, query): (&str, &str, Option<&str>),
+        body: &[u8],
+    ) -> (StatusCode, Bytes) {
+        let called = async {
+            let (route, place) = rest::find(method, path, query)?;
+            let context = self.operator_context(tenant, "", Protocol::Rest, route.name);
+            (route.run)(&context, place, body).await
+        };
+        match called.await {
+            Ok(reply) => {
+                reply.take.into_iter().for_each(Take::delivered);
+                (reply.status, reply.body)
+            }
+            Err(error) => (rest::status_of(error.code()), rest::error_body(&error)),
+        }
+    }
+
+    fn operator_context<'a>(
+        &'a self,
+        tenant: TenantId,
+        host: &'a str,
+        protocol: Protocol,
+        action: &'static str,
+    ) -> Context<'a> {
+        Context {
             broker: &self.broker,
             long_work: &self.long_work,
+            pictures: &self.pictures,
             options: &self.options,
             principal: Principal {
                 tenant,
@@ -143,21 +185,15 @@ impl Api {
                 expires: None,
             },
             entrance: None,
-            protocol: Protocol::Json,
-            action: entry.name,
+            protocol,
+            action,
             access: Access::Owner,
             request_id: RequestId::fresh(),
             host,
             path: "/",
             trace_header: None,
             client: None,
-        };
-        let input = Input::Json(input);
-        let reply = (entry.call)(&context, &input)
-            .await
-            .map_err(|error| refuse(&error))?;
-        reply.take.into_iter().for_each(Take::delivered);
-        Ok(reply.body)
+        }
     }
 
     async fn carry_out(
@@ -202,7 +238,7 @@ impl Api {
         let _at_work = at_work.ok_or(ApiError::TenantBusy)?;
         let caller = (principal, entrance);
         if is_rest {
-            let (route, place) = rest::find(request.method, request.path)?;
+            let (route, place) = rest::find(request.method, request.path, request.query)?;
             asked.action = route.name;
             if body.len() > route.body_bytes_max {
                 return Err(ApiError::RequestTooLarge);
@@ -263,6 +299,7 @@ impl Api {
         Ok(Context {
             broker: &self.broker,
             long_work: &self.long_work,
+            pictures: &self.pictures,
             options: &self.options,
             principal,
             entrance: Some(entrance),
@@ -384,7 +421,7 @@ impl Exchange {
         } else {
             let text = self.error_text(error);
             let body = if self.protocol == Protocol::Rest {
-                rest::error_body(error, &text)
+                rest::error_body(error)
             } else if *error == ApiError::NoTarget {
                 wire::bare_error_body(wire.json_type, None)
             } else if self.protocol == Protocol::Json && matches!(error, ApiError::Serialization(_)) {

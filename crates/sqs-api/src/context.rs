@@ -11,6 +11,7 @@ use types::QueueKey;
 
 use crate::access::Entrance;
 use crate::long_work::LongWork;
+use crate::pictures::Pictures;
 use crate::request_id::RequestId;
 use crate::wire::{self, Protocol};
 use crate::{Access, ApiOptions, queue_url};
@@ -20,6 +21,7 @@ use crate::{Access, ApiOptions, queue_url};
 pub(crate) struct Context<'a> {
     pub(crate) broker: &'a Broker,
     pub(crate) long_work: &'a LongWork,
+    pub(crate) pictures: &'a Pictures,
     pub(crate) options: &'a ApiOptions,
     pub(crate) principal: Principal,
     /// None if an operator asks.

@@ -178,20 +178,26 @@ pub(crate) enum ApiError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum JobRefusal {
     /// Its id belongs to another one.
-    #[error("The queue has another job of this id.")]
+    #[error("A different job with this id already exists.")]
     Conflict,
     /// It has ended.
     #[error("The job has ended.")]
     Ended,
     /// Another worker has it, or had it since.
-    #[error("This worker does not have the job any more.")]
+    #[error("This worker no longer holds the lease of the job.")]
     LeaseLost,
     /// It is not in quarantine.
     #[error("The job is not in quarantine.")]
     NotQuarantined,
     /// Nobody knows it.
-    #[error("The queue has no job of this id.")]
+    #[error("The queue has no job with this id.")]
     Missing,
+    /// A bulk replay is running already.
+    #[error("A replay of this queue's quarantine is already running.")]
+    ReplayRunning,
+    /// No bulk replay was started.
+    #[error("No replay of this queue's quarantine has been started.")]
+    NoReplay,
 }
 
 /// What a refusal of the state machine is about, as the client named it. The state machine does not know.
@@ -208,7 +214,7 @@ pub(crate) struct Subject<'a> {
 }
 
 const ANOTHER_JOB: &str =
-    "The queue has another job of this id: its kind, payload version or payload differs.";
+    "The queue has another job with this id: its kind, payload version or payload differs.";
 
 impl ApiError {
     /// Returns the error for a value that a parameter cannot have.
@@ -396,7 +402,8 @@ impl ApiError {
                 JobRefusal::Ended => Code::JobEnded,
                 JobRefusal::LeaseLost => Code::LeaseLost,
                 JobRefusal::NotQuarantined => Code::NotQuarantined,
-                JobRefusal::Missing => Code::ResourceNotFound,
+                JobRefusal::ReplayRunning => Code::ReplayRunning,
+                JobRefusal::Missing | JobRefusal::NoReplay => Code::ResourceNotFound,
             },
             Self::Internal => Code::InternalFailure,
         }
@@ -486,6 +493,7 @@ pub(crate) enum Code {
     NoSuchPath,
     NoTarget,
     NotQuarantined,
+    ReplayRunning,
     OverLimit,
     PurgeQueueInProgress,
     QueueDeletedRecently,
@@ -591,7 +599,7 @@ impl Code {
             Self::MissingAuthenticationToken => generic!(403, "MissingAuthenticationToken", "MissingAuthenticationTokenException"),
             Self::MissingParameter => generic!(400, "MissingParameter", "MissingRequiredParameterException"),
             Self::NoSuchPath => generic!(404, "NoSuchPath"),
-            Self::NotQuarantined => generic!(409, "NotQuarantined"),
+            Self::NotQuarantined => generic!(409, "NotQuarantined"),Self::ReplayRunning => generic!(409, "ReplayRunning"),
             Self::NoTarget => generic!(400, "UnknownOperation", "UnknownOperationException"),
             Self::OverLimit => modelled!(403, "OverLimit"),
             Self::PurgeQueueInProgress => legacy!(403, "PurgeQueueInProgress"),

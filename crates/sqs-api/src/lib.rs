@@ -25,6 +25,7 @@ mod move_tasks;
 mod options;
 mod pages;
 mod permissions;
+mod pictures;
 mod policy_text;
 mod queue_url;
 mod redrive;
@@ -46,7 +47,7 @@ pub use options::ApiOptions;
 pub use queue_url::queue_named;
 pub use reference::reference;
 pub use request::Request;
-pub use rest::{CALLS, reference as jobs_reference};
+pub use rest::{CALLS, job_calls, reference as jobs_reference};
 pub use turns::{Turns, aside};
 pub use wire::PARAMETERS_MAX;
 

@@ -29,4 +29,4 @@ pub use reference::render_reference;
 pub use requests::{ActionLabel, OK, Requests};
 pub use table::{METRICS, Metrics};
 pub use traces::{TracedRequest, Traces, TracesError};
-pub use value::{Counter, Gauge, Info, Reading, RefusalReason, Refusals};
+pub use value::{Counter, Counters, Gauge, Info, Reading, RefusalReason, Refusals};

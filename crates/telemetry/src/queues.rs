@@ -36,6 +36,8 @@ pub struct QueueSample {
     pub expired: u64,
     /// Sends that repeated an earlier one.
     pub deduplicated: u64,
+    /// Its jobs by state; empty if it has none.
+    pub jobs: Vec<(&'static str, u64)>,
 }
 
 const fn of_queue(name: &'static str, kind: Kind, unit: &'static str, meaning: &'static str) -> Declared {
@@ -56,6 +58,16 @@ static MESSAGES: Declared = Declared {
         Kind::Gauge,
         "messages",
         "Messages of a queue, by state: visible, in_flight or delayed.",
+    )
+};
+
+static JOBS: Declared = Declared {
+    labels: &["tenant", "queue", "state"],
+    ..of_queue(
+        "holdfast_queue_jobs",
+        Kind::Gauge,
+        "jobs",
+        "Jobs of a queue, by state. Absent for a queue without jobs.",
     )
 };
 
@@ -160,7 +172,7 @@ static DROPPED: Declared = Declared {
 /// Returns the lines of the table about queues.
 pub(crate) fn declared() -> impl Iterator<Item = &'static Declared> {
     let readings = READINGS.iter().map(|(declared, _)| declared);
-    [&MESSAGES]
+    [&MESSAGES, &JOBS]
         .into_iter()
         .chain(readings)
         .chain([&TENANT_MESSAGES, &DROPPED])
@@ -186,14 +198,11 @@ pub fn render_queues(queues: &[QueueSample], queues_max: usize) -> String {
     let mut page = Page::default();
     page.head(&MESSAGES);
     for queue in &shown {
-        for (state, count) in states(queue) {
-            let labels = [
-                ("tenant", &*queue.tenant),
-                ("queue", &queue.queue),
-                ("state", state),
-            ];
-            page.sample(MESSAGES.name, "", &labels, count);
-        }
+        by_state(&mut page, &MESSAGES, queue, &states(queue));
+    }
+    page.head(&JOBS);
+    for queue in &shown {
+        by_state(&mut page, &JOBS, queue, &queue.jobs);
     }
     for (declared, reading) in &READINGS {
         page.head(declared);
@@ -220,6 +229,17 @@ pub fn render_queues(queues: &[QueueSample], queues_max: usize) -> String {
     page.head(&DROPPED);
     page.sample(DROPPED.name, "", &[], dropped);
     page.into_text()
+}
+
+fn by_state(page: &mut Page, metric: &Declared, queue: &QueueSample, counts: &[(&str, u64)]) {
+    for (state, count) in counts {
+        let labels = [
+            ("tenant", &*queue.tenant),
+            ("queue", &queue.queue),
+            ("state", state),
+        ];
+        page.sample(metric.name, "", &labels, count);
+    }
 }
 
 /// Returns so many queues: of each account as many as of the others, if it has them, so that none takes the place of another's.

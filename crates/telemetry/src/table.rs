@@ -4,7 +4,7 @@ use crate::accounts::Accounts;
 use crate::declared::{Declared, Kind, Page};
 use crate::histogram::{BACKGROUND_NANOS, COMMANDS, FSYNC_NANOS, Histogram, WAIT_MILLIS};
 use crate::requests::Requests;
-use crate::value::{Counter, Gauge, Info, Reading, Refusals};
+use crate::value::{Counter, Counters, Gauge, Info, Reading, Refusals};
 
 const fn metric(name: &'static str, kind: Kind, unit: &'static str, meaning: &'static str) -> Declared {
     Declared {
@@ -139,6 +139,21 @@ metrics! {
         "Time from sending a message to its first receive, including its delay.";
     takes_given_back: Counter as Counter, "holdfast_takes_given_back_total", "messages", [],
         "Messages returned to their queue because the answer to the receive could not be delivered.";
+    jobs_ended: Counters(&["succeeded", "cancelled", "discarded"]) as Counter, "holdfast_jobs_ended_total", "jobs", ["state"],
+        "Jobs that ended, by state: succeeded, cancelled or discarded.";
+    jobs_quarantined: Counters(&["max_attempts", "worker_crashed", "unsupported", "expired", "worker"]) as Counter,
+        "holdfast_jobs_quarantined_total", "jobs", ["reason"],
+        "Jobs that were quarantined, by reason: max_attempts, worker_crashed, unsupported, expired, or worker for a permanent error.";
+    jobs_repeated: Counter as Counter, "holdfast_jobs_repeated_total", "submissions", [],
+        "Submissions that were recognised as duplicates.";
+    jobs_late_calls: Counter as Counter, "holdfast_jobs_late_calls_total", "requests", [],
+        "Calls that were rejected because the worker had lost its lease.";
+    job_run: Histogram(&WAIT_MILLIS) as Histogram, "holdfast_job_run_seconds", "seconds", [],
+        "Time from the delivery of a job until its worker reported success or failure.";
+    jobs_memory: Reading as Gauge, "holdfast_jobs_memory_bytes", "bytes", [],
+        "Memory used by jobs, including those that have ended.";
+    jobs_remembered: Reading as Gauge, "holdfast_jobs_remembered_seconds", "seconds", [],
+        "How long after its end a job is still recognised: 14 days, or less if `jobs.memory_bytes` is short.";
     backpressure_refusals: Refusals as Counter, "holdfast_backpressure_refusals_total", "requests", ["reason"],
         "Requests or connections refused because a limit was reached, by the limit.";
     inbox_commands: Gauge as Gauge, "holdfast_inbox_commands", "commands", [],

@@ -48,6 +48,42 @@ impl Family for Counter {
     }
 }
 
+/// Counters that differ in one label, whose values are fixed.
+#[derive(Debug)]
+pub struct Counters {
+    counts: Vec<(&'static str, AtomicU64)>,
+    declared: &'static Declared,
+}
+
+impl Counters {
+    pub(crate) fn new(declared: &'static Declared, values: &[&'static str]) -> Self {
+        let counts = values.iter().map(|value| (*value, AtomicU64::new(0))).collect();
+        Self { counts, declared }
+    }
+
+    /// Counts one for a value of the label.
+    pub fn increment(&self, value: &str) {
+        let found = self.counts.iter().find(|(known, _)| *known == value);
+        debug_assert!(found.is_some(), "{} has no {value}", self.declared.name);
+        if let Some((_, count)) = found {
+            count.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Family for Counters {
+    fn declared(&self) -> &'static Declared {
+        self.declared
+    }
+
+    fn samples(&self, page: &mut Page) {
+        for (value, count) in &self.counts {
+            let labels = [(self.declared.labels[0], *value)];
+            page.sample(self.declared.name, "", &labels, count.load(Ordering::Relaxed));
+        }
+    }
+}
+
 /// A number that goes up and down.
 #[derive(Debug)]
 #[repr(align(64))]

@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use compat::{Random, Refusal, Sqs, wait_for};
-use history::{Call, DeadLetters, Delivery, Queue, Reply};
+use history::{Call, DeadLetters, Delivery, Queue, Reply, jobs};
 use serde_json::{Value, json};
 
 use crate::nodes::LIMIT;
 use crate::{NODES, Shared, micros};
 
 /// Longest that a client waits for an answer: longer than a server tries to find a leader.
-const PATIENCE: Duration = Duration::from_secs(8);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(8);
 /// Between two calls of one client.
 const PAUSE: Duration = Duration::from_millis(10);
 /// The longest lease that is asked for, in seconds.
@@ -96,20 +96,33 @@ impl QueueSpec {
             attributes["FifoQueue"] = "true".into();
         }
         if let Some((queue, count)) = self.dead_letters {
-            let arn = format!("arn:aws:sqs:us-east-1:000000000000:{}", QUEUES[queue].name);
-            let policy = json!({ "deadLetterTargetArn": arn, "maxReceiveCount": count });
-            attributes["RedrivePolicy"] = policy.to_string().into();
+            attributes["RedrivePolicy"] = redrive_policy(QUEUES[queue].name, count);
         }
         attributes
     }
 }
 
+fn redrive_policy(target: &str, count: u32) -> Value {
+    let arn = format!("arn:aws:sqs:us-east-1:000000000000:{target}");
+    let policy = json!({ "deadLetterTargetArn": arn, "maxReceiveCount": count });
+    policy.to_string().into()
+}
+
 /// Makes the queues, as often as it takes.
 pub(crate) fn create_queues(shared: &Shared) -> Result<()> {
     let mut client = Client::new(shared, u32::MAX, 0);
-    for queue in QUEUES {
-        let input = json!({ "QueueName": queue.name, "Attributes": queue.attributes() });
-        wait_for(queue.name, LIMIT, || {
+    let mut queues = QUEUES.map(|queue| (queue.name, queue.attributes())).to_vec();
+    queues.push((jobs::DEAD_LETTER_QUEUE, json!({})));
+    for (name, has_dead_letters) in jobs::QUEUES {
+        let mut attributes = queue(name, None).attributes();
+        if has_dead_letters {
+            attributes["RedrivePolicy"] = redrive_policy(jobs::DEAD_LETTER_QUEUE, jobs::MAX_ATTEMPTS.into());
+        }
+        queues.push((name, attributes));
+    }
+    for (name, attributes) in queues {
+        let input = json!({ "QueueName": name, "Attributes": attributes });
+        wait_for(name, LIMIT, || {
             let node = client.draw_node();
             Ok(client.ask(node, "CreateQueue", &input).and_then(Result::ok))
         })?;
@@ -468,7 +481,7 @@ fn noted(body: &str, attribute: &str) -> String {
     format!("{start}: {bytes} bytes, {:016x}", hasher.finish())
 }
 
-fn text(value: &Value) -> String {
+pub(crate) fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 

@@ -6,6 +6,7 @@
 
 mod clients;
 mod drain;
+mod jobs;
 mod nodes;
 mod phases;
 mod proxy;
@@ -43,7 +44,7 @@ pub struct Plan {
     pub seed: u64,
     /// Phases are gone through until so much time has passed, each at least once.
     pub time: Duration,
-    /// Clients that send, and as many that receive.
+    /// Clients that send; as many receive, and as many work on jobs.
     pub clients: u32,
 }
 
@@ -114,6 +115,7 @@ pub fn run(plan: Plan) -> Result<Outcome> {
             let seed = plan.seed.wrapping_mul(1_000).wrapping_add(u64::from(number) * 2);
             scope.spawn(move || clients::produce(shared, 2 * number, seed));
             scope.spawn(move || clients::consume(shared, 2 * number + 1, seed + 1));
+            scope.spawn(move || jobs::work(shared, 2 * plan.clients + number, !seed));
         }
         let broken = phases::run(nodes, &shared, plan);
         shared.is_over.store(true, Ordering::Release);
@@ -123,7 +125,9 @@ pub fn run(plan: Plan) -> Result<Outcome> {
         shared.network.heal();
         nodes.wait_for_all()?;
         nodes.leader()?;
-        drain::drain(&shared, 2 * plan.clients)
+        let from = drain::drain(&shared, 3 * plan.clients)?;
+        jobs::drain(&shared, 3 * plan.clients)?;
+        Ok(from)
     });
     let (drained_from_micros, error) = match drained {
         Ok(from) => (Some(from), None),
@@ -133,6 +137,7 @@ pub fn run(plan: Plan) -> Result<Outcome> {
     let history = History {
         queues: QUEUES.iter().map(|queue| queue.recorded()).collect(),
         operations,
+        job_operations: shared.recorder.job_operations(),
         faults,
         drained_from_micros,
         straggle_micros: micros(STRAGGLE),

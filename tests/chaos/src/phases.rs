@@ -11,7 +11,7 @@ use crate::nodes::{LIMIT, Nodes};
 use crate::{NODES, Plan, Shared};
 
 /// What has to have happened for a run to mean anything.
-pub(crate) const REQUIRED: [(&str, u64); 18] = [
+pub(crate) const REQUIRED: [(&str, u64); 26] = [
     (coverage::SENT, 300),
     (coverage::RECEIVED, 300),
     (coverage::DELETED, 200),
@@ -20,6 +20,14 @@ pub(crate) const REQUIRED: [(&str, u64); 18] = [
     (coverage::DEDUPLICATED, 5),
     (coverage::CHANGED, 5),
     (coverage::ORDERED, 20),
+    (coverage::JOB_SUBMITTED, 50),
+    (coverage::JOB_RESUBMITTED, 5),
+    (coverage::JOB_SUCCEEDED, 20),
+    (coverage::JOB_RECLAIMED, 10),
+    (coverage::JOB_LEASE_LOST, 3),
+    (coverage::JOB_QUARANTINED, 5),
+    (coverage::JOB_REPLAYED, 3),
+    (coverage::JOB_BULK_REPLAYED, 1),
     (KILLED, 4),
     (SUSPENDED, 2),
     (MINORITY, 1),

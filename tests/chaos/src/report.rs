@@ -67,7 +67,7 @@ impl fmt::Display for Outcome {
             f,
             "seed {}, {} operations",
             self.plan.seed,
-            self.history.operations.len()
+            self.history.operations.len() + self.history.job_operations.len()
         )?;
         for name in [KILLED, HANDED_OVER] {
             let seconds: Vec<_> = self

@@ -6,6 +6,7 @@
 
 mod clients;
 mod http;
+mod postgres;
 mod process;
 mod random;
 mod scratch;
@@ -17,6 +18,7 @@ mod stream;
 
 pub use clients::{Client, aws_cli, check_manifests, run_client, run_script};
 pub use http::{Connection, Reply};
+pub use postgres::Postgres;
 pub use process::{interrupt, run_to_end, wait_for, wait_for_end};
 pub use random::Random;
 pub use scratch::Scratch;

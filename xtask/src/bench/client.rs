@@ -76,7 +76,21 @@ impl Client {
     }
 
     fn call(&mut self, action: &str, input: &Value) -> Result<Value> {
-        self.stream.get_mut().write_all(&request(action, input)?)?;
+        self.exchange(action, &request(action, input)?)
+    }
+
+    /// Makes a call of the jobs API, such as `GET /jobs/exports`.
+    pub(super) fn rest(&mut self, call: &str, input: &Value) -> Result<Value> {
+        let body = input.to_string();
+        let request = format!(
+            "{call} HTTP/1.1\r\nhost: localhost\r\ncontent-length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        self.exchange(call, request.as_bytes())
+    }
+
+    fn exchange(&mut self, action: &str, request: &[u8]) -> Result<Value> {
+        self.stream.get_mut().write_all(request)?;
         let status = self.line()?;
         let mut length = 0;
         loop {
@@ -91,7 +105,7 @@ impl Client {
         let mut body = vec![0; length];
         self.stream.read_exact(&mut body)?;
         ensure!(
-            status.starts_with("HTTP/1.1 200"),
+            status.starts_with("HTTP/1.1 20"),
             "{action}: {status}: {}",
             String::from_utf8_lossy(&body)
         );

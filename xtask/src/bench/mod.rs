@@ -25,6 +25,7 @@ mod group_commit;
 mod hello;
 mod home;
 mod idle_queues;
+mod jobs;
 mod load;
 mod memory;
 mod metrics;
@@ -68,7 +69,7 @@ struct Binaries {
 
 type Section = fn(&Bench, &mut Report) -> Result<()>;
 
-const SECTIONS: [(&str, Section); 18] = [
+const SECTIONS: [(&str, Section); 20] = [
     ("micro-benchmarks", micro_benchmarks),
     ("start and idle", start::run),
     ("sends, 1 connection", |bench, report| {
@@ -91,6 +92,8 @@ const SECTIONS: [(&str, Section); 18] = [
     ("recovery", recovery::run),
     ("disk", disk::run),
     ("snapshots", snapshots::run),
+    ("jobs, rate", jobs::rate),
+    ("jobs, lists", jobs::lists),
     ("cluster", cluster::run),
     ("joining", cluster::join),
 ];

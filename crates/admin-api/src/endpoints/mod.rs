@@ -100,7 +100,7 @@ pub fn description() -> Value {
 pub fn router(api: AdminApi) -> Router {
     let description: Arc<str> = description().to_string().into();
     let describe = move || async move { json((StatusCode::OK, description.to_string())) };
-    let routes = TABLE.iter().fold(Router::new(), |routes, entry| {
+    let routes = TABLE.iter().fold(crate::jobs::routes(), |routes, entry| {
         routes.route(entry.path, (entry.route)())
     });
     routes
@@ -148,6 +148,8 @@ mod tests {
 The `holdfast` command line uses this API on the control port, and your programs can too. [openapi.json](openapi.json) describes every
 field; a server sends its own at `/api/v1/openapi.json`. Send `Authorization: Bearer` with `admin.token`, and `X-Holdfast-Actor` with a
 name for the audit log. With `--dev`, no token is needed.
+
+The [calls about jobs](jobs.md) are served here too, below `/api/v1/tenants/{tenant}`.
 
 | request | what it does |
 |---|---|

@@ -12,7 +12,7 @@ use types::{LogIndex, MessageId, QueueName, Sequence, Slot, WallTime, limits};
 use crate::contents::Held;
 use crate::forward::refusal::{error, put_error};
 use crate::forward::{VERSION, duration, kind as read_kind, optional, put_duration, put_optional, unknown};
-use crate::request::{QueueDescription, QueuePage, Reply, Taken};
+use crate::request::{QueueDescription, QueuePage, Reply, Submitted, Taken};
 use crate::share::Pool;
 
 mod kind {
@@ -33,9 +33,11 @@ mod kind {
     /// From [`RIGHTS_LEVEL`](super::RIGHTS_LEVEL) on.
     pub(super) const RECEIVED_AFTER: u8 = 15;
     pub(super) const THROTTLED: u8 = 16;
-    /// These two from [`JOBS_LEVEL`](queue_core::JOBS_LEVEL) on.
+    /// These four from [`JOBS_LEVEL`](queue_core::JOBS_LEVEL) on.
     pub(super) const CLAIMED: u8 = 17;
     pub(super) const JOB: u8 = 18;
+    pub(super) const SUBMITTED: u8 = 19;
+    pub(super) const JOBS: u8 = 20;
     /// Never decoded: what a node shows of itself.
     pub(super) const NONE: u8 = 0;
 }
@@ -47,6 +49,8 @@ fn kind_of(reply: &Reply) -> u8 {
     match reply {
         Reply::ReceivedAfter { taken, .. } if are_claimed(taken) => kind::CLAIMED,
         Reply::Job(_) => kind::JOB,
+        Reply::Submitted(_) => kind::SUBMITTED,
+        Reply::Jobs(_) => kind::JOBS,
         Reply::Done => kind::DONE,
         Reply::Enqueued(_) => kind::ENQUEUED,
         Reply::Received(_) => kind::RECEIVED,
@@ -56,7 +60,7 @@ fn kind_of(reply: &Reply) -> u8 {
         Reply::Tasks(_) => kind::TASKS,
         Reply::Page(_) => kind::PAGE,
         Reply::Description(_) => kind::DESCRIPTION,
-        Reply::Queues(_) | Reply::State(_) => kind::NONE,
+        Reply::Queues(_) | Reply::State(_) | Reply::Picture(_) => kind::NONE,
         Reply::Refused(_) => kind::REFUSED,
         Reply::Unknown => kind::UNKNOWN,
         Reply::NotTaken => kind::NOT_TAKEN,
@@ -103,6 +107,13 @@ pub fn encode_reply(reply: &Reply) -> Vec<u8> {
         Reply::Entries(results) => put_results(out, results, |_, ()| {}),
         Reply::Moved(moved) => put_u64(out, *moved),
         Reply::Job(answer) => put_postcard(out, answer),
+        Reply::Jobs(summary) => put_postcard(out, summary),
+        Reply::Submitted(all) => {
+            let (results, jobs): (Vec<_>, Vec<_>) =
+                all.iter().map(|one| (one.result.clone(), &one.job)).unzip();
+            put_results(out, &results, put_enqueued);
+            put_postcard(out, &jobs);
+        }
         Reply::LastEntry(index) => put_u64(out, index.0),
         Reply::Tasks(tasks) => put_postcard(out, tasks),
         Reply::Page(page) => {
@@ -120,7 +131,8 @@ pub fn encode_reply(reply: &Reply) -> Vec<u8> {
         | Reply::NotTaken
         | Reply::NoRoom
         | Reply::Queues(_)
-        | Reply::State(_) => {}
+        | Reply::State(_)
+        | Reply::Picture(_) => {}
     }
     bytes
 }
@@ -142,6 +154,18 @@ pub fn decode_reply(bytes: &[u8]) -> Result<Reply, DecodeError> {
             taken: claimed(&mut decoder)?,
         },
         kind::JOB => Reply::Job(postcard(&mut decoder)?),
+        kind::JOBS => Reply::Jobs(postcard(&mut decoder)?),
+        kind::SUBMITTED => {
+            let results = results(&mut decoder, enqueued)?;
+            let jobs: Vec<_> = postcard(&mut decoder)?;
+            Reply::Submitted(
+                results
+                    .into_iter()
+                    .zip(jobs)
+                    .map(|(result, job)| Submitted { result, job })
+                    .collect(),
+            )
+        }
         kind::ENTRIES => Reply::Entries(results(&mut decoder, |_| Ok(()))?),
         kind::MOVED => Reply::Moved(decoder.u64()?),
         kind::LAST_ENTRY => Reply::LastEntry(LogIndex(decoder.u64()?)),

@@ -30,9 +30,10 @@ mod kind {
     pub(super) const UNDELIVERED: u8 = 25;
     /// From [`CONFIRMED_LEVEL`](super::CONFIRMED_LEVEL) on.
     pub(super) const DELIVERED: u8 = 26;
-    /// These two from [`JOBS_LEVEL`](queue_core::JOBS_LEVEL) on.
+    /// These three from [`JOBS_LEVEL`](queue_core::JOBS_LEVEL) on.
     pub(super) const CLAIM: u8 = 27;
     pub(super) const FIND_JOB: u8 = 28;
+    pub(super) const COUNT_JOBS: u8 = 29;
     /// Added to the kind of a command in an entry, for those that have none of their own here.
     pub(super) const COMMAND: u8 = 128;
     /// Never decoded: what a node keeps to itself.
@@ -114,6 +115,7 @@ fn kind_of(request: &Request) -> u8 {
         Request::Read(Read::ListMoveTasks { .. }) => kind::LIST_MOVE_TASKS,
         Request::Read(Read::ListDeadLetterSources { .. }) => kind::LIST_DEAD_LETTER_SOURCES,
         Request::Read(Read::Job { .. }) => kind::FIND_JOB,
+        Request::Read(Read::Jobs { .. }) => kind::COUNT_JOBS,
         Request::Read(Read::LastEntry) => kind::LAST_ENTRY,
         Request::Read(Read::Settle) => kind::SETTLE,
         Request::FollowClock { .. }
@@ -162,7 +164,8 @@ pub fn decode_request(bytes: &[u8]) -> Result<Request, DecodeError> {
         kind::FIND_QUEUE..=kind::LIST_DEAD_LETTER_SOURCES
         | kind::LAST_ENTRY
         | kind::SETTLE
-        | kind::FIND_JOB => Request::Read(read(kind, &mut decoder)?),
+        | kind::FIND_JOB
+        | kind::COUNT_JOBS => Request::Read(read(kind, &mut decoder)?),
         _ => change(kind, &mut decoder)?,
     };
     decoder.finish()?;
@@ -191,7 +194,7 @@ fn change(kind: u8, decoder: &mut Decoder<'_>) -> Result<Request, DecodeError> {
 
 fn put_read(out: &mut Vec<u8>, read: &Read) {
     match read {
-        Read::FindQueue { key } | Read::DescribeQueue { key } => put_postcard(out, key),
+        Read::FindQueue { key } | Read::DescribeQueue { key } | Read::Jobs { key } => put_postcard(out, key),
         Read::ListQueues {
             tenant,
             prefix,
@@ -245,6 +248,9 @@ fn read(kind: u8, decoder: &mut Decoder<'_>) -> Result<Read, DecodeError> {
             let (key, id) = postcard(decoder)?;
             Read::Job { key, id }
         }
+        kind::COUNT_JOBS => Read::Jobs {
+            key: postcard(decoder)?,
+        },
         kind::LAST_ENTRY => Read::LastEntry,
         kind::SETTLE => Read::Settle,
         _ => return Err(unknown(kind)),

@@ -9,7 +9,7 @@ use broker::{
     Held, Pool, QueueDescription, QueuePage, Read, Receive, Reply, Request, Taken, WaiterId, decode_reply,
     decode_request, encode_reply, encode_request,
 };
-use job_core::{Job, Moment, NewJob, Refused, Spec, Word};
+use job_core::{Refused, Word};
 use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
@@ -21,10 +21,10 @@ use queue_core::{
     WorkStep,
 };
 use types::{
-    LeaseToken, LogIndex, MessageId, QueueId, QueueKey, QueueName, Sequence, Slot, TenantId, Timestamp,
-    WallTime,
+    LeaseToken, LogIndex, MessageId, QueueId, QueueKey, QueueName, Sequence, Slot, TenantId, WallTime,
 };
 
+use crate::jobs::{job, summary};
 use crate::node::Node;
 use crate::requests::{create, create_source, key};
 
@@ -601,6 +601,7 @@ fn requests() -> Vec<(&'static str, Request)> {
             },
         ),
         ("claim", Request::Receive(claim)),
+        ("count-jobs", Request::Read(Read::Jobs { key: key("q") })),
         (
             "find-job",
             Request::Read(Read::Job {
@@ -619,28 +620,6 @@ fn requests() -> Vec<(&'static str, Request)> {
             }),
         ),
     ]
-}
-
-pub(crate) fn job() -> Job {
-    let now = Moment {
-        at: Timestamp::from_millis(1_000),
-        wall: WallTime::from_millis(2_000),
-    };
-    let spec = Spec {
-        id: "job-1".parse().unwrap(),
-        kind: Some(Word::known("export")),
-        payload_version: 3,
-        digest: [5; 8],
-        run_at: None,
-    };
-    let new = NewJob {
-        spec,
-        source: None,
-        created: None,
-        max_attempts: None,
-        is_replay: false,
-    };
-    Job::new(new, 10, now)
 }
 
 /// One reply of each kind, by its name.
@@ -741,6 +720,14 @@ fn replies() -> Vec<(&'static str, Reply)> {
             },
         ),
         ("job", Reply::Job(Box::new(answer))),
+        (
+            "submitted",
+            Reply::Submitted(vec![broker::Submitted {
+                result: Ok(enqueued),
+                job: Some(job()),
+            }]),
+        ),
+        ("jobs", Reply::Jobs(Box::new((LogIndex(8), summary())))),
     ]
 }
 

@@ -30,9 +30,9 @@ mod failing;
 mod forwarded;
 #[cfg(test)]
 mod golden;
+mod jobs;
 #[cfg(test)]
 mod leading;
-mod longest_job;
 #[cfg(test)]
 mod node;
 #[cfg(test)]

@@ -511,7 +511,7 @@ async fn jobs_that_ended_are_forgotten_when_memory_is_short(driver: Driver) {
             source: None,
             created: None,
             max_attempts: None,
-            is_replay: false,
+            via: job_core::Via::Message,
         }));
         let sent = served.broker.enqueue(key("q"), vec![entry]).await?;
         Ok(sent[0].as_ref().unwrap().slot.is_some())

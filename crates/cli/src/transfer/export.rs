@@ -32,7 +32,7 @@ struct Archive {
 pub(super) fn run(arguments: &Export) -> Result<Ended, Failure> {
     let Export { to, delete, .. } = arguments;
     let mut sender = Sender::new(&arguments.common)?;
-    let queue = sender.queue(&arguments.queue)?;
+    let queue = sender.source(&arguments.queue)?;
     if queue.is_fifo && !delete {
         return Err(Failure::new(
             Kind::Usage,

@@ -49,7 +49,7 @@ struct Route<'a> {
 
 pub(super) fn run(arguments: &Move) -> Result<Ended, Failure> {
     let mut sender = Sender::new(&arguments.common)?;
-    let source = sender.queue(&arguments.source)?;
+    let source = sender.source(&arguments.source)?;
     let target = sender.queue(&arguments.destination)?;
     if source.url == target.url {
         return Err(Failure::new(

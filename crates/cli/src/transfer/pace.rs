@@ -46,7 +46,7 @@ impl Pace {
 pub(crate) fn rate(text: &str) -> Result<u64, String> {
     let number = text.strip_suffix("/s").unwrap_or(text);
     let rate = number.parse().ok().filter(|rate| (1..=1_000_000).contains(rate));
-    rate.ok_or_else(|| "must be a number of messages per second, such as 200/s".to_owned())
+    rate.ok_or_else(|| "must be a number per second, such as 200/s".to_owned())
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use client::Action;
+use client::{Action, Method};
 use serde_json::{Value, json};
 
 use super::outgoing::{Outgoing, with_ids};
@@ -82,6 +82,29 @@ impl Sender {
                 done => return done,
             }
         }
+    }
+
+    /// Looks at a queue to receive from, and refuses one with jobs: each would lose an attempt, or succeed without having run.
+    pub(super) fn source(&mut self, name: &str) -> Result<Queue, Failure> {
+        let queue = self.queue(name)?;
+        let counts = match self.session.rest(Method::Get, &format!("/jobs/{name}?max=1")) {
+            Ok(mut page) => page["counts"].take(),
+            Err(failure) if failure.kind == Kind::Unavailable => return Err(failure),
+            // Other SQS servers, and earlier versions, have no jobs.
+            Err(_) => Value::Null,
+        };
+        if ["queued", "running", "waiting"]
+            .iter()
+            .any(|state| counts[state].as_u64() > Some(0))
+        {
+            return Err(Failure::new(
+                Kind::Precondition,
+                format!("queue {name} has background jobs that have not ended"),
+                "receiving a job counts as an attempt, and deleting it as its success",
+                format!("let them finish, or cancel them; to read them: holdfast peek {name} --reveal"),
+            ));
+        }
+        Ok(queue)
     }
 
     /// Looks at a queue.

@@ -5,6 +5,7 @@ mod player;
 
 use std::collections::BTreeSet;
 
+use history::coverage;
 use player::{Verdict, play};
 
 /// Seeds of one test; a machine may end what takes minutes.
@@ -14,39 +15,55 @@ const SEEDS_PER_BUG: u64 = 12;
 /// Runs in a hundred that must have met enough to prove something.
 const PASSES_PERCENT: usize = 80;
 
-fn keep_their_promises(part: u64) {
-    let first = part * SEEDS_PER_TEST + 1;
-    let mut verdicts = Vec::new();
+/// Plays seeds from this one on, and returns what they printed.
+fn keep_their_promises(first: u64) -> String {
+    let (mut verdicts, mut output) = (Vec::new(), String::new());
     for seed in first..first + SEEDS_PER_TEST {
         let run = play(&[&seed.to_string()]);
         assert_ne!(run.verdict, Verdict::Fail, "seed {seed}:\n{}", run.output);
         verdicts.push(run.verdict);
+        output.push_str(&run.output);
     }
     let passes = verdicts
         .iter()
         .filter(|verdict| **verdict == Verdict::Pass)
         .count();
     assert!(passes * 100 >= verdicts.len() * PASSES_PERCENT, "{verdicts:?}");
+    output
 }
 
 #[test]
 fn seeds_1_to_40_keep_every_promise() {
-    keep_their_promises(0);
-}
-
-#[test]
-fn seeds_41_to_80_keep_every_promise() {
     keep_their_promises(1);
 }
 
 #[test]
-fn seeds_81_to_120_keep_every_promise() {
-    keep_their_promises(2);
+fn seeds_41_to_80_keep_every_promise() {
+    keep_their_promises(41);
 }
 
 #[test]
-fn seeds_121_to_160_keep_every_promise() {
-    keep_their_promises(3);
+fn seeds_81_to_120_keep_every_promise() {
+    keep_their_promises(81);
+}
+
+#[test]
+fn forty_seeds_with_jobs_keep_every_promise() {
+    let output = keep_their_promises(1_000_000);
+    // One seed may be too short for these.
+    for name in [
+        coverage::JOB_RESUBMITTED,
+        coverage::JOB_LEASE_LOST,
+        coverage::JOB_QUARANTINED,
+        coverage::JOB_REPLAYED,
+        coverage::JOB_BULK_REPLAYED,
+    ] {
+        let counts = output
+            .split(", ")
+            .filter_map(|count| count.strip_prefix(name)?.trim().parse::<u64>().ok());
+        let count: u64 = counts.sum();
+        assert!(count >= SEEDS_PER_TEST / 2, "{name}: {count}");
+    }
 }
 
 #[test]
@@ -64,7 +81,7 @@ fn seeds_that_found_something_find_nothing_any_more() {
 
 #[test]
 fn the_same_seed_twice_is_the_same_run() {
-    for seed in ["1", "2", "3", "5", "8"] {
+    for seed in ["1", "2", "3", "5", "1000000"] {
         let (first, second) = (play(&[seed]), play(&[seed]));
         assert_eq!(first.output, second.output, "seed {seed}");
         assert!(first.output.contains(" hash "), "{}", first.output);

@@ -7,6 +7,7 @@ mod coverage;
 mod dead_letters;
 mod deduplication;
 mod index;
+mod jobs;
 mod leases;
 mod losses;
 mod messages;
@@ -30,7 +31,8 @@ pub fn check(history: &History, required: &[(&str, u64)]) -> Report {
     purges::check(&index, &mut violations);
     deduplication::check(&index, &mut violations);
     order::check(&index, &mut violations);
-    let coverage = coverage::count(&index);
+    let mut coverage = coverage::count(&index);
+    jobs::check(history, &mut violations, &mut coverage);
     let missing: Vec<Missing> = required
         .iter()
         .map(|(name, required)| Missing {

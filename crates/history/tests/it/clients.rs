@@ -86,6 +86,7 @@ pub(crate) fn play(seed: u64, bug: Option<Bug>) -> History {
     world.drain(drained_from);
     let (operations, faults) = world.recorder.take();
     History {
+        job_operations: Vec::new(),
         queues: queues(),
         operations,
         faults,

@@ -1,8 +1,6 @@
 //! Ledgers against plain vectors of jobs.
 
-use std::collections::BTreeSet;
-
-use job_core::{Home, Job, Ledger, Row, State};
+use job_core::{Home, Job, Ledger, Row, Search, State};
 use proptest::prelude::*;
 use types::{QueueId, Slot, Timestamp};
 
@@ -114,11 +112,7 @@ impl Known {
             }
             Step::ForgetEnded { seconds } => {
                 let before = (second as u64).saturating_sub(seconds);
-                ledger.forget_ended(
-                    Timestamp::from_millis(before * 1_000),
-                    u32::MAX,
-                    &mut BTreeSet::new(),
-                );
+                ledger.forget_ended(Timestamp::from_millis(before * 1_000), u32::MAX);
                 self.jobs
                     .retain(|(.., ended)| ended.is_none_or(|ended| ended >= before));
             }
@@ -142,10 +136,28 @@ impl Known {
         for queue in 0..3 {
             let home = self.home(queue);
             let of_queue = || self.jobs.iter().filter(|(of, ..)| *of == home);
-            assert_eq!(ledger.of(home).count(), of_queue().count());
+            let search = Search {
+                prefix: "job-1".to_owned(),
+                after: "job-10".to_owned(),
+                ..Search::default()
+            };
+            let mut expected: Vec<_> = of_queue().map(|(_, job, ..)| job.clone()).collect();
+            expected.retain(|job| job.spec.id.starts_with("job-1") && &*job.spec.id > "job-10");
+            expected.sort_by_key(|job| job.spec.id.clone());
+            expected.truncate(3);
+            assert_eq!(ledger.picture().list(home, &search, 3), expected);
             for (state, count) in State::ALL.into_iter().zip(ledger.counts(home)) {
                 let in_state = of_queue().filter(|(_, job, ..)| job.state == state);
                 assert_eq!(count, in_state.count() as u64, "{state:?}");
+                let search = Search {
+                    state: Some(state),
+                    ..Search::default()
+                };
+                assert_eq!(
+                    count,
+                    ledger.picture().list(home, &search, 100).len() as u64,
+                    "{state:?}"
+                );
             }
         }
     }

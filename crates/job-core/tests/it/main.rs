@@ -29,7 +29,7 @@ pub(crate) fn new_job(id: &str) -> NewJob {
         source: None,
         created: None,
         max_attempts: None,
-        is_replay: false,
+        via: job_core::Via::Message,
     }
 }
 
@@ -112,7 +112,7 @@ fn a_delivery_that_did_not_arrive_leaves_no_trace_and_a_job_that_nobody_has_can_
     job.deliver(true, None, moment(1)).unwrap();
     job.cancel(false, moment(2)).unwrap();
     assert_eq!(job.undeliver(moment(3)), Ok(Verdict::Remove));
-    let kinds: Vec<_> = job.events.iter().map(|event| event.kind).collect();
+    let kinds: Vec<_> = job.timeline().iter().map(|event| event.kind).collect();
     let expected = [
         EventKind::Created,
         EventKind::Enqueued,

@@ -1,17 +1,15 @@
 //! DeleteQueue: the queue and its name go at once, the slots of its messages are reclaimed bit by bit.
 
-use job_core::Home;
 use types::{QueueId, limits};
 
 use crate::{Effect, Outcome, Partition, QueueError};
 
 pub(super) fn apply(partition: &mut Partition, id: QueueId) -> Result<Outcome, QueueError> {
     partition.unlist_source(id);
-    let mut queue = partition.queues.remove(&id).ok_or(QueueError::NoSuchQueue)?;
-    partition.jobs.forget_queue(Home {
-        queue: id,
-        generation: queue.record.generation,
-    });
+    partition.queue(id).ok_or(QueueError::NoSuchQueue)?;
+    partition.jobs.forget_queue(partition.home(id));
+    partition.recount_jobs(id);
+    let mut queue = partition.queues.remove(&id).expect("it was found above");
     let counters = partition.accounts.clear(&mut queue);
     partition.accounts.remove_queue(&queue);
     partition.garbage += counters.total();

@@ -21,12 +21,16 @@ pub(super) fn apply(
 ) -> Result<Outcome, QueueError> {
     let clock = partition.clock;
     let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
-    // More than are added, so that a memory that has grown shrinks again.
-    queue.deduplication.forget(clock, FORGET_MAX);
-    partition.accounts.recount_ids(queue);
+    let is_fifo = queue.is_fifo();
+    if is_fifo {
+        // More than are added, so that a memory that has grown shrinks again.
+        queue.deduplication.forget(clock, FORGET_MAX);
+        partition.accounts.recount_ids(queue);
+    }
     // What comes after a message that is refused must not overtake it when its sender tries again.
     let max_bytes = queue.attributes().maximum_message_bytes;
-    let is_whole = queue.is_fifo() && partition.level >= CHANGED_RULES_LEVEL;
+    let is_whole =
+        is_fifo && partition.level >= CHANGED_RULES_LEVEL && !entries.iter().any(EnqueueEntry::is_job_call);
     if is_whole && entries.iter().any(|entry| entry.size_bytes > max_bytes) {
         return Err(QueueError::MessageTooLong { max_bytes });
     }
@@ -34,16 +38,21 @@ pub(super) fn apply(
         return Err(QueueError::JobConflict);
     }
     let queue = &partition.queues[&id];
-    let mut keys = Vec::with_capacity(entries.len());
+    // Stays empty, and allocates nothing, for a standard queue.
+    let mut keys = Vec::new();
     for entry in entries {
-        keys.push(check(queue, entry)?);
+        let key = check(queue, entry)?;
+        if is_fifo {
+            keys.push(key);
+        }
     }
-    check_quotas(partition, id, entries, &keys)?;
+    let keys = keys.iter().copied().chain(std::iter::repeat(None));
+    check_quotas(partition, id, entries, keys.clone())?;
     let mut results = Vec::with_capacity(entries.len());
     for (ordinal, (entry, key)) in (context.ordinal..).zip(entries.iter().zip(keys)) {
         results.push(add(partition, Context { ordinal, ..context }, id, entry, key));
     }
-    if let Some(queue) = partition.queues.get_mut(&id) {
+    if is_fifo && let Some(queue) = partition.queues.get_mut(&id) {
         partition.accounts.recount_ids(queue);
     }
     Ok(Outcome::Enqueued(results))
@@ -67,14 +76,14 @@ fn check_quotas(
     partition: &Partition,
     id: QueueId,
     entries: &[EnqueueEntry],
-    keys: &[Option<Key>],
+    keys: impl Iterator<Item = Option<Key>>,
 ) -> Result<(), QueueError> {
     let (queue, accounts) = (&partition.queues[&id], &partition.accounts);
     let tenant = queue.key().tenant;
     if accounts.room(tenant, Quota::Messages).is_none() && accounts.room(tenant, Quota::Bytes).is_none() {
         return Ok(());
     }
-    let is_new = |(entry, key): &(&EnqueueEntry, &Option<Key>)| {
+    let is_new = |(entry, key): &(&EnqueueEntry, Option<Key>)| {
         key.is_none_or(|key| queue.deduplication.find(&key, partition.clock).is_none())
             && !partition.is_known_job(id, entry)
     };
@@ -142,7 +151,7 @@ fn add(
         queue.totals.deduplicated += 1;
         return Ok(repeated);
     }
-    let delay_seconds = queue.delay_of(entry);
+    let delay_seconds = delay(queue, entry, context);
     let sequence = queue.take_sequence();
     queue.totals.sent += 1;
     if let Some(key) = key {
@@ -179,4 +188,16 @@ fn add(
         sequence,
         slot: Some(slot),
     })
+}
+
+/// Returns the seconds until a new message can be received.
+fn delay(queue: &Queue, entry: &EnqueueEntry, context: Context) -> u32 {
+    match entry.job.as_ref().and_then(|job| job.spec.run_at) {
+        // By the clock of the leader, not of the node that took the request.
+        Some(run_at) if !queue.is_fifo() => {
+            let millis = run_at.as_millis().saturating_sub(context.wall.as_millis());
+            u32::try_from(millis.div_ceil(1_000)).unwrap_or(u32::MAX)
+        }
+        Some(_) | None => queue.delay_of(entry),
+    }
 }

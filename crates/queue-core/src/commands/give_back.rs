@@ -1,5 +1,6 @@
 //! GiveBack: undoes receives whose answer did not reach its client. Withhold: does not count those that cannot be shown.
 
+use job_core::State;
 use types::{LeaseToken, QueueId, Slot, WallTime};
 
 use crate::agreement::BOUNDED_LEVEL;
@@ -53,7 +54,10 @@ fn give_back(partition: &mut Partition, is_fifo: bool, handle: &Handle) {
 /// that was to stop.
 fn uncount(partition: &mut Partition, handle: &Handle) -> Option<Slot> {
     let slot = partition.resolve(handle)?;
-    if partition.slab.history(slot).token != handle.token {
+    let has_arrived = partition
+        .job_in_hand(slot)
+        .is_some_and(|job| job.is_confirmed || job.state == State::Waiting);
+    if has_arrived || partition.slab.history(slot).token != handle.token {
         return None;
     }
     let history = partition.slab.history_mut(slot);

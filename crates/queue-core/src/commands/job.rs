@@ -14,9 +14,6 @@ use crate::{Context, Handle, Outcome, Partition, QueueError};
 /// How long a message is held back that is no job, and whose worker says nothing of a time.
 const RETRY_SECONDS: u32 = 5;
 
-/// Jobs that one command forgets at most.
-const FORGET_MAX: u32 = 1_000;
-
 pub(super) fn apply(
     partition: &mut Partition,
     context: Context,
@@ -35,7 +32,7 @@ pub(super) fn apply(
 
 /// Forgets some jobs that ended before this time.
 pub(super) fn forget(partition: &mut Partition, before: Timestamp) -> Outcome {
-    partition.forget_jobs_before(before, FORGET_MAX);
+    partition.forget_jobs_before(before);
     Outcome::Done
 }
 
@@ -79,19 +76,22 @@ fn work(
     let slot = partition.resolve(handle);
     let here = slot.and_then(|slot| Some((slot, partition.job_at_home(slot)?)));
     let Some((slot, row)) = here else {
-        if let Some(slot) = slot {
-            return work_on_message(partition, context, queue, slot, handle, step);
-        }
-        let row = partition.known_job(queue, id).ok_or(QueueError::NoSuchJob)?;
-        return Ok(late(partition, row, handle));
+        return match (slot, partition.known_job(queue, id)) {
+            (Some(slot), None) => work_on_message(partition, context, queue, slot, handle, step),
+            (Some(_), Some(_)) => Err(QueueError::ForeignReceipt),
+            (None, Some(row)) => Ok(late(partition, row, handle, step)),
+            (None, None) => Err(QueueError::NoSuchJob),
+        };
     };
     if partition.jobs.read(row).job.spec.id != *id {
         return Err(QueueError::ForeignReceipt);
     }
     let is_over =
         partition.queues[&queue].is_fifo() && partition.slab.header(slot).delivery != Delivery::InFlight;
-    if is_over || !partition.has_job(slot, row, handle) {
-        return Ok(late(partition, row, handle));
+    // A job that is to run again at once keeps the token of its last lease.
+    let is_settled = partition.jobs.state(row) == State::Waiting;
+    if is_over || is_settled || !partition.has_job(slot, row, handle) {
+        return Ok(late(partition, row, handle, step));
     }
     let lease = Lease::from(handle.token);
     let result = partition.change_job(row, |job, now| match step {
@@ -134,12 +134,17 @@ fn settled(
     Ok(verdict)
 }
 
-/// Answers a worker whose lease is over. If it had the last word, it says it again, and hears what came of it.
-fn late(partition: &mut Partition, row: RowId, handle: &Handle) -> JobAnswer {
-    let lease = Lease::from(handle.token);
-    let is_repeated = partition.jobs.read(row).job.is_settled_by(lease);
+/// Answers a worker whose lease is over. The call that ended its attempt may be repeated, and gets the job as it is now.
+fn late(partition: &mut Partition, row: RowId, handle: &Handle, step: &WorkStep) -> JobAnswer {
+    let job = partition.jobs.read(row).job;
+    let fits = match step {
+        WorkStep::Succeed(_) => job.state == State::Succeeded,
+        WorkStep::Fail { .. } | WorkStep::Snooze { .. } => job.state != State::Succeeded,
+        WorkStep::Heartbeat { .. } | WorkStep::SetResult(_) => false,
+    };
+    let is_repeated = fits && job.is_settled_by(Lease::from(handle.token));
     if !is_repeated {
-        partition.jobs.change(row, partition.clock, Job::reject);
+        partition.update_job(row, |job, _| job.reject());
     }
     let result = if is_repeated {
         Ok(())
@@ -212,7 +217,7 @@ fn count_deleted(partition: &mut Partition, queue: QueueId) {
 
 impl Partition {
     /// Returns a job of a queue. If its quarantine was purged a moment ago, it is given up first.
-    fn known_job(&mut self, queue: QueueId, id: &str) -> Option<RowId> {
+    pub(crate) fn known_job(&mut self, queue: QueueId, id: &str) -> Option<RowId> {
         let row = self.jobs.find(self.home(queue), id)?;
         if let Some(slot) = self.jobs.read(row).slot
             && !self.is_live(slot)
@@ -228,8 +233,8 @@ impl Partition {
         row: RowId,
         event: impl FnOnce(&mut Job, job_core::Moment) -> Result<Verdict, Refused>,
     ) -> Result<(), Refused> {
-        let (now, slot) = (self.moment(), self.jobs.read(row).slot);
-        let verdict = self.jobs.change(row, now.at, |job| event(job, now))?;
+        let slot = self.jobs.read(row).slot;
+        let verdict = self.update_job(row, event)?;
         slot.into_iter().for_each(|slot| self.obey(slot, verdict));
         Ok(())
     }

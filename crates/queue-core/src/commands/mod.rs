@@ -12,6 +12,7 @@ mod move_task;
 mod operate;
 mod purge_queue;
 mod receive;
+mod replay_jobs;
 mod set_queue_attributes;
 mod tags;
 
@@ -31,15 +32,8 @@ pub(crate) fn apply(
             key,
             attributes,
             tags,
-            deleted_name_wait_seconds,
-        } => create_queue::apply(
-            partition,
-            context,
-            key,
-            attributes,
-            tags,
-            *deleted_name_wait_seconds,
-        ),
+            deleted_name_wait_seconds: wait,
+        } => create_queue::apply(partition, context, key, attributes, tags, *wait),
         Command::DeleteQueue { queue } => delete_queue::apply(partition, *queue),
         Command::SetQueueAttributes { queue, attributes } => {
             set_queue_attributes::apply(partition, context, *queue, attributes)
@@ -86,6 +80,7 @@ pub(crate) fn apply(
         Command::RaiseLevel { level } => Ok(partition.raise_level(*level, context.index)),
         Command::Operate(change) => operate::apply(partition, context, change),
         Command::Job { queue, call } => job::apply(partition, context, *queue, call),
+        Command::ReplayJobs { queue, plan } => replay_jobs::apply(partition, *queue, plan.as_deref()),
         Command::ForgetJobs { before } => Ok(job::forget(partition, *before)),
         // For the second the owner takes the state at this entry.
         Command::Tick | Command::Compare => Ok(Outcome::Done),

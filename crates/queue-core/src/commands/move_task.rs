@@ -17,7 +17,7 @@ pub(super) fn start(
     rate: Option<u32>,
 ) -> Result<Outcome, QueueError> {
     let queue = partition.queue(source).ok_or(QueueError::NoSuchQueue)?;
-    if partition.dead_letter_sources(queue.key()).next().is_none() {
+    if partition.dead_letter_sources(queue.key(), None).next().is_none() {
         return Err(QueueError::NotADeadLetterQueue);
     }
     if let Some(destination) = destination {

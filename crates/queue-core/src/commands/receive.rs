@@ -1,7 +1,7 @@
 //! Receive: takes the messages that are due, and dead-letters those that were received too often.
 
 use job_core::{Verdict, Word};
-use types::{QueueId, Slot};
+use types::{QueueId, Slot, limits};
 
 use crate::agreement::{BOUNDED_LEVEL, CHANGED_RULES_LEVEL};
 use crate::attempts::{Attempt, Key};
@@ -81,7 +81,7 @@ pub(super) fn apply(
         max,
         timeout,
         moves_left: MOVES_MAX,
-        taken: Vec::new(),
+        taken: Vec::with_capacity(max.min(limits::RECEIVE_MESSAGES_MAX as usize)),
         worker: request.worker,
     };
     take.run();
@@ -268,7 +268,14 @@ impl Take<'_> {
         {
             next = self.partition.next_in_group(slot);
             match self.step(slot, !slots.is_empty()) {
+                // A worker may run the jobs of a claim side by side, so it gets one of each group.
+                Step::Taken(slot) if self.worker.is_some() => {
+                    slots.push(slot);
+                    break;
+                }
                 Step::Taken(slot) => slots.push(slot),
+                // A job that is quarantined in its own queue holds up its group.
+                Step::Gone if self.partition.job_at_home(slot).is_some() => break,
                 Step::Gone => {}
                 Step::Enough => return true,
             }
@@ -286,7 +293,7 @@ impl Take<'_> {
             return Step::Gone;
         }
         // How often a job may be tried is its own matter.
-        match self.partition.may_run(slot) {
+        match header.is_job.then(|| self.partition.may_run(slot)).flatten() {
             // A job that may take its worker with it takes no neighbours.
             Some(true) if self.worker.is_some() && self.partition.is_claimed_alone(slot) => {
                 self.max = self.max.min(1);

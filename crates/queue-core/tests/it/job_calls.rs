@@ -2,12 +2,12 @@
 
 use job_core::{Checkpoint, Failure, FailureClass, Job, Refused, ResultRef, State, Word};
 use queue_core::{
-    Command, Delivery, Enqueued, Handle, JobAnswer, JobCall, JobStep, LEVEL, Outcome, QueueError, WorkStep,
+    Command, Delivery, Enqueued, Handle, JobAnswer, JobCall, JobStep, Outcome, QueueError, WorkStep,
 };
 use types::{LeaseToken, QueueId, Sequence, Slot, Timestamp};
 
 use crate::jobs::submission;
-use crate::node::{Node, counters, redrive};
+use crate::node::{Node, counters};
 use crate::runner::restored;
 
 struct Workers {
@@ -19,10 +19,7 @@ struct Workers {
 impl Workers {
     /// Makes a queue with a quarantine, and so many jobs in it.
     fn with_jobs(jobs: u8) -> Self {
-        let mut node = Node::new();
-        node.apply(&Command::RaiseLevel { level: LEVEL });
-        let dead = node.create(0, Vec::new());
-        let home = node.create(1, vec![redrive(0)]);
+        let (node, home, dead) = Node::for_jobs(false, true);
         let mut workers = Self { node, home, dead };
         for id in 0..jobs {
             workers.submit(id, 0, false).unwrap();
@@ -32,7 +29,11 @@ impl Workers {
 
     fn submit(&mut self, id: u8, payload: u8, is_replay: bool) -> Result<Enqueued, QueueError> {
         let mut entry = submission(id, payload);
-        entry.job.as_mut().unwrap().is_replay = is_replay;
+        entry.job.as_mut().unwrap().via = if is_replay {
+            job_core::Via::Replay
+        } else {
+            job_core::Via::Call
+        };
         let entries = vec![entry];
         match self
             .node
@@ -385,6 +386,23 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
         (
             "job-cancel",
             command(queue, 0, JobStep::Cancel { is_forced: true }),
+        ),
+        (
+            "replay-jobs",
+            Command::ReplayJobs {
+                queue,
+                plan: Some(Box::new(job_core::ReplayPlan {
+                    filter: job_core::Filter {
+                        code: Some(Word::known("boom")),
+                        kind: Some(Word::known("export")),
+                        payload_version: Some(3),
+                    },
+                    rate: Some(50),
+                    canary: 10,
+                    max: Some(400),
+                    expected: 399,
+                })),
+            },
         ),
         (
             "forget-jobs",

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use queue_core::attributes::RedrivePolicy;
 use queue_core::{
     Applied, AttributeChange, Command, Context, Counters, Deduplication, Delivery, EnqueueEntry, Handle,
-    Outcome, Partition, QueueError, TaskId, TaskStatus,
+    LEVEL, Outcome, Partition, QueueError, TaskId, TaskStatus,
 };
 use types::{LogIndex, MessageId, QueueId, Sequence, Timestamp, WallTime};
 
@@ -16,6 +16,7 @@ use crate::steps::key;
 pub(crate) struct Node {
     pub(crate) partition: Partition,
     pub(crate) at: u64,
+    pub(crate) wall: u64,
     index: u64,
 }
 
@@ -24,8 +25,22 @@ impl Node {
         Self {
             partition: Partition::default(),
             at: 1_000,
+            wall: 1_700_000_000_000,
             index: 0,
         }
+    }
+
+    /// Returns a node that takes jobs, with a queue for them and a second one, which may be its dead-letter queue.
+    pub(crate) fn for_jobs(is_fifo: bool, has_dead_letters: bool) -> (Self, QueueId, QueueId) {
+        let mut node = Self::new();
+        node.apply(&Command::RaiseLevel { level: LEVEL });
+        let first = if is_fifo { 2 } else { 0 };
+        let dead = node.create(first, Vec::new());
+        let home = node.create(
+            first + 1,
+            Vec::from_iter(has_dead_letters.then(|| redrive(first))),
+        );
+        (node, home, dead)
     }
 
     pub(crate) fn apply(&mut self, command: &Command) -> Applied {
@@ -37,7 +52,7 @@ impl Node {
     pub(crate) fn apply_too(&mut self, command: &Command) -> Applied {
         let context = Context {
             at: Timestamp::from_millis(self.at),
-            wall: WallTime::from_millis(1_700_000_000_000),
+            wall: WallTime::from_millis(self.wall),
             index: LogIndex(self.index),
             ordinal: 0,
         };

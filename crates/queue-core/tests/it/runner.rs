@@ -120,7 +120,10 @@ impl<S: Subject> Run<S> {
         for effect in &applied.effects {
             match effect {
                 Effect::Freed { slot, .. } => drop(self.contents.remove(&slot.0)),
-                Effect::Available(_) | Effect::DeadLettered { .. } | Effect::QueueDeleted(_) => {}
+                Effect::Available(_)
+                | Effect::DeadLettered { .. }
+                | Effect::QueueDeleted(_)
+                | Effect::Job { .. } => {}
             }
         }
         if let (Command::Enqueue { entries, .. }, Ok(Outcome::Enqueued(results))) =

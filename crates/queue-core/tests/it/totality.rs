@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use job_core::{Checkpoint, Failure, FailureClass, ResultRef, Word};
+use job_core::{Checkpoint, Failure, FailureClass, ReplayPlan, ResultRef, Via, Word};
 use queue_core::attributes::DeduplicationScope;
 use queue_core::{
     AttributeChange, Command, Context, Deduplication, EnqueueEntry, Handle, JobCall, JobStep, LEVEL, Outcome,
@@ -259,7 +259,19 @@ fn attributes(rng: &mut Rng) -> Vec<AttributeChange> {
 fn job_command(rng: &mut Rng, known: &[Handle]) -> Command {
     let queue = QueueId(1 + rng.below(4));
     let id = rng.below(5).to_le_bytes()[0];
-    match rng.below(11) {
+    match rng.below(14) {
+        12.. => Command::Tick,
+        11 => Command::ReplayJobs {
+            queue,
+            plan: rng.percent(80).then(|| {
+                Box::new(ReplayPlan {
+                    rate: rng.pick(&[None, Some(0), Some(1), Some(u32::MAX)]),
+                    canary: rng.pick(&[0, 1, u64::MAX]),
+                    max: rng.pick(&[None, None, Some(0), Some(1)]),
+                    ..ReplayPlan::default()
+                })
+            }),
+        },
         10 => Command::ForgetJobs {
             before: Timestamp::from_millis(rng.next() >> 30),
         },
@@ -267,7 +279,9 @@ fn job_command(rng: &mut Rng, known: &[Handle]) -> Command {
             let mut job = submission(id, rng.pick(&[0, 0, 0, 1]));
             job.group = (queue.0 > 2).then(|| "a".into());
             let new = job.job.as_mut().expect("it is one");
-            new.is_replay = rng.percent(20);
+            new.via = rng.pick(&[Via::Message, Via::Message, Via::Call, Via::Call, Via::Replay]);
+            new.spec.run_at = rng.percent(30).then(|| WallTime::from_millis(rng.below(4)));
+            job.delay_seconds = new.spec.run_at.map(|_| 100);
             new.max_attempts = rng.pick(&[None, Some(1), Some(2)]);
             Command::Enqueue {
                 queue,

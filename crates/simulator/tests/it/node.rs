@@ -57,7 +57,10 @@ impl Node {
         for effect in &applied.effects {
             match effect {
                 Effect::Freed { slot, .. } => drop(self.contents.remove(&slot.0)),
-                Effect::Available(_) | Effect::DeadLettered { .. } | Effect::QueueDeleted(_) => {}
+                Effect::Available(_)
+                | Effect::DeadLettered { .. }
+                | Effect::QueueDeleted(_)
+                | Effect::Job { .. } => {}
             }
         }
         if let (Command::Enqueue { entries, .. }, Ok(Outcome::Enqueued(results))) =

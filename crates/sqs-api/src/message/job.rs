@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use job_core::{NewJob, Spec};
+use job_core::{NewJob, Spec, Via};
 
 use super::attributes::Checked;
 use crate::ApiError;
@@ -32,7 +32,7 @@ pub(super) fn named(attributes: &[Checked<'_>], body: &str) -> Result<Option<Box
         source: None,
         created: None,
         max_attempts: None,
-        is_replay: false,
+        via: Via::Message,
     })))
 }
 

@@ -4,10 +4,11 @@
 //! those of SQS. What a job is and when it may run is the state machine's (`job-core`).
 
 mod calls;
+mod portable;
 mod refusal;
 mod routes;
 mod view;
 
 pub(crate) use refusal::{error_body, status_of};
 pub(crate) use routes::find;
-pub use routes::{CALLS, reference};
+pub use routes::{CALLS, job_calls, reference};

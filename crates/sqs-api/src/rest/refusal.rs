@@ -4,13 +4,13 @@ use bytes::Bytes;
 use http::StatusCode;
 use serde::Serialize;
 
-use super::view;
 use crate::{ApiError, Code};
 
+/// What a refusal says.
 #[derive(Serialize)]
-struct Error<'a> {
+pub(super) struct ErrorView {
     code: &'static str,
-    message: &'a str,
+    message: String,
     cause: &'static str,
     hint: &'static str,
     retryable: bool,
@@ -18,29 +18,29 @@ struct Error<'a> {
     state: Option<&'static str>,
 }
 
-/// Returns the body of a refusal.
-pub(crate) fn error_body(error: &ApiError, message: &str) -> Bytes {
-    let error = error_of(error, message);
-    [b"{\"error\":", &error[..], b"}"].concat().into()
+impl ErrorView {
+    pub(super) fn new(error: &ApiError) -> Self {
+        let Words(code, cause, hint) = words(error.code());
+        let state = if let ApiError::Job(_, state) = error {
+            *state
+        } else {
+            None
+        };
+        Self {
+            code,
+            message: error.to_string(),
+            cause,
+            hint,
+            retryable: matches!(code, "unavailable" | "quota_exceeded"),
+            state: state.map(job_core::State::name),
+        }
+    }
 }
 
-/// Returns what a refusal says, as JSON.
-pub(super) fn error_of(error: &ApiError, message: &str) -> Vec<u8> {
-    let Words(code, cause, hint) = words(error.code());
-    let state = if let ApiError::Job(_, state) = error {
-        *state
-    } else {
-        None
-    };
-    let error = Error {
-        code,
-        message,
-        cause,
-        hint,
-        retryable: matches!(code, "unavailable" | "quota_exceeded"),
-        state: state.map(view::name_of),
-    };
-    serde_json::to_vec(&error).expect("texts always encode")
+/// Returns the body of a refusal.
+pub(crate) fn error_body(error: &ApiError) -> Bytes {
+    let error = serde_json::to_vec(&ErrorView::new(error)).expect("texts always encode");
+    [b"{\"error\":", &error[..], b"}"].concat().into()
 }
 
 /// Returns the status of a refusal. Where SQS has one for everything, there is a better one here.
@@ -63,23 +63,23 @@ static WORDS: &[(&[Code], Words)] = &[
         &[Code::JobConflict],
         Words(
             "job_conflict",
-            "the id belongs to a job with another kind, payload or version",
-            "use an id that says what the job does, or replay the job with the new payload",
+            "its kind, version or payload differs; payloads are compared byte for byte",
+            "send the same bytes as before; for different work, use another id",
         ),
     ),
     (
         &[Code::JobEnded],
         Words(
             "job_ended",
-            "nothing more happens to a job that has ended",
-            "submit a job with another id",
+            "the job has succeeded, or was cancelled or discarded",
+            "submit a new job with another id; a cancelled or discarded job can also be replayed with a payload",
         ),
     ),
     (
         &[Code::LeaseLost],
         Words(
             "lease_lost",
-            "the lease is over: another worker has the job, or had it since",
+            "the lease has expired, or the job has ended or gone to another worker",
             "stop working on it, and claim the next job",
         ),
     ),
@@ -87,8 +87,16 @@ static WORDS: &[(&[Code], Words)] = &[
         &[Code::NotQuarantined],
         Words(
             "not_quarantined",
-            "only a quarantined job can be replayed",
-            "look at the job first",
+            "a job cannot be replayed while it is queued, running or waiting",
+            "check the state of the job",
+        ),
+    ),
+    (
+        &[Code::ReplayRunning],
+        Words(
+            "replay_running",
+            "a queue runs one replay at a time",
+            "wait until it has ended, or stop it",
         ),
     ),
     (
@@ -111,7 +119,7 @@ static WORDS: &[(&[Code], Words)] = &[
         &[Code::RequestTooLarge],
         Words(
             "too_large",
-            "a job and its payload can have 1 MiB, and its queue may allow less",
+            "the jobs of one call can have 1 MiB in all, and the queue may allow less",
             "store the payload elsewhere, and send its name",
         ),
     ),
@@ -134,17 +142,17 @@ const fn words_by_status(status: u16) -> Words {
     match status {
         403 => Words(
             "access_denied",
-            "the key, the queue's policy or an operator does not allow it",
-            "check the key and its secret, and what the key may do",
+            "the credentials are wrong, or the key's scopes or the queue's policy deny the call",
+            "check the credentials and the key's scopes; cancel, replay and discard need a key without scopes",
         ),
         408 | 500..=599 => Words(
             "unavailable",
             "the server cannot do this at the moment",
-            "repeat the same call: it does nothing twice",
+            "repeat the same call; it is idempotent",
         ),
         _ => Words(
             "invalid",
-            "the call cannot be understood",
+            "the request is not valid",
             "see docs/reference/jobs.md",
         ),
     }

@@ -4,11 +4,9 @@ use std::fmt::Write;
 use std::pin::Pin;
 
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 
-use super::calls::{
-    cancel_job, claim_jobs, discard_job, fail_job, heartbeat_job, replay_job, set_job_result, show_job,
-    snooze_job, submit_job, submit_jobs, succeed_job,
-};
+use super::calls;
 use crate::wire::job_path;
 use crate::{Access, ApiError, Context, Reply};
 
@@ -22,8 +20,8 @@ pub(crate) trait Call {
     /// The fields of its body, for people.
     const TAKES: &'static str;
     const ACCESS: Access;
-    /// Longest body; any that the server reads if it says nothing else.
-    const BODY_BYTES_MAX: usize = usize::MAX;
+    /// Longest body. It is held while the call waits, and thousands of calls may wait.
+    const BODY_BYTES_MAX: usize = 16 * 1024;
     type Body<'a>: Deserialize<'a> + Send;
 
     fn run<'a>(
@@ -39,6 +37,19 @@ pub(crate) struct Place<'a> {
     pub(crate) queue: &'a str,
     /// Empty if the path names no job.
     pub(crate) id: &'a str,
+    query: &'a str,
+}
+
+impl Place<'_> {
+    /// Reads the query string, without the parameters of a presigned URL.
+    pub(super) fn query<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
+        let own: Vec<_> = self
+            .query
+            .split('&')
+            .filter(|pair| !pair.starts_with("X-Amz-"))
+            .collect();
+        serde_urlencoded::from_str(&own.join("&")).map_err(|error| unreadable("query", &error))
+    }
 }
 
 /// A line of the table.
@@ -71,8 +82,12 @@ impl Route {
     }
 
     /// Returns what a path names, if it is one of this call.
-    fn place<'a>(&self, path: &'a str) -> Option<Place<'a>> {
-        let mut place = Place { queue: "", id: "" };
+    fn place<'a>(&self, path: &'a str, query: &'a str) -> Option<Place<'a>> {
+        let mut place = Place {
+            queue: "",
+            id: "",
+            query,
+        };
         let (mut own, mut given) = (self.path.split('/'), path.split('/'));
         loop {
             match (own.next(), given.next()) {
@@ -86,17 +101,26 @@ impl Route {
     }
 }
 
-fn read<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, ApiError> {
+/// Reads a JSON object.
+pub(super) fn read<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, ApiError> {
     let body = if body.is_empty() { b"{}" } else { body };
-    let text = std::str::from_utf8(body);
-    let text = text.map_err(|_| ApiError::Serialization("the body is not UTF-8".to_owned()))?;
-    Ok(serde_json::from_str(text)?)
+    let text = std::str::from_utf8(body).map_err(|error| unreadable("body", &error))?;
+    // serde would take an array for the fields in their order.
+    if !text.trim_start().starts_with('{') {
+        return Err(unreadable("body", &"expected a JSON object"));
+    }
+    serde_json::from_str(text).map_err(|error| unreadable("body", &error))
+}
+
+fn unreadable(part: &str, reason: &impl ToString) -> ApiError {
+    // The reason may quote a value of any length.
+    ApiError::Serialization(format!("The {part} is not valid: {:.400}.", reason.to_string()))
 }
 
 /// Makes the table, and the list of names that metrics show.
 macro_rules! routes {
     ($($file:ident::$call:ident,)+) => {
-        static TABLE: &[Route] = &[$(Route::of::<$file::$call>(stringify!($call)),)+];
+        static TABLE: &[Route] = &[$(Route::of::<calls::$file::$call>(stringify!($call)),)+];
 
         /// The names of the calls, as metrics and other lists label them.
         pub static CALLS: &[&str] = &[$(stringify!($call),)+];
@@ -116,12 +140,30 @@ routes! {
     replay_job::ReplayJob,
     discard_job::DiscardJob,
     show_job::ShowJob,
+    list_jobs::ListJobs,
+    show_quarantine::ShowQuarantine,
+    start_replay::StartReplay,
+    show_replay::ShowReplay,
+    stop_replay::StopReplay,
+}
+
+/// Returns the name, method, path and summary of each call.
+pub fn job_calls() -> impl Iterator<Item = [&'static str; 4]> {
+    TABLE
+        .iter()
+        .map(|route| [route.name, route.method, route.path, route.summary])
 }
 
 /// Finds the call of a method and path.
-pub(crate) fn find<'a>(method: &str, path: &'a str) -> Result<(&'static Route, Place<'a>), ApiError> {
+pub(crate) fn find<'a>(
+    method: &str,
+    path: &'a str,
+    query: Option<&'a str>,
+) -> Result<(&'static Route, Place<'a>), ApiError> {
     let own = job_path(path).unwrap_or_default();
-    let there = TABLE.iter().filter_map(|route| Some((route, route.place(own)?)));
+    let there = TABLE
+        .iter()
+        .filter_map(|route| Some((route, route.place(own, query.unwrap_or_default())?)));
     let there: Vec<_> = there.collect();
     let found = there.iter().find(|(route, _)| route.method == method);
     found.copied().ok_or_else(|| {
@@ -138,19 +180,24 @@ const HEAD: &str = "\
 
 <!-- Made from the table of calls; a test compares the two. UPDATE_REFERENCE=1 writes it anew. -->
 
-The port of SQS takes these calls too, with the same keys: signed with SigV4 for the service `sqs` (`curl --aws-sigv4`), or as a user
-name and password over TLS. With `--dev`, any credentials are accepted, and none. The [guide](../guides/jobs.md) shows how jobs
-work.
+The SQS port serves these calls with the same access keys. Sign them with SigV4 for the service `sqs` (`curl --aws-sigv4`; curl 7 needs
+the query parameters sorted), or send the key as user name and password over TLS or from the same machine. With `--dev`, no credentials
+are needed. The [guide](../guides/jobs.md) explains how jobs work.
 
-Bodies and answers are JSON. Times are RFC 3339, durations whole seconds. A call can be repeated if its answer was lost: it does
-nothing twice.
+Bodies and answers are JSON, and unknown fields are refused. Times are RFC 3339, durations whole seconds. If an answer is lost, repeat the
+call: nothing happens twice. A repeated replay gets 409.
 
-- A payload is compared as text: `{\"a\":1}` and `{\"a\": 1}` are two payloads. Send the same bytes again.
-- A claim shows what is JSON as `payload`, and any other text as `body`, whatever it was sent as.
-- Jobs of a FIFO queue need a `group`, and start in their order.
-- A job whose workers fall silent three times in a row goes into quarantine: it may be what stops them.
+- An id has 1 to 128 letters, digits, `.`, `_` and `-`. A kind, code, worker name or source has up to 64.
+- Payloads are compared as text: `{\"a\":1}` and `{\"a\": 1}` differ. Send the same bytes again.
+- A claim shows JSON as `payload` and any other text as `body`, however it was sent. JSON that is nested 128 levels deep, or has a
+  number beyond 1e308, counts as text.
+- Jobs of a FIFO queue need a `group`, and run in order: a claim holds at most one job of each group.
+- A `send:` key submits jobs. A `recv:` key claims jobs, makes the calls that take a `lease`, and reads payloads. Both can show and list
+  jobs. Cancel, replay and discard need a key without scopes.
+- Operators can make every call on the control port, below `/api/v1/tenants/{tenant}`. Their changes go into the audit log.
+- On a server with 10,000 jobs or more, lists and groups can be up to a second old.
 
-| call | body | what it does |
+| call | takes | what it does |
 |---|---|---|
 ";
 
@@ -159,14 +206,15 @@ A refusal has an `error` with `code`, `message`, `cause`, `hint` and `retryable`
 
 | status | code | |
 |---|---|---|
-| 400 | `invalid` | the call cannot be understood |
+| 400 | `invalid` | the request is not valid |
 | 403 | `access_denied` | the key or the queue's policy does not allow it |
 | 404 | `not_found` | there is no such queue or job, or it belongs to another account |
 | 409 | `job_conflict` | the id belongs to a job with another kind, payload or version |
-| 409 | `lease_lost` | another worker has the job, or had it since |
+| 409 | `lease_lost` | the lease has expired, or the job has ended or gone to another worker |
 | 409 | `job_ended` | the job has succeeded, or was cancelled or discarded |
 | 409 | `not_quarantined` | only a quarantined job can be replayed as it is |
-| 413 | `too_large` | a job and its payload can have 1 MiB |
+| 409 | `replay_running` | a replay of the quarantine is already running |
+| 413 | `too_large` | the jobs of one call have more than 1 MiB |
 | 429 | `quota_exceeded` | the account is at one of its limits |
 | 503 | `unavailable` | try again after the seconds in `Retry-After` |
 ";
@@ -195,7 +243,7 @@ mod tests {
     #[test]
     fn a_path_leads_to_its_call() {
         let found = |method: &str, path: &'static str| {
-            let (route, place) = find(method, path)?;
+            let (route, place) = find(method, path, None)?;
             Ok((route.name, place.queue, place.id))
         };
         assert_eq!(found("PUT", "/jobs/q/a-1"), Ok(("SubmitJob", "q", "a-1")));

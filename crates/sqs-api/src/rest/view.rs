@@ -6,6 +6,8 @@ use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
 use types::WallTime;
 
+use super::portable::Portable;
+
 /// A job with what its state says.
 #[derive(Debug, Serialize)]
 pub(super) struct JobView<'a> {
@@ -24,8 +26,30 @@ pub(super) struct JobView<'a> {
     crashes: u8,
     repetitions: u32,
     late_calls: u32,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    timeline: Option<Vec<EventView<'a>>>,
+}
+
+/// A job with its history.
+#[derive(Serialize)]
+pub(super) struct TimelineView<'a> {
+    #[serde(flatten)]
+    job: JobView<'a>,
+    #[serde(flatten)]
+    payload: Option<Payload<'a>>,
+    timeline: Vec<EventView<'a>>,
+    events_left_out: u32,
+    last_repetition: Option<Time>,
+}
+
+impl<'a> TimelineView<'a> {
+    pub(super) fn new(queue: &'a str, job: &'a Job, payload: Option<Payload<'a>>) -> Self {
+        Self {
+            job: JobView::new(queue, job),
+            payload,
+            timeline: job.timeline().into_iter().map(EventView).collect(),
+            events_left_out: job.events.left_out(),
+            last_repetition: job.repetitions.map(|(_, at)| Time(at)),
+        }
+    }
 }
 
 /// A job in the hands of a worker.
@@ -66,7 +90,10 @@ pub(super) enum Payload<'a> {
 
 impl<'a> From<&'a str> for Payload<'a> {
     fn from(text: &'a str) -> Self {
-        serde_json::from_str(text).map_or(Self::Body(text), Self::Payload)
+        match serde_json::from_str::<Portable>(text) {
+            Ok(_) => serde_json::from_str(text).map_or(Self::Body(text), Self::Payload),
+            Err(_) => Self::Body(text),
+        }
     }
 }
 
@@ -78,7 +105,7 @@ impl Serialize for Time {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let millis = i64::try_from(self.0.as_millis()).unwrap_or(i64::MAX);
         let time = jiff::Timestamp::from_millisecond(millis).unwrap_or(jiff::Timestamp::MAX);
-        serializer.collect_str(&time)
+        serializer.collect_str(&format_args!("{time:.3}"))
     }
 }
 
@@ -92,12 +119,12 @@ struct ResultView<'a> {
     size: Option<u64>,
 }
 
-impl<'a> From<&'a ResultRef> for ResultView<'a> {
-    fn from(result: &'a ResultRef) -> Self {
+impl<'a> ResultView<'a> {
+    fn new(result: &'a ResultRef, state: State) -> Self {
         let hex = |hash: [u8; 32]| hash.iter().map(|byte| format!("{byte:02x}")).collect();
         Self {
             key: &result.key,
-            state: if result.saved.is_some() {
+            state: if result.saved.is_some() || state == State::Succeeded {
                 "saved"
             } else {
                 "reserved"
@@ -159,6 +186,9 @@ impl Serialize for EventView<'_> {
             | EventKind::ResultReserved
             | EventKind::ResultSaved
             | EventKind::Succeeded
+            | EventKind::AckSent
+            | EventKind::DuplicateSuppressed
+            | EventKind::LateCallRejected
             | EventKind::CancelRequested
             | EventKind::Cancelled
             | EventKind::Quarantined
@@ -184,36 +214,34 @@ impl<'a> JobView<'a> {
             queue,
             kind: job.spec.kind.as_deref(),
             payload_version: job.spec.payload_version,
-            state: name_of(job.state),
+            state: job.state.name(),
             attempt: job.attempt,
             max_attempts: job.max_attempts,
             epoch: job.epoch,
             created: job.events.iter().next().map(|event| Time(event.at)),
             run_at: job.spec.run_at.map(Time),
-            result: job.result.as_ref().map(Into::into),
+            result: job
+                .result
+                .as_ref()
+                .map(|result| ResultView::new(result, job.state)),
             error: job.error.as_ref().map(Into::into),
             crashes: job.crashes,
             repetitions: job.repetitions.map_or(0, |(count, _)| count),
             late_calls: job.late_calls,
-            timeline: None,
         }
-    }
-
-    pub(super) fn with_timeline(self, job: &'a Job) -> Self {
-        let timeline = Some(job.events.iter().map(EventView).collect());
-        Self { timeline, ..self }
     }
 }
 
-/// Returns the name that people and programs read.
-pub(super) const fn name_of(state: State) -> &'static str {
-    match state {
-        State::Queued => "queued",
-        State::Running => "running",
-        State::Waiting => "waiting",
-        State::Quarantined => "quarantined",
-        State::Succeeded => "succeeded",
-        State::Cancelled => "cancelled",
-        State::Discarded => "discarded",
+#[cfg(test)]
+mod tests {
+    use super::Payload;
+
+    #[test]
+    fn json_that_breaks_parsers_is_shown_as_text() {
+        for (count, is_json) in [(30, true), (5_000, false)] {
+            for text in ["[".repeat(count) + &"]".repeat(count), "7".repeat(count)] {
+                assert_eq!(matches!(Payload::from(&*text), Payload::Payload(_)), is_json);
+            }
+        }
     }
 }

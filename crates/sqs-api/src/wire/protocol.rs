@@ -67,8 +67,11 @@ impl Protocol {
 
 /// Returns the part of a path that names jobs, wherever it begins; none if it is the address of a queue.
 pub(crate) fn job_path(path: &str) -> Option<&str> {
-    let begins = |prefix: &str| path.find(prefix).filter(|at| at + prefix.len() < path.len());
-    let at = ["/jobs/", "/claims/"].into_iter().filter_map(begins).min()?;
+    let begins = |at: &usize| {
+        let rests = ["/jobs/", "/claims/", "/quarantine/"].map(|prefix| path[*at..].strip_prefix(prefix));
+        rests.iter().flatten().any(|rest| !rest.is_empty())
+    };
+    let at = path.match_indices('/').map(|(at, _)| at).find(begins)?;
     Some(&path[at..])
 }
 

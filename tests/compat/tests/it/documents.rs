@@ -10,6 +10,16 @@ use compat::{Scratch, run_script};
 
 /// Runs a document, or one section of it, and checks that it printed these texts.
 fn follow(document: &str, section: Option<&str>, expected: &[&str]) -> Result<()> {
+    follow_with(document, section, "", expected)
+}
+
+/// Does the same after some commands that provide what the document assumes.
+pub(crate) fn follow_with(
+    document: &str,
+    section: Option<&str>,
+    prelude: &str,
+    expected: &[&str],
+) -> Result<()> {
     let text = fs::read_to_string(repository().join(document)).with_context(|| document.to_owned())?;
     let text = match section {
         Some(heading) => {
@@ -19,10 +29,18 @@ fn follow(document: &str, section: Option<&str>, expected: &[&str]) -> Result<()
     };
     let scratch = Scratch::new("document")?;
     let modules = std::env::var_os("HOLDFAST_TEST_NODE_MODULES").context("run `cargo xtask test`")?;
-    symlink(modules, scratch.path().join("node_modules"))?;
+    // What a document installs goes into its own folder, not among the packages that all tests share.
+    match text.contains("./clients/typescript\n") {
+        true => fs::create_dir(scratch.path().join("node_modules"))?,
+        false => symlink(modules, scratch.path().join("node_modules"))?,
+    }
+    symlink(repository().join("clients"), scratch.path().join("clients"))?;
+    let installs = "export PIP_TARGET=~/packages PYTHONPATH=~/packages PIP_NO_INDEX=1
+        export npm_config_offline=true npm_config_update_notifier=false";
     let ports = Ports::free()?;
     let variables = [("HOME", scratch.path().display().to_string())];
-    let printed = run_script(scratch.path(), &ports.moved(&script(text)), &variables)?;
+    let script = format!("{installs}\n{prelude}\n{}", ports.moved(&script(text)));
+    let printed = run_script(scratch.path(), &script, &variables)?;
     for text in expected {
         ensure!(
             printed.contains(text),
@@ -32,7 +50,7 @@ fn follow(document: &str, section: Option<&str>, expected: &[&str]) -> Result<()
     Ok(())
 }
 
-fn repository() -> PathBuf {
+pub(crate) fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
@@ -115,20 +133,33 @@ fn the_first_five_minutes_work_as_written() -> Result<()> {
 
 #[test]
 fn the_guide_to_jobs_works_as_written() -> Result<()> {
-    follow(
-        "docs/guides/jobs.md",
-        None,
-        &[
-            "working on export-42",
-            "left to do: 0",
-            "\"event\": \"succeeded\"",
-        ],
-    )
+    // The example is built already.
+    let prelude = "cargo() { exec export-worker; }";
+    let expected = [
+        "wrote reports/export-1.csv",
+        "found reports/export-42.csv",
+        "lease_lost",
+        "succeeded  kind=export v1  attempt 2 of 5  result=reports/export-42.csv",
+        "late calls: 1",
+        "exit_65  export  1",
+        "total: 6 succeeded",
+    ];
+    follow_with("docs/guides/jobs.md", None, prelude, &expected)
 }
 
 #[test]
 fn the_tests_of_the_guide_pass() -> Result<()> {
     follow("docs/testing.md", None, &["1 passed", "pass 1"])
+}
+
+#[test]
+fn the_guide_to_workers_works_as_written() -> Result<()> {
+    let expected = [
+        "export-52 attempt 1: succeeded",
+        "export-53 attempt 1: quarantined (exit_65)",
+        "2020-05,42",
+    ];
+    follow("docs/guides/workers.md", None, &expected)
 }
 
 #[test]

@@ -8,6 +8,8 @@ use anyhow::{Context, Result, ensure};
 use compat::{Launch, Scratch, Server, Sqs, wait_for};
 use serde_json::{Value, json};
 
+use crate::job_api::call;
+
 const LIMIT: Duration = Duration::from_secs(30);
 const HOUR: Duration = Duration::from_secs(3_600);
 const SIGABRT: i32 = 6;
@@ -146,5 +148,31 @@ fn a_restart_with_another_date_loses_nothing_and_ends_leases_in_time() -> Result
     }
     faulty.server.advance(Duration::from_secs(61))?;
     ensure!(taken(&faulty.server)? == 1, "the lease is over");
+    Ok(())
+}
+
+#[test]
+fn a_job_starts_at_its_time_of_day_after_an_outage() -> Result<()> {
+    let mut faulty = Faulty::start()?;
+    let queue = faulty.server.sqs().create_queue("exports", json!({}))?;
+    let in_hours = |hours: u32| (jiff::Timestamp::now() + hours * HOUR).to_string();
+    for (id, job) in [
+        ("due", json!({ "run_at": in_hours(2) })),
+        ("later", json!({ "run_at": in_hours(4) })),
+        ("delayed", json!({ "delay_seconds": 3_600 })),
+    ] {
+        call(&faulty.server, &format!("PUT /jobs/exports/{id}"), &job)?;
+    }
+    ensure!(faulty.server.sqs().counters(&queue)? == [0, 0, 3]);
+    faulty.server.kill()?;
+    faulty.say(&format!("wall_clock_millis = {}", (3 * HOUR).as_millis()))?;
+    faulty.server.restart()?;
+    let claimed = call(
+        &faulty.server,
+        "POST /claims/exports",
+        &json!({ "max": 10, "wait_seconds": 20 }),
+    )?;
+    ensure!(claimed["jobs"][0]["id"] == "due", "{claimed}");
+    ensure!(faulty.server.sqs().counters(&queue)? == [0, 1, 2]);
     Ok(())
 }

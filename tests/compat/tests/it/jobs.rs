@@ -1,10 +1,10 @@
 //! Background jobs by clients that know nothing but SQS.
 
 use anyhow::{Result, ensure};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use compat::{ACCESS_KEY_ID, Connection, Launch, SECRET_ACCESS_KEY, Server, Signer};
+use compat::{ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Server, Signer};
 use serde_json::{Value, json};
+
+use crate::job_api::call_as;
 
 struct Clients {
     server: Server,
@@ -98,20 +98,13 @@ struct Worker<'a> {
 }
 
 impl Worker<'_> {
-    /// Calls with the key as user name and password; returns the status and the document.
     fn call(&self, method: &str, path: &str, body: &Value) -> Result<(u16, Value)> {
-        let mut connection = Connection::open(self.server.sqs_address())?;
-        let password = STANDARD.encode(format!("{ACCESS_KEY_ID}:{SECRET_ACCESS_KEY}"));
-        let headers = [("authorization", format!("Basic {password}"))];
-        let headers = headers.each_ref().map(|(name, value)| (*name, value.as_str()));
-        let body = if body.is_null() {
-            String::new()
-        } else {
-            body.to_string()
-        };
-        connection.send(&connection.encode(method, path, &headers, body.as_bytes()))?;
-        let reply = connection.receive()?;
-        Ok((reply.status, serde_json::from_slice(&reply.body)?))
+        call_as(
+            self.server,
+            &Signer::new(ACCESS_KEY_ID, SECRET_ACCESS_KEY),
+            &format!("{method} {path}"),
+            body,
+        )
     }
 
     fn claim(&self, name: &str, lease_seconds: u32) -> Result<Value> {
@@ -176,7 +169,9 @@ fn a_job_over_http_succeeds_once_and_tells_its_story() -> Result<()> {
         "delivered",
         "lease_expired",
         "delivered",
+        "result_saved",
         "succeeded",
+        "ack_sent",
     ];
     ensure!(events == expected, "{events:?}");
     ensure!(shown["late_calls"] == 1 && shown["repetitions"] == 1, "{shown}");

@@ -3,6 +3,7 @@
 //! `cargo xtask test` runs them: it builds the binary, installs the SDKs of other languages and says where they are.
 
 mod addresses;
+mod background;
 mod backup;
 mod bad_input;
 mod bench;
@@ -26,7 +27,11 @@ mod durability;
 mod faults;
 mod front_door;
 mod full_disk;
+mod gateway;
 mod hot_tenant;
+mod job_api;
+mod job_clients;
+mod job_workers;
 mod jobs;
 mod lifecycle;
 mod long_poll;
@@ -34,6 +39,7 @@ mod manifests;
 mod neighbour;
 mod operator_verbs;
 mod operators;
+mod outbox;
 mod queue_metrics;
 mod queue_urls;
 mod rights;

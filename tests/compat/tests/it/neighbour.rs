@@ -13,6 +13,7 @@ use anyhow::{Context, Result, ensure};
 use compat::{Connection, Launch, Server, Signer};
 use serde_json::{Value, json};
 
+use crate::job_api::call_as;
 use crate::operators::{TOKEN, done, make_key};
 
 /// How many messages the neighbour sends, receives and deletes beside each attack.
@@ -66,7 +67,22 @@ impl Attack<'_> {
 /// What an attack is called, whether it must meet a limit, and one try of it with a number of its own; it returns whether that was refused.
 type Way = (&'static str, bool, fn(&Attack<'_>, usize) -> Result<bool>);
 
-const BY_ACCOUNTS: [Way; 9] = [
+const BY_ACCOUNTS: [Way; 11] = [
+    ("jobs", true, |attack, number| {
+        let jobs: Vec<_> = (0..100)
+            .map(|id| json!({ "id": format!("{number}-{id}") }))
+            .collect();
+        Ok(call_as(
+            attack.server,
+            attack.key,
+            "POST /jobs/flood",
+            &json!({ "jobs": jobs }),
+        )?
+        .0 >= 400)
+    }),
+    ("lists of jobs", false, |attack, _| {
+        Ok(call_as(attack.server, attack.key, "GET /jobs/flood", &Value::Null)?.0 >= 400)
+    }),
     ("queues", true, |attack, number| {
         attack.call("CreateQueue", &json!({ "QueueName": format!("q{number}") }))
     }),

@@ -285,6 +285,8 @@ fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
         "queue create orders --dlq dead --max-receives 2",
         "send orders --body m",
         "send dead --body m",
+        "queue create exports",
+        "jobs submit exports/old",
         "tenant create acme --account 200000000001 --max-queues 2",
         &format!("context add prod --endpoint {url}"),
         &format!("context add other --endpoint {url}"),
@@ -327,6 +329,10 @@ fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
         &format!("key revoke {key}"),
         &format!("definitions import {folder}/definitions"),
         "ops cancel any",
+        "jobs submit exports/new",
+        "jobs cancel exports/old",
+        "jobs discard exports/old",
+        "jobs replay exports",
         "move orders dead",
         &format!("export orders --to {folder}/new --delete"),
         &format!("import {folder}/messages orders"),
@@ -367,7 +373,8 @@ fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
     );
     shell.done(&["redrive", "cancel", "dead"])?;
 
-    for verb in with_dry_run() {
+    // The outbox verbs need a database: `outbox.rs` tries them.
+    for verb in with_dry_run().filter(|verb| !verb.starts_with("outbox ")) {
         let is_tried = |line: &&str| *line == verb || line.starts_with(&format!("{verb} "));
         ensure!(
             verb == "redrive cancel" || lines.iter().any(is_tried),

@@ -15,10 +15,10 @@ const TRACE_ID: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 const PRODUCER_ID: &str = "7c1d3a9be0f24d5c8a6b7c8d9e0f1a2b";
 
 /// The head and the body of a request.
-type Post = (String, Vec<u8>);
+pub(crate) type Post = (String, Vec<u8>);
 
 /// Takes what is posted, and answers as a collector does.
-fn collector() -> Result<(SocketAddr, Receiver<Post>)> {
+pub(crate) fn collector() -> Result<(SocketAddr, Receiver<Post>)> {
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let address = listener.local_addr()?;
     let (posted, posts) = channel();

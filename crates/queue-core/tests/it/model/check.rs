@@ -163,7 +163,10 @@ impl Model {
                 must_be("tick", answer, &Ok(Outcome::Done))?
             }
             // Tested by themselves: no seed makes one.
-            Command::Operate(_) | Command::Job { .. } | Command::ForgetJobs { .. } => {
+            Command::Operate(_)
+            | Command::Job { .. }
+            | Command::ReplayJobs { .. }
+            | Command::ForgetJobs { .. } => {
                 return Err("neither operators nor workers take part".to_owned());
             }
         }

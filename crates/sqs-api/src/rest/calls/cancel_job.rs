@@ -18,8 +18,7 @@ pub(in crate::rest) struct Body {
 impl Call for CancelJob {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/jobs/{queue}/{id}/cancel";
-    const SUMMARY: &'static str =
-        "Cancels the job. A running one ends when its worker hears of it; with `force`, it ends at once.";
+    const SUMMARY: &'static str = "Cancels the job. A running job ends when its worker stops or its lease expires; with `force`, it ends at once.";
     const TAKES: &'static str = "`force`";
     const ACCESS: Access = Access::Owner;
     type Body<'a> = Body;

@@ -34,13 +34,11 @@ struct Claimed<'a> {
 impl Call for ClaimJobs {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/claims/{queue}";
-    const SUMMARY: &'static str = "Gives the next jobs to a worker, each with its payload and a `lease`. A worker that then falls silent \
-         counts as crashed, and the job runs again.";
+    const SUMMARY: &'static str = "Leases the next jobs to a worker, each with its payload and a `lease`. If a lease expires, the worker \
+         counts as crashed and the job runs again; the third crash in a row quarantines it.";
     const TAKES: &'static str =
         "`worker` (its name), `max` (1 to 10), `wait_seconds` (up to 20), `lease_seconds`";
     const ACCESS: Access = Access::Policy("ReceiveMessage");
-    // It is held for as long as the claim waits, and thousands may.
-    const BODY_BYTES_MAX: usize = 16 * 1024;
     type Body<'a> = Body<'a>;
 
     async fn run<'a>(context: &'a Context<'a>, path: Place<'a>, body: Body<'a>) -> Result<Reply, ApiError> {
@@ -66,9 +64,19 @@ impl Call for ClaimJobs {
             worker: Some(worker.unwrap_or_else(|| Word::known("worker"))),
         };
         let received = context.receive(&key, options).await??;
-        let jobs = received.messages.iter();
-        let jobs = jobs.filter_map(|message| claimed(context, &key, message));
-        let reply = context.reply(&Claimed { jobs: jobs.collect() });
+        let write = || {
+            let jobs = received
+                .messages
+                .iter()
+                .filter_map(|message| claimed(context, &key, message));
+            context.reply(&Claimed { jobs: jobs.collect() })
+        };
+        let bytes = received
+            .messages
+            .iter()
+            .map(|message| message.content.len())
+            .sum();
+        let reply = context.long_work.run(|| Some(key.tenant), bytes, write).await;
         Ok(reply.with_take(received.take)?)
     }
 }

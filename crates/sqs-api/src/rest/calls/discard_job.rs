@@ -19,7 +19,7 @@ pub(in crate::rest) struct Body<'a> {
 impl Call for DiscardJob {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/jobs/{queue}/{id}/discard";
-    const SUMMARY: &'static str = "Gives the job up. Submitted again, it runs anew.";
+    const SUMMARY: &'static str = "Discards the job and deletes its message.";
     const TAKES: &'static str = "`code`";
     const ACCESS: Access = Access::Owner;
     type Body<'a> = Body<'a>;

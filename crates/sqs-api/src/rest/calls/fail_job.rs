@@ -38,6 +38,7 @@ impl Call for FailJob {
          quarantine, and `unsupported` leaves it to workers that know its kind and version.";
     const TAKES: &'static str = "`lease`, `class`, `code`, `message` (256 bytes), `retry_after_seconds`";
     const ACCESS: Access = WORKER;
+    const BODY_BYTES_MAX: usize = usize::MAX;
     type Body<'a> = Body<'a>;
 
     async fn run<'a>(context: &'a Context<'a>, path: Place<'a>, body: Body<'a>) -> Result<Reply, ApiError> {

@@ -27,7 +27,7 @@ pub(in crate::rest) struct Body<'a> {
 impl Call for HeartbeatJob {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/jobs/{queue}/{id}/heartbeat";
-    const SUMMARY: &'static str = "Keeps the job for its worker from now on. Answers with `lease_until`, and `cancel` if the worker is to stop.";
+    const SUMMARY: &'static str = "Extends the lease, counted from now. Answers with `lease_until`, and `cancel` if the worker should stop.";
     const TAKES: &'static str = "`lease`, `lease_seconds`, `checkpoint` (1 KiB of text for the next worker)";
     const ACCESS: Access = WORKER;
     type Body<'a> = Body<'a>;

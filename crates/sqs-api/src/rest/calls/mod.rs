@@ -5,10 +5,15 @@ pub(super) mod claim_jobs;
 pub(super) mod discard_job;
 pub(super) mod fail_job;
 pub(super) mod heartbeat_job;
+pub(super) mod list_jobs;
 pub(super) mod replay_job;
 pub(super) mod set_job_result;
 pub(super) mod show_job;
+pub(super) mod show_quarantine;
+pub(super) mod show_replay;
 pub(super) mod snooze_job;
+pub(super) mod start_replay;
+pub(super) mod stop_replay;
 pub(super) mod submit_job;
 pub(super) mod submit_jobs;
 pub(super) mod succeed_job;
@@ -16,13 +21,13 @@ pub(super) mod succeed_job;
 use std::str::FromStr;
 
 use broker::BrokerError;
-use job_core::{JobId, Refused, ResultRef, State};
+use job_core::{Filter, JobId, Refused, ResultRef, State};
 use queue_core::{JobAnswer, JobCall, JobStep, QueueError, WorkStep};
 use serde::{Deserialize, Serialize};
 use types::{QueueKey, limits};
 
 use super::routes::{Call, Place};
-use super::view::{JobView, MessageView, Time, name_of};
+use super::view::{JobView, MessageView, Time};
 use crate::{Access, ApiError, Context, JobRefusal, Reply};
 
 /// A call without a body.
@@ -43,6 +48,14 @@ fn queue(context: &Context<'_>, place: Place<'_>) -> Result<QueueKey, ApiError> 
 fn word<T: FromStr<Err: ToString>>(name: &str, text: &str) -> Result<T, ApiError> {
     text.parse()
         .map_err(|error: T::Err| ApiError::invalid_value(text, name, &error.to_string()))
+}
+
+fn filter(code: Option<&str>, kind: Option<&str>, payload_version: Option<u32>) -> Result<Filter, ApiError> {
+    Ok(Filter {
+        code: code.map(|code| word("code", code)).transpose()?,
+        kind: kind.map(|kind| word("kind", kind)).transpose()?,
+        payload_version,
+    })
 }
 
 fn invalid(reason: &str) -> ApiError {
@@ -126,8 +139,7 @@ async fn tell(
     let key = queue(context, place)?;
     context.broker.knows_handles()?;
     let handle = context.broker.open(key.tenant, lease);
-    let handle = handle
-        .ok_or_else(|| invalid("The lease is not one that this server gave for a job of this queue."))?;
+    let handle = handle.ok_or_else(|| invalid("The lease is not valid for this account."))?;
     decide(context, key, place.id, JobStep::Work(handle, step)).await
 }
 
@@ -138,10 +150,17 @@ async fn decide(
     step: JobStep,
 ) -> Result<(JobAnswer, QueueKey), ApiError> {
     let id: JobId = word("id", id)?;
+    let wanted = match step {
+        JobStep::Cancel { .. } => Some(State::Cancelled),
+        JobStep::Discard { .. } => Some(State::Discarded),
+        JobStep::Work(..) | JobStep::Replay => None,
+    };
     let told = context.broker.tell_job(key.clone(), JobCall { id, step }).await;
     let answer = told.map_err(refused)?;
     let state = answer.job.as_ref().map(|job| job.state);
     match answer.refused {
+        // The call is repeated.
+        Some(Refused::Ended) if state == wanted => Ok((answer, key)),
         Some(refused) => Err(ApiError::Job(refusal_of(refused), state)),
         None => Ok((answer, key)),
     }
@@ -160,6 +179,9 @@ fn refused(error: BrokerError) -> ApiError {
     let refusal = match error {
         BrokerError::Queue(QueueError::NoSuchJob) => JobRefusal::Missing,
         BrokerError::Queue(QueueError::ForeignReceipt) => JobRefusal::LeaseLost,
+        BrokerError::Queue(QueueError::TaskRunning) => {
+            return ApiError::Job(JobRefusal::ReplayRunning, Some(State::Running));
+        }
         BrokerError::Queue(_)
         | BrokerError::Overloaded
         | BrokerError::NoRoom
@@ -188,7 +210,7 @@ impl<'a> MessageView<'a> {
             id: id.to_owned(),
             queue,
             kind: None,
-            state: name_of(State::Running),
+            state: State::Running.name(),
             attempt: 0,
         }
     }
@@ -203,3 +225,5 @@ struct Kept {
 
 /// Whoever may receive from a queue may work on its jobs.
 const WORKER: Access = Access::Policy("ChangeMessageVisibility");
+/// Senders and workers may look at jobs.
+const READER: Access = Access::OwnerOrAllowed("GetQueueAttributes");

@@ -20,7 +20,7 @@ pub(in crate::rest) struct Body<'a> {
 impl Call for SnoozeJob {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/jobs/{queue}/{id}/snooze";
-    const SUMMARY: &'static str = "Puts the job off. That is no attempt.";
+    const SUMMARY: &'static str = "Postpones the job without counting an attempt.";
     const TAKES: &'static str = "`lease`, `seconds`";
     const ACCESS: Access = WORKER;
     type Body<'a> = Body<'a>;

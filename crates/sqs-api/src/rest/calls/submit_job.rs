@@ -1,15 +1,15 @@
 //! Submits one job.
 
+use broker::Submitted;
 use http::StatusCode;
-use job_core::{JobId, limits::MAX_ATTEMPTS};
-use queue_core::{EnqueueEntry, Enqueued, QueueError};
+use job_core::{Job, JobId, Via, Word, limits::MAX_ATTEMPTS};
+use queue_core::{EnqueueEntry, QueueError};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use types::{QueueKey, WallTime, limits};
 
 use super::{
-    Access, ApiError, Call, Context, JobRefusal, JobView, Place, Reply, invalid, queue, refusal_of, refused,
-    word,
+    Access, ApiError, Call, Context, JobRefusal, JobView, Place, Reply, invalid, queue, refusal_of, word,
 };
 use crate::message::{AttributeInput, Draft, JOB_ID, JOB_KIND, PAYLOAD_VERSION};
 use crate::wire::{Pairs, Text};
@@ -24,31 +24,33 @@ pub(in crate::rest) struct Submission<'a> {
     #[serde(borrow)]
     pub(super) id: Option<Text<'a>>,
     #[serde(borrow)]
-    kind: Option<Text<'a>>,
+    pub(super) kind: Option<Text<'a>>,
     #[serde(borrow)]
-    payload: Option<&'a RawValue>,
+    pub(super) payload: Option<&'a RawValue>,
     #[serde(borrow)]
-    body: Option<Text<'a>>,
-    payload_version: Option<u32>,
-    max_attempts: Option<u16>,
+    pub(super) body: Option<Text<'a>>,
+    pub(super) payload_version: Option<u32>,
+    pub(super) max_attempts: Option<u16>,
     #[serde(borrow)]
-    run_at: Option<Text<'a>>,
-    delay_seconds: Option<u32>,
+    pub(super) run_at: Option<Text<'a>>,
+    pub(super) delay_seconds: Option<u32>,
     #[serde(borrow)]
-    group: Option<Text<'a>>,
+    pub(super) group: Option<Text<'a>>,
     #[serde(borrow)]
-    source: Option<Text<'a>>,
+    pub(super) source: Option<Text<'a>>,
     #[serde(borrow)]
-    created: Option<Text<'a>>,
+    pub(super) created: Option<Text<'a>>,
 }
 
 impl Call for SubmitJob {
     const METHOD: &'static str = "PUT";
     const PATH: &'static str = "/jobs/{queue}/{id}";
-    const SUMMARY: &'static str = "Submits a job: 201, or 200 if it was submitted before. However often that happens, it succeeds once.";
+    const SUMMARY: &'static str =
+        "Submits a job: 201, or 200 if it was submitted before. A repeated submission changes nothing.";
     const TAKES: &'static str = "`kind`, `payload` (any JSON) or `body` (text), `payload_version`, `max_attempts`, `run_at` or \
          `delay_seconds`, `group`, `source`, `created`";
     const ACCESS: Access = Access::Policy("SendMessage");
+    const BODY_BYTES_MAX: usize = usize::MAX;
     type Body<'a> = Submission<'a>;
 
     async fn run<'a>(
@@ -60,53 +62,65 @@ impl Call for SubmitJob {
         if body.id.as_ref().is_some_and(|id| id.as_str() != path.id) {
             return Err(invalid("The id in the body is not the one in the path."));
         }
-        let entry = body.into_entry(context, &key, path.id, false).await?;
-        let sent = context.broker.enqueue(key.clone(), vec![entry]).await?;
-        let sent = sent.into_iter().next().unwrap_or(Err(QueueError::NoSuchQueue));
-        submitted(context, &key, path.id, sent).await
+        body.submit(context, key, path.id, Via::Call).await
     }
 }
 
-/// Answers with the job that was submitted.
-pub(super) async fn submitted(
-    context: &Context<'_>,
-    key: &QueueKey,
-    id: &str,
-    sent: Result<Enqueued, QueueError>,
-) -> Result<Reply, ApiError> {
-    let id: JobId = word("id", id)?;
-    let refusal = match &sent {
-        Ok(_) => None,
-        Err(QueueError::JobConflict) => Some(JobRefusal::Conflict),
-        Err(QueueError::NotReplayed(refused)) => Some(refusal_of(*refused)),
-        Err(QueueError::NoSuchJob) => Some(JobRefusal::Missing),
+/// Returns the status of a submission and its job, or why it was refused.
+pub(super) fn outcome(Submitted { result, job }: Submitted) -> Result<(StatusCode, Job), ApiError> {
+    let refusal = match result {
+        Ok(enqueued) => {
+            let status = enqueued.slot.map_or(StatusCode::OK, |_| StatusCode::CREATED);
+            return Ok((status, job.ok_or(ApiError::Internal)?));
+        }
+        Err(QueueError::JobConflict) => JobRefusal::Conflict,
+        Err(QueueError::NotReplayed(refused)) => refusal_of(refused),
+        Err(QueueError::NoSuchJob) => JobRefusal::Missing,
         Err(QueueError::MessageTooLong { .. }) => return Err(ApiError::RequestTooLarge),
-        Err(other) => return Err(other.clone().into()),
+        Err(other) => return Err(other.into()),
     };
-    let found = context.broker.job(key.clone(), id).await;
-    let job = found.map(|answer| answer.job);
-    if let Some(refusal) = refusal {
-        let state = job.ok().flatten().map(|job| job.state);
-        return Err(ApiError::Job(refusal, state));
-    }
-    let job = job
-        .map_err(refused)?
-        .ok_or(ApiError::Job(JobRefusal::Missing, None))?;
-    let reply = context.reply(&JobView::new(key.name.as_str(), &job));
-    let is_new = sent.is_ok_and(|enqueued| enqueued.slot.is_some());
-    Ok(Reply {
-        status: if is_new {
-            StatusCode::CREATED
-        } else {
-            StatusCode::OK
-        },
-        ..reply
-    })
+    Err(ApiError::Job(refusal, job.map(|job| job.state)))
 }
 
 impl Submission<'_> {
-    pub(super) const fn has_payload(&self) -> bool {
-        self.payload.is_some() || self.body.is_some()
+    /// Submits the job, and answers with it.
+    pub(super) async fn submit(
+        self,
+        context: &Context<'_>,
+        key: QueueKey,
+        id: &str,
+        via: Via,
+    ) -> Result<Reply, ApiError> {
+        let entry = self.into_entry(context, &key, id, via).await?;
+        let mut submitted = context.broker.submit_jobs(key.clone(), vec![entry]).await?;
+        let (status, job) = outcome(submitted.pop().ok_or(ApiError::Internal)?)?;
+        let status = if via == Via::Replay {
+            StatusCode::OK
+        } else {
+            status
+        };
+        Ok(Reply {
+            status,
+            ..context.reply(&JobView::new(key.name.as_str(), &job))
+        })
+    }
+
+    fn check(&self, key: &QueueKey, id: &str) -> Result<(), ApiError> {
+        word::<JobId>("id", id)?;
+        self.kind
+            .as_deref()
+            .map(|kind| word::<Word>("kind", kind))
+            .transpose()?;
+        if self
+            .max_attempts
+            .is_some_and(|attempts| !MAX_ATTEMPTS.contains(&attempts))
+        {
+            return Err(invalid("max_attempts must be from 1 to 1000."));
+        }
+        if key.name.is_fifo() && self.group.is_none() {
+            return Err(invalid("A job of a FIFO queue needs a group."));
+        }
+        Ok(())
     }
 
     /// Makes the message that carries the job: that of a client of SQS which names the same job.
@@ -115,7 +129,7 @@ impl Submission<'_> {
         context: &Context<'_>,
         key: &QueueKey,
         id: &str,
-        is_replay: bool,
+        via: Via,
     ) -> Result<EnqueueEntry, ApiError> {
         let payload = match (self.payload, &self.body) {
             (Some(payload), None) => payload.get(),
@@ -123,13 +137,7 @@ impl Submission<'_> {
             (None, None) => "null",
             (Some(_), Some(_)) => return Err(invalid("A job has either a payload or a body.")),
         };
-        if self
-            .max_attempts
-            .is_some_and(|attempts| !MAX_ATTEMPTS.contains(&attempts))
-        {
-            return Err(invalid("max_attempts must be from 1 to 1000."));
-        }
-        let _: JobId = word("id", id)?;
+        self.check(key, id)?;
         let run_at = self
             .run_at
             .as_deref()
@@ -159,7 +167,7 @@ impl Submission<'_> {
         let job = entry.job.as_mut().ok_or(ApiError::Internal)?;
         job.spec.run_at = run_at;
         job.max_attempts = self.max_attempts;
-        job.is_replay = is_replay;
+        job.via = via;
         job.source = self
             .source
             .as_deref()
@@ -219,7 +227,7 @@ async fn delay(
     let kept = context.broker.describe_queue(key.clone()).await?;
     if seconds >= kept.attributes.message_retention_seconds {
         return Err(invalid(
-            "The job would start after the queue has given it up: MessageRetentionPeriod is shorter.",
+            "The job would expire before it starts. Choose an earlier time, or raise the queue's MessageRetentionPeriod.",
         ));
     }
     Ok(Some(seconds))

@@ -1,58 +1,58 @@
 //! Submits many jobs at once.
 
+use http::StatusCode;
+use job_core::{Job, Via};
+use queue_core::{COMMAND_BYTES_MAX, EnqueueEntry};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use types::limits;
+use types::{QueueKey, limits};
 
-use super::submit_job::{Submission, submitted};
-use super::{Access, ApiError, Call, Context, Place, Reply, invalid, queue};
-use crate::rest::refusal::{error_of, status_of};
+use super::submit_job::{Submission, outcome};
+use super::{Access, ApiError, Call, Context, JobView, Place, Reply, invalid, queue};
+use crate::rest::refusal::{ErrorView, status_of};
+use crate::rest::routes::read;
 
-/// Submits many jobs at once.
 pub(in crate::rest) struct SubmitJobs;
 
 /// Most jobs of one call.
 const JOBS_MAX: usize = 100;
+/// However short a job is, checking and answering it takes about as long as so many bytes of a body.
+const JOB_WORK_BYTES: usize = 2_048;
+/// What a job takes at most in a command, beside its content.
+const JOB_EXTRA_BYTES_MAX: usize = 1_024;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(in crate::rest) struct Body<'a> {
+    /// Read one by one, so that a bad job does not fail the others.
     #[serde(borrow)]
-    jobs: Vec<Submission<'a>>,
+    jobs: Vec<&'a RawValue>,
 }
 
 #[derive(Serialize)]
-struct Submitted {
-    results: Vec<OneResult>,
+struct Results<'a> {
+    results: Vec<OneResult<'a>>,
 }
 
 #[derive(Serialize)]
-struct OneResult {
+struct OneResult<'a> {
     status: u16,
     #[serde(skip_serializing_if = "Option::is_none")]
-    job: Option<Box<RawValue>>,
+    job: Option<JobView<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
-    error: Option<Box<RawValue>>,
+    error: Option<ErrorView>,
 }
 
-impl OneResult {
-    fn of(result: Result<Reply, ApiError>) -> Self {
-        let (status, job, error) = match result {
-            Ok(reply) => (reply.status.as_u16(), Some(reply.body.to_vec()), None),
-            Err(error) => (
-                status_of(error.code()).as_u16(),
-                None,
-                Some(error_of(&error, &error.to_string())),
-            ),
-        };
-        let raw = |json: Vec<u8>| {
-            let text = String::from_utf8(json).expect("answers are texts");
-            RawValue::from_string(text).expect("answers are JSON")
+impl<'a> OneResult<'a> {
+    fn new(queue: &'a str, outcome: &'a Result<(StatusCode, Job), ApiError>) -> Self {
+        let (status, job, error) = match outcome {
+            Ok((status, job)) => (*status, Some(JobView::new(queue, job)), None),
+            Err(error) => (status_of(error.code()), None, Some(ErrorView::new(error))),
         };
         Self {
-            status,
-            job: job.map(raw),
-            error: error.map(raw),
+            status: status.as_u16(),
+            job,
+            error,
         }
     }
 }
@@ -60,10 +60,10 @@ impl OneResult {
 impl Call for SubmitJobs {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/jobs/{queue}";
-    const SUMMARY: &'static str =
-        "Submits up to 100 jobs. `results` has the `status` of each, with its `job` or `error`.";
-    const TAKES: &'static str = "`jobs`, each with its `id` and what a single one takes";
+    const SUMMARY: &'static str = "Submits up to 100 jobs with 1 MiB in all. `results` has the `status` of each, with its `job` or `error`.";
+    const TAKES: &'static str = "`jobs`, each with its `id` and the fields above";
     const ACCESS: Access = Access::Policy("SendMessage");
+    const BODY_BYTES_MAX: usize = usize::MAX;
     type Body<'a> = Body<'a>;
 
     async fn run<'a>(context: &'a Context<'a>, path: Place<'a>, body: Body<'a>) -> Result<Reply, ApiError> {
@@ -71,31 +71,61 @@ impl Call for SubmitJobs {
         if !(1..=JOBS_MAX).contains(&body.jobs.len()) {
             return Err(invalid("A call can submit from 1 to 100 jobs."));
         }
-        let mut results = Vec::with_capacity(body.jobs.len());
-        let mut jobs = body.jobs.into_iter().peekable();
-        while jobs.peek().is_some() {
-            let (mut places, mut ids, mut entries) = (Vec::new(), Vec::new(), Vec::new());
-            for mut job in jobs.by_ref().take(limits::BATCH_ENTRIES_MAX) {
-                let id = job.id.take().unwrap_or_else(|| "".into());
-                match job.into_entry(context, &key, &id, false).await {
-                    Ok(entry) => {
-                        places.push(results.len());
-                        ids.push(id);
-                        entries.push(entry);
-                        results.push(None);
-                    }
-                    Err(error) => results.push(Some(OneResult::of(Err(error)))),
-                }
-            }
-            if entries.is_empty() {
-                continue;
-            }
-            let sent = context.broker.enqueue(key.clone(), entries).await?;
-            for ((place, id), sent) in places.into_iter().zip(&ids).zip(sent) {
-                results[place] = Some(OneResult::of(submitted(context, &key, id, sent).await));
-            }
-        }
-        let results = results.into_iter().flatten().collect();
-        Ok(context.reply(&Submitted { results }))
+        let (account, work) = (key.tenant, body.jobs.len() * JOB_WORK_BYTES);
+        context
+            .long_work
+            .begin(account, work, Box::pin(submit(context, key, body.jobs)))
+            .await
     }
+}
+
+async fn submit(context: &Context<'_>, key: QueueKey, jobs: Vec<&RawValue>) -> Result<Reply, ApiError> {
+    let (mut entries, mut checks) = (Vec::new(), Vec::new());
+    for job in jobs {
+        checks.push(entry(context, &key, job).await.map(|entry| entries.push(entry)));
+    }
+    if entries
+        .iter()
+        .map(|entry| u64::from(entry.size_bytes))
+        .sum::<u64>()
+        > limits::BATCH_BYTES_MAX
+    {
+        return Err(ApiError::RequestTooLarge);
+    }
+    let mut submitted = Vec::new();
+    while !entries.is_empty() {
+        let command = entries.drain(..fitting(&entries)).collect();
+        submitted.extend(context.broker.submit_jobs(key.clone(), command).await?);
+    }
+    let mut submitted = submitted.into_iter();
+    let mut next = || outcome(submitted.next().ok_or(ApiError::Internal)?);
+    let outcomes: Vec<_> = checks
+        .into_iter()
+        .map(|check| check.and_then(|()| next()))
+        .collect();
+    let results = outcomes
+        .iter()
+        .map(|outcome| OneResult::new(key.name.as_str(), outcome))
+        .collect();
+    let write = || context.reply(&Results { results });
+    Ok(context
+        .long_work
+        .run(|| Some(key.tenant), outcomes.len() * JOB_WORK_BYTES, write)
+        .await)
+}
+
+async fn entry(context: &Context<'_>, key: &QueueKey, job: &RawValue) -> Result<EnqueueEntry, ApiError> {
+    let mut job: Submission<'_> = read(job.get().as_bytes())?;
+    let id = job.id.take().ok_or_else(|| invalid("Each job needs an id."))?;
+    job.into_entry(context, key, &id, Via::Call).await
+}
+
+/// Returns how many of these jobs fit into one command: all, unless the call is near its limit.
+fn fitting(entries: &[EnqueueEntry]) -> usize {
+    let mut bytes = 0;
+    let fits = |entry: &&EnqueueEntry| {
+        bytes += entry.content.len() + JOB_EXTRA_BYTES_MAX;
+        bytes <= COMMAND_BYTES_MAX
+    };
+    entries.iter().take_while(fits).count().max(1)
 }

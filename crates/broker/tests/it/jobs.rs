@@ -1,12 +1,48 @@
-//! A job with the longest of everything goes through any node.
+//! Jobs as they travel between nodes.
+
+use std::time::Duration;
 
 use broker::{ANSWER_BYTES_MAX, Held, Reply, Taken, encode_reply};
-use job_core::{Checkpoint, Failure, FailureClass, Moment, ResultRef, Word};
-use queue_core::{CONTENT_BYTES_MAX, Claim, Delivery, PayloadId};
-use types::{LogIndex, MessageId, Timestamp, WallTime};
+use job_core::{Checkpoint, Failure, FailureClass, Home, Job, Moment, NewJob, ResultRef, Spec, Via, Word};
+use queue_core::{CONTENT_BYTES_MAX, Claim, Delivery, JobSummary, PayloadId};
+use types::{LogIndex, MessageId, QueueId, Timestamp, WallTime};
 
-use crate::forwarded::{example_handle, job};
+use crate::forwarded::example_handle;
 use crate::requests::key;
+
+pub(crate) fn summary() -> JobSummary {
+    JobSummary {
+        home: Home {
+            queue: QueueId(7),
+            generation: 2,
+        },
+        counts: [1, 2, 3, 4, 5, 6, 7],
+        remembered: Duration::from_secs(3_600),
+        replay: None,
+    }
+}
+
+pub(crate) fn job() -> Job {
+    let now = Moment {
+        at: Timestamp::from_millis(1_000),
+        wall: WallTime::from_millis(2_000),
+    };
+    let spec = Spec {
+        id: job_core::JobId::known("job-1"),
+        kind: Some(Word::known("export")),
+        payload_version: 3,
+        digest: [5; 8],
+        run_at: None,
+    };
+    let new = NewJob {
+        spec,
+        source: None,
+        created: None,
+        max_attempts: None,
+        via: Via::Message,
+    };
+    Job::new(new, 10, now)
+}
 
 /// Whatever workers say of a job, an answer that brings it has the length that was planned.
 #[test]

@@ -1,0 +1,105 @@
+//! The jobs API below `/api/v1/tenants/{tenant}`: operators make its calls in the name of an account.
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::{FromRequest, Path, Request, State};
+use axum::response::Response;
+use axum::routing::any;
+use serde_json::Value;
+use types::TenantId;
+
+use crate::answer::{AdminAnswer, answer, authorization};
+use crate::api::{AdminApi, Said};
+use crate::endpoint::actor;
+use crate::refusals::too_large;
+
+/// What stands before the path of a call.
+pub(crate) const PREFIX: &str = "/api/v1/tenants/{tenant}";
+
+/// Calls that are noted in the audit log: method, first and last part of the path, action. What senders and workers do would push
+/// everything else out.
+const NOTED: [[&str; 4]; 5] = [
+    ["POST", "jobs", "/cancel", "job.cancel"],
+    ["POST", "jobs", "/discard", "job.discard"],
+    ["POST", "jobs", "/replay", "job.replay"],
+    ["POST", "quarantine", "/replay", "quarantine.replay"],
+    ["DELETE", "quarantine", "/replay", "quarantine.stop_replay"],
+];
+
+/// Returns the routes of all calls.
+pub(crate) fn routes() -> Router<AdminApi> {
+    ["jobs", "claims", "quarantine"]
+        .into_iter()
+        .fold(Router::new(), |routes, root| {
+            let serve = move |api, path, request| serve(root, api, path, request);
+            routes.route(&format!("{PREFIX}/{root}/{{*rest}}"), any(serve))
+        })
+}
+
+async fn serve(
+    root: &str,
+    State(api): State<AdminApi>,
+    Path((tenant, rest)): Path<(String, String)>,
+    request: Request,
+) -> Response {
+    answer(
+        call(&api, &tenant, [root, &rest], request)
+            .await
+            .unwrap_or_else(|refused| refused),
+    )
+}
+
+async fn call(
+    api: &AdminApi,
+    tenant: &str,
+    [root, rest]: [&str; 2],
+    request: Request,
+) -> Result<AdminAnswer, AdminAnswer> {
+    let (head, body) = request.into_parts();
+    api.gate.check_slowly(authorization(&head.headers)).await?;
+    let tenant = api.tenant(tenant)?;
+    let body = Bytes::from_request(Request::from_parts(head.clone(), body), &()).await;
+    let body = body.map_err(|refused| too_large(refused.status(), refused.body_text()))?;
+    let (method, query) = (head.method.as_str(), head.uri.query());
+    let path = format!("/{root}/{rest}");
+    let (status, body) = api.sqs.call_jobs_for(tenant, (method, &path, query), &body).await;
+    if let Some((action, target)) = noted(method, [root, rest], query).filter(|_| status.is_success()) {
+        let said = Said {
+            action,
+            target: &format!("{tenant}/{target}"),
+            detail: "",
+        };
+        api.note(&actor(&head.headers, api.gate.is_dev), said).await?;
+    }
+    Ok(AdminAnswer {
+        status,
+        body: String::from_utf8_lossy(&body).into_owned(),
+        header: matches!(status.as_u16(), 429 | 503).then_some(("retry-after", "1")),
+    })
+}
+
+/// Returns the action and the target of a call for the audit log: changes, and whatever shows payloads.
+fn noted<'a>(
+    method: &str,
+    [root, rest]: [&'a str; 2],
+    query: Option<&str>,
+) -> Option<(&'static str, &'a str)> {
+    match (method, root) {
+        ("POST", "claims") => Some(("job.claim", rest)),
+        // The only parameter of one job asks for its payload.
+        ("GET", "jobs") if rest.contains('/') && query.is_some() => Some(("job.reveal", rest)),
+        _ => {
+            let mut of_root = NOTED.iter().filter(|noted| noted[..2] == [method, root]);
+            of_root.find_map(|[.., last, action]| Some((*action, rest.strip_suffix(last)?)))
+        }
+    }
+}
+
+impl AdminApi {
+    /// Returns one job with its timeline, if it exists and a leader answers.
+    pub(crate) async fn job(&self, tenant: TenantId, queue: &str, id: &str) -> Option<Value> {
+        let path = format!("/jobs/{queue}/{id}");
+        let (status, body) = self.sqs.call_jobs_for(tenant, ("GET", &path, None), &[]).await;
+        serde_json::from_slice(&body).ok().filter(|_| status.is_success())
+    }
+}

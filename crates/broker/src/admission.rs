@@ -1,0 +1,141 @@
+//! What the owner checks before it proposes a command: the feature level, disk space, and the account's quota and shares.
+
+use queue_core::{Command, QueueError, Quota};
+use types::{QueueId, TenantId};
+
+use crate::owner::Owner;
+use crate::request::Reply;
+use crate::share::{self, Pool};
+
+/// How many times their memory the jobs of all accounts can take, if several accounts fill their shares.
+const JOBS_CEILING: u64 = 6;
+
+impl<R> Owner<R> {
+    /// Returns the answer to a change that is not taken now, whatever the state says to it.
+    pub(crate) fn gate(&self, command: &Command) -> Result<(), Reply> {
+        if self.sends_refused && matches!(command, Command::Enqueue { .. }) {
+            return Err(Reply::NoRoom);
+        }
+        if self.partition.level() < command.level() && self.level_ahead() < command.level() {
+            return Err(Reply::Refused(QueueError::LevelTooLow));
+        }
+        Ok(())
+    }
+
+    /// Returns the feature level at which a command will be applied that is proposed now.
+    fn level_ahead(&self) -> u32 {
+        let proposed = self.batches.commands().chain(&self.batch);
+        let raised = proposed.filter_map(|pending| {
+            if let Command::RaiseLevel { level } = pending.command {
+                Some(level)
+            } else {
+                None
+            }
+        });
+        raised.fold(self.partition.level(), u32::max)
+    }
+
+    /// Refuses a command that would make its account hold more than its limit of bytes, or than its share of memory or of
+    /// deduplication ids.
+    pub(crate) fn admit(&self, command: &Command) -> Result<(), Reply> {
+        if let Command::Job { queue, call } = command
+            && call.stores_more()
+        {
+            return self.admit_growth(*queue);
+        }
+        let Some((tenant, added)) = self.partition.addition(command) else {
+            return Ok(());
+        };
+        if let Command::Enqueue { queue, entries } = command {
+            let has_jobs = entries.iter().any(|entry| entry.job.is_some());
+            let is_too_much =
+                has_jobs && self.has_its_jobs(tenant) && !self.partition.are_repeated(*queue, entries);
+            if self.has_its_disk(tenant) || is_too_much {
+                return Err(Reply::NoRoom);
+            }
+        }
+        let (all, own) = (self.partition.held_by_all(), self.partition.held(tenant));
+        let share_of = |pool, max, all, own, more| match more {
+            0 => Ok(()),
+            _ => share::check(max, all, own, more).map_err(|shortage| Reply::of_shortage(shortage, pool)),
+        };
+        let bytes = self.partition.check_bytes(tenant, added.bytes);
+        let admitted = bytes
+            .map_err(Reply::Refused)
+            .and_then(|()| {
+                share_of(
+                    Pool::DeduplicationIds,
+                    self.held.ids_max,
+                    all.ids,
+                    own.ids,
+                    added.ids,
+                )
+            })
+            .and_then(|()| {
+                share_of(
+                    Pool::Memory,
+                    self.held.memory_max,
+                    all.memory,
+                    own.memory,
+                    added.memory,
+                )
+            });
+        // Looked at last, as it takes a hash for each message.
+        if let Command::Enqueue { queue, entries } = command
+            && admitted.is_err()
+            && has_id(entries)
+            && self.partition.are_repeated(*queue, entries)
+        {
+            return Ok(());
+        }
+        admitted
+    }
+
+    /// Whether an account holds more than the disk still takes, while others have queues too: the rest is for them.
+    fn has_its_disk(&self, tenant: TenantId) -> bool {
+        let holds_more = |last_bytes| self.partition.held(tenant).bytes > last_bytes;
+        self.last_bytes.is_some_and(holds_more) && self.has_neighbours(tenant)
+    }
+
+    /// Whether new jobs of an account are refused: jobs take twice their memory, and this account has half of its share.
+    fn has_its_jobs(&self, tenant: TenantId) -> bool {
+        let is_full = self.partition.ledger().memory_bytes() as u64 / 2 > self.held.jobs_memory_max;
+        is_full && self.partition.held_by_jobs(tenant) > self.jobs_share() / 2
+    }
+
+    /// Returns what the jobs of one account may take: as much as is left for the others.
+    fn jobs_share(&self) -> u64 {
+        let ceiling = self.held.jobs_memory_max.saturating_mul(JOBS_CEILING);
+        ceiling.saturating_sub(self.partition.ledger().memory_bytes() as u64)
+    }
+
+    /// Refuses what makes the jobs of a queue grow, once they are far beyond the limits at which new jobs are refused. Until then
+    /// workers are never refused: only they can empty the queue.
+    pub(crate) fn admit_growth(&self, queue: QueueId) -> Result<(), Reply> {
+        let Some(queue) = self.partition.queue(queue).filter(|queue| queue.has_jobs()) else {
+            return Ok(());
+        };
+        let tenant = queue.key().tenant;
+        if self
+            .partition
+            .bytes_max(tenant)
+            .is_some_and(|max| self.partition.held_by_jobs(tenant) / 2 > max)
+        {
+            return Err(Reply::Refused(QueueError::QuotaExceeded(Quota::Bytes)));
+        }
+        match self.partition.held_by_jobs(tenant) > self.jobs_share() {
+            true => Err(Reply::Throttled(Pool::Memory)),
+            false => Ok(()),
+        }
+    }
+
+    fn has_neighbours(&self, tenant: TenantId) -> bool {
+        self.partition.queue_count() as u64 > self.partition.usage(tenant).queues
+    }
+}
+
+fn has_id(entries: &[queue_core::EnqueueEntry]) -> bool {
+    entries
+        .iter()
+        .any(|entry| entry.deduplication.is_some() || entry.job.is_some())
+}

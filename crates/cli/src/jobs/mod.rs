@@ -1,0 +1,72 @@
+//! `holdfast jobs`: submits, inspects, replays and runs background jobs.
+
+mod printed;
+mod process_group;
+mod verbs;
+mod work;
+
+use std::process::ExitCode;
+
+use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
+
+use crate::output::print;
+use crate::session::{Common, Session};
+
+const AFTER_HELP: &str = "\
+A job is a message with an id. However often it is submitted, it succeeds once.
+
+Examples:
+  holdfast jobs submit exports/export-42 --kind export --payload '{\"report\":\"sales\"}'
+  holdfast jobs work exports -- ./export.sh
+  holdfast jobs timeline exports/export-42
+  holdfast jobs quarantine exports
+  holdfast jobs replay exports --code unknown_report_kind --canary 10 --rate 50/s
+
+Exit codes: 0 done, 1 failed, 2 invalid argument, 4 no such queue or job, 5 not possible in the current state or not
+confirmed, 6 key not accepted, 7 the server does not answer.";
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    #[command(flatten)]
+    Call(Box<verbs::Verb>),
+    /// Runs a command for each job of a queue.
+    Work(work::Arguments),
+}
+
+#[derive(Debug, Parser)]
+struct Arguments {
+    #[command(subcommand)]
+    verb: Verb,
+    #[command(flatten)]
+    common: Common,
+}
+
+/// Returns the command with its verbs.
+pub fn command() -> Command {
+    Arguments::augment_args(Command::new("jobs"))
+        .about("Submits, inspects, replays and runs background jobs")
+        .long_about(None)
+        .after_help(AFTER_HELP)
+}
+
+/// Does what the arguments say, and returns the exit code.
+pub fn run(matches: &ArgMatches) -> ExitCode {
+    let Arguments { verb, common } =
+        Arguments::from_arg_matches(matches).expect("the matches are those of this command");
+    match verb {
+        Verb::Work(arguments) => work::run(&arguments, &common),
+        Verb::Call(verb) => {
+            let printed =
+                Session::open(&common).and_then(|mut session| verb.perform(&mut session, common.json));
+            printed.map_or_else(|failure| failure.report(common.json), print)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn every_verb_and_option_has_a_help_text() {
+        crate::help::check(&super::command());
+    }
+}

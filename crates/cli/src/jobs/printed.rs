@@ -1,0 +1,318 @@
+//! Jobs, timelines and quarantines as text for people.
+
+use jiff::Timestamp;
+use serde_json::Value;
+
+use crate::operator::{self, items};
+use crate::output::counted;
+use crate::table::table;
+
+/// The states of a job, in the order of its life.
+pub(super) const STATES: [&str; 7] = [
+    "queued",
+    "running",
+    "waiting",
+    "quarantined",
+    "succeeded",
+    "cancelled",
+    "discarded",
+];
+
+pub(super) fn state(job: &Value) -> String {
+    format!(
+        "{}/{} is {}\n",
+        text(job, "queue"),
+        text(job, "id"),
+        text(job, "state")
+    )
+}
+
+pub(super) fn submitted(job: &Value) -> String {
+    match job["repetitions"] == 0 {
+        true => state(job),
+        false => format!(
+            "{}/{} already exists ({})\n",
+            text(job, "queue"),
+            text(job, "id"),
+            text(job, "state")
+        ),
+    }
+}
+
+pub(super) fn cancelled(job: &Value) -> String {
+    match job["state"] == "running" {
+        true => state(job) + "its worker will be asked to stop at its next heartbeat\n",
+        false => state(job),
+    }
+}
+
+pub(super) fn job(job: &Value) -> String {
+    let (error, result) = (&job["error"], &job["result"]);
+    let mut lines: Vec<_> = [
+        "id",
+        "queue",
+        "state",
+        "kind",
+        "payload_version",
+        "created",
+        "run_at",
+    ]
+    .map(|name| (name, text(job, name)))
+    .into();
+    lines.push(("attempt", attempt(job)));
+    lines.push(("replays", text(job, "epoch")));
+    lines.push(("result", text(result, "key")));
+    lines.push(("result_state", text(result, "state")));
+    lines.push(("error_code", text(error, "code")));
+    lines.push(("error", text(error, "message")));
+    lines.extend(["payload", "body"].map(|name| (name, text(job, name))));
+    let known = lines
+        .iter()
+        .filter(|(_, value)| !["", "-"].contains(&value.as_str()));
+    known
+        .map(|(name, value)| format!("{:<17}{value}\n", name.replace('_', " ")))
+        .collect()
+}
+
+pub(super) fn list(page: &Value) -> String {
+    let row = |job: &Value| {
+        [
+            text(job, "id"),
+            text(job, "state"),
+            text(job, "kind"),
+            text(job, "payload_version"),
+            attempt(job),
+            ago(&job["created"]),
+            text(&job["error"], "code"),
+        ]
+    };
+    let rows: Vec<_> = items(page, "jobs").map(row).collect();
+    let mut printed = match rows.is_empty() {
+        true => "no jobs found\n".to_owned(),
+        false => table(
+            ["ID", "STATE", "KIND", "VERSION", "ATTEMPT", "CREATED", "ERROR"],
+            &rows,
+        ),
+    };
+    if let Some(next) = page["next"].as_str() {
+        printed += &format!("more: --after {next}\n");
+    }
+    let counts = STATES.iter().filter(|state| page["counts"][state] != 0);
+    let counts: Vec<_> = counts
+        .map(|state| format!("{} {state}", page["counts"][state]))
+        .collect();
+    if !counts.is_empty() {
+        printed += &format!("total: {}\n", counts.join(", "));
+    }
+    printed
+        + &format!(
+            "ended jobs are remembered for {}\n",
+            age(&page["remembers_since"])
+        )
+}
+
+pub(super) fn timeline(job: &Value) -> String {
+    let mut head = format!(
+        "{}  kind={} v{}  attempt {}",
+        text(job, "state"),
+        text(job, "kind"),
+        job["payload_version"],
+        attempt(job)
+    );
+    if !job["result"].is_null() {
+        head += &format!("  result={}", text(&job["result"], "key"));
+    }
+    let (mut lines, mut before) = (vec![head], None::<Timestamp>);
+    let day = |time: Timestamp| time.strftime("%F").to_string();
+    for event in items(job, "timeline").filter(|event| event["event"] != "ack_sent") {
+        let at = time(&event["at"]);
+        if before.map(day) != Some(day(at)) {
+            lines.push(format!("{} UTC", day(at)));
+        }
+        let gap = before
+            .replace(at)
+            .map(|before| gap(at.as_millisecond() - before.as_millisecond()));
+        let (name, details) = match event["event"] == "succeeded" {
+            true => ("succeeded, ack_sent".to_owned(), "one commit".to_owned()),
+            false => (text(event, "event"), details(event)),
+        };
+        lines.push(format!(
+            "{} {:>9}   {name:<21}{details}",
+            at.strftime("%T%.3f"),
+            gap.unwrap_or_default()
+        ));
+    }
+    if job["events_left_out"] != 0 {
+        lines.push(format!(
+            "{} in the middle not kept",
+            counted(&job["events_left_out"], "event")
+        ));
+    }
+    if job["repetitions"] != 0 {
+        let last = time(&job["last_repetition"]).strftime("%F %T");
+        lines.push(format!(
+            "repeated {}, last {last}: duplicate_suppressed",
+            counted(&job["repetitions"], "time")
+        ));
+    }
+    if job["late_calls"] != 0 {
+        lines.push(format!("late calls: {}", job["late_calls"]));
+    }
+    lines
+        .iter()
+        .map(|line| format!("{}\n", line.trim_end()))
+        .collect()
+}
+
+fn details(event: &Value) -> String {
+    let fields = [
+        ("attempt ", "attempt", ""),
+        ("in ", "seconds", " s"),
+        ("replay ", "epoch", ""),
+        ("", "source", ""),
+        ("", "worker", ""),
+        ("", "code", ""),
+    ];
+    let present = fields.iter().filter(|(_, name, _)| !event[name].is_null());
+    let details: Vec<_> = present
+        .map(|(before, name, after)| format!("{before}{}{after}", text(event, name)))
+        .collect();
+    details.join("  ")
+}
+
+pub(super) fn quarantine(quarantine: &Value) -> String {
+    let row = |group: &Value| {
+        [
+            text(group, "code"),
+            text(group, "kind"),
+            text(group, "payload_version"),
+            text(group, "count"),
+            ago(&group["first"]),
+            ago(&group["last"]),
+            text(group, "id"),
+        ]
+    };
+    let rows: Vec<_> = items(quarantine, "groups").map(row).collect();
+    let (queue, latest) = (text(quarantine, "queue"), &quarantine["replay"]);
+    let mut printed = match rows.is_empty() {
+        true => format!("{queue} has no quarantined jobs\n"),
+        false => table(
+            ["CODE", "KIND", "VERSION", "JOBS", "FIRST", "LAST", "ONE OF THEM"],
+            &rows,
+        ),
+    };
+    let tenant = tenant(quarantine);
+    if let Some(source) = quarantine["dead_letter_queue_of"].as_str() {
+        printed += &format!("it is a dead-letter queue; try: holdfast jobs quarantine {source}{tenant}\n");
+    }
+    if !latest.is_null() {
+        printed += &progress(latest);
+    }
+    if let Some([code, ..]) = rows.first().filter(|_| latest["status"] != "running") {
+        printed +=
+            &format!("try: holdfast jobs replay {queue}{tenant} --code {code} --canary 10 --rate 50/s\n");
+    }
+    printed
+}
+
+pub(super) fn replay(replay: &Value) -> String {
+    let (queue, tenant) = (text(replay, "queue"), tenant(replay));
+    match replay["status"] == "cancelled" {
+        true => progress(replay),
+        false => progress(replay) + &format!("to follow it: holdfast jobs quarantine {queue}{tenant}\n"),
+    }
+}
+
+/// Returns the option that keeps a suggested command in the same account.
+fn tenant(document: &Value) -> String {
+    document["tenant"]
+        .as_str()
+        .map(|tenant| format!(" --tenant {tenant}"))
+        .unwrap_or_default()
+}
+
+fn progress(replay: &Value) -> String {
+    let why = if replay["status"] == "stopped" {
+        " by a failed canary"
+    } else {
+        ""
+    };
+    format!(
+        "replay {}{why}: {} of {} replayed, {} succeeded, {} quarantined again\n",
+        text(replay, "status"),
+        replay["replayed"],
+        replay["to_replay"],
+        replay["succeeded"],
+        replay["quarantined"]
+    )
+}
+
+fn attempt(job: &Value) -> String {
+    format!("{} of {}", job["attempt"], job["max_attempts"])
+}
+
+/// Returns a field without control characters: workers choose some texts, and must not steer a terminal with them.
+fn text(document: &Value, name: &str) -> String {
+    operator::text(document, name).replace(char::is_control, " ")
+}
+
+fn time(value: &Value) -> Timestamp {
+    value
+        .as_str()
+        .and_then(|text| text.parse().ok())
+        .unwrap_or_default()
+}
+
+fn ago(value: &Value) -> String {
+    age(value) + " ago"
+}
+
+fn age(value: &Value) -> String {
+    let (number, unit) = coarse(Timestamp::now().as_second() - time(value).as_second());
+    format!("{number}{unit}")
+}
+
+fn gap(millis: i64) -> String {
+    let (number, unit) = if millis < 10_000 {
+        (millis, "ms")
+    } else {
+        coarse(millis / 1_000)
+    };
+    format!("+{number} {unit}")
+}
+
+/// Rounds seconds to the largest unit of which they are at least two.
+fn coarse(seconds: i64) -> (i64, &'static str) {
+    let mut units = [(86_400, "d"), (3_600, "h"), (60, "m")].into_iter();
+    let (size, unit) = units.find(|(size, _)| seconds >= 2 * size).unwrap_or((1, "s"));
+    ((seconds.max(0) + size / 2) / size, unit)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    #[test]
+    fn a_timeline_has_a_line_for_each_event_and_each_new_day() {
+        let job = json!({
+            "state": "succeeded", "kind": "export", "payload_version": 3, "attempt": 1, "max_attempts": 10,
+            "result": { "key": "a\u{1b}b" }, "events_left_out": 0, "repetitions": 0, "late_calls": 1,
+            "timeline": [
+                { "event": "job_created", "at": "2026-01-02T23:59:45.012Z", "source": "orders-db" },
+                { "event": "delivered", "at": "2026-01-02T23:59:45.310Z", "attempt": 1, "worker": "worker-7" },
+                { "event": "succeeded", "at": "2026-01-03T00:00:15.310Z" },
+                { "event": "ack_sent", "at": "2026-01-03T00:00:15.310Z" },
+            ],
+        });
+        let expected = "\
+succeeded  kind=export v3  attempt 1 of 10  result=a b
+2026-01-02 UTC
+23:59:45.012             job_created          orders-db
+23:59:45.310   +298 ms   delivered            attempt 1  worker-7
+2026-01-03 UTC
+00:00:15.310     +30 s   succeeded, ack_sent  one commit
+late calls: 1
+";
+        assert_eq!(super::timeline(&job), expected);
+    }
+}

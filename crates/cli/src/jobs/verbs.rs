@@ -1,0 +1,473 @@
+//! The verbs of `holdfast jobs` that make a call or two and print the answer.
+
+use std::io;
+use std::str::FromStr;
+
+use clap::{Args, Subcommand};
+use client::{Action, Method};
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use super::printed::{self, STATES};
+use crate::dry_run;
+use crate::failure::{Failure, Kind};
+use crate::operator::{items, part, text, with_schema};
+use crate::output::counted;
+use crate::session::{Session, account_of, confirm, name_of};
+use crate::time::seconds;
+use crate::transfer::rate;
+
+/// Most jobs that the server lists in one answer.
+const PAGE: usize = 100;
+
+#[derive(Debug, Subcommand)]
+pub(super) enum Verb {
+    /// Submits a job. Submitting it again changes nothing.
+    Submit(Submit),
+    /// Lists the jobs of a queue, sorted by id.
+    List(List),
+    /// Shows a job.
+    Show {
+        #[command(flatten)]
+        job: OneJob,
+        /// Also shows the payload, which is kept until the job ends.
+        #[arg(long)]
+        payload: bool,
+    },
+    /// Shows what happened to a job, event by event.
+    Timeline(OneJob),
+    /// Cancels a job. The worker of a running job is asked to stop.
+    Cancel {
+        #[command(flatten)]
+        job: OneJob,
+        /// Cancels a running job at once, and revokes its lease.
+        #[arg(long)]
+        force: bool,
+        /// Skips the confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Discards a job, and deletes its payload.
+    Discard {
+        #[command(flatten)]
+        job: OneJob,
+        /// Reason, for the timeline [default: discarded].
+        #[arg(long)]
+        code: Option<String>,
+        /// Skips the confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Groups the quarantined jobs of a queue by error code, and shows the latest replay.
+    Quarantine {
+        /// The queue that the jobs were submitted to.
+        queue: String,
+    },
+    /// Runs quarantined jobs again: one job, or all matching jobs of a queue.
+    Replay(Replay),
+}
+
+#[derive(Debug, Args)]
+pub(super) struct OneJob {
+    /// Queue and job id, such as exports/export-42.
+    #[arg(value_name = "QUEUE/ID")]
+    name: JobName,
+}
+
+#[derive(Debug, Clone)]
+struct JobName {
+    queue: String,
+    id: String,
+}
+
+#[derive(Debug, Args)]
+struct Content {
+    /// Payload as JSON; - reads it from standard input.
+    #[arg(long, value_name = "JSON", conflicts_with = "body")]
+    payload: Option<String>,
+    /// Payload as plain text; - reads it from standard input.
+    #[arg(long, value_name = "TEXT")]
+    body: Option<String>,
+    /// Message group; required on a FIFO queue.
+    #[arg(long)]
+    group: Option<String>,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Submit {
+    #[command(flatten)]
+    job: OneJob,
+    /// Kind of job, such as export; workers choose their handler by it.
+    #[arg(long)]
+    kind: Option<String>,
+    #[command(flatten)]
+    content: Content,
+    /// Version of the payload's format [default: 1].
+    #[arg(long, value_name = "N")]
+    payload_version: Option<u32>,
+    /// Failed attempts until the job is quarantined [default: the queue's max receives, or 10].
+    #[arg(long, value_name = "N")]
+    max_attempts: Option<u16>,
+    /// Start time, such as 2030-01-02T08:00:00Z.
+    #[arg(long, value_name = "TIME", conflicts_with = "delay")]
+    run_at: Option<Timestamp>,
+    /// Time to wait before the start, such as 30s or 2h.
+    #[arg(long, value_name = "DURATION", value_parser = seconds)]
+    delay: Option<u64>,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct List {
+    /// The queue.
+    queue: String,
+    /// Only jobs in this state.
+    #[arg(long, value_parser = STATES)]
+    state: Option<String>,
+    /// Only jobs of this kind.
+    #[arg(long)]
+    kind: Option<String>,
+    /// Only jobs whose last error has this code.
+    #[arg(long)]
+    code: Option<String>,
+    /// Only jobs with this payload version.
+    #[arg(long, value_name = "N")]
+    payload_version: Option<u32>,
+    /// Only jobs whose id starts with this text.
+    #[arg(long)]
+    prefix: Option<String>,
+    /// Starts after this job id.
+    #[arg(long, value_name = "ID")]
+    after: Option<String>,
+    /// Maximum number of jobs.
+    #[arg(long, value_name = "N", default_value = "100")]
+    limit: std::num::NonZeroUsize,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct Replay {
+    /// One job, or a queue for all of its quarantined jobs.
+    #[arg(value_name = "QUEUE[/ID]")]
+    name: String,
+    /// For one job, the version of its new payload; for a queue, only jobs with this version.
+    #[arg(long, value_name = "N")]
+    payload_version: Option<u32>,
+    /// Only jobs with this error code.
+    #[arg(long)]
+    code: Option<String>,
+    /// Only jobs of this kind.
+    #[arg(long)]
+    kind: Option<String>,
+    /// Replays N jobs first and waits until they end; stops if one is quarantined again.
+    #[arg(long, value_name = "N")]
+    canary: Option<u64>,
+    /// Maximum rate [default: as fast as the server can].
+    #[arg(long, value_name = "N/s", value_parser = rate)]
+    rate: Option<u64>,
+    /// Maximum number of jobs.
+    #[arg(long, value_name = "N")]
+    max: Option<u64>,
+    /// Cancels the replay that is running.
+    #[arg(long, conflicts_with_all = ["code", "kind", "canary", "rate", "max", "payload_version"])]
+    stop: bool,
+    #[command(flatten)]
+    content: Content,
+    /// Skips the confirmation.
+    #[arg(long)]
+    yes: bool,
+}
+
+/// The name of a document's schema, the document, and how to print it for people.
+type Output = (&'static str, Value, fn(&Value) -> String);
+
+impl Verb {
+    /// Runs the verb, and returns what it prints.
+    pub(super) fn perform(&self, session: &mut Session, as_json: bool) -> Result<String, Failure> {
+        let (schema, mut document, print): Output = match self {
+            Self::Submit(submit) => ("jobs.submit", submit.call(session)?, printed::submitted),
+            Self::List(list) => ("jobs.list", list.call(session)?, printed::list),
+            Self::Show { job, payload } => {
+                let query = if *payload { "?payload=true" } else { "" };
+                (
+                    "jobs.show",
+                    job.name.call(session, Method::Get, query)?,
+                    printed::job,
+                )
+            }
+            Self::Timeline(job) => (
+                "jobs.timeline",
+                job.name.call(session, Method::Get, "")?,
+                printed::timeline,
+            ),
+            Self::Cancel { job, force, yes } => (
+                "jobs.cancel",
+                job.name.end(session, "cancel", json!({ "force": force }), *yes)?,
+                printed::cancelled,
+            ),
+            Self::Discard { job, code, yes } => (
+                "jobs.discard",
+                job.name.end(session, "discard", json!({ "code": code }), *yes)?,
+                printed::state,
+            ),
+            Self::Quarantine { queue } => (
+                "jobs.quarantine",
+                quarantine(session, queue)?,
+                printed::quarantine,
+            ),
+            Self::Replay(replay) => match replay.name.parse() {
+                Ok(job) => ("jobs.replay", replay.one(session, &job)?, printed::state),
+                Err(_) => ("jobs.bulk_replay", replay.all(session)?, printed::replay),
+            },
+        };
+        if let Some(tenant) = session.tenant() {
+            document["tenant"] = tenant.into();
+        }
+        Ok(if as_json {
+            with_schema(schema, document)
+        } else {
+            print(&document)
+        })
+    }
+}
+
+impl FromStr for JobName {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let (queue, id) = text
+            .split_once('/')
+            .ok_or("must be a queue and a job id, such as exports/export-42")?;
+        Ok(Self {
+            queue: queue.to_owned(),
+            id: id.to_owned(),
+        })
+    }
+}
+
+impl JobName {
+    fn call(&self, session: &mut Session, method: Method, rest: &str) -> Result<Value, Failure> {
+        session.queue_url(&self.queue)?;
+        session.rest(
+            method,
+            &format!("/jobs/{}/{}{rest}", part(&self.queue), part(&self.id)),
+        )
+    }
+
+    /// Cancels or discards the job, after asking.
+    fn end(&self, session: &mut Session, verb: &str, input: Value, yes: bool) -> Result<Value, Failure> {
+        let state = text(&self.call(session, Method::Get, "")?, "state");
+        confirm(
+            &format!(
+                "This will {verb} the {state} job {} and delete its payload",
+                self.id
+            ),
+            yes,
+        )?;
+        self.call(session, Method::Post(given(input)), &format!("/{verb}"))
+    }
+}
+
+impl Content {
+    /// Returns the payload as it was typed: the server compares payloads byte for byte.
+    fn read(&self) -> Result<Option<String>, Failure> {
+        let text = match self.payload.as_deref().or(self.body.as_deref()) {
+            None => return Ok(None),
+            Some("-") => io::read_to_string(io::stdin()).map_err(|error| {
+                Failure::new(
+                    Kind::Usage,
+                    "cannot read standard input",
+                    error.to_string(),
+                    "a payload must be UTF-8 text",
+                )
+            })?,
+            Some(text) => text.to_owned(),
+        };
+        if self.payload.is_none() {
+            return Ok(Some(text));
+        }
+        serde_json::from_str::<serde::de::IgnoredAny>(&text).map_err(|error| {
+            Failure::new(
+                Kind::Usage,
+                "the payload is not JSON",
+                error.to_string(),
+                "use --body for plain text",
+            )
+        })?;
+        Ok(Some(text.trim().to_owned()))
+    }
+}
+
+impl Submit {
+    fn call(&self, session: &mut Session) -> Result<Value, Failure> {
+        let input = json!({
+            "kind": self.kind,
+            "body": self.content.read()?,
+            "group": self.content.group,
+            "payload_version": self.payload_version,
+            "max_attempts": self.max_attempts,
+            "run_at": self.run_at.map(|time| time.to_string()),
+            "delay_seconds": self.delay,
+        });
+        self.job.name.call(session, Method::Put(given(input)), "")
+    }
+}
+
+impl List {
+    fn call(&self, session: &mut Session) -> Result<Value, Failure> {
+        session.queue_url(&self.queue)?;
+        let mut search = json!({
+            "state": self.state,
+            "kind": self.kind,
+            "code": self.code,
+            "payload_version": self.payload_version,
+            "prefix": self.prefix,
+            "after": self.after,
+        });
+        let mut jobs = Vec::new();
+        loop {
+            search["max"] = PAGE.min(self.limit.get() - jobs.len()).into();
+            let mut page = session.rest(
+                Method::Get,
+                &format!("/jobs/{}{}", part(&self.queue), query(&search)),
+            )?;
+            jobs.extend(items(&page, "jobs").cloned());
+            if page["next"].is_null() || jobs.len() >= self.limit.get() {
+                page["jobs"] = jobs.into();
+                return Ok(page);
+            }
+            search["after"] = page["next"].take();
+        }
+    }
+}
+
+impl Replay {
+    fn one(&self, session: &mut Session, job: &JobName) -> Result<Value, Failure> {
+        if self.stop
+            || self.code.is_some()
+            || self.kind.is_some()
+            || self.canary.or(self.rate).or(self.max).is_some()
+        {
+            let cause = "--code, --kind, --canary, --rate, --max and --stop apply to a whole queue";
+            return Err(Failure::new(
+                Kind::Usage,
+                "cannot replay the job",
+                cause,
+                "leave them out, or name only the queue",
+            ));
+        }
+        let input = json!({
+            "body": self.content.read()?,
+            "group": self.content.group,
+            "payload_version": self.payload_version,
+        });
+        job.call(session, Method::Post(given(input)), "/replay")
+    }
+
+    fn all(&self, session: &mut Session) -> Result<Value, Failure> {
+        if self.content.read()?.is_some() || self.content.group.is_some() {
+            let cause = "--payload, --body and --group apply to one job";
+            return Err(Failure::new(
+                Kind::Usage,
+                "cannot replay the queue",
+                cause,
+                "name the job as QUEUE/ID",
+            ));
+        }
+        let queue = &self.name;
+        session.queue_url(queue)?;
+        let method = if self.stop {
+            Method::Delete
+        } else {
+            Method::Post(self.plan(session)?)
+        };
+        let mut replay = session.rest(method, &format!("/quarantine/{}/replay", part(queue)))?;
+        replay["queue"] = queue.as_str().into();
+        Ok(replay)
+    }
+
+    /// Counts the jobs that match, asks, and returns the request.
+    fn plan(&self, session: &mut Session) -> Result<Value, Failure> {
+        let queue = &self.name;
+        let mut plan =
+            json!({ "code": self.code, "kind": self.kind, "payload_version": self.payload_version });
+        let found = session.rest(
+            Method::Get,
+            &format!("/quarantine/{}{}", part(queue), query(&plan)),
+        )?;
+        let count = found["count"]
+            .as_u64()
+            .unwrap_or(0)
+            .min(self.max.unwrap_or(u64::MAX));
+        (plan["canary"], plan["rate"], plan["max"]) = (self.canary.into(), self.rate.into(), self.max.into());
+        let (plan, what) = (
+            given(plan),
+            format!("replay {} of {queue}", counted(count, "quarantined job")),
+        );
+        dry_run::stop_before(|| {
+            (
+                what.clone(),
+                json!({ "queue": queue, "jobs": count, "input": plan }),
+            )
+        })?;
+        if count == 0 {
+            let cause = format!("no quarantined job of {queue} matches");
+            return Err(Failure::new(
+                Kind::NotFound,
+                "there is nothing to replay",
+                cause,
+                "list the error codes with `holdfast jobs quarantine`",
+            ));
+        }
+        let url = session.queue_url(queue)?;
+        confirm(
+            &format!("This will {what} in account {}", account_of(&url)),
+            self.yes,
+        )?;
+        Ok(plan)
+    }
+}
+
+fn quarantine(session: &mut Session, queue: &str) -> Result<Value, Failure> {
+    let url = session.queue_url(queue)?;
+    let path = format!("/quarantine/{}", part(queue));
+    let mut quarantine = session.rest(Method::Get, &path)?;
+    quarantine["queue"] = queue.into();
+    if quarantine["count"] == 0 {
+        // Only for a hint, so a key that may not ask is no failure.
+        let sources = session.call(
+            "",
+            Action::ListDeadLetterSourceQueues,
+            &json!({ "QueueUrl": url }),
+        );
+        quarantine["dead_letter_queue_of"] = sources.unwrap_or_default()["queueUrls"][0]
+            .as_str()
+            .map(name_of)
+            .into();
+    }
+    quarantine["replay"] = match session.rest(Method::Get, &format!("{path}/replay")) {
+        Err(failure) if failure.kind == Kind::NotFound => Value::Null,
+        replay => replay?,
+    };
+    Ok(quarantine)
+}
+
+/// Leaves out the fields that are null.
+fn given(mut input: Value) -> Value {
+    if let Some(fields) = input.as_object_mut() {
+        fields.retain(|_, value| !value.is_null());
+    }
+    input
+}
+
+/// Returns the fields that are not null as a query string.
+fn query(fields: &Value) -> String {
+    let given = fields
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(_, value)| !value.is_null());
+    let separators = std::iter::once('?').chain(std::iter::repeat('&'));
+    given
+        .zip(separators)
+        .map(|((name, _), separator)| format!("{separator}{name}={}", part(&text(fields, name))))
+        .collect()
+}

@@ -1,0 +1,259 @@
+//! `holdfast jobs work`: runs a command for each job, so that any program can be a worker.
+
+use std::ffi::OsString;
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::process::ExitStatusExt;
+use std::process::{ExitCode, ExitStatus, Stdio};
+use std::time::Duration;
+
+use clap::{Args, value_parser};
+use holdfast_worker::{Client, Error, Event, Job, JobError, Steps, Worker, stop_signal};
+use serde_json::json;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use tokio::process::Command;
+use tokio::runtime::Builder;
+use tokio::sync::watch;
+use tokio::time::timeout;
+use types::limits::VISIBILITY_SECONDS_MAX;
+
+use super::process_group::ProcessGroup;
+use crate::failure::{Failure, Kind, advised};
+use crate::output::complain;
+use crate::session::{Common, Session};
+use crate::time::seconds;
+
+const AFTER_HELP: &str = "\
+The command gets the payload on standard input, and HOLDFAST_JOB_ID, HOLDFAST_JOB_KEY (queue/id), HOLDFAST_JOB_ATTEMPT,
+HOLDFAST_JOB_KIND and HOLDFAST_JOB_PAYLOAD_VERSION in its environment. Exit code 0 means success, 65 quarantines the job, and
+any other code retries it. The last line of standard error is stored as the error message.
+
+Examples:
+  holdfast jobs work exports -- ./export.sh
+  holdfast jobs work exports --concurrency 8 --until-empty -- python3 export.py";
+
+/// `EX_DATAERR` of sysexits.h.
+const PERMANENT: i32 = 65;
+/// How much of the command's error output is kept to find its last line.
+const TAIL_BYTES: usize = 8 * 1_024;
+/// How long to read on after the command has ended: a daemon that it started may keep the pipe open.
+const DRAIN_LIMIT: Duration = Duration::from_secs(1);
+
+#[derive(Debug, Args)]
+#[command(after_help = AFTER_HELP)]
+pub(super) struct Arguments {
+    /// The queue to work on.
+    queue: String,
+    /// Number of jobs to run at once.
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u16).range(1..=1_000))]
+    concurrency: u16,
+    /// Time until a job runs again if this worker dies, 1s to 12h [default: the queue's visibility timeout].
+    #[arg(long, value_name = "TIME", value_parser = lease)]
+    lease: Option<Duration>,
+    /// Time that running jobs get to finish after Ctrl-C or SIGTERM.
+    #[arg(long, value_name = "TIME", default_value = "25s", value_parser = seconds)]
+    grace: u64,
+    /// Name of this worker in timelines [default: HOSTNAME and the process id].
+    #[arg(long)]
+    name: Option<String>,
+    /// Exits when no job is ready to run.
+    #[arg(long)]
+    until_empty: bool,
+    /// The command and its arguments.
+    #[arg(last = true, required = true)]
+    command: Vec<OsString>,
+}
+
+fn lease(text: &str) -> Result<Duration, String> {
+    match u32::try_from(seconds(text)?) {
+        Ok(seconds @ 1..=VISIBILITY_SECONDS_MAX) => Ok(Duration::from_secs(seconds.into())),
+        Ok(_) | Err(_) => Err("must be from 1s to 12h".to_owned()),
+    }
+}
+
+pub(super) fn run(arguments: &Arguments, common: &Common) -> ExitCode {
+    let worked = connect(&arguments.queue, common).and_then(|client| {
+        let runtime = Builder::new_current_thread().enable_all().build();
+        runtime
+            .map_err(cannot_start)?
+            .block_on(work(client, arguments, common.json))
+    });
+    worked.map_or_else(|failure| failure.report(common.json), |()| ExitCode::SUCCESS)
+}
+
+/// Finds the server and checks the queue, with the same errors as other verbs.
+fn connect(queue: &str, common: &Common) -> Result<Client, Failure> {
+    let mut session = Session::open(common)?;
+    session.queue_url(queue)?;
+    if session.tenant().is_some() {
+        return Err(Failure::new(
+            Kind::Usage,
+            "a worker needs an access key",
+            "the operator token cannot claim jobs",
+            "create a key with `holdfast key create`, set HOLDFAST_ACCESS_KEY_ID and HOLDFAST_SECRET_ACCESS_KEY, and leave out --tenant",
+        ));
+    }
+    let (endpoint, credentials) = session.into_sqs_access();
+    Client::new(endpoint.as_ref().clone(), credentials).map_err(cannot_work)
+}
+
+async fn work(client: Client, arguments: &Arguments, as_json: bool) -> Result<(), Failure> {
+    let (unusable, mut failure) = watch::channel(None);
+    let program = Program {
+        words: arguments.command.clone(),
+        unusable,
+    };
+    let mut worker = Worker::new(client, &arguments.queue)
+        .concurrency(arguments.concurrency.into())
+        .grace(Duration::from_secs(arguments.grace))
+        .observe(move |event| show(event, as_json))
+        .on_any(async move |job, steps| program.run(&job, &steps).await);
+    if let Some(lease) = arguments.lease {
+        worker = worker.lease(lease);
+    }
+    if let Some(name) = &arguments.name {
+        worker = worker.name(name);
+    }
+    if arguments.until_empty {
+        worker = worker.until_empty();
+    }
+    let signal = stop_signal().map_err(cannot_start)?;
+    let stop = async {
+        tokio::select! {
+            () = signal => if !as_json {
+                complain(format!("stopping; running jobs have {} s to finish", arguments.grace));
+            },
+            _ = failure.changed() => {}
+        }
+    };
+    worker.run_until(stop).await.map_err(cannot_work)?;
+    failure.borrow().clone().map_or(Ok(()), Err)
+}
+
+/// Reports on standard error, because standard output belongs to the command.
+fn show(event: Event<'_>, as_json: bool) {
+    match event {
+        Event::Reached(..) => {}
+        Event::Finished(job, outcome) if as_json => complain(json!({
+            "schema": "holdfast.jobs.work/v1",
+            "queue": job.queue(),
+            "id": job.id(),
+            "attempt": job.attempt(),
+            "outcome": outcome.name(),
+            "code": outcome.code(),
+        })),
+        Event::Finished(job, outcome) => {
+            let code = outcome
+                .code()
+                .map(|code| format!(" ({code})"))
+                .unwrap_or_default();
+            complain(format!(
+                "{} attempt {}: {}{code}",
+                job.id(),
+                job.attempt(),
+                outcome.name()
+            ));
+        }
+        Event::Unavailable(error) => complain(format!("warning: {error} (retrying)")),
+    }
+}
+
+struct Program {
+    words: Vec<OsString>,
+    /// Stops the worker: a mistyped command must not use up the attempts of every job.
+    unusable: watch::Sender<Option<Failure>>,
+}
+
+impl Program {
+    async fn run(&self, job: &Job<String>, steps: &Steps) -> Result<(), JobError> {
+        let mut command = Command::new(&self.words[0]);
+        command
+            .args(&self.words[1..])
+            .env("HOLDFAST_JOB_ID", job.id())
+            .env("HOLDFAST_JOB_KEY", steps.key())
+            .env("HOLDFAST_JOB_ATTEMPT", job.attempt().to_string())
+            .env("HOLDFAST_JOB_KIND", job.kind().unwrap_or_default())
+            .env("HOLDFAST_JOB_PAYLOAD_VERSION", job.payload_version().to_string())
+            .stdin(Stdio::piped())
+            .stderr(Stdio::piped());
+        let group = ProcessGroup::spawn(&mut command).map_err(|error| self.give_up(&error))?;
+        let (status, tail) = communicate(group, &job.payload).await?;
+        let tail = String::from_utf8_lossy(&tail);
+        let message = tail.trim_end().lines().next_back().unwrap_or_default();
+        match status.code() {
+            Some(0) => Ok(()),
+            Some(PERMANENT) => Err(JobError::permanent(&format!("exit_{PERMANENT}"), message)),
+            Some(code) => Err(JobError::transient(&format!("exit_{code}"), message)),
+            None => Err(JobError::transient(
+                &format!("signal_{}", status.signal().unwrap_or_default()),
+                message,
+            )),
+        }
+    }
+
+    fn give_up(&self, error: &io::Error) -> JobError {
+        let what = format!("cannot run {}", self.words[0].display());
+        let hint = "write ./NAME for a file in this directory; check that it is executable, and that a script starts with a #! line";
+        self.unusable
+            .send_replace(Some(Failure::new(Kind::Failed, what, error.to_string(), hint)));
+        JobError::snooze(Duration::ZERO)
+    }
+}
+
+/// Feeds the payload to the command, and returns its exit status and the end of its error output.
+async fn communicate(mut group: ProcessGroup, payload: &str) -> io::Result<(ExitStatus, Vec<u8>)> {
+    let mut input = group.child.stdin.take().expect("it is a pipe");
+    let mut errors = group.child.stderr.take().expect("it is a pipe");
+    let mut tail = Vec::new();
+    let feed = async move {
+        match input.write_all(payload.as_bytes()).await {
+            // A command need not read its input.
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
+            written => written,
+        }
+    };
+    let status = tokio::select! {
+        status = group.child.wait() => status?,
+        Err(error) = feed => return Err(error),
+        Err(error) = relay(&mut errors, &mut tail) => return Err(error),
+    };
+    drop(group);
+    timeout(DRAIN_LIMIT, relay(&mut errors, &mut tail))
+        .await
+        .unwrap_or(Ok(()))?;
+    Ok((status, tail))
+}
+
+/// Copies the command's error output to ours, and keeps the end of it.
+async fn relay(errors: &mut (impl AsyncRead + Unpin), tail: &mut Vec<u8>) -> io::Result<()> {
+    let mut is_open = true;
+    loop {
+        tail.drain(..tail.len().saturating_sub(TAIL_BYTES));
+        let start = tail.len();
+        tail.reserve(TAIL_BYTES);
+        if errors.read_buf(tail).await? == 0 {
+            return Ok(());
+        }
+        // A job must not fail because nobody reads our output.
+        is_open = is_open && io::stderr().write_all(&tail[start..]).is_ok();
+    }
+}
+
+fn cannot_start(error: io::Error) -> Failure {
+    let hint = "check the limits of this shell: ulimit -a";
+    Failure::new(Kind::Failed, "cannot start", error.to_string(), hint)
+}
+
+fn cannot_work(error: Error) -> Failure {
+    let what = "cannot claim jobs";
+    let Error::Refused(refusal) = error else {
+        let text = error.to_string();
+        let (cause, hint) = advised(&text, "try again");
+        return Failure::new(Kind::Failed, what, cause, hint);
+    };
+    let kind = match refusal.code.as_str() {
+        "not_found" => Kind::NotFound,
+        "access_denied" => Kind::Auth,
+        _ => Kind::Failed,
+    };
+    Failure::new(kind, what, refusal.to_string(), refusal.hint)
+}

@@ -1,0 +1,93 @@
+//! `holdfast outbox status`, `retry`, `drop` and `replay`: the verbs that only need the database.
+
+use outbox::{Change, Database, Entry, Outbox, Selection};
+use serde_json::json;
+
+use super::failure::unusable;
+use crate::dry_run;
+use crate::failure::{Failure, Kind};
+use crate::output::{counted, text_or_json};
+use crate::session::confirm;
+use crate::table::table;
+
+pub(super) async fn status(database: &Database, as_json: bool) -> Result<String, Failure> {
+    let outbox = Outbox::open(database).await.map_err(unusable)?;
+    let backlog = outbox.backlog().await.map_err(unusable)?;
+    let refused = outbox.refused().await.map_err(unusable)?;
+    let name = |row: &Entry| printable(&format!("{}/{}", row.queue, row.job_id));
+    let mut text = format!("pending  {}", backlog.pending);
+    if backlog.held_back > 0 {
+        text += &format!(" ({} behind a refused row)", backlog.held_back);
+    }
+    if let Some(oldest) = &backlog.oldest {
+        text += &format!("\noldest   {}, created {}s ago", name(oldest), oldest.age_seconds);
+    }
+    text += &format!("\nrefused  {}\n", refused.len());
+    if !refused.is_empty() {
+        let cell = |text: &Option<String>| printable(text.as_deref().unwrap_or("-"));
+        let rows: Vec<_> = refused
+            .iter()
+            .map(|row| [name(row), cell(&row.order_key), cell(&row.refusal)])
+            .collect();
+        text += &format!("\n{}", table(["JOB", "ORDER-KEY", "REASON"], &rows));
+        text += "try: fix the row and run `holdfast outbox retry JOB`, or run `holdfast outbox drop JOB`\n";
+    }
+    let document = json!({
+        "schema": "holdfast.outbox.status/v1", "pending": backlog.pending, "held_back": backlog.held_back,
+        "oldest": backlog.oldest, "refused": refused,
+    });
+    Ok(text_or_json(as_json, &document, text))
+}
+
+/// Changes the rows that `named` selects: all, those of `QUEUE`, or `QUEUE/ID`.
+pub(super) async fn change(
+    database: &Database,
+    change: Change,
+    named: Option<&str>,
+    yes: bool,
+    as_json: bool,
+) -> Result<String, Failure> {
+    let (queue, job_id) = named.and_then(|named| named.split_once('/')).unzip();
+    let selection = Selection {
+        queue: queue.or(named),
+        job_id,
+    };
+    let (verb, noun, done) = match change {
+        Change::Retry => ("retry", "refused row", "pending again"),
+        Change::Drop { pending: false } => ("drop", "refused row", "dropped"),
+        Change::Drop { pending: true } => ("drop", "unpublished row", "dropped"),
+        Change::Replay { .. } => ("replay", "recently published row", "pending again"),
+    };
+    let outbox = Outbox::open(database).await.map_err(unusable)?;
+    let mut rows = outbox.count(change, selection).await.map_err(unusable)?;
+    if let (0, Some(named)) = (rows, named) {
+        return Err(Failure::new(
+            Kind::NotFound,
+            format!("there is nothing to {verb}"),
+            format!("no {noun} matches {named}"),
+            "see `holdfast outbox status`; to drop rows that are still pending, pass --pending",
+        ));
+    }
+    let would = format!("{verb} {}", counted(rows, noun));
+    dry_run::stop_before(|| {
+        (
+            would.clone(),
+            json!({ "action": verb, "selection": selection, "rows": rows }),
+        )
+    })?;
+    if rows > 0 {
+        confirm(&format!("This will {would}"), yes)?;
+        rows = outbox.apply(change, selection).await.map_err(unusable)?;
+    }
+    let document = json!({ "schema": format!("holdfast.outbox.{verb}/v1"), "rows": rows });
+    Ok(text_or_json(
+        as_json,
+        &document,
+        format!("{} {done}\n", counted(rows, "row")),
+    ))
+}
+
+/// A refused row can contain anything, including terminal escape sequences.
+fn printable(text: &str) -> String {
+    text.replace(char::is_control, "\u{fffd}")
+}

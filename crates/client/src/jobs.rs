@@ -1,0 +1,152 @@
+//! Requests and answers of the job calls that several programs share. The calls are in `docs/reference/jobs.md`.
+
+use std::fmt;
+
+use http::{Method, StatusCode};
+use serde::{Deserialize, Serialize};
+
+use crate::client::{CallError, Client};
+
+/// Most jobs in one batch.
+pub const BATCH_JOBS_MAX: usize = 100;
+
+/// A job to submit.
+#[derive(Clone, Default, PartialEq, Eq, Serialize)]
+pub struct Submission {
+    pub id: String,
+    pub kind: Option<String>,
+    /// The payload, JSON or any other text. The server keeps these exact bytes.
+    pub body: String,
+    pub payload_version: Option<u32>,
+    pub max_attempts: Option<u16>,
+    /// The earliest start, in RFC 3339.
+    pub run_at: Option<String>,
+    pub delay_seconds: Option<u32>,
+    /// The message group, on a FIFO queue.
+    pub group: Option<String>,
+    /// The name of the sender, for the timeline.
+    pub source: Option<String>,
+    /// When the job was written to an outbox, in RFC 3339.
+    pub created: Option<String>,
+}
+
+impl Submission {
+    /// Describes a job with a JSON payload.
+    pub fn new(id: &str, kind: &str, payload: &impl Serialize) -> serde_json::Result<Self> {
+        Ok(Self {
+            id: id.to_owned(),
+            kind: Some(kind.to_owned()),
+            body: serde_json::to_string(payload)?,
+            ..Self::default()
+        })
+    }
+}
+
+impl fmt::Debug for Submission {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Submission({}, {} bytes)", self.id, self.body.len())
+    }
+}
+
+/// Why the server refused a call, or one job of a batch.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize, thiserror::Error)]
+#[error("{code}: {message}")]
+pub struct Refusal {
+    pub code: String,
+    pub message: String,
+    pub cause: String,
+    pub hint: String,
+    /// Whether the same call may succeed later.
+    pub retryable: bool,
+    /// The state of the job, if there is one.
+    pub state: Option<String>,
+}
+
+impl Refusal {
+    /// Reads an error response, which may also come from a proxy or another kind of server.
+    pub fn of(status: StatusCode, body: &[u8]) -> Self {
+        #[derive(Deserialize)]
+        struct Body {
+            error: Refusal,
+        }
+        match serde_json::from_slice::<Body>(body) {
+            Ok(body) => body.error,
+            Err(_) => Self {
+                code: format!("http_{}", status.as_u16()),
+                message: format!("the server answered {status}"),
+                cause: "the answer does not come from the job API".to_owned(),
+                hint: "check that the endpoint is the SQS port of a Holdfast server".to_owned(),
+                retryable: status.is_server_error() || matches!(status.as_u16(), 408 | 429),
+                state: None,
+            },
+        }
+    }
+}
+
+/// The outcome for one job of a batch.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub struct Submitted {
+    /// 201 for a new job, 200 for a known one, otherwise the status of the error.
+    pub status: u16,
+    pub error: Option<Refusal>,
+}
+
+/// Submits up to [`BATCH_JOBS_MAX`] jobs and returns one outcome for each, in order.
+///
+/// If the whole call is refused, the error is [`CallError::Refused`].
+pub async fn submit_batch(
+    client: &mut Client,
+    queue: &str,
+    jobs: &[Submission],
+) -> Result<Vec<Submitted>, CallError> {
+    #[derive(Deserialize)]
+    struct Answer {
+        results: Vec<Submitted>,
+    }
+    let path = format!("/jobs/{}", encode(queue));
+    let body = serde_json::json!({ "jobs": jobs }).to_string();
+    let (status, body) = client.rest(Method::POST, &path, body.into()).await?;
+    if !status.is_success() {
+        let Refusal { code, message, .. } = Refusal::of(status, &body);
+        let status = status.as_u16();
+        return Err(CallError::Refused {
+            status,
+            code,
+            message,
+        });
+    }
+    match serde_json::from_slice::<Answer>(&body) {
+        Ok(answer) if answer.results.len() == jobs.len() => Ok(answer.results),
+        Ok(_) | Err(_) => Err(CallError::Unreadable(
+            "expected one result for each job".to_owned(),
+        )),
+    }
+}
+
+/// Percent-encodes a path segment or a query value the way SigV4 expects.
+pub fn encode(text: &str) -> String {
+    let mut encoded = String::with_capacity(text.len());
+    for byte in text.bytes() {
+        match byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            true => encoded.push(char::from(byte)),
+            false => encoded += &format!("%{byte:02X}"),
+        }
+    }
+    encoded
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_name_cannot_change_the_path() {
+        assert_eq!(encode("a.fifo/b?c ä"), "a.fifo%2Fb%3Fc%20%C3%A4");
+    }
+
+    #[test]
+    fn an_error_page_of_a_proxy_is_classified_by_its_status() {
+        assert!(Refusal::of(StatusCode::BAD_GATEWAY, b"<html>").retryable);
+        assert!(!Refusal::of(StatusCode::NOT_FOUND, b"<html>").retryable);
+    }
+}

@@ -1,0 +1,212 @@
+//! Carries the calls of a job workload (`history::jobs`) to simulated nodes, and records their replies.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use broker::{Broker, BrokerError, ReceiveOptions};
+use history::jobs::{
+    DEAD_LETTER_QUEUE, JobCall, JobReply, JobState, JobView, LEASE_SECONDS, MAX_ATTEMPTS, QUEUES, Work,
+    Workload,
+};
+use job_core::{Failure, FailureClass, Job, JobId, NewJob, Refused, ReplayPlan, ResultRef, Spec, Via, Word};
+use queue_core::{AttributeChange, Handle, JobAnswer, JobStep, QueueError, RedrivePolicy, WorkStep};
+use tokio::time::{Instant, sleep_until};
+use types::QueueKey;
+
+use crate::clients::{Client, Told, entry, key};
+
+/// The handles behind the leases that a client was given.
+type Leases = BTreeMap<String, Handle>;
+
+impl Client {
+    pub(crate) async fn create_job_queues(&mut self) {
+        self.create_queue(DEAD_LETTER_QUEUE, Vec::new()).await;
+        for (name, has_dead_letters) in QUEUES {
+            let policy = AttributeChange::RedrivePolicy(Some(RedrivePolicy {
+                dead_letter_queue: key(DEAD_LETTER_QUEUE),
+                max_receive_count: MAX_ATTEMPTS.into(),
+            }));
+            self.create_queue(name, Vec::from_iter(has_dead_letters.then_some(policy)))
+                .await;
+        }
+    }
+
+    /// Makes the calls of a workload until it has finished or the time is over.
+    pub(crate) async fn run_jobs(mut self, mut workload: impl Workload, until: u64) {
+        let (mut leases, process) = (Leases::new(), self.process);
+        while self.trace.now() < until
+            && let Some((pause, call)) = workload.next(self.trace.now())
+        {
+            sleep_until(Instant::now() + Duration::from_micros(pause)).await;
+            let node = self.draw_node();
+            let ticket = self
+                .recorder
+                .invoke_job(process, node as u32, self.trace.now(), call.clone());
+            let reply = self
+                .call(node, call.clone(), &mut leases)
+                .await
+                .unwrap_or_else(|error| refusal(&error));
+            self.trace
+                .note(format_args!("client {process} {call:?} {reply:?}"));
+            workload.hear(self.trace.now(), call, &reply);
+            self.recorder.complete_job(ticket, self.trace.now(), reply);
+        }
+    }
+
+    async fn call(
+        &mut self,
+        node: usize,
+        call: JobCall,
+        leases: &mut Leases,
+    ) -> Result<JobReply, BrokerError> {
+        let key = key(QUEUES[call.target().0].0);
+        match call {
+            JobCall::Submit { id, group, .. } => {
+                answer(self.ask(node, |broker| submit(broker, key, id, group)).await)
+            }
+            JobCall::Claim {
+                max, wait_seconds, ..
+            } => {
+                let options = ReceiveOptions {
+                    max,
+                    visibility_timeout_seconds: Some(LEASE_SECONDS),
+                    wait_seconds: Some(wait_seconds),
+                    attempt: None,
+                    worker: Some(Word::known("sim")),
+                };
+                let claim = |broker: Broker| async move { broker.receive(key, options).await };
+                let received = answer(self.ask(node, claim).await)?;
+                received.take.into_iter().for_each(|take| take.delivered());
+                let jobs = received.messages.into_iter().map(|message| {
+                    let (handle, claim) = (message.delivery.handle, message.delivery.claim);
+                    let job = claim
+                        .and_then(|claim| claim.job)
+                        .expect("the queue holds only jobs");
+                    let lease = handle.token.0.to_string();
+                    leases.insert(lease.clone(), handle);
+                    (view(&job), lease)
+                });
+                Ok(JobReply::Claimed(jobs.collect()))
+            }
+            JobCall::Work { id, lease, work, .. } => {
+                let step = JobStep::Work(leases[&lease], work_step(work, lease));
+                answer(self.ask(node, |broker| tell(broker, key, id, step)).await)
+            }
+            JobCall::Replay { id, .. } => answer(
+                self.ask(node, |broker| tell(broker, key, id, JobStep::Replay))
+                    .await,
+            ),
+            JobCall::Show { id, .. } => {
+                let show = |broker: Broker| async move { broker.job(key, job_id(&id)).await };
+                answer(self.ask(node, show).await).map(reply)
+            }
+            JobCall::ReplayAll { rate, canary, .. } => {
+                let plan = ReplayPlan {
+                    rate: Some(rate),
+                    canary: canary.into(),
+                    ..ReplayPlan::default()
+                };
+                let start = |broker: Broker| async move { broker.replay_jobs(key, Some(plan)).await };
+                answer(self.ask(node, start).await).map(|()| JobReply::Done)
+            }
+        }
+    }
+}
+
+async fn submit(
+    broker: Broker,
+    key: QueueKey,
+    id: String,
+    group: Option<String>,
+) -> Result<JobReply, BrokerError> {
+    let spec = Spec {
+        id: job_id(&id),
+        kind: None,
+        payload_version: 1,
+        digest: Spec::digest_of(None, 1, id.as_bytes()),
+        run_at: None,
+    };
+    let mut entry = entry(spec.message_id(&key), &id, group.as_deref(), None, 0);
+    entry.job = Some(Box::new(NewJob {
+        spec,
+        source: None,
+        created: None,
+        max_attempts: Some(MAX_ATTEMPTS),
+        via: Via::Call,
+    }));
+    let submitted = broker.submit_jobs(key, vec![entry]).await?.remove(0);
+    let is_new = submitted.result?.slot.is_some();
+    let job = view(&submitted.job.expect("an accepted submission has its job"));
+    Ok(if is_new {
+        JobReply::Created(job)
+    } else {
+        JobReply::Job(job)
+    })
+}
+
+async fn tell(broker: Broker, key: QueueKey, id: String, step: JobStep) -> Result<JobReply, BrokerError> {
+    let id = job_id(&id);
+    broker
+        .tell_job(key, queue_core::JobCall { id, step })
+        .await
+        .map(reply)
+}
+
+fn work_step(work: Work, lease: String) -> WorkStep {
+    let fail = |class, retry_after_seconds| WorkStep::Fail {
+        failure: Failure::new(class, Word::known("boom"), ""),
+        retry_after_seconds,
+    };
+    match work {
+        Work::Heartbeat => WorkStep::Heartbeat {
+            seconds: Some(LEASE_SECONDS),
+            checkpoint: None,
+        },
+        Work::Succeed => WorkStep::Succeed(Some(ResultRef {
+            key: lease.into(),
+            saved: None,
+        })),
+        Work::Retry(seconds) => fail(FailureClass::Transient, Some(seconds)),
+        Work::Fail => fail(FailureClass::Permanent, None),
+    }
+}
+
+fn job_id(id: &str) -> JobId {
+    id.parse().expect("workloads make valid ids")
+}
+
+fn answer<T>(told: Told<T>) -> Result<T, BrokerError> {
+    match told {
+        Told::Answer(answer) => answer,
+        Told::Nothing => Err(BrokerError::Unknown),
+        Told::Down => Err(BrokerError::Stopping),
+    }
+}
+
+fn refusal(error: &BrokerError) -> JobReply {
+    if *error == BrokerError::Unknown {
+        JobReply::Unknown
+    } else if *error == BrokerError::Queue(QueueError::NoSuchJob) {
+        JobReply::NotFound
+    } else {
+        JobReply::Refused(error.to_string())
+    }
+}
+
+fn reply(answer: JobAnswer) -> JobReply {
+    match (answer.refused, answer.job) {
+        (_, None) => JobReply::NotFound,
+        (Some(Refused::LeaseLost | Refused::NotRunning), _) => JobReply::LeaseLost,
+        (Some(refused), _) => JobReply::Refused(refused.to_string()),
+        (None, Some(job)) => JobReply::Job(view(&job)),
+    }
+}
+
+fn view(job: &Job) -> JobView {
+    JobView {
+        id: job.spec.id.to_string(),
+        state: JobState::named(job.state.name()),
+        epoch: job.epoch.into(),
+        result: job.result.as_ref().map(|result| result.key.to_string()),
+    }
+}

@@ -1,0 +1,128 @@
+//! Errors of the client, and errors that a handler returns.
+
+use std::fmt::Display;
+use std::time::Duration;
+
+use ::client::full_text;
+use ::client::jobs::Refusal;
+use job_core::{Failure, FailureClass, Word};
+use types::limits::VISIBILITY_SECONDS_MAX;
+
+/// Why a client or a worker cannot continue.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A setting is wrong.
+    #[error("{0}")]
+    Setup(String),
+    /// The server refused the call.
+    #[error("{0} ({hint})", hint = .0.hint)]
+    Refused(Box<Refusal>),
+    /// No answer arrived. It is safe to repeat the call.
+    #[error("{0}; check that the server is running and reachable")]
+    Unavailable(String),
+}
+
+impl Error {
+    /// Whether the same call may succeed later.
+    pub fn is_retryable(&self) -> bool {
+        match self {
+            Self::Setup(_) => false,
+            Self::Refused(refusal) => refusal.retryable,
+            Self::Unavailable(_) => true,
+        }
+    }
+}
+
+/// Why a handler did not finish its job. `?` turns any other error into a transient one.
+///
+/// A code groups failures and appears in logs. It has up to 64 letters, digits, `.`, `_` and `-`; other characters become `_`.
+/// A message is stored with the job, cut to 256 bytes, and never logged.
+#[derive(Debug)]
+pub struct JobError(pub(crate) Reason);
+
+#[derive(Debug)]
+pub(crate) enum Reason {
+    /// A failure, and the seconds until the retry if the handler chose them.
+    Failed(Failure, Option<u32>),
+    Snoozed(u32),
+}
+
+impl JobError {
+    /// Another attempt may help: the job is retried with backoff.
+    pub fn transient(code: &str, message: impl Display) -> Self {
+        Self::failed(FailureClass::Transient, code, message, None)
+    }
+
+    /// Like [`JobError::transient`], with a delay of your choice, up to 12 hours.
+    pub fn retry_after(delay: Duration, code: &str, message: impl Display) -> Self {
+        Self::failed(FailureClass::Transient, code, message, Some(seconds(delay)))
+    }
+
+    /// No attempt can help: the job goes to quarantine.
+    pub fn permanent(code: &str, message: impl Display) -> Self {
+        Self::failed(FailureClass::Permanent, code, message, None)
+    }
+
+    /// Postpones the job by up to 12 hours without using an attempt.
+    pub fn snooze(delay: Duration) -> Self {
+        Self(Reason::Snoozed(seconds(delay)))
+    }
+
+    pub(crate) fn unsupported() -> Self {
+        let message = "this worker has no handler for the kind and payload version";
+        Self::failed(FailureClass::Unsupported, "unsupported", message, None)
+    }
+
+    pub(crate) fn is_transient(&self) -> bool {
+        matches!(&self.0, Reason::Failed(failure, _) if failure.class == FailureClass::Transient)
+    }
+
+    fn failed(class: FailureClass, code: &str, message: impl Display, delay_seconds: Option<u32>) -> Self {
+        let failure = Failure::new(class, word(code), &message.to_string());
+        Self(Reason::Failed(failure, delay_seconds))
+    }
+}
+
+impl<E: Into<Box<dyn std::error::Error + Send + Sync>>> From<E> for JobError {
+    fn from(error: E) -> Self {
+        Self::transient("error", full_text(&*error.into()))
+    }
+}
+
+/// Turns any text into a name that the server accepts.
+pub(crate) fn word(text: &str) -> Word {
+    let plain = |c: char| {
+        if c.is_ascii_alphanumeric() || ".-".contains(c) {
+            c
+        } else {
+            '_'
+        }
+    };
+    let text: String = text.chars().take(64).map(plain).collect();
+    text.parse().unwrap_or_else(|_| Word::known("unnamed"))
+}
+
+/// Rounds up to whole seconds, within the server's limit.
+pub(crate) fn seconds(duration: Duration) -> u32 {
+    let seconds = u32::try_from(duration.as_millis().div_ceil(1_000));
+    seconds.unwrap_or(u32::MAX).min(VISIBILITY_SECONDS_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_error_can_be_reported() {
+        assert_eq!(&*word("no such user: ä"), "no_such_user___");
+        assert_eq!(&*word(""), "unnamed");
+        assert_eq!(word(&"a".repeat(99)).len(), 64);
+        assert_eq!(seconds(Duration::from_millis(1)), 1);
+        assert_eq!(seconds(Duration::MAX), VISIBILITY_SECONDS_MAX);
+    }
+
+    #[test]
+    fn debug_output_hides_the_message() {
+        assert!(!format!("{:?}", JobError::from("hunter2")).contains("hunter2"));
+    }
+}

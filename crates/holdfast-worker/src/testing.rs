@@ -1,0 +1,117 @@
+//! The test kit: crashes a handler after every step, without a server, so that a test can count its effects.
+//!
+//! A crash drops the handler's future. Unlike in a real crash, destructors run.
+
+use std::sync::Arc;
+
+pub use job_core::State;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::attempt::{Attempt, decode, invoke};
+use crate::error::JobError;
+use crate::event::{Boundary, Event, Observer};
+use crate::job::{Claim, Claimed, Job};
+use crate::lease::{Grantor, Halt, Lease};
+use crate::ledger::{HttpLedger, Ledger};
+use crate::memory::{Memory, NOW, result_of};
+use crate::result::ResultRef;
+use crate::steps::Steps;
+
+/// What became of the job that was to crash at one boundary.
+#[derive(Debug, Clone)]
+pub struct Run {
+    /// The id of the job. Its queue is `test`.
+    pub id: String,
+    pub boundary: Boundary,
+    /// False if the handler never reached the boundary, for example because it has no `effect`.
+    pub was_killed: bool,
+    /// Succeeded or quarantined.
+    pub state: State,
+    pub result: Option<ResultRef>,
+    /// The error code of a quarantined job.
+    pub code: Option<String>,
+}
+
+/// Runs nine jobs with this payload. Each crashes once, at another [`Boundary`], and is then redelivered without delay until it
+/// succeeds or is quarantined.
+///
+/// # Panics
+/// If the payload cannot be written as JSON.
+pub async fn kill_at_every_step<T: DeserializeOwned>(
+    payload: impl Serialize,
+    handler: impl AsyncFn(Job<T>, Steps) -> Result<(), JobError>,
+) -> Vec<Run> {
+    kill_at_every_step_with(HttpLedger, payload, handler).await
+}
+
+/// Does [`kill_at_every_step`] with another ledger, which must be empty.
+pub async fn kill_at_every_step_with<T: DeserializeOwned, L: Ledger>(
+    ledger: L,
+    payload: impl Serialize,
+    handler: impl AsyncFn(Job<T>, Steps<L>) -> Result<(), JobError>,
+) -> Vec<Run> {
+    let payload = serde_json::to_string(&payload).expect("the payload must be JSON");
+    let (ledger, mut runs) = (Arc::new(ledger), Vec::new());
+    for boundary in Boundary::ALL {
+        let id = format!("killed-when-{boundary:?}").to_lowercase();
+        let memory = Memory::new(id.parse().expect("it has letters and hyphens only"), &payload);
+        let mut was_killed = false;
+        while let Some(job) = claim(&memory, &payload) {
+            let attempt = Attempt {
+                job,
+                ledger: Arc::clone(&ledger),
+                observer: killer((!was_killed).then_some(boundary)),
+            };
+            let is_killed = || attempt.job.lease.halt_reason().is_some();
+            let ending = attempt
+                .run(async |steps| invoke(&handler, decode(&payload)?, steps).await)
+                .await;
+            if is_killed() {
+                memory.job().lapse(NOW).expect("the job is running");
+            } else {
+                attempt.report(&ending).await;
+            }
+            was_killed |= is_killed();
+        }
+        let job = memory.job();
+        let code = job.error.as_ref().map(|error| error.code.to_string());
+        runs.push(Run {
+            id,
+            boundary,
+            was_killed,
+            state: job.state,
+            result: result_of(&job),
+            code,
+        });
+    }
+    runs
+}
+
+fn claim(memory: &Memory, payload: &str) -> Option<Arc<Claimed>> {
+    let mut job = memory.job();
+    job.deliver(true, None, NOW).ok()?;
+    let claim = Claim {
+        id: job.spec.id.to_string(),
+        queue: "test".to_owned(),
+        attempt: job.attempt,
+        result: result_of(&job),
+        checkpoint: job.checkpoint.as_ref().map(|text| text.0.to_string()),
+        body: Some(payload.to_owned()),
+        ..Claim::default()
+    };
+    Some(Claimed::new(
+        claim,
+        Lease::new(Grantor::Memory(memory.clone()), u32::MAX),
+    ))
+}
+
+fn killer(at: Option<Boundary>) -> Observer {
+    Arc::new(move |event| {
+        if let Event::Reached(job, boundary) = event
+            && at == Some(boundary)
+        {
+            job.lease.halt(Halt::Lost);
+        }
+    })
+}

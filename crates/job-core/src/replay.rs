@@ -1,0 +1,178 @@
+//! A bulk replay: returns the quarantined jobs of a queue that match a filter, oldest first, canaries first, at a rate.
+//!
+//! It is state, so it continues after a restart. Jobs that are quarantined after its start stay where they are.
+
+use serde::{Deserialize, Serialize};
+use types::{Timestamp, WallTime};
+
+use crate::{Job, Moment, State, Word};
+
+/// How far a replay that fell behind its rate catches up.
+const CATCH_UP_MICROS: u64 = 100_000;
+
+/// Selects jobs. A field that is not set matches every job.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Filter {
+    /// The code of the last error.
+    pub code: Option<Word>,
+    /// The kind.
+    pub kind: Option<Word>,
+    /// The payload version.
+    pub payload_version: Option<u32>,
+}
+
+impl Filter {
+    pub(crate) fn matches(&self, code: Option<&str>, kind: Option<&str>, payload_version: u32) -> bool {
+        let is = |wanted: &Option<Word>, found: Option<&str>| wanted.is_none() || wanted.as_deref() == found;
+        is(&self.code, code)
+            && is(&self.kind, kind)
+            && self
+                .payload_version
+                .is_none_or(|wanted| wanted == payload_version)
+    }
+}
+
+/// What a bulk replay was asked to do.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReplayPlan {
+    /// Which jobs to replay.
+    pub filter: Filter,
+    /// Most jobs a second.
+    pub rate: Option<u32>,
+    /// Jobs that have to end before the others are replayed.
+    pub canary: u64,
+    /// Most jobs in all.
+    pub max: Option<u64>,
+    /// How many jobs the proposer counted. It is shown as progress, and decides nothing.
+    pub expected: u64,
+}
+
+/// How a bulk replay stands.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ReplayStatus {
+    /// It replays jobs, or waits for its canaries.
+    Running,
+    /// It has replayed all its jobs.
+    Completed,
+    /// A client stopped it.
+    Cancelled,
+    /// A canary was quarantined again.
+    Stopped,
+}
+
+impl ReplayStatus {
+    /// Returns the name that clients see.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Running => "running",
+            Self::Completed => "completed",
+            Self::Cancelled => "cancelled",
+            Self::Stopped => "stopped",
+        }
+    }
+}
+
+/// The latest bulk replay of a queue.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replay {
+    /// What it was asked to do.
+    pub plan: ReplayPlan,
+    /// When it started.
+    pub started: WallTime,
+    /// How it stands.
+    pub status: ReplayStatus,
+    /// Jobs that it has returned to their queue.
+    pub replayed: u64,
+    /// Those of them that have succeeded.
+    pub succeeded: u64,
+    /// Those of them that were quarantined again.
+    pub quarantined: u64,
+    /// Those of them that have neither ended nor been quarantined.
+    pending: u64,
+    /// Names it. Jobs that were in quarantine at its start have lower numbers.
+    pub(crate) number: u64,
+    /// The lowest number that it has not looked at.
+    pub(crate) cursor: u64,
+    /// When the rate allows the next job, in microseconds of the state clock.
+    next_micros: u64,
+}
+
+impl Replay {
+    pub(crate) const fn new(plan: ReplayPlan, number: u64, now: Moment) -> Self {
+        Self {
+            plan,
+            started: now.wall,
+            status: ReplayStatus::Running,
+            replayed: 0,
+            succeeded: 0,
+            quarantined: 0,
+            pending: 0,
+            number,
+            cursor: 0,
+            next_micros: micros(now.at),
+        }
+    }
+
+    /// Returns how many jobs it replays in all, as far as that is known.
+    pub fn to_replay(&self) -> u64 {
+        match self.status == ReplayStatus::Completed {
+            true => self.replayed,
+            false => self.replayed.max(self.plan.expected),
+        }
+    }
+
+    /// Returns when it takes its next step; none if it has ended, or waits for canaries.
+    pub(crate) fn due(&self) -> Option<Timestamp> {
+        let waits = self.has_pending_canaries() && (self.replayed == self.plan.canary || self.is_through());
+        (self.status == ReplayStatus::Running && !waits)
+            .then(|| Timestamp::from_millis(self.next_micros / 1_000))
+    }
+
+    pub(crate) fn selects(&self, job: &Job) -> bool {
+        let code = job.error.as_ref().map(|error| &*error.code);
+        self.plan
+            .filter
+            .matches(code, job.spec.kind.as_deref(), job.spec.payload_version)
+    }
+
+    /// Counts a job that was returned to its queue.
+    pub(crate) fn count(&mut self, now: Timestamp) {
+        self.replayed += 1;
+        self.pending += 1;
+        let each = self
+            .plan
+            .rate
+            .map_or(0, |rate| 1_000_000_u64.div_ceil(rate.max(1).into()));
+        let due = self.next_micros.max(micros(now).saturating_sub(CATCH_UP_MICROS));
+        self.next_micros = due.saturating_add(each);
+    }
+
+    /// Counts one of its jobs that has ended, or was quarantined again.
+    pub(crate) fn settle(&mut self, state: State) {
+        let has_failed = state == State::Quarantined;
+        if has_failed && self.has_pending_canaries() && self.status == ReplayStatus::Running {
+            self.status = ReplayStatus::Stopped;
+        }
+        self.pending -= 1;
+        self.succeeded += u64::from(state == State::Succeeded);
+        self.quarantined += u64::from(has_failed);
+    }
+
+    pub(crate) fn complete_if_done(&mut self) {
+        if self.status == ReplayStatus::Running && self.is_through() && !self.has_pending_canaries() {
+            self.status = ReplayStatus::Completed;
+        }
+    }
+
+    fn is_through(&self) -> bool {
+        self.cursor >= self.number || self.plan.max.is_some_and(|max| self.replayed >= max)
+    }
+
+    const fn has_pending_canaries(&self) -> bool {
+        self.pending > 0 && self.replayed <= self.plan.canary
+    }
+}
+
+const fn micros(at: Timestamp) -> u64 {
+    at.as_millis().saturating_mul(1_000)
+}

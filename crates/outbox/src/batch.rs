@@ -1,0 +1,73 @@
+//! Which rows go into one call.
+//!
+//! The server judges each job of a call separately. If two rows of one order key were in the same call, it could refuse the
+//! first and accept the second. So a call has at most one row of each key.
+
+use std::collections::BTreeSet;
+
+use crate::row::Row;
+
+pub(crate) const CALL_BYTES_MAX: usize = 1 << 20;
+/// More than all fields of a valid job apart from its payload.
+const OVERHEAD_BYTES: usize = 1024;
+
+/// Removes the next batch from `rows`: the first row whatever its size, and the rows that can go with it.
+pub(crate) fn take(rows: &mut Vec<Row>, bytes_max: usize) -> Vec<Row> {
+    let queue = rows.first().map(|row| row.queue.clone());
+    let (mut keys, mut bytes) = (BTreeSet::new(), 0);
+    let fits = |row: &mut Row| {
+        if queue.as_ref() != Some(&row.queue)
+            || bytes > bytes_max
+            || row.order_key.clone().is_some_and(|key| !keys.insert(key))
+        {
+            return false;
+        }
+        let is_first = bytes == 0;
+        bytes += OVERHEAD_BYTES
+            + serde_json::to_vec(&row.payload)
+                .expect("text always encodes")
+                .len();
+        is_first || bytes <= bytes_max
+    };
+    rows.extract_if(.., fits).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(rows: &[(&str, Option<&str>, &str)], expected: &[&[i64]]) {
+        let rows = rows.iter().zip(1..).map(|(&(queue, key, payload), id)| Row {
+            id,
+            queue: queue.to_owned(),
+            order_key: key.map(str::to_owned),
+            payload: Some(payload.to_owned()),
+            ..Row::default()
+        });
+        let mut rows: Vec<_> = rows.collect();
+        for ids in expected {
+            let batch = take(&mut rows, CALL_BYTES_MAX);
+            assert_eq!(batch.iter().map(|row| row.id).collect::<Vec<_>>(), *ids);
+        }
+        assert!(rows.is_empty());
+    }
+
+    #[test]
+    fn a_call_has_one_queue_and_one_row_of_each_key() {
+        let (a, b, free) = (("q", Some("a"), "1"), ("q", Some("b"), "1"), ("q", None, "1"));
+        check(
+            &[a, a, ("other", Some("b"), "1"), b, free, free, b],
+            &[&[1, 4, 5, 6], &[2, 7], &[3]],
+        );
+    }
+
+    #[test]
+    fn escaped_bytes_count_and_small_rows_do_not_overtake() {
+        let quotes = "\"".repeat(600_000);
+        let (small, large) = (("q", None, "1"), ("q", Some("a"), &*quotes));
+        check(
+            &[small, large, ("q", Some("a"), "1"), small],
+            &[&[1], &[2], &[3, 4]],
+        );
+    }
+}

@@ -1,0 +1,46 @@
+//! What a dispatcher reports for the log. An event never contains a payload.
+
+use std::fmt;
+
+use serde::Serialize;
+
+/// A problem, or the end of one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[serde(tag = "event", rename_all = "snake_case")]
+pub enum Event {
+    /// A row needs an operator.
+    Refused {
+        queue: String,
+        job_id: String,
+        code: String,
+    },
+    /// The server or one queue does not accept jobs at the moment. The rows stay pending.
+    QueueFailed {
+        queue: String,
+        reason: String,
+    },
+    QueueRecovered {
+        queue: String,
+    },
+    DatabaseFailed {
+        reason: String,
+    },
+    DatabaseRecovered,
+}
+
+impl fmt::Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Refused { queue, job_id, code } => {
+                let job = format!("{queue}/{job_id}");
+                write!(f, "{job:?} was refused ({code}); see `holdfast outbox status`")
+            }
+            Self::QueueFailed { queue, reason } => {
+                write!(f, "cannot publish to {queue:?}, will retry: {reason}")
+            }
+            Self::QueueRecovered { queue } => write!(f, "publishing to {queue:?} again"),
+            Self::DatabaseFailed { reason } => write!(f, "cannot use the database, will retry: {reason}"),
+            Self::DatabaseRecovered => write!(f, "the database works again"),
+        }
+    }
+}

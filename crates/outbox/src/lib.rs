@@ -1,0 +1,27 @@
+//! A transactional outbox: applications insert jobs into a table of their own database, and a dispatcher publishes them.
+//!
+//! A row is marked only after the server has accepted it, so a crash publishes it again. The server recognises the job id and
+//! adds nothing. [`Outbox`] is the table; start reading at [`Dispatcher`]. The user guide is `docs/guides/outbox.md`.
+
+#![forbid(unsafe_code)]
+
+mod batch;
+mod database;
+mod dialect;
+mod dispatcher;
+mod error;
+mod event;
+mod metrics;
+mod postgres;
+mod row;
+mod sqlite;
+mod table;
+mod tls;
+
+pub use database::Database;
+pub use dialect::Dialect;
+pub use dispatcher::{Dispatcher, Options};
+pub use error::Error;
+pub use event::Event;
+pub use metrics::Metrics;
+pub use table::{Backlog, Change, Entry, Outbox, Selection};

@@ -1,0 +1,17 @@
+create table if not exists holdfast_outbox (
+  id bigint generated always as identity primary key,
+  queue text not null,
+  job_id text not null,
+  kind text not null,
+  payload_version integer not null default 1,
+  payload text not null,
+  order_key text,
+  run_at timestamptz,
+  created_at timestamptz not null default clock_timestamp(),
+  published_at timestamptz,
+  refused_at timestamptz,
+  refusal text,
+  unique (queue, job_id)
+);
+create index if not exists holdfast_outbox_pending on holdfast_outbox (id) where published_at is null and refused_at is null;
+create index if not exists holdfast_outbox_refused on holdfast_outbox (queue, order_key) where refused_at is not null;

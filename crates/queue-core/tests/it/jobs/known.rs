@@ -1,0 +1,291 @@
+//! The model of one job and its message.
+
+use job_core::{FailureClass, Refused, State};
+use queue_core::{Handle, JobStep, PayloadId, WorkStep};
+
+use super::MAX_ATTEMPTS;
+
+/// What happened to the last delivery.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Lease {
+    Running,
+    Lapsed,
+    TakenBack,
+}
+
+/// What the jobs of a run share.
+#[derive(Debug, Default)]
+pub(super) struct Queue {
+    pub(super) is_fifo: bool,
+    pub(super) has_dead_letters: bool,
+    pub(super) now: u64,
+    pub(super) last_place: u64,
+}
+
+impl Queue {
+    fn next_place(&mut self) -> u64 {
+        self.last_place += 1;
+        self.last_place
+    }
+
+    fn after(&self, seconds: u32) -> Option<u64> {
+        (seconds > 0).then(|| self.now + u64::from(seconds) * 1_000 + 1)
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct Known {
+    /// None once its queue was purged: the message is a plain one then.
+    pub(super) id: Option<u8>,
+    pub(super) payload: u8,
+    pub(super) content: PayloadId,
+    /// Orders the messages of a queue.
+    pub(super) place: u64,
+    pub(super) hidden_until: Option<u64>,
+    pub(super) state: State,
+    pub(super) epoch: u32,
+    pub(super) attempt: u32,
+    pub(super) crashes: u8,
+    /// Why it was quarantined or discarded.
+    pub(super) code: Option<&'static str>,
+    pub(super) is_cancel_requested: bool,
+    /// Whether an SQS client holds it in flight in the dead-letter queue.
+    pub(super) is_being_moved: bool,
+    failures: u16,
+    unsupported: u8,
+    checkpoint: Option<Box<str>>,
+    is_claimed: bool,
+    is_confirmed: bool,
+    /// The last delivery, while its worker may still use it.
+    lease: Option<(Handle, Lease)>,
+    /// The worker that ended the last attempt, and may repeat that call.
+    settled_by: Option<Handle>,
+}
+
+impl Known {
+    pub(super) fn new(queue: &mut Queue, id: Option<u8>, payload: u8, content: PayloadId) -> Self {
+        Self {
+            id,
+            payload,
+            content,
+            place: queue.next_place(),
+            hidden_until: None,
+            state: State::Queued,
+            epoch: 0,
+            attempt: 0,
+            crashes: 0,
+            code: None,
+            is_cancel_requested: false,
+            is_being_moved: false,
+            failures: 0,
+            unsupported: 0,
+            checkpoint: None,
+            is_claimed: false,
+            is_confirmed: false,
+            lease: None,
+            settled_by: None,
+        }
+    }
+
+    pub(super) fn has_ended(&self) -> bool {
+        matches!(self.state, State::Succeeded | State::Cancelled | State::Discarded)
+    }
+
+    pub(super) fn is_dead(&self, queue: &Queue) -> bool {
+        self.state == State::Quarantined && queue.has_dead_letters
+    }
+
+    pub(super) fn is_at_home(&self, queue: &Queue) -> bool {
+        !self.has_ended() && !self.is_dead(queue)
+    }
+
+    pub(super) fn is_hidden(&self) -> bool {
+        self.hidden_until.is_some() || self.state == State::Quarantined
+    }
+
+    pub(super) fn deliver(&mut self, queue: &Queue, handle: Handle, seconds: u32, is_claim: bool) {
+        self.attempt += 1;
+        (self.state, self.hidden_until) = (State::Running, queue.after(seconds));
+        (self.lease, self.settled_by) = (Some((handle, Lease::Running)), None);
+        (self.is_claimed, self.is_confirmed) = (is_claim, false);
+    }
+
+    /// Its lease or its wait is over.
+    pub(super) fn lapse(&mut self, queue: &mut Queue) {
+        self.hidden_until = None;
+        let Some((handle, Lease::Running)) = self.lease else {
+            return;
+        };
+        if self.is_cancel_requested {
+            return self.leave(State::Cancelled, None);
+        }
+        self.crashes += u8::from(self.is_claimed);
+        self.failures += u16::from(!self.is_claimed);
+        (self.state, self.lease) = (State::Queued, Some((handle, Lease::Lapsed)));
+        if self.crashes == 3 {
+            self.quarantine(queue, "worker_crashed");
+        } else if self.failures == MAX_ATTEMPTS {
+            self.quarantine(queue, "max_attempts");
+        }
+    }
+
+    pub(super) fn give_back(&mut self, handle: Handle) {
+        if self.is_confirmed || self.lease.is_none_or(|(own, _)| own != handle) {
+            return;
+        }
+        self.undo_loss();
+        self.attempt -= 1;
+        (self.state, self.hidden_until) = (State::Queued, None);
+        self.lease = Some((handle, Lease::TakenBack));
+        if self.is_cancel_requested {
+            self.leave(State::Cancelled, None);
+        }
+    }
+
+    pub(super) fn delete(&mut self, queue: &Queue, handle: Handle) {
+        if self.accepts(queue, handle) {
+            self.regain();
+            self.leave(State::Succeeded, None);
+        }
+    }
+
+    pub(super) fn change_visibility(&mut self, queue: &mut Queue, handle: Handle, seconds: u32) {
+        if !self.accepts(queue, handle) {
+            return;
+        }
+        self.is_confirmed |= seconds > 0 || self.state == State::Running;
+        if seconds == 0 {
+            return self.lapse(queue);
+        }
+        self.regain();
+        self.hidden_until = queue.after(seconds);
+    }
+
+    pub(super) fn call(&mut self, queue: &mut Queue, step: &JobStep) -> Result<(), Refused> {
+        match step {
+            JobStep::Work(handle, step) => return self.work(queue, *handle, step),
+            _ if self.has_ended() => return Err(Refused::Ended),
+            JobStep::Cancel { is_forced: false } if self.state == State::Running => {
+                self.is_cancel_requested = true
+            }
+            JobStep::Cancel { .. } => self.leave(State::Cancelled, None),
+            JobStep::Discard { .. } => self.leave(State::Discarded, Some("obsolete")),
+            JobStep::Replay if self.state == State::Quarantined => self.replay(queue),
+            JobStep::Replay => return Err(Refused::NotQuarantined),
+        }
+        Ok(())
+    }
+
+    fn work(&mut self, queue: &mut Queue, handle: Handle, step: &WorkStep) -> Result<(), Refused> {
+        let is_final = !matches!(step, WorkStep::Heartbeat { .. } | WorkStep::SetResult(_));
+        if !self.accepts(queue, handle) {
+            let fits = matches!(step, WorkStep::Succeed(_)) == (self.state == State::Succeeded);
+            let is_repeated = is_final && fits && self.settled_by == Some(handle);
+            return is_repeated.then_some(()).ok_or(Refused::LeaseLost);
+        }
+        match step {
+            WorkStep::Succeed(_) => self.delete(queue, handle),
+            WorkStep::Heartbeat { seconds, checkpoint } => {
+                self.change_visibility(queue, handle, seconds.unwrap());
+                if let Some(new) = checkpoint
+                    && self.checkpoint.as_ref() != Some(&new.0)
+                {
+                    (self.checkpoint, self.crashes) = (Some(new.0.clone()), 0);
+                }
+            }
+            _ if self.state != State::Running => return Err(Refused::NotRunning),
+            WorkStep::SetResult(_) => self.is_confirmed = true,
+            _ if self.is_cancel_requested => self.leave(State::Cancelled, None),
+            WorkStep::Fail {
+                failure,
+                retry_after_seconds,
+            } => self.fail(queue, failure.class, retry_after_seconds.unwrap()),
+            WorkStep::Snooze { seconds } => {
+                (self.attempt, self.unsupported) = (self.attempt - 1, 0);
+                self.wait(queue, *seconds);
+            }
+        }
+        self.settled_by = is_final.then_some(handle);
+        Ok(())
+    }
+
+    fn fail(&mut self, queue: &mut Queue, class: FailureClass, seconds: u32) {
+        let (seconds, is_last, code) = match class {
+            FailureClass::Permanent => (0, true, "boom"),
+            FailureClass::Transient => {
+                (self.failures, self.unsupported) = (self.failures + 1, 0);
+                (seconds, self.failures == MAX_ATTEMPTS, "max_attempts")
+            }
+            FailureClass::Unsupported => {
+                (self.attempt, self.unsupported) = (self.attempt - 1, self.unsupported + 1);
+                (30, self.unsupported == 10, "unsupported")
+            }
+        };
+        self.wait(queue, seconds);
+        if is_last {
+            self.quarantine(queue, code);
+        }
+    }
+
+    /// It goes to the end of its queue, unless its message group has waited for it.
+    pub(super) fn replay(&mut self, queue: &mut Queue) {
+        let place = self.place;
+        self.replay_with(queue, self.payload, self.content);
+
+        if queue.is_fifo && !queue.has_dead_letters {
+            self.place = place;
+        }
+    }
+
+    pub(super) fn replay_with(&mut self, queue: &mut Queue, payload: u8, content: PayloadId) {
+        *self = Self {
+            epoch: self.epoch + 1,
+            settled_by: self.settled_by,
+            checkpoint: self.checkpoint.take().filter(|_| payload == self.payload),
+            ..Self::new(queue, self.id, payload, content)
+        };
+    }
+
+    /// Moves it to a state in which no lease counts.
+    pub(super) fn leave(&mut self, state: State, code: Option<&'static str>) {
+        (self.state, self.code) = (state, code);
+        (self.lease, self.hidden_until, self.is_being_moved) = (None, None, false);
+    }
+
+    fn wait(&mut self, queue: &Queue, seconds: u32) {
+        self.leave(State::Waiting, None);
+        (self.crashes, self.hidden_until) = (0, queue.after(seconds));
+    }
+
+    fn quarantine(&mut self, queue: &mut Queue, code: &'static str) {
+        self.leave(State::Quarantined, Some(code));
+        if queue.has_dead_letters {
+            self.place = queue.next_place();
+        }
+    }
+
+    /// A lease counts until another attempt begins; on a FIFO queue, until its time is over.
+    fn accepts(&self, queue: &Queue, handle: Handle) -> bool {
+        self.lease.is_some_and(|(own, _)| own == handle) && (!queue.is_fifo || self.is_hidden())
+    }
+
+    /// Its worker is back before another one got it.
+    fn regain(&mut self) {
+        let was_lost = self.state != State::Running;
+        self.undo_loss();
+        if was_lost && self.is_claimed {
+            self.crashes = 0;
+        }
+    }
+
+    fn undo_loss(&mut self) {
+        let (handle, lease) = self.lease.unwrap();
+        match lease {
+            Lease::Running => {}
+            Lease::Lapsed if self.is_claimed => self.crashes -= 1,
+            Lease::Lapsed => self.failures -= 1,
+            Lease::TakenBack => self.attempt += 1,
+        }
+        (self.state, self.lease) = (State::Running, Some((handle, Lease::Running)));
+    }
+}

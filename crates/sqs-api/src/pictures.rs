@@ -1,0 +1,67 @@
+//! The picture of all jobs that lists are read from. Callers share it, and read it one at a time, accounts in turn.
+
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
+
+use broker::{Broker, BrokerError};
+use job_core::Picture;
+use tokio::time::{Instant, sleep_until};
+use types::TenantId;
+
+use crate::turns::{Turns, aside};
+
+/// How long a picture is shared.
+const SHARED_FOR: Duration = Duration::from_secs(1);
+/// A smaller picture costs the owner next to nothing, so each caller gets a current one.
+const SHARED_ROWS_MIN: usize = 10_000;
+
+/// Takes and shares pictures.
+#[derive(Debug)]
+pub(crate) struct Pictures {
+    turns: Turns,
+    /// Weak, because an old picture would keep every row alive that has changed since.
+    shared: Mutex<Weak<Picture>>,
+}
+
+impl Pictures {
+    pub(crate) fn new() -> Self {
+        Self {
+            turns: Turns::new(1),
+            shared: Mutex::default(),
+        }
+    }
+
+    /// Reads a picture that is at most a second old.
+    pub(crate) async fn read<T>(
+        &self,
+        broker: &Broker,
+        account: TenantId,
+        read: impl FnOnce(&Picture) -> T,
+    ) -> Result<T, BrokerError> {
+        let _turn = self.turns.next(account.as_u64()).await;
+        let shared = self
+            .shared
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .upgrade();
+        let picture = match shared {
+            Some(picture) => picture,
+            None => self.take(broker).await?,
+        };
+        Ok(aside(move || read(&picture)))
+    }
+
+    async fn take(&self, broker: &Broker) -> Result<Arc<Picture>, BrokerError> {
+        let until = Instant::now() + SHARED_FOR;
+        let picture = broker.job_picture().await?;
+        if picture.rows() >= SHARED_ROWS_MIN {
+            *self.shared.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(&picture);
+            let kept = Arc::clone(&picture);
+            tokio::spawn(async move {
+                sleep_until(until).await;
+                drop(kept);
+            });
+        }
+        Ok(picture)
+    }
+}

@@ -1,0 +1,148 @@
+//! Carries the calls of a job workload (`history::jobs`) to the nodes over HTTP, and records their replies.
+
+use std::net::SocketAddr;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use compat::{Connection, Random};
+use history::jobs::{
+    Drain, JobCall, JobReply, JobState, JobView, LEASE_SECONDS, MAX_ATTEMPTS, QUEUES, Work, Worker, Workload,
+};
+use serde_json::{Value, json};
+
+use crate::clients::{PATIENCE, text};
+use crate::{NODES, Shared};
+
+/// The longest pause between two calls of a worker.
+const THINK_MICROS: u64 = 80_000;
+/// Longest that it may take to finish the jobs that are left.
+const DRAIN_LIMIT: Duration = Duration::from_secs(300);
+
+/// An idle connection to a node, and the address that the node had then.
+type Idle = Option<(SocketAddr, Connection)>;
+
+/// Submits, works on and replays jobs until the run is over.
+pub(crate) fn work(shared: &Shared, process: u32, seed: u64) {
+    let mut random = Random::new(seed);
+    let worker = Worker::new(process, THINK_MICROS, |bound| random.below(bound));
+    run(shared, process, worker, || shared.is_over());
+}
+
+/// Brings every job to its end.
+pub(crate) fn drain(shared: &Shared, process: u32) -> Result<()> {
+    let began = Instant::now();
+    let is_late = || began.elapsed() >= DRAIN_LIMIT;
+    run(shared, process, Drain::new(&shared.recorder), is_late);
+    ensure!(!is_late(), "some jobs had not ended after {DRAIN_LIMIT:?}");
+    Ok(())
+}
+
+fn run(shared: &Shared, process: u32, mut workload: impl Workload, is_over: impl Fn() -> bool) {
+    let mut random = Random::new(process.into());
+    let mut connections: [Idle; NODES] = Default::default();
+    while !is_over()
+        && let Some((pause, call)) = workload.next(shared.now())
+    {
+        thread::sleep(Duration::from_micros(pause));
+        let node = random.below(NODES as u64) as usize;
+        let address = shared.directory.lock().expect("nobody panics with it")[node];
+        // A call that was never sent stays out of the history, where it would excuse what the servers do wrong.
+        let Some(address) = address else {
+            workload.hear(shared.now(), call, &JobReply::Unknown);
+            continue;
+        };
+        let ticket = shared
+            .recorder
+            .invoke_job(process, node as u32, shared.now(), call.clone());
+        let reply = send(&mut connections[node], address, &call).unwrap_or(JobReply::Unknown);
+        workload.hear(shared.now(), call, &reply);
+        shared.recorder.complete_job(ticket, shared.now(), reply);
+    }
+}
+
+/// Makes a call. An error means that no answer came.
+fn send(idle: &mut Idle, address: SocketAddr, call: &JobCall) -> Result<JobReply> {
+    let mut connection = match idle.take().filter(|(known, _)| *known == address) {
+        Some((_, connection)) => connection,
+        None => Connection::open(address)?,
+    };
+    connection.set_answer_limit(PATIENCE)?;
+    let (method, path, body) = request(call);
+    let body = body.map(|body| body.to_string()).unwrap_or_default();
+    let headers = [("content-type", "application/json")];
+    let answer = connection.request(method, &path, &headers, body.as_bytes())?;
+    if answer.header("connection") != Some("close") {
+        *idle = Some((address, connection));
+    }
+    Ok(reply(call, answer.status, &serde_json::from_slice(&answer.body)?))
+}
+
+fn request(call: &JobCall) -> (&'static str, String, Option<Value>) {
+    let (queue, _) = QUEUES[call.target().0];
+    match call {
+        JobCall::Submit { id, group, .. } => {
+            let body = json!({ "kind": "chaos", "body": id, "group": group, "max_attempts": MAX_ATTEMPTS });
+            ("PUT", format!("/jobs/{queue}/{id}"), Some(body))
+        }
+        JobCall::Claim {
+            max, wait_seconds, ..
+        } => {
+            let body = json!({ "max": max, "wait_seconds": wait_seconds, "lease_seconds": LEASE_SECONDS });
+            ("POST", format!("/claims/{queue}"), Some(body))
+        }
+        JobCall::Work { id, lease, work, .. } => {
+            let (verb, mut body) = match work {
+                Work::Heartbeat => ("heartbeat", json!({ "lease_seconds": LEASE_SECONDS })),
+                Work::Succeed => ("succeed", json!({ "result": { "key": lease } })),
+                Work::Retry(seconds) => (
+                    "fail",
+                    json!({ "class": "transient", "retry_after_seconds": seconds }),
+                ),
+                Work::Fail => ("fail", json!({ "class": "permanent" })),
+            };
+            body["lease"] = lease.as_str().into();
+            ("POST", format!("/jobs/{queue}/{id}/{verb}"), Some(body))
+        }
+        JobCall::Show { id, .. } => ("GET", format!("/jobs/{queue}/{id}"), None),
+        JobCall::Replay { id, .. } => ("POST", format!("/jobs/{queue}/{id}/replay"), Some(json!({}))),
+        JobCall::ReplayAll { rate, canary, .. } => {
+            let body = json!({ "rate": rate, "canary": canary });
+            ("POST", format!("/quarantine/{queue}/replay"), Some(body))
+        }
+    }
+}
+
+fn reply(call: &JobCall, status: u16, body: &Value) -> JobReply {
+    let code = text(&body["error"]["code"]);
+    match (status, call) {
+        (200, JobCall::Claim { .. }) => {
+            let jobs = body["jobs"].as_array().into_iter().flatten();
+            JobReply::Claimed(jobs.map(|job| (view(job), text(&job["lease"]))).collect())
+        }
+        (
+            200,
+            JobCall::ReplayAll { .. }
+            | JobCall::Work {
+                work: Work::Heartbeat,
+                ..
+            },
+        ) => JobReply::Done,
+        (200, _) => JobReply::Job(view(body)),
+        (201, _) => JobReply::Created(view(body)),
+        (404, _) => JobReply::NotFound,
+        (409, _) if code == "lease_lost" => JobReply::LeaseLost,
+        (400..500, _) => JobReply::Refused(code),
+        // A call that got a 503 may still be carried out.
+        _ => JobReply::Unknown,
+    }
+}
+
+fn view(job: &Value) -> JobView {
+    JobView {
+        id: text(&job["id"]),
+        state: JobState::named(&text(&job["state"])),
+        epoch: job["epoch"].as_u64().unwrap_or_default(),
+        result: job["result"]["key"].as_str().map(str::to_owned),
+    }
+}

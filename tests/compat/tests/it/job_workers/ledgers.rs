@@ -1,0 +1,82 @@
+//! Ledgers in PostgreSQL and SQLite. The guide to workers quotes this file.
+
+use std::future::pending;
+
+use anyhow::{Result, ensure};
+use compat::{Postgres, Scratch};
+use holdfast_worker::rusqlite::Connection;
+use holdfast_worker::testing::{State, kill_at_every_step_with};
+use holdfast_worker::tokio_postgres::NoTls;
+use holdfast_worker::{Job, JobError, PgLedger, SqliteLedger, Steps, Submission, Worker};
+
+use super::harness::{client, server, show};
+
+const CREATE: &str = "create table credits (cents bigint)";
+
+async fn credit(job: Job<i64>, cx: Steps<PgLedger>) -> Result<(), JobError> {
+    cx.transaction(async |tx| {
+        tx.execute("insert into credits values ($1)", &[&job.payload])
+            .await?;
+        Ok(())
+    })
+    .await
+}
+
+/// Returns what an attempt writes that commits first.
+fn rival(job: &Job<i64>) -> String {
+    format!(
+        "insert into holdfast_jobs (queue, job_id) values ('test', '{}')",
+        job.id()
+    )
+}
+
+#[tokio::test]
+async fn a_postgres_transaction_commits_once() -> Result<()> {
+    let (server, mut postgres) = (server()?, Postgres::start()?);
+    let (client, url) = (client(&server)?, postgres.url());
+    postgres.sql(CREATE)?;
+
+    let job = Submission::new("refund-7", "credit", &1200)?;
+    client.submit("exports", &job).await?;
+
+    let ledger = PgLedger::connect(&url, NoTls).await?;
+    let worker = Worker::with_ledger(client, "exports", ledger).on("credit", 1..=1, credit);
+
+    // The ledger has to reconnect.
+    postgres.restart(&[])?;
+    worker.until_empty().run_until(pending::<()>()).await?;
+    ensure!(show(&server, "exports", "refund-7")?["state"] == "succeeded");
+
+    let mut runs = kill_at_every_step_with(PgLedger::connect(&url, NoTls).await?, 1, credit).await;
+    postgres.sql("delete from holdfast_jobs")?;
+    let overtaken = async |job, cx| {
+        postgres.sql(&rival(&job))?;
+        credit(job, cx).await
+    };
+    runs.extend(kill_at_every_step_with(PgLedger::connect(&url, NoTls).await?, 10, overtaken).await);
+    ensure!(runs.iter().all(|run| run.state == State::Succeeded), "{runs:?}");
+    ensure!(postgres.sql("select sum(cents) from credits")? == "1209");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_sqlite_transaction_commits_once() -> Result<()> {
+    let scratch = Scratch::new("ledger")?;
+    for (is_overtaken, expected) in [(false, 9), (true, 0)] {
+        let open = || Connection::open(scratch.path().join(format!("{is_overtaken}.db")));
+        let other = open()?;
+        other.execute_batch(CREATE)?;
+        let handler = async |job: Job<i64>, cx: Steps<SqliteLedger>| {
+            if is_overtaken {
+                other.execute_batch(&rival(&job))?;
+            }
+            cx.transaction(|tx| Ok(tx.execute_batch("insert into credits values (1)")?))
+                .await
+        };
+        let runs = kill_at_every_step_with(SqliteLedger::new(open()?)?, 1, handler).await;
+        ensure!(runs.iter().all(|run| run.state == State::Succeeded), "{runs:?}");
+        let rows: i64 = other.query_row("select count(*) from credits", [], |row| row.get(0))?;
+        ensure!(rows == expected);
+    }
+    Ok(())
+}

@@ -1,0 +1,7 @@
+//! Workers against a real server: the Rust library, `holdfast jobs work`, and the kill matrix.
+
+mod command;
+mod harness;
+mod kill_matrix;
+mod ledgers;
+mod library;
