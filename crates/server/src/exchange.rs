@@ -111,9 +111,11 @@ impl DataPlane {
     /// Answers one request.
     async fn exchange(&self, socket: &mut Socket<impl Stream>, last: &mut LastAccount) -> io::Result<Next> {
         let mut bytes = socket.begin_head();
-        let mut looked_at = 0;
+        let (mut looked_at, mut blank_lines) = (0, head::BLANK_LINES_MAX);
         let head = loop {
-            head::skip_blank_lines(&mut bytes);
+            if let Err(error) = head::skip_blank_lines(&mut bytes, &mut blank_lines) {
+                return refuse_head(socket, &bytes, error).await;
+            }
             if head::may_be_whole(&bytes, looked_at) {
                 match Head::parse(&bytes) {
                     Ok(Some(head)) => break head,

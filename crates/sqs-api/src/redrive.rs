@@ -26,6 +26,7 @@ pub(crate) fn parse_policy(
         dead_letter_target_arn: Option<String>,
         max_receive_count: Option<serde_json::Value>,
     }
+    check_length(text, AttributeName::RedrivePolicy)?;
     let invalid = |reason: &str| ApiError::invalid_value(text, AttributeName::RedrivePolicy.as_str(), reason);
     let document: Document =
         serde_json::from_str(text).map_err(|_| invalid("Redrive policy is not a valid JSON map."))?;
@@ -74,6 +75,18 @@ pub(crate) fn parse_policy(
     })
 }
 
+/// Comes before parsing, which can take a hundred times the memory of the text.
+fn check_length(text: &str, name: AttributeName) -> Result<(), ApiError> {
+    if text.len() <= limits::POLICY_BYTES_MAX {
+        return Ok(());
+    }
+    Err(ApiError::InvalidAttributeValue(format!(
+        "Invalid value for the parameter {}. Reason: It is longer than {} bytes.",
+        name.as_str(),
+        limits::POLICY_BYTES_MAX
+    )))
+}
+
 /// Returns the text of a RedrivePolicy: canonical, so that tools that compare it find no difference.
 pub(crate) fn policy_text(policy: &RedrivePolicy, region: &Region) -> String {
     #[derive(Serialize)]
@@ -108,6 +121,7 @@ enum Permission {
 
 /// Reads a RedriveAllowPolicy and returns its canonical text, which `QueueAttributes::admits` reads.
 pub(crate) fn parse_allow_policy(text: &str, options: &ApiOptions) -> Result<String, ApiError> {
+    check_length(text, AttributeName::RedriveAllowPolicy)?;
     let name = AttributeName::RedriveAllowPolicy.as_str();
     let unsupported = || {
         ApiError::InvalidAttributeValue(format!(
@@ -184,6 +198,19 @@ mod tests {
                 assert!(message.contains(part), "{text}: {message}");
             }
             (parsed, expected) => panic!("{text}: {parsed:?} instead of {expected:?}"),
+        }
+    }
+
+    #[test]
+    fn a_long_policy_is_refused_before_it_is_parsed() {
+        let text = "[".repeat(limits::POLICY_BYTES_MAX + 1);
+        for error in [
+            parse_policy(&text, &key("q"), &options(false)).err(),
+            parse_allow_policy(&text, &options(false)).err(),
+        ] {
+            assert!(
+                matches!(error, Some(ApiError::InvalidAttributeValue(message)) if message.contains("longer than"))
+            );
         }
     }
 

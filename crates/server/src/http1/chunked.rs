@@ -16,9 +16,9 @@ pub(crate) enum ChunkedError {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
-    /// In the digits of a chunk's size; whether there has been one.
+    /// In the digits of a chunk's size; how many there have been. Leading zeros count too, or they could go on forever.
     Size {
-        has_digits: bool,
+        digits: u8,
     },
     /// Between the size and the end of its line.
     Extension,
@@ -50,7 +50,7 @@ impl Chunked {
     /// Makes a decoder that takes bodies up to a length.
     pub(crate) fn new(body_bytes_max: u64) -> Self {
         Self {
-            state: State::Size { has_digits: false },
+            state: State::Size { digits: 0 },
             chunk_bytes: 0,
             skipped_bytes: 0,
             body: Vec::new(),
@@ -99,12 +99,17 @@ impl Chunked {
 
     fn after(&mut self, byte: u8) -> Result<State, ChunkedError> {
         match (self.state, byte) {
-            (State::Size { .. }, b'0'..=b'9' | b'a'..=b'f' | b'A'..=b'F') => self.add_digit(byte),
-            (State::Size { has_digits: true }, b';' | b' ' | b'\t') => Ok(State::Extension),
-            (State::Size { has_digits: true } | State::Extension, b'\r') => Ok(State::SizeLineFeed),
+            (
+                State::Size {
+                    digits: digits @ ..16,
+                },
+                b'0'..=b'9' | b'a'..=b'f' | b'A'..=b'F',
+            ) => self.add_digit(byte, digits),
+            (State::Size { digits: 1.. }, b';' | b' ' | b'\t') => Ok(State::Extension),
+            (State::Size { digits: 1.. } | State::Extension, b'\r') => Ok(State::SizeLineFeed),
             (State::SizeLineFeed, b'\n') => self.begin_chunk(),
             (State::DataReturn, b'\r') => Ok(State::DataLineFeed),
-            (State::DataLineFeed, b'\n') => Ok(State::Size { has_digits: false }),
+            (State::DataLineFeed, b'\n') => Ok(State::Size { digits: 0 }),
             (State::TrailerStart, b'\r') => Ok(State::EndLineFeed),
             (State::Trailer, b'\r') => Ok(State::TrailerLineFeed),
             (State::TrailerLineFeed, b'\n') => Ok(State::TrailerStart),
@@ -114,12 +119,12 @@ impl Chunked {
         }
     }
 
-    fn add_digit(&mut self, byte: u8) -> Result<State, ChunkedError> {
+    fn add_digit(&mut self, byte: u8, digits: u8) -> Result<State, ChunkedError> {
         let digit = char::from(byte).to_digit(16).map(u64::from);
         let grown = self.chunk_bytes.checked_mul(16).zip(digit);
         let (number, digit) = grown.ok_or(ChunkedError::Malformed)?;
         self.chunk_bytes = number + digit;
-        Ok(State::Size { has_digits: true })
+        Ok(State::Size { digits: digits + 1 })
     }
 
     fn begin_chunk(&self) -> Result<State, ChunkedError> {
@@ -200,6 +205,7 @@ mod tests {
             "0\r\nT: v\rx",
             "0\r\n\rx",
             "10000000000000000\r\n",
+            "00000000000000000",
         ] {
             assert_eq!(decode(text.as_bytes()), Err(ChunkedError::Malformed), "{text:?}");
         }

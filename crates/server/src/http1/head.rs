@@ -12,6 +12,8 @@ use super::target::Target;
 pub(crate) const HEAD_BYTES_MAX: usize = 64 * 1024;
 /// Most headers of a request.
 const HEADERS_MAX: usize = 100;
+/// Most blank lines before a request. Some clients send one after a body.
+pub(crate) const BLANK_LINES_MAX: u8 = 8;
 
 /// How the body of a request ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -181,16 +183,18 @@ fn decimal(digits: &[u8]) -> Result<u64, HeadError> {
     })
 }
 
-/// Takes away blank lines before a request: they are none of it.
-pub(crate) fn skip_blank_lines(bytes: &mut Vec<u8>) {
+/// Removes blank lines before a request, and subtracts them from the number that is still allowed.
+pub(crate) fn skip_blank_lines(bytes: &mut Vec<u8>, allowed: &mut u8) -> Result<(), HeadError> {
     let mut blank = 0;
     while let Some(line) = [b"\r\n".as_slice(), b"\n"]
         .into_iter()
         .find(|line| bytes[blank..].starts_with(line))
     {
+        *allowed = allowed.checked_sub(1).ok_or(HeadError::Malformed)?;
         blank += line.len();
     }
     bytes.drain(..blank);
+    Ok(())
 }
 
 /// Whether it is worth the time to parse bytes of which a beginning was parsed already: a head that comes byte by byte
@@ -364,8 +368,9 @@ mod tests {
             let stream = format!("{blank}{text}");
             let (mut bytes, mut looked_at, mut at) = (Vec::new(), 0, 0);
             let mut cuts = cuts.iter().cycle();
+            let mut allowed = BLANK_LINES_MAX;
             loop {
-                skip_blank_lines(&mut bytes);
+                skip_blank_lines(&mut bytes, &mut allowed).unwrap();
                 if may_be_whole(&bytes, looked_at) && let Some(head) = Head::parse(&bytes).unwrap() {
                     prop_assert_eq!(&head, &expected);
                     break;

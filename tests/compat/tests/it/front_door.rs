@@ -221,3 +221,15 @@ fn d32_one_tenant_leaves_requests_to_the_others() -> Result<()> {
         Ok((ask(&server, GREEDY, "ListQueues", &json!({}))?.status == 200).then_some(()))
     })
 }
+
+#[test]
+fn blank_lines_before_a_request_are_limited() -> Result<()> {
+    let server = Server::start(Launch::dev())?;
+    for (lines, status) in [(8, 200), (9, 400)] {
+        let mut connection = server.connect()?;
+        let request = request(&connection, ACCOUNT, "ListQueues", &json!({}))?;
+        connection.send(&[b"\r\n".repeat(lines), request].concat())?;
+        assert_eq!(connection.receive()?.status, status);
+    }
+    Ok(())
+}
