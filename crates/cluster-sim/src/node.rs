@@ -58,6 +58,8 @@ pub(crate) struct Machine {
     /// In microseconds; it stands still until then.
     pub(crate) paused_until: u64,
     paused_micros: u64,
+    /// What is left of a millisecond. Timers round up, so a step of 1,001 microseconds would take the runtime 2,000.
+    unstepped_micros: u64,
     starts: u64,
     /// How much time passes here in a thousand seconds, and what is left of a microsecond.
     rate: u64,
@@ -98,7 +100,15 @@ pub(crate) fn runtime(seed: u64) -> Runtime {
 
 /// Lets everything in a runtime go on for so long.
 pub(crate) fn step(runtime: &Runtime, time: Duration) {
-    runtime.block_on(async move { sleep_until(Instant::now() + time).await });
+    runtime.block_on(async move {
+        let end = Instant::now() + time;
+        sleep_until(end).await;
+        assert_eq!(
+            Instant::now(),
+            end,
+            "a runtime's clock runs ahead of its machine's"
+        );
+    });
 }
 
 impl Machine {
@@ -111,6 +121,7 @@ impl Machine {
             old_image: None,
             paused_until: 0,
             paused_micros: 0,
+            unstepped_micros: 0,
             starts: 0,
             rate: 1_000,
             owed: 0,
@@ -248,6 +259,9 @@ impl Machine {
         let micros = self.owed / 1_000;
         self.owed %= 1_000;
         self.clock.pass(micros);
+        self.unstepped_micros += micros;
+        let micros = self.unstepped_micros / 1_000 * 1_000;
+        self.unstepped_micros -= micros;
         let Some(running) = &self.running else { return };
         if now < self.paused_until {
             self.paused_micros += micros;

@@ -163,14 +163,15 @@ pub struct Drain {
 }
 
 impl Drain {
-    /// Drains the jobs that were submitted so far.
+    /// Drains the jobs that were submitted so far, also without an answer: in quarantine, such a job holds up its group.
     pub fn new(recorder: &Recorder) -> Self {
         let operations = recorder.job_operations();
-        let answered = operations
-            .iter()
-            .filter_map(|operation| Some((operation.call.target().0, operation.reply.job()?.id.clone())));
+        let named = operations.iter().filter_map(|operation| {
+            let (queue, id) = operation.call.target();
+            Some((queue, id?.to_owned()))
+        });
         Self {
-            open: answered.collect(),
+            open: named.collect(),
             round: VecDeque::new(),
         }
     }

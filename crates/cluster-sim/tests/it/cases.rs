@@ -1,7 +1,7 @@
 //! Seeds with a name: what each found when it was played first, and which finds which planted bug.
 
 /// Seeds that found something, and what.
-pub(crate) const FOUND: [(u64, &str); 16] = [
+pub(crate) const FOUND: [(u64, &str); 18] = [
     (
         2,
         "a snapshot of an entry that this node had not written yet ended its process",
@@ -50,6 +50,14 @@ pub(crate) const FOUND: [(u64, &str); 16] = [
     (
         441_612,
         "a state that replaced entries of a later term, never committed, ended a process with assertions on",
+    ),
+    (
+        1_020_750,
+        "the simulation ran the timers of a slightly fast node at twice the speed",
+    ),
+    (
+        1_020_778,
+        "the final drain missed a quarantined job whose submission had no answer",
     ),
 ];
 
