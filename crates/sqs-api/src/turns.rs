@@ -2,10 +2,15 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::block_in_place;
+use tokio::time::{Instant, sleep_until};
+
+/// After a turn of at least this length, those who wait in other lines get as much time.
+const LONG_TURN: Duration = Duration::from_millis(10);
 
 /// Lets a few work at a time. Whoever comes again and again waits behind itself, and the others get their turn in between.
 #[derive(Debug)]
@@ -16,7 +21,19 @@ pub struct Turns {
 }
 
 #[derive(Debug, Default)]
-struct Lines(Mutex<HashMap<u64, Arc<Semaphore>>>);
+struct Lines(Mutex<HashMap<u64, Line>>);
+
+#[derive(Debug)]
+struct Line {
+    first: Arc<Semaphore>,
+    yields_until: Option<Instant>,
+}
+
+struct Turn<'a> {
+    place: Place<'a>,
+    began: Instant,
+    _permit: SemaphorePermit<'a>,
+}
 
 /// A place in a line, which is gone with the last in it.
 struct Place<'a> {
@@ -26,18 +43,34 @@ struct Place<'a> {
 }
 
 impl Lines {
-    fn lock(&self) -> MutexGuard<'_, HashMap<u64, Arc<Semaphore>>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<u64, Line>> {
         // Every change is whole.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn place(&self, who: u64) -> Place<'_> {
         let mut lines = self.lock();
-        let line = Arc::clone(lines.entry(who).or_insert_with(|| Arc::new(Semaphore::new(1))));
+        let line = lines.entry(who).or_insert_with(|| Line {
+            first: Arc::new(Semaphore::new(1)),
+            yields_until: None,
+        });
+        let line = Arc::clone(&line.first);
         Place {
             lines: self,
             who,
             line,
+        }
+    }
+}
+
+impl Drop for Turn<'_> {
+    fn drop(&mut self) {
+        let (took, mut lines) = (self.began.elapsed(), self.place.lines.lock());
+        if took >= LONG_TURN
+            && lines.len() > 1
+            && let Some(line) = lines.get_mut(&self.place.who)
+        {
+            line.yields_until = Some(Instant::now() + took);
         }
     }
 }
@@ -64,8 +97,26 @@ impl Turns {
     /// Waits for a turn, which lasts until what is returned is dropped. All who come with the same number share a line.
     pub async fn next(&self, who: u64) -> impl Drop + use<'_> {
         let place = self.lines.place(who);
-        let _first = place.line.acquire().await;
-        self.turns.acquire().await.expect("it is never closed")
+        let first = place.line.acquire().await;
+        let permit = loop {
+            let permit = self.turns.acquire().await.expect("it is never closed");
+            let yields_until = self
+                .lines
+                .lock()
+                .get_mut(&who)
+                .and_then(|line| line.yields_until.take());
+            let Some(until) = yields_until.filter(|until| *until > Instant::now()) else {
+                break permit;
+            };
+            drop(permit);
+            Box::pin(sleep_until(until)).await;
+        };
+        drop(first);
+        Turn {
+            place,
+            began: Instant::now(),
+            _permit: permit,
+        }
     }
 }
 
@@ -86,12 +137,12 @@ mod tests {
 
     use super::*;
 
-    #[tokio::test]
-    async fn whoever_comes_again_and_again_waits_behind_itself() {
+    /// Returns the order in which the waiting get their turns after a turn of the line 1.
+    async fn order_after(took: Duration, waiting: [u64; 5]) -> Vec<u64> {
         let (turns, order) = (Arc::new(Turns::new(1)), Arc::new(Mutex::new(Vec::new())));
         let first = turns.next(1).await;
         let mut tasks = Vec::new();
-        for who in [1, 1, 1, 2, 3] {
+        for who in waiting {
             let (turns, order) = (turns.clone(), order.clone());
             tasks.push(tokio::spawn(async move {
                 let _turn = turns.next(who).await;
@@ -99,11 +150,25 @@ mod tests {
             }));
             yield_now().await;
         }
+        tokio::time::advance(took).await;
         drop(first);
         for task in tasks {
             task.await.unwrap();
         }
-        assert_eq!(*order.lock().unwrap(), [1, 2, 3, 1, 1]);
         assert!(turns.lines.lock().is_empty());
+        order.lock().unwrap().clone()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn whoever_comes_again_and_again_waits_behind_itself() {
+        assert_eq!(
+            order_after(Duration::ZERO, [1, 1, 1, 2, 3]).await,
+            [1, 2, 3, 1, 1]
+        );
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_long_turn_lets_many_short_ones_go_first() {
+        assert_eq!(order_after(LONG_TURN, [1, 1, 2, 2, 2]).await, [2, 2, 2, 1, 1]);
     }
 }

@@ -161,13 +161,14 @@ pub(crate) fn find<'a>(
     query: Option<&'a str>,
 ) -> Result<(&'static Route, Place<'a>), ApiError> {
     let own = job_path(path).unwrap_or_default();
-    let there = TABLE
-        .iter()
-        .filter_map(|route| Some((route, route.place(own, query.unwrap_or_default())?)));
-    let there: Vec<_> = there.collect();
-    let found = there.iter().find(|(route, _)| route.method == method);
-    found.copied().ok_or_else(|| {
-        let methods: Vec<_> = there.iter().map(|(route, _)| route.method).collect();
+    let at = |route: &'static Route| Some((route, route.place(own, query.unwrap_or_default())?));
+    let found = TABLE.iter().filter(|route| route.method == method).find_map(at);
+    found.ok_or_else(|| {
+        let methods: Vec<_> = TABLE
+            .iter()
+            .filter_map(at)
+            .map(|(route, _)| route.method)
+            .collect();
         match methods.is_empty() {
             true => ApiError::NoSuchPath,
             false => ApiError::OtherMethod(methods.join(", ")),

@@ -60,20 +60,25 @@ impl<'a> Parameters<'a> {
     /// Reads the query string and the body of a request. A parameter that stands in both is an error unless both
     /// say the same.
     pub(crate) fn read(query: Option<&'a str>, form: &'a [u8]) -> Result<Self, QueryError> {
-        let mut parameters = Self::default();
-        let mut count = 0_usize;
+        let mut pairs = Vec::new();
         for pair in [query.unwrap_or_default().as_bytes(), form]
             .into_iter()
             .flat_map(|part| part.split(|byte| *byte == b'&'))
             .filter(|pair| !pair.is_empty())
         {
-            count += 1;
-            if count > PARAMETERS_MAX {
+            if pairs.len() == PARAMETERS_MAX {
                 return Err(QueryError::TooManyParameters);
             }
             let equals = pair.iter().position(|byte| *byte == b'=').unwrap_or(pair.len());
             let name = decode(&pair[..equals])?;
             let value = decode(pair.get(equals + 1..).unwrap_or_default())?;
+            pairs.push((name, value));
+        }
+        // With the dot before all other bytes, names that share their first parts follow each other.
+        let rank = |byte: u8| (byte != b'.').then_some(byte);
+        pairs.sort_by(|(a, _), (b, _)| a.bytes().map(rank).cmp(b.bytes().map(rank)));
+        let mut parameters = Self::default();
+        for (name, value) in pairs {
             parameters.insert(name, value)?;
         }
         Ok(parameters)
@@ -130,19 +135,11 @@ impl<'a> Node<'a> {
         name: &'p str,
         owned: impl FnOnce(&'p str) -> Cow<'a, str>,
     ) -> &mut Node<'a> {
-        // The last one first: the parameters of one entry come together.
-        let at = match self
-            .children
-            .iter()
-            .rposition(|(child_name, _)| child_name == name)
-        {
-            Some(at) => at,
-            None => {
-                self.children.push((owned(name), Node::default()));
-                self.children.len() - 1
-            }
-        };
-        &mut self.children[at].1
+        // Names come sorted. A search of all children would take quadratic time.
+        if self.children.last().is_none_or(|(last, _)| last != name) {
+            self.children.push((owned(name), Node::default()));
+        }
+        &mut self.children.last_mut().expect("there is one now").1
     }
 }
 
@@ -170,6 +167,14 @@ fn decode(bytes: &[u8]) -> Result<Cow<'_, str>, QueryError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_parts_of_a_name_meet_in_any_order() {
+        let parameters = Parameters::read(Some("a.x=1&a-b=2"), b"a%00=3&a=4&ab=5&a.y=6").unwrap();
+        assert_eq!(parameters.root.children.len(), 4);
+        assert_eq!(parameters.root.child("a").unwrap().children.len(), 2);
+        assert_eq!(parameters.get("a"), Some("4"));
+    }
 
     #[test]
     fn values_are_decoded_and_found_by_name() {

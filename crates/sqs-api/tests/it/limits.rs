@@ -326,6 +326,7 @@ fn d01_parallel_creates_all_succeed() {
     let world = World::new();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
+        .enable_time()
         .build()
         .unwrap();
     let codes = runtime.block_on(async {

@@ -297,6 +297,7 @@ fn permissions_that_are_changed_at_the_same_time_are_all_kept() {
     let world = with_queue();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
+        .enable_time()
         .build()
         .unwrap();
     let call = |action: &'static str, request: Value| {
