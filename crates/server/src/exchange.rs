@@ -110,8 +110,7 @@ impl DataPlane {
 
     /// Answers one request.
     async fn exchange(&self, socket: &mut Socket<impl Stream>, last: &mut LastAccount) -> io::Result<Next> {
-        let mut bytes = socket.begin_head();
-        let (mut looked_at, mut blank_lines) = (0, head::BLANK_LINES_MAX);
+        let (mut bytes, mut looked_at, mut blank_lines) = (socket.begin_head(), 0, head::BLANK_LINES_MAX);
         let head = loop {
             if let Err(error) = head::skip_blank_lines(&mut bytes, &mut blank_lines) {
                 return refuse_head(socket, &bytes, error).await;
@@ -139,10 +138,9 @@ impl DataPlane {
         };
         let started = Instant::now();
         let after = &bytes[head.len..];
-        let mut next = if head.is_kept_alive {
-            Next::KeepAlive
-        } else {
-            Next::Close
+        let mut next = match head.is_kept_alive {
+            true => Next::KeepAlive,
+            false => Next::Close,
         };
         // Until the whole answer has left.
         let in_flight;
