@@ -16,6 +16,7 @@ use std::time::Duration;
 use tracing::debug;
 
 use crate::admission::{Admitted, counted_as};
+use crate::cpu_share::Meter;
 
 /// How often the watchdog looks. Each limit below can be exceeded by so much.
 pub(crate) const WATCHDOG: Duration = Duration::from_secs(5);
@@ -122,6 +123,7 @@ struct State {
     place: Mutex<Option<Admitted>>,
     /// Where it came from.
     client: Option<IpAddr>,
+    meter: Meter,
 }
 
 /// What is known of a connection; shared by its task and the watchdog.
@@ -137,12 +139,18 @@ impl Connection {
             waker: Mutex::new(None),
             client: place.as_ref().map(Admitted::client),
             place: Mutex::new(place),
+            meter: Meter::default(),
         }))
     }
 
     /// Returns the address of the client, or of the proxy before it.
     pub(crate) fn client(&self) -> Option<IpAddr> {
         self.0.client
+    }
+
+    /// Returns what charges its time.
+    pub(crate) fn meter(&self) -> &Meter {
+        &self.0.meter
     }
 
     fn seen(&self) -> Seen {

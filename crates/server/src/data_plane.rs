@@ -16,6 +16,7 @@ use types::QueueName;
 use crate::admission::{Admission, Admitted};
 use crate::body_room::BodyRoom;
 use crate::connection::{Connections, WATCHDOG};
+use crate::cpu_share::CpuShares;
 use crate::health::Health;
 use crate::known_addresses::{AccountAddresses, KnownAddresses};
 use crate::refused::Refused;
@@ -49,6 +50,7 @@ pub(crate) struct DataPlane {
     /// The same by account.
     pub(crate) accounts: AccountAddresses,
     pub(crate) refused: Refused,
+    pub(crate) cpu: CpuShares,
 }
 
 /// The metric label of each action, found once.
@@ -103,7 +105,7 @@ impl DataPlane {
                 },
                 _ = watchdog.tick() => {
                     connections.look();
-                    self.admission.report();
+                    self.admission.report();self.cpu.prune();
                     self.metrics.accounts.mark(Instant::now());
                 }
                 _ = stop.changed() => break,

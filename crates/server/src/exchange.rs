@@ -19,6 +19,7 @@ use types::TenantId;
 
 use crate::body_room::{Held, Standing, Upload};
 use crate::connection::{Connection, Order};
+use crate::cpu_share::Payer;
 use crate::data_plane::DataPlane;
 use crate::drain;
 use crate::http1::{
@@ -32,6 +33,8 @@ use crate::web_pages;
 const BODY_BYTES_MAX: u64 = 6 * 1024 * 1024 + 256 * 1024;
 /// Longest body that is read for whoever names no key of this server.
 const STRANGER_BYTES_MAX: u64 = 64 * 1024;
+/// Longest head that counts as a health probe.
+const PROBE_BYTES_MAX: usize = 512;
 /// Longest body of an answer that the kernel takes at once, whether its client reads or not.
 const SHORT_BYTES: usize = 8 * 1024;
 /// How long a client has waited that may have gone meanwhile.
@@ -73,6 +76,8 @@ impl DataPlane {
     pub(crate) async fn serve(&self, stream: impl Stream, connection: &Connection) {
         let mut socket = Socket::new(stream, connection.clone());
         let exchanges = pin!(self.exchanges(&mut socket));
+        self.cpu.assign(connection.meter(), Payer::Newcomer);
+        let exchanges = pin!(connection.meter().run(exchanges));
         // Clients come and go as they like.
         if let Some(Err(error)) = connection.unless(Order::Close, exchanges).await {
             debug!(%error, "a connection ended");
@@ -127,7 +132,9 @@ impl DataPlane {
                 return Ok(Next::Close);
             }
         };
-        socket.connection().begin_request();
+        if self.begin(socket.connection(), &head) {
+            yield_now().await;
+        }
         let request = Request {
             client: socket.connection().client(),
             ..head.request()
@@ -138,10 +145,7 @@ impl DataPlane {
         };
         let started = Instant::now();
         let after = &bytes[head.len..];
-        let mut next = match head.is_kept_alive {
-            true => Next::KeepAlive,
-            false => Next::Close,
-        };
+        let mut next = head.next();
         // Until the whole answer has left.
         let in_flight;
         let answer = match self.read_body(socket, &head, after).await {
@@ -180,6 +184,33 @@ impl DataPlane {
         self.deliver(socket, asked, answer, has_waited, next).await
     }
 
+    /// Begins a request. Returns whether its connection has to wait for the share of a new payer first.
+    fn begin(&self, connection: &Connection, head: &Head<'_>) -> bool {
+        connection.begin_request();
+        if connection.has_known_key() {
+            return false;
+        }
+        // To read a long query is work that somebody has to pay for.
+        let request = Request {
+            query: None,
+            ..head.request()
+        };
+        let payer = match self.api.claimed_account(&request) {
+            Some(account) => Payer::Unverified {
+                account,
+                is_known_address: connection
+                    .client()
+                    .is_some_and(|client| self.accounts.has(account, client)),
+            },
+            None if head.len <= PROBE_BYTES_MAX && matches!(head.framing, Framing::Length(0)) => {
+                Payer::Newcomer
+            }
+            None => Payer::Stranger,
+        };
+        self.cpu.assign(connection.meter(), payer);
+        connection.meter().is_delayed()
+    }
+
     /// Takes note of an answer, and of whether its client has a key that is accepted.
     fn note(
         &self,
@@ -197,6 +228,10 @@ impl DataPlane {
             if self.asks_for_keys() {
                 self.accounts.add(account, client);
             }
+        }
+        if let Some(account) = answer.tenant {
+            self.cpu
+                .assign(socket.connection().meter(), Payer::Account(account));
         }
         self.observe(answer, started, last);
         // Whoever was refused because there is too much to do is no stranger.

@@ -14,6 +14,7 @@ mod cluster;
 mod connection;
 mod control_plane;
 mod control_port;
+mod cpu_share;
 mod data_plane;
 mod declared_queues;
 mod drain;

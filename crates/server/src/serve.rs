@@ -26,6 +26,7 @@ use crate::body_room::BodyRoom;
 use crate::cluster;
 use crate::control_plane::ControlPlane;
 use crate::control_port::ControlPort;
+use crate::cpu_share::CpuShares;
 use crate::data_plane::{DataPlane, Labels};
 use crate::declared_queues::{self, AreTried};
 use crate::drain::Drain;
@@ -422,6 +423,7 @@ fn data_plane(
         tls,
         traces: None,
         bodies,
+        cpu: CpuShares::new(),
         refused: Refused::new(),
     }
 }

@@ -20,6 +20,7 @@ use types::WallTime;
 use crate::admission::Admission;
 use crate::body_room::BodyRoom;
 use crate::connection::Connections;
+use crate::cpu_share::CpuShares;
 use crate::data_plane::{DataPlane, Labels};
 use crate::drain::Drain;
 use crate::endpoints::Endpoints;
@@ -97,6 +98,7 @@ fn plane(broker: &Broker) -> DataPlane {
         traces: None,
         accounts: Default::default(),
         bodies: BodyRoom::new(1 << 20, metrics.clone()),
+        cpu: CpuShares::new(),
         refused: Refused::new(),
         known: Arc::default(),
         metrics,

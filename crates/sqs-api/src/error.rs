@@ -458,6 +458,7 @@ impl From<QueryError> for ApiError {
             } => Self::invalid_value(value, &parameter, &format!("Must be {expected}.")),
             QueryError::NotUtf8
             | QueryError::TooManyParameters
+            | QueryError::TooDense
             | QueryError::GivenTwice(_)
             | QueryError::Custom(_) => Self::MalformedQueryString(error.to_string()),
         }

@@ -48,7 +48,7 @@ pub use queue_url::queue_named;
 pub use reference::reference;
 pub use request::Request;
 pub use rest::{CALLS, job_calls, reference as jobs_reference};
-pub use turns::{Turns, aside};
+pub use turns::{Turns, TurnsHeld, aside};
 pub use wire::PARAMETERS_MAX;
 
 pub(crate) use access::Access;

@@ -1,5 +1,6 @@
 //! Whose turn it is to do what takes long, and where it is done.
 
+use std::cell::Cell;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -33,6 +34,7 @@ struct Turn<'a> {
     place: Place<'a>,
     began: Instant,
     _permit: SemaphorePermit<'a>,
+    _held: Held,
 }
 
 /// A place in a line, which is gone with the last in it.
@@ -98,6 +100,7 @@ impl Turns {
     pub async fn next(&self, who: u64) -> impl Drop + use<'_> {
         let place = self.lines.place(who);
         let first = place.line.acquire().await;
+        let held = Held::new();
         let permit = loop {
             let permit = self.turns.acquire().await.expect("it is never closed");
             let yields_until = self
@@ -116,7 +119,48 @@ impl Turns {
             place,
             began: Instant::now(),
             _permit: permit,
+            _held: held,
         }
+    }
+}
+
+thread_local! {
+    /// The [`TurnsHeld`] of the task that this thread polls.
+    static HELD: Cell<u8> = const { Cell::new(0) };
+}
+
+/// Counts the turns that a task holds or is next in line for. Others wait for such a task, so a scheduler must not delay it.
+#[derive(Debug, Default)]
+pub struct TurnsHeld(u8);
+
+impl TurnsHeld {
+    /// Whether nobody waits for the task.
+    pub fn is_empty(&self) -> bool {
+        self.0 == 0
+    }
+
+    /// Counts the turns that begin and end during one poll of the task.
+    pub fn track<T>(&mut self, poll: impl FnOnce() -> T) -> T {
+        HELD.set(self.0);
+        let polled = poll();
+        self.0 = HELD.get();
+        polled
+    }
+}
+
+/// One of them. Outside [`TurnsHeld::track`] the count means nothing.
+struct Held;
+
+impl Held {
+    fn new() -> Self {
+        HELD.set(HELD.get().wrapping_add(1));
+        Self
+    }
+}
+
+impl Drop for Held {
+    fn drop(&mut self) {
+        HELD.set(HELD.get().wrapping_sub(1));
     }
 }
 

@@ -63,6 +63,14 @@ pub(crate) struct Head<'a> {
 }
 
 impl<'a> Head<'a> {
+    /// Returns what the client wants after this request.
+    pub(crate) fn next(&self) -> super::Next {
+        match self.is_kept_alive {
+            true => super::Next::KeepAlive,
+            false => super::Next::Close,
+        }
+    }
+
     /// Reads the head at the beginning of `bytes`; `None` if it is not whole yet.
     pub(crate) fn parse(bytes: &'a [u8]) -> Result<Option<Self>, HeadError> {
         let mut headers = [const { MaybeUninit::uninit() }; HEADERS_MAX];

@@ -12,6 +12,9 @@ use crate::message::{Message, Wanted, check_id};
 use crate::wire::Text;
 use crate::{Access, ApiError, Code, Context, Reply, Subject};
 
+/// Most names in each list of attribute names. A message has at most ten attributes.
+const NAMES_MAX: usize = 100;
+
 pub(crate) struct ReceiveMessage;
 
 #[derive(Debug, PartialEq, Deserialize)]
@@ -81,7 +84,7 @@ impl Action for ReceiveMessage {
              Once one of the messages was deleted or its visibility changed, it is an InvalidParameterValue.",
             "On a standard queue `ReceiveRequestAttemptId` is ignored and not checked.",
             "A wait ends with the first message; it never waits for more.",
-            "The body of the request may have 16 KiB: it is held while the receive waits.",
+            "The body of the request may have 16 KiB, and each list of attribute names 100 names: they are held while the receive waits.",
             "A wait ends with the right to receive: when the key is revoked or expires, the account is suspended, or the \
              queue's policy does not allow it any more, the answer is that of a new call, and no message is taken.",
             "If the answer cannot be delivered because the client has gone, the messages go back at once, as if they \
@@ -101,11 +104,14 @@ impl Action for ReceiveMessage {
             check_id(id, "ReceiveRequestAttemptId")?;
             options.attempt = Sha256::digest(id.as_bytes()).first_chunk().copied();
         }
-        let mut system = request.message_system_attribute_names.unwrap_or_default();
-        system.extend(request.attribute_names.unwrap_or_default());
+        let mut system = names(
+            request.message_system_attribute_names,
+            "MessageSystemAttributeNames",
+        )?;
+        system.extend(names(request.attribute_names, "AttributeNames")?);
         let wanted = Wanted {
             system,
-            user: request.message_attribute_names.unwrap_or_default(),
+            user: names(request.message_attribute_names, "MessageAttributeNames")?,
             is_fifo: key.name.is_fifo(),
         };
         let received = context.receive(&key, options).await?;
@@ -161,6 +167,19 @@ fn message<'a>(
     }
 }
 
+fn names<'a>(list: Option<Vec<Text<'a>>>, parameter: &'static str) -> Result<Vec<Text<'a>>, ApiError> {
+    let list = list.unwrap_or_default();
+    if list.len() > NAMES_MAX {
+        let reason = format!("Must have at most {NAMES_MAX} names. Use All, or a prefix as in foo.*.");
+        return Err(ApiError::invalid_value(
+            format!("of {} names", list.len()),
+            parameter,
+            &reason,
+        ));
+    }
+    Ok(list)
+}
+
 fn receive_options(request: &Request<'_>) -> Result<ReceiveOptions, ApiError> {
     let max = request.max_number_of_messages.unwrap_or(1);
     let max = in_range(max, 1..=limits::RECEIVE_MESSAGES_MAX).ok_or_else(|| {
@@ -213,6 +232,23 @@ mod tests {
             parts.map_err(|error| error.to_string()),
             expected.map_err(str::to_owned),
             "{json}"
+        );
+    }
+
+    #[test]
+    fn a_list_of_attribute_names_is_bounded() {
+        let list = |count| {
+            names(
+                Some((0..count).map(|_| Text::from("a")).collect()),
+                "AttributeNames",
+            )
+        };
+        assert_eq!(list(NAMES_MAX).unwrap().len(), NAMES_MAX);
+        assert!(
+            list(NAMES_MAX + 1)
+                .unwrap_err()
+                .to_string()
+                .contains("at most 100 names")
         );
     }
 

@@ -12,6 +12,10 @@ pub const PARAMETERS_MAX: usize = 2_000;
 /// Most parts of a parameter's name. The longest that means something has six:
 /// `SendMessageBatchRequestEntry.1.MessageAttribute.1.Value.StringValue`.
 const NAME_PARTS_MAX: usize = 6;
+/// The tree may have so many nodes, and one more for every [`BYTES_PER_NODE`] of the request. A node takes about 100 bytes, and
+/// thousands of requests are held at once.
+const FREE_NODES: usize = 512;
+const BYTES_PER_NODE: usize = 64;
 
 /// Why parameters could not be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -22,6 +26,9 @@ pub(crate) enum QueryError {
     /// There are more parameters than any action knows.
     #[error("the request has more than {PARAMETERS_MAX} parameters")]
     TooManyParameters,
+    /// The names would take much more memory than the request.
+    #[error("the request has too many parameters for its size")]
+    TooDense,
     /// The same parameter with two values, or a value where a structure belongs.
     #[error("the parameter {0} is given twice")]
     GivenTwice(String),
@@ -81,6 +88,9 @@ impl<'a> Parameters<'a> {
         for (name, value) in pairs {
             parameters.insert(name, value)?;
         }
+        if parameters.root.count() > FREE_NODES + (query.map_or(0, str::len) + form.len()) / BYTES_PER_NODE {
+            return Err(QueryError::TooDense);
+        }
         Ok(parameters)
     }
 
@@ -130,6 +140,14 @@ impl<'a> Node<'a> {
         numbered
     }
 
+    fn count(&self) -> usize {
+        1 + self
+            .children
+            .iter()
+            .map(|(_, child)| child.count())
+            .sum::<usize>()
+    }
+
     fn child_or_new<'p>(
         &mut self,
         name: &'p str,
@@ -137,6 +155,8 @@ impl<'a> Node<'a> {
     ) -> &mut Node<'a> {
         // Names come sorted. A search of all children would take quadratic time.
         if self.children.last().is_none_or(|(last, _)| last != name) {
+            // Most nodes have one child.
+            self.children.reserve_exact(usize::from(self.children.is_empty()));
             self.children.push((owned(name), Node::default()));
         }
         &mut self.children.last_mut().expect("there is one now").1
@@ -224,12 +244,14 @@ mod tests {
     #[test]
     fn what_cannot_be_read_is_refused() {
         let many = "a&".repeat(PARAMETERS_MAX + 1);
+        let dense: String = (0..200).map(|number| format!("{number}.....&")).collect();
         for (query, form, expected) in [
             ("a=%FF", "", QueryError::NotUtf8),
             ("%FF=a", "", QueryError::NotUtf8),
             ("a=+%FF", "", QueryError::NotUtf8),
             ("a=1", "a=2", QueryError::GivenTwice("a".to_owned())),
             ("", many.as_str(), QueryError::TooManyParameters),
+            ("", dense.as_str(), QueryError::TooDense),
         ] {
             assert_eq!(
                 Parameters::read(Some(query), form.as_bytes()).unwrap_err(),

@@ -1,0 +1,229 @@
+//! Shares the reactors' time among accounts, whatever their requests spend it on.
+//!
+//! A reactor runs ready connections in order, so thousands of one account's connections would delay everybody behind them. Here
+//! each poll of a connection is timed and charged to its payer. A payer that has used up its slice lets the reactor serve the
+//! others first, and its connections wait in its own line meanwhile. Nobody waits while a reactor is idle.
+
+use std::collections::HashMap;
+use std::future::poll_fn;
+use std::num::NonZero;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::ready;
+use std::thread::available_parallelism;
+use std::time::{Duration, Instant};
+
+use sqs_api::TurnsHeld;
+use tokio::sync::Semaphore;
+use tokio::task::yield_now;
+use types::TenantId;
+
+/// How long a payer runs before the others get a turn.
+const SLICE: Duration = Duration::from_millis(5);
+/// How many connections of a line may be ready to run at once, for each processor.
+const RUNNABLE_PER_PROCESSOR: usize = 4;
+
+/// Who is charged for the time of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Payer {
+    /// It has sent nothing yet, or only probes.
+    Newcomer,
+    /// Its headers name no key of this server.
+    Stranger,
+    /// It names a key of the account. Anybody can, so the account's verified connections do not pay for it.
+    Unverified {
+        account: TenantId,
+        is_known_address: bool,
+    },
+    /// The account has signed a request on it.
+    Account(TenantId),
+}
+
+/// The shares of all payers that have a connection.
+#[derive(Debug)]
+pub(crate) struct CpuShares {
+    shares: Mutex<HashMap<Payer, Arc<Share>>>,
+    runnable_max: usize,
+}
+
+#[derive(Debug)]
+struct Share {
+    payer: Payer,
+    spent_nanos: AtomicU64,
+    line: Semaphore,
+}
+
+/// Charges the time of one connection.
+#[derive(Debug, Default)]
+pub(crate) struct Meter(Mutex<Option<Arc<Share>>>);
+
+impl CpuShares {
+    pub(crate) fn new() -> Self {
+        Self {
+            shares: Mutex::default(),
+            runnable_max: RUNNABLE_PER_PROCESSOR * available_parallelism().map_or(1, NonZero::get),
+        }
+    }
+
+    /// Charges a connection to a payer from now on.
+    pub(crate) fn assign(&self, meter: &Meter, payer: Payer) {
+        let mut current = lock(&meter.0);
+        if current.as_ref().is_none_or(|share| share.payer != payer) {
+            let new = || {
+                Arc::new(Share {
+                    payer,
+                    spent_nanos: AtomicU64::new(0),
+                    line: Semaphore::new(self.runnable_max),
+                })
+            };
+            *current = Some(lock(&self.shares).entry(payer).or_insert_with(new).clone());
+        }
+    }
+
+    /// Forgets the payers without a connection.
+    pub(crate) fn prune(&self) {
+        lock(&self.shares).retain(|_, share| Arc::strong_count(share) > 1);
+    }
+}
+
+impl Share {
+    fn is_spent(&self) -> bool {
+        Duration::from_nanos(self.spent_nanos.load(Ordering::Relaxed)) >= SLICE
+    }
+
+    async fn wait(self: Arc<Self>) {
+        let _runnable = self.line.acquire().await.expect("it is never closed");
+        if self.is_spent() {
+            // Returns when the other ready tasks have run and the sockets were polled.
+            yield_now().await;
+            self.spent_nanos.store(0, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Meter {
+    /// Returns what the connection has to wait for before it goes on, if anything. Boxed, as it is rare.
+    fn delay(&self) -> Option<Pin<Box<impl Future<Output = ()> + use<>>>> {
+        let share = lock(&self.0);
+        let share = share.as_ref()?;
+        (share.is_spent() || share.line.available_permits() == 0).then(|| Box::pin(share.clone().wait()))
+    }
+
+    /// Whether the connection has to wait before its next poll.
+    pub(crate) fn is_delayed(&self) -> bool {
+        self.delay().is_some()
+    }
+
+    fn charge(&self, time: Duration) {
+        if let Some(share) = &*lock(&self.0) {
+            let nanos = time.min(SLICE).subsec_nanos();
+            share.spent_nanos.fetch_add(nanos.into(), Ordering::Relaxed);
+        }
+    }
+
+    /// Runs the work of the connection within its payer's share.
+    pub(crate) fn run<T>(&self, mut work: Pin<&mut impl Future<Output = T>>) -> impl Future<Output = T> {
+        let (mut delay, mut turns) = (None, TurnsHeld::default());
+        poll_fn(move |context| {
+            // To delay a connection that holds a turn would delay the other accounts that wait for one.
+            if delay.is_none() && turns.is_empty() {
+                delay = self.delay();
+            }
+            if let Some(delay) = &mut delay {
+                ready!(delay.as_mut().poll(context));
+            }
+            delay = None;
+            let started = Instant::now();
+            let polled = turns.track(|| work.as_mut().poll(context));
+            self.charge(started.elapsed());
+            polled
+        })
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // Every change is whole.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use sqs_api::Turns;
+    use tokio::task::JoinSet;
+
+    use super::*;
+
+    const FLOOD: usize = 5_000;
+
+    /// Connections that each use up a slice, and the order in which they finish.
+    struct Reactor {
+        shares: CpuShares,
+        tasks: JoinSet<&'static str>,
+    }
+
+    impl Reactor {
+        fn new() -> Self {
+            Self {
+                shares: CpuShares {
+                    runnable_max: 4,
+                    ..CpuShares::new()
+                },
+                tasks: JoinSet::new(),
+            }
+        }
+
+        fn spawn(
+            &mut self,
+            payer: Payer,
+            name: &'static str,
+            work: impl Future<Output = ()> + Send + 'static,
+        ) {
+            let meter = Meter::default();
+            self.shares.assign(&meter, payer);
+            self.tasks.spawn(async move {
+                meter.run(pin!(work)).await;
+                meter.charge(SLICE);
+                name
+            });
+        }
+
+        fn flood(&mut self) {
+            (0..FLOOD).for_each(|_| self.spawn(Payer::Stranger, "flood", async {}));
+        }
+
+        async fn place_of_neighbour(self) -> usize {
+            let order = self.tasks.join_all().await;
+            self.shares.prune();
+            assert!(lock(&self.shares.shares).is_empty());
+            order.iter().position(|name| *name == "neighbour").unwrap()
+        }
+    }
+
+    #[tokio::test]
+    async fn a_neighbour_overtakes_thousands_of_expensive_requests() {
+        let mut reactor = Reactor::new();
+        reactor.flood();
+        reactor.spawn(Payer::Newcomer, "neighbour", async {});
+        assert!(reactor.place_of_neighbour().await < 50);
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_holds_a_turn_does_not_wait_in_its_line() {
+        let (mut reactor, turns) = (Reactor::new(), Arc::new(Turns::new(1)));
+        let same = turns.clone();
+        reactor.spawn(Payer::Stranger, "holder", async move {
+            let _turn = same.next(1).await;
+            yield_now().await;
+        });
+        reactor.flood();
+        reactor.spawn(
+            Payer::Newcomer,
+            "neighbour",
+            async move { drop(turns.next(2).await) },
+        );
+        assert!(reactor.place_of_neighbour().await < 50);
+    }
+}
