@@ -9,6 +9,8 @@ use crate::share::{self, Pool};
 
 /// How many times their memory the jobs of all accounts can take, if several accounts fill their shares.
 const JOBS_CEILING: u64 = 6;
+/// An account whose state is smaller than this can create and configure queues however full the disk is.
+const SMALL_STATE_BYTES: u64 = 1 << 20;
 
 impl<R> Owner<R> {
     /// Returns the answer to a change that is not taken now, whatever the state says to it.
@@ -53,6 +55,8 @@ impl<R> Owner<R> {
             if self.has_its_disk(tenant) || is_too_much {
                 return Err(Reply::NoRoom);
             }
+        } else if !matches!(command, Command::Receive { .. }) && self.has_its_state(tenant) {
+            return Err(Reply::NoRoom);
         }
         let (all, own) = (self.partition.held_by_all(), self.partition.held(tenant));
         let share_of = |pool, max, all, own, more| match more {
@@ -95,6 +99,12 @@ impl<R> Owner<R> {
     fn has_its_disk(&self, tenant: TenantId) -> bool {
         let holds_more = |last_bytes| self.partition.held(tenant).bytes > last_bytes;
         self.last_bytes.is_some_and(holds_more) && self.has_neighbours(tenant)
+    }
+
+    /// Whether an account's part of the next snapshot is more than the disk still takes. Without that snapshot the log is never trimmed.
+    fn has_its_state(&self, tenant: TenantId) -> bool {
+        self.last_bytes
+            .is_some_and(|left| self.partition.held(tenant).memory > left.max(SMALL_STATE_BYTES))
     }
 
     /// Whether new jobs of an account are refused: jobs take twice their memory, and this account has half of its share.

@@ -325,7 +325,14 @@ impl<R> Owner<R> {
     pub(crate) fn state_bytes(&self) -> u64 {
         // For a message a header, its place in the column of contents, and a little for what stands beside them.
         const MESSAGE_BYTES: u64 = 136;
-        self.partition.slots() as u64 * MESSAGE_BYTES + self.partition.held_by_all().ids * 64
+        // What a message counts as in memory. The rest of the memory is ids, groups, jobs, queues and their tags.
+        const MESSAGE_MEMORY: u64 = 256;
+        let (slots, held) = (self.partition.slots() as u64, self.partition.held_by_all());
+        slots * MESSAGE_BYTES
+            + held
+                .memory
+                .saturating_sub(slots * MESSAGE_MEMORY)
+                .max(held.ids * 64)
     }
 
     /// Whether a slot still holds this content, in this segment.

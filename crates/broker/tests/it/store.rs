@@ -20,6 +20,7 @@ by_both_drivers!(
     a_damaged_content_is_left_out_and_not_counted,
     a_damaged_content_lets_none_of_its_group_pass,
     below_the_reserve_only_sends_are_refused,
+    queues_with_tags_leave_room_for_the_neighbours,
     contents_of_an_earlier_version_are_moved_to_the_disk,
     contents_in_flight_are_bounded_and_a_refused_receive_takes_nothing,
     deduplication_ids_are_bounded_and_none_is_forgotten_early,
@@ -263,6 +264,33 @@ async fn a_damaged_content_lets_none_of_its_group_pass(driver: Driver) {
         .unwrap()
         .counters;
     assert_eq!((counters.visible, counters.in_flight), (1, 3));
+    served.stop();
+}
+
+async fn queues_with_tags_leave_room_for_the_neighbours(driver: Driver) {
+    let settings = Settings {
+        reserve_bytes: Some(2 << 20),
+        has_real_time: true,
+        ..small(driver)
+    };
+    let served = Served::with_queue(&settings).await;
+    served.disk.set_capacity(Some(16 << 20));
+    let tags: Vec<_> = (0..50)
+        .map(|tag| (tag.to_string().into(), "x".repeat(256).into()))
+        .collect();
+    for number in 0.. {
+        let mut queue = key(&format!("q{number}"));
+        queue.tenant = "000000000001".parse().unwrap();
+        if let Err(refusal) = served.broker.create_queue(queue, Vec::new(), tags.clone()).await {
+            assert_eq!(refusal, BrokerError::NoRoom);
+            break;
+        }
+    }
+    until("sends are accepted", || {
+        served.broker.writable() == broker::Writable::All
+    })
+    .await;
+    served.send("of the neighbour").await.unwrap();
     served.stop();
 }
 
