@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use broker::Broker;
 use cluster::Cluster;
+use instances::Instance;
 use queue_core::{Note, OperatorChange};
 use serde_json::Value;
 use sqs_api::Api;
@@ -34,6 +35,8 @@ pub struct AdminApi {
     pub metrics: Arc<Metrics>,
     /// The cluster that the server is a node of; none if it is alone.
     pub cluster: Option<Cluster>,
+    /// The server as an instance over Redis; none if it stores messages on its disk.
+    pub instance: Option<Instance>,
     /// Host and port that clients of SQS use, for queue URLs.
     pub host: String,
     /// The settings in force, each with where it comes from, as `holdfast config show` prints them.

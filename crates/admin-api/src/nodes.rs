@@ -2,6 +2,7 @@
 
 use cluster::{Change, ChangeError, Cluster};
 use http::StatusCode;
+use instances::Instance;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -54,11 +55,28 @@ impl AdminApi {
                 code: "not_found",
                 message: "there is no cluster".to_owned(),
                 cause: "this server is not a node of a cluster".to_owned(),
-                hint: "set cluster.listen and cluster.seeds".to_owned(),
+                hint: match self.instance {
+                    Some(_) => "it runs over Redis: use `holdfast redis status`".to_owned(),
+                    None => "set cluster.listen and cluster.seeds".to_owned(),
+                },
                 retryable: false,
             };
             AdminAnswer::refused(StatusCode::NOT_FOUND, &error)
         })
+    }
+
+    /// Returns the server as an instance over Redis.
+    pub(crate) fn instance(&self) -> Result<&Instance, AdminAnswer> {
+        let error = AdminError {
+            code: "not_found",
+            message: "there is no Redis".to_owned(),
+            cause: "this server stores messages in its data directory".to_owned(),
+            hint: "check the endpoint, or set redis.url".to_owned(),
+            retryable: false,
+        };
+        self.instance
+            .as_ref()
+            .ok_or_else(|| AdminAnswer::refused(StatusCode::NOT_FOUND, &error))
     }
 
     /// Changes who leads, or who belongs to the cluster.

@@ -38,7 +38,7 @@ fn command() -> Command {
 
 fn main() -> ExitCode {
     let matches = command()
-        .try_get_matches()
+        .try_get_matches_from(meant::with_verb(std::env::args_os().collect()))
         .unwrap_or_else(|error| meant::explain(error).exit());
     if dry_run::is_wanted(&matches) {
         cli::begin_dry_run();

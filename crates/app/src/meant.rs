@@ -1,5 +1,8 @@
 //! What somebody meant who named a verb or an option that there is not.
 
+use std::ffi::OsString;
+use std::path::Path;
+
 use clap::Error;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
@@ -16,6 +19,21 @@ const OTHERS: [(&str, &str); 8] = [
     ("publish", "send"),
     ("consume", "receive"),
 ];
+
+/// Adds `serve` if the binary is called `shared-sqs` and no verb follows, so that the commands and units of that server keep working.
+pub(crate) fn with_verb(mut arguments: Vec<OsString>) -> Vec<OsString> {
+    let is_old = arguments
+        .first()
+        .is_some_and(|program| Path::new(program).ends_with("shared-sqs"));
+    if is_old
+        && arguments
+            .get(1)
+            .is_none_or(|first| first.as_encoded_bytes().starts_with(b"-") && first != "--version")
+    {
+        arguments.insert(1, "serve".into());
+    }
+    arguments
+}
 
 /// Puts the right suggestion into an error of clap, which knows similar names and nothing else.
 pub(crate) fn explain(mut error: Error) -> Error {

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::{ArgMatches, Command};
 use cli::{
     backup, bench, check, cluster, context, doctor, environment, health, jobs, look, message, outbox, queue,
-    redrive, tail, tenant, top, transfer,
+    redis, redrive, tail, tenant, top, transfer,
 };
 
 use crate::{about, init, join, repair, restore, serve, settings, verify};
@@ -86,6 +86,7 @@ static VERBS: &[Verb] = &[
     verb!(settings::command, settings::run, ["config"]),
     verb!(bench::command, bench::run, ["bench"]),
     verb!(cluster_command, run_cluster, ["cluster status"]),
+    verb!(redis::command, redis::run, ["redis status"]),
     verb!(backup::command, backup::run, ["backup list"]),
     verb!(restore::command, restore::run, []),
     verb!(verify::command, verify::run, ["verify"]),

@@ -20,6 +20,9 @@ pub struct Manifest {
     pub id: String,
     /// The server that it is of.
     pub source: String,
+    /// The partition whose state it holds. So far there is only 0, which is also what a manifest without it means.
+    #[serde(default)]
+    pub partition: u32,
     /// The last journal entry in its state.
     pub entry: u64,
     /// The wall time of that entry, in milliseconds since 1970.
@@ -64,6 +67,7 @@ impl Manifest {
             schema: SCHEMA.to_owned(),
             id: id.to_owned(),
             source: source.to_owned(),
+            partition: 0,
             entry: 0,
             wall_millis: 0,
             contents: 0,
@@ -103,6 +107,9 @@ impl Manifest {
         };
         let manifest: Self = serde_json::from_slice(line).map_err(|error| unsupported(error.to_string()))?;
         match manifest.schema.as_str() {
+            SCHEMA if manifest.partition != 0 => {
+                Err(unsupported(format!("partition {}", manifest.partition)))
+            }
             SCHEMA => Ok(manifest),
             other => Err(unsupported(other.to_owned())),
         }

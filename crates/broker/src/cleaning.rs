@@ -11,7 +11,7 @@ use queue_core::{PartitionSnapshot, PayloadId};
 use tracing::{error, warn};
 use types::Slot;
 
-use crate::contents::{ContentsSnapshot, Stored};
+use crate::contents::{ContentsSnapshot, Stored, Unread};
 use crate::copies;
 use crate::maintenance::{Finished, Site, Threads};
 
@@ -223,18 +223,24 @@ impl Segment {
 
     /// Reads the next contents.
     pub(crate) fn read(mut self) -> ReadContents {
-        let (mut contents, mut piece_bytes) = (Vec::new(), 0);
-        while piece_bytes < PIECE_BYTES
-            && let Some((slot, id, stored)) = self.left.pop()
-        {
-            let mut bytes = vec![0; stored.bytes as usize];
-            match self.file.read_at(&mut bytes, u64::from(stored.place.offset)) {
-                Ok(read) if read == bytes.len() && stored.fits(&bytes) => {
-                    piece_bytes += bytes.len();
-                    contents.push(ReadContent { slot, id, bytes });
+        let mut contents = Vec::new();
+        while contents.is_empty() && !self.left.is_empty() {
+            let (mut piece, mut piece_bytes) = (Vec::new(), 0);
+            while let Some(next) = self.left.pop_if(|_| piece_bytes < PIECE_BYTES) {
+                piece_bytes += next.2.bytes as usize;
+                piece.push(next);
+            }
+            let read = Stored::read_all(
+                &*self.file,
+                &Vec::from_iter(piece.iter().map(|(_, _, stored)| *stored)),
+            );
+            for ((slot, id, stored), read) in piece.into_iter().zip(read) {
+                match read {
+                    Ok(bytes) => contents.push(ReadContent { slot, id, bytes }),
+                    Err(Unread::Damaged(reason)) => self.report(stored, &reason),
+                    // The segment is cleaned another time.
+                    Err(Unread::Away) => self.left.clear(),
                 }
-                Ok(_) => self.report(stored, "the bytes there are not those that were stored"),
-                Err(failure) => self.report(stored, &failure.to_string()),
             }
         }
         if contents.is_empty() {

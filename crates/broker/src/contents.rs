@@ -6,7 +6,7 @@ use std::io::{self, Read, Write};
 use std::sync::Arc;
 
 use cow::CowVec;
-use journal::Place;
+use journal::{File, Place};
 use types::Slot;
 
 use crate::cache::Cache;
@@ -59,6 +59,29 @@ impl Stored {
     pub fn fits(&self, bytes: &[u8]) -> bool {
         bytes.len() == self.bytes as usize && crc32c::crc32c(bytes) == self.crc
     }
+
+    /// Reads contents of one segment together.
+    pub(crate) fn read_all(file: &dyn File, contents: &[Self]) -> Vec<Result<Vec<u8>, Unread>> {
+        let part = |stored: &Self| (u64::from(stored.place.offset), stored.bytes as usize);
+        let read = file.read_many_at(&Vec::from_iter(contents.iter().map(part)));
+        let check = |(read, stored): (io::Result<Vec<u8>>, &Self)| match read {
+            Ok(bytes) if stored.fits(&bytes) => Ok(bytes),
+            Ok(_) => Err(Unread::Damaged(
+                "the bytes there are not those that were stored".to_owned(),
+            )),
+            Err(error) if error.kind() == io::ErrorKind::NotConnected => Err(Unread::Away),
+            Err(error) => Err(Unread::Damaged(error.to_string())),
+        };
+        read.into_iter().zip(contents).map(check).collect()
+    }
+}
+
+/// Why a content was not read.
+#[derive(Debug)]
+pub(crate) enum Unread {
+    /// Its storage cannot be reached for now.
+    Away,
+    Damaged(String),
 }
 
 /// What a segment holds that is still needed.

@@ -8,7 +8,8 @@ use queue_core::content::Content as Decoded;
 use tokio::runtime::Handle;
 use tracing::error;
 
-use crate::contents::{Held, Stored};
+use crate::contents::{Held, Stored, Unread};
+use crate::error::BrokerError;
 use crate::request::{ReceivedMessage, Taken};
 
 /// What became of the messages of one receive.
@@ -21,29 +22,23 @@ pub(crate) struct Fetched {
     pub(crate) blocked: Vec<queue_core::Handle>,
 }
 
-/// Brings the contents of taken messages into memory.
-pub(crate) async fn fetch(taken: Vec<Taken>) -> Fetched {
+/// Brings the contents of taken messages into memory. An error if their storage is away.
+pub(crate) async fn fetch(taken: Vec<Taken>) -> Result<Fetched, BrokerError> {
     let mut contents: Vec<_> = taken.iter().map(read_now).collect();
-    let slow: Vec<_> = contents
-        .iter()
-        .zip(&taken)
-        .enumerate()
-        .filter(|(_, (content, _))| matches!(content, Content::MayWait))
-        .map(|(at, (_, taken))| (at, taken.clone()))
-        .collect();
+    let slow = contents.iter().zip(&taken).enumerate();
+    let slow = slow.filter_map(|(at, (content, taken))| match content {
+        Content::MayWait(stored) => Some((at, *stored, taken.clone())),
+        Content::Good(_) | Content::Damaged => None,
+    });
+    let slow = Vec::from_iter(slow);
     if !slow.is_empty() {
-        let places: Vec<_> = slow.iter().map(|(at, _)| *at).collect();
-        let read = move || {
-            slow.iter()
-                .map(|(_, taken)| read_slowly(taken))
-                .collect::<Vec<_>>()
-        };
+        let read = move || read_slowly(&slow);
         let read = match Handle::try_current() {
             // A thread that panicked has read nothing: those messages are left out of the answer.
-            Ok(runtime) => runtime.spawn_blocking(read).await.unwrap_or_default(),
+            Ok(runtime) => runtime.spawn_blocking(read).await.unwrap_or(Ok(Vec::new())),
             Err(_) => read(),
         };
-        for (at, content) in places.into_iter().zip(read) {
+        for (at, content) in read? {
             contents[at] = content;
         }
     }
@@ -54,10 +49,10 @@ pub(crate) async fn fetch(taken: Vec<Taken>) -> Fetched {
                 fetched.blocked.push(delivery.handle);
             }
             Content::Good(content) => fetched.messages.push(ReceivedMessage { delivery, content }),
-            Content::Damaged | Content::MayWait => fetched.damaged.push(delivery.handle),
+            Content::Damaged | Content::MayWait(_) => fetched.damaged.push(delivery.handle),
         }
     }
-    fetched
+    Ok(fetched)
 }
 
 fn has_group(content: &[u8]) -> bool {
@@ -68,13 +63,13 @@ enum Content {
     Good(Arc<[u8]>),
     Damaged,
     /// It is not in memory.
-    MayWait,
+    MayWait(Stored),
 }
 
 fn read_now(taken: &Taken) -> Content {
     match &taken.content {
         Held::Memory(content) => Content::Good(content.clone()),
-        Held::Disk(stored) => read(taken, *stored, false),
+        Held::Disk(stored) => read_cached(taken, *stored),
         Held::Nowhere => {
             error!(payload = ?taken.delivery.payload, "a message has no body: it is left out of the answer");
             Content::Damaged
@@ -82,31 +77,36 @@ fn read_now(taken: &Taken) -> Content {
     }
 }
 
-fn read_slowly(taken: &Taken) -> Content {
-    match &taken.content {
-        Held::Disk(stored) => read(taken, *stored, true),
-        Held::Memory(_) | Held::Nowhere => read_now(taken),
+/// Reads contents, those of one segment together. Each comes with its position in the answer.
+fn read_slowly(slow: &[(usize, Stored, Taken)]) -> Result<Vec<(usize, Content)>, BrokerError> {
+    let mut contents = Vec::new();
+    for run in slow.chunk_by(|one, next| one.1.place.segment == next.1.place.segment) {
+        let Some(file) = &run[0].2.file else { continue };
+        let read = Stored::read_all(&**file, &Vec::from_iter(run.iter().map(|(_, stored, _)| *stored)));
+        for ((at, stored, taken), read) in run.iter().zip(read) {
+            let content = match read {
+                Ok(content) => Content::Good(content.into()),
+                Err(Unread::Damaged(reason)) => damaged(taken, *stored, &reason),
+                Err(Unread::Away) => return Err(BrokerError::Overloaded),
+            };
+            contents.push((*at, content));
+        }
     }
+    Ok(contents)
 }
 
-fn read(taken: &Taken, stored: Stored, may_wait: bool) -> Content {
+fn read_cached(taken: &Taken, stored: Stored) -> Content {
     let Some(file) = &taken.file else {
         return damaged(taken, stored, "the segment is not there");
     };
     let mut content: Arc<[u8]> = std::iter::repeat_n(0, stored.bytes as usize).collect();
     let buffer = Arc::get_mut(&mut content).expect("nobody else has seen it yet");
-    let offset = u64::from(stored.place.offset);
-    let read = if may_wait {
-        file.read_at(buffer, offset).map(Some)
-    } else {
-        file.read_cached_at(buffer, offset)
-    };
-    match read {
+    match file.read_cached_at(buffer, u64::from(stored.place.offset)) {
         Ok(Some(_)) if stored.fits(&content) => Content::Good(content),
-        Ok(Some(read)) if may_wait || read == content.len() => {
+        Ok(Some(read)) if read == content.len() => {
             damaged(taken, stored, "the bytes there are not those that were stored")
         }
-        Ok(_) => Content::MayWait,
+        Ok(_) => Content::MayWait(stored),
         Err(failure) => damaged(taken, stored, &failure.to_string()),
     }
 }

@@ -25,7 +25,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(10);
 
 /// A content that cannot be read as it was stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("the content of slot {slot} is damaged in segment {}, at offset {}", place.segment, place.offset)]
+#[error("the content of slot {slot} is damaged or unreadable in segment {}, at offset {}", place.segment, place.offset)]
 pub struct DamagedContent {
     /// Whose it is.
     pub slot: u32,
@@ -150,6 +150,29 @@ impl Frozen {
             };
             Some(Ok(FrozenContent { slot, id, bytes, crc }))
         })
+    }
+
+    /// Reads contents in their order, those that lie in one segment together.
+    pub fn read_all(&self, contents: &[FrozenContent]) -> Result<Vec<Arc<[u8]>>, DamagedContent> {
+        let stored = |content: &FrozenContent| match self.contents.get(content.slot, content.bytes) {
+            Held::Disk(stored) => Some(stored),
+            Held::Memory(_) | Held::Nowhere => None,
+        };
+        let segment = |content: &FrozenContent| stored(content).map(|stored| stored.place.segment);
+        let mut all = Vec::with_capacity(contents.len());
+        for run in contents.chunk_by(|one, next| segment(one) == segment(next)) {
+            let file = segment(&run[0]).and_then(|segment| self.segments.get(&segment));
+            let read =
+                file.map(|file| Stored::read_all(&**file, &Vec::from_iter(run.iter().filter_map(stored))));
+            let mut read = read.into_iter().flatten();
+            for content in run {
+                all.push(match read.next() {
+                    Some(Ok(bytes)) => bytes.into(),
+                    Some(Err(_)) | None => self.read(content)?,
+                });
+            }
+        }
+        Ok(all)
     }
 
     /// Reads a content.

@@ -417,7 +417,7 @@ impl Broker {
             messages,
             damaged,
             blocked,
-        } = fetch(taken).await;
+        } = fetch(taken).await?;
         if !damaged.is_empty() {
             self.shared.options.observer.damaged(damaged.len() as u64);
             self.shared
@@ -470,10 +470,21 @@ impl Broker {
         self.shared.has_caught_up.store(true, Ordering::Relaxed);
     }
 
-    async fn has_caught_up(&self) -> Result<(), BrokerError> {
+    /// Waits until this node has applied all that the leader has by now.
+    pub async fn has_caught_up(&self) -> Result<(), BrokerError> {
         let last = self.ask(Request::Read(Read::LastEntry)).await?;
-        self.shared.rights.applied(last).await;
+        self.applied(last).await;
         Ok(())
+    }
+
+    /// Waits until everything up to an entry is in force on this node.
+    pub(crate) async fn applied(&self, entry: LogIndex) {
+        if let Some(leader) = &self.shared.options.leader
+            && !self.shared.rights.has_applied(entry)
+        {
+            leader.hurry();
+            self.shared.rights.applied(entry).await;
+        }
     }
 
     /// Whether receipt handles can be told from forged ones. A node that has just joined does not have the key yet, and must

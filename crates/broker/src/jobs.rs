@@ -59,7 +59,7 @@ impl Broker {
         let answer: Box<(LogIndex, JobSummary)> = self.ask(Request::Read(Read::Jobs { key })).await?;
         let (entry, summary) = *answer;
         if self.shared.options.leader.is_some() {
-            let applied = timeout(CATCH_UP, self.shared.rights.applied(entry)).await;
+            let applied = timeout(CATCH_UP, self.applied(entry)).await;
             applied.map_err(|_| BrokerError::NoLeader)?;
         }
         Ok(summary)
@@ -82,7 +82,7 @@ impl Broker {
             .budget
             .reserve(tenant, bytes.into())
             .map_err(refusal_of_contents)?;
-        Ok(fetch(found).await.messages.pop().map(|message| JobContent {
+        Ok(fetch(found).await?.messages.pop().map(|message| JobContent {
             bytes: message.content,
             _reserved,
         }))

@@ -45,6 +45,14 @@ pub trait Leader: Debug + Send + Sync {
 
     /// Hears that the cluster is of this feature level: nodes that do not understand it have no place in it. Must not block.
     fn raised(&self, level: u32);
+
+    /// Hears that somebody waits for entries that this node has not applied yet. For nodes that fetch the log at intervals. Must not block.
+    fn hurry(&self) {}
+
+    /// Waits a moment for the other nodes to apply what is committed by now, if they fetch the log only at intervals.
+    fn spread(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        Box::pin(async {})
+    }
 }
 
 /// Why there is no answer of another node.

@@ -55,6 +55,7 @@ mod restore;
 mod rights;
 mod room;
 mod route;
+mod salvage;
 mod seal;
 mod service;
 mod share;
@@ -99,6 +100,7 @@ pub use request::{
 pub use restore::{Incomplete, Restoration};
 pub use room::{Writable, reserve_bytes, segment_bytes_max};
 pub use route::Asker;
+pub use salvage::Salvage;
 pub use seal::Sealer;
 pub use share::Pool;
 pub use shared::{BrokerOptions, JournalOpener, Status};

@@ -2,14 +2,19 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use queue_core::{MessageState, MessageView, OperatorChange, Page, PartitionSnapshot, QueueError, QueueView};
+use tokio::time::timeout;
 use types::{QueueKey, Sequence};
 
 use crate::error::{BrokerError, refusal};
 use crate::fetch::{Fetched, fetch};
 use crate::handle::Broker;
 use crate::request::{Answer, Look, Read, Request, Shown};
+
+/// How long a look waits for a follower to have what the leader has.
+const CATCH_UP: Duration = Duration::from_millis(250);
 
 /// Which messages of a queue are looked at.
 #[derive(Debug, Clone, Copy)]
@@ -72,7 +77,7 @@ impl Broker {
         let search = tokio::task::spawn_blocking(move || state.messages(queue, only, page, max));
         let messages: Vec<MessageView> = search.await.map_err(|_| BrokerError::Unknown)?;
         let asked = messages.iter().map(|message| (queue, message.clone())).collect();
-        let Fetched { messages: found, .. } = fetch(self.look(Look::Contents(asked)).await?).await;
+        let Fetched { messages: found, .. } = fetch(self.look(Look::Contents(asked)).await?).await?;
         let mut contents: HashMap<Sequence, Arc<[u8]>> = found
             .into_iter()
             .map(|message| (message.delivery.handle.sequence, message.content))
@@ -94,6 +99,10 @@ impl Broker {
     async fn settle(&self) {
         if let Err(reason) = self.ask::<()>(Request::Read(Read::Settle)).await {
             tracing::debug!(%reason, "timers were not applied before a look");
+        } else if self.shared.options.leader.is_some()
+            && timeout(CATCH_UP, self.has_caught_up()).await != Ok(Ok(()))
+        {
+            tracing::debug!("this node has not caught up before a look");
         }
     }
 }

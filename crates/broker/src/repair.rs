@@ -21,7 +21,7 @@ use crate::replay::{Recovered, recover};
 use crate::snapshots::store_snapshot;
 
 /// Messages that one command discards.
-const DISCARD_MAX: usize = 10_000;
+pub(crate) const DISCARD_MAX: usize = 10_000;
 /// Bytes of contents that one record carries forward.
 const COPIES_BYTES: usize = 256 << 10;
 

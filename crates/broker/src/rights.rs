@@ -98,12 +98,28 @@ impl Rights {
         self.applying.notify_waiters();
     }
 
+    /// Goes back to an earlier entry: the later ones were lost, and nobody may wait for them.
+    pub(crate) fn rewind(&self, entry: LogIndex) {
+        for changed in self
+            .places
+            .iter()
+            .map(|place| &place.entry)
+            .chain([&self.operated])
+        {
+            changed.fetch_min(entry.0, Ordering::AcqRel);
+        }
+    }
+
+    pub(crate) fn has_applied(&self, entry: LogIndex) -> bool {
+        self.applied.load(Ordering::Acquire) >= entry.0
+    }
+
     /// Waits until everything up to an entry is in force on this node.
     pub(crate) async fn applied(&self, entry: LogIndex) {
         loop {
             // Listens before it looks, so that nothing is missed in between.
             let applying = self.applying.notified();
-            if self.applied.load(Ordering::Acquire) >= entry.0 {
+            if self.has_applied(entry) {
                 return;
             }
             applying.await;

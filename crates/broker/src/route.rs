@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use queue_core::{AttributeChange, Command};
 use tokio::time::{Instant, timeout};
 use tracing::{error, warn};
 use types::TenantId;
@@ -275,9 +276,9 @@ impl Broker {
 
     /// Has a request answered by whoever leads.
     pub(crate) async fn route(&self, request: Request) -> Result<Reply, BrokerError> {
-        if self.shared.options.leader.is_none() {
+        let Some(leader) = &self.shared.options.leader else {
             return self.ask_own(request).await;
-        }
+        };
         let mut tries = Tries::begin();
         loop {
             let reply = if self.shared.leads() {
@@ -288,6 +289,9 @@ impl Broker {
                     .unwrap_or_else(reply_of_loss)
             };
             if !matches!(reply, Reply::NotLeader { .. }) {
+                if changes_rights(&request) {
+                    leader.spread().await;
+                }
                 return Ok(reply);
             }
             tries.pause(&self.shared).await?;
@@ -347,7 +351,7 @@ impl Broker {
                 Polled::Answered(Reply::ReceivedAfter { entry, taken }, sent_on) => {
                     let received = self.handed_on(tenant, taken, sent_on).await?;
                     // Before that nobody here knows whether the client may still have them. If it takes long, they go back.
-                    let applied = timeout(TRY_FOR, self.shared.rights.applied(entry)).await;
+                    let applied = timeout(TRY_FOR, self.applied(entry)).await;
                     return applied.map(|()| received).map_err(|_| BrokerError::NoLeader);
                 }
                 Polled::Answered(Reply::NotLeader { wait_left }, _) => {
@@ -420,6 +424,25 @@ impl Broker {
         self.shared.give_back(handles);
         Err(BrokerError::NoLeader)
     }
+}
+
+/// Whether a request may change what other nodes allow their clients.
+fn changes_rights(request: &Request) -> bool {
+    let Request::Write(write) = request else {
+        return false;
+    };
+    if let Command::CreateQueue { attributes, .. } | Command::SetQueueAttributes { attributes, .. } =
+        &write.command
+    {
+        let is_policy = |change| {
+            matches!(
+                change,
+                &AttributeChange::Policy(_) | &AttributeChange::PolicyFrom { .. }
+            )
+        };
+        return attributes.iter().any(is_policy);
+    }
+    matches!(write.command, Command::Operate(_) | Command::DeleteQueue { .. })
 }
 
 /// Returns how many of these messages an answer of so many bytes can carry.

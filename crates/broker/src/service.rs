@@ -143,6 +143,7 @@ impl Committer {
         recovered.progress = self.shared.progress.clone();
         self.journal.replay(&mut recovered)?;
         info!(index = %recovered.index, "the state was replaced by a snapshot of another node");
+        self.shared.rights.rewind(recovered.index);
         self.owner.replace(recovered, now, &mut self.output);
         self.owner
             .contents

@@ -64,7 +64,8 @@ impl Snapshots {
     }
 
     fn log_bytes_max(&self, site: &Site<'_>) -> u64 {
-        site.shared.options.snapshot_log_bytes.max(self.bytes)
+        let latest = site.journal.snapshot_after_bytes().unwrap_or(u64::MAX);
+        site.shared.options.snapshot_log_bytes.min(latest).max(self.bytes)
     }
 
     /// Whether a snapshot would free enough: of the log, and of segments that were emptied since the last one.
@@ -92,7 +93,8 @@ impl Snapshots {
         threads: &mut Threads,
     ) -> Result<bool, JournalError> {
         let of = Some((site.owner.index(), copied));
-        if self.is_running || site.owner.index().0 == 0 || self.of == of {
+        let is_elsewhere = site.journal.snapshot_after_bytes().is_none();
+        if self.is_running || is_elsewhere || site.owner.index().0 == 0 || self.of == of {
             return Ok(true);
         }
         let clock = Arc::clone(&site.shared.options.clock);

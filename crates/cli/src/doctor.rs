@@ -265,6 +265,14 @@ fn durability(page: &Page) -> Finding {
             "store.fsync is off: a power failure can lose accepted messages",
             "start the server with --fsync always",
         ),
+        "redis" => match page.document()["promise"].as_str().unwrap_or("not reached yet") {
+            promise if promise.ends_with("lose everything") => Finding::warning(
+                "durability",
+                promise,
+                "check that Redis has appendonly yes: docs/operations/redis.md",
+            ),
+            promise => Finding::ok("durability", format!("stored in Redis: {promise}")),
+        },
         mode => Finding::ok("durability", format!("store.fsync is {mode}")),
     }
 }

@@ -32,6 +32,7 @@ mod probe;
 mod progress;
 mod quantity;
 pub mod queue;
+pub mod redis;
 pub mod redrive;
 mod refusal;
 mod session;

@@ -38,6 +38,18 @@ pub fn trusted_roots(file: Option<&str>) -> Result<RootCertStore, String> {
     roots(|_| file.map(str::to_owned))
 }
 
+/// Returns the settings for TLS to other kinds of server, from the files of a CA, and of a client certificate and its key.
+pub fn tls_config(
+    ca: Option<&str>,
+    identity: Option<&(String, String)>,
+) -> Result<Arc<ClientConfig>, String> {
+    config(|name| match name {
+        CERT_VARIABLE => identity.map(|(cert, _)| cert.clone()),
+        KEY_VARIABLE => identity.map(|(_, key)| key.clone()),
+        _ => ca.map(str::to_owned),
+    })
+}
+
 /// Begins TLS with the server of a host. Files are read once, however many connections there are.
 pub(crate) async fn begin(host: &str, tcp: TcpStream) -> io::Result<TlsStream<TcpStream>> {
     static CONFIG: OnceLock<Result<Arc<ClientConfig>, String>> = OnceLock::new();

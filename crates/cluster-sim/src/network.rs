@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use bytes::{Buf, Bytes};
-use cluster::link::{BoxFuture, BoxStream, Listener, Network};
+use link::{BoxFuture, BoxStream, Listener, Network};
 use simulator::Random;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use xxhash_rust::xxh3::xxh3_64;

@@ -7,12 +7,12 @@ use std::time::Duration;
 use broker::{
     Broker, BrokerOptions, BudgetLimits, HeldLimits, InboxLimits, Limits, NoObserver, Recovered, SeededRandom,
 };
-use cluster::link::{Secret, Security};
 use cluster::{Cluster, ElectionSilence, Settings, World};
 use journal::{
     Disk, Fsync, Journal, JournalError, LocalOptions, LockError, RaftSnapshot, Replay, ReplayError,
     RestoreSnapshot,
 };
+use link::{Secret, Security};
 use simulator::{Random, SimDisk};
 use tokio::runtime::{Builder, RngSeed, Runtime};
 use tokio::time::{Instant, sleep_until};

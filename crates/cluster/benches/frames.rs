@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use broker::{OsClock, OsRandom};
 use bytes::Bytes;
-use cluster::link::{
+use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
+use link::{
     ClusterId, Handler, HandlerError, Identity, Links, NoObserver, NodeId, Options, Outside, Peer, Request,
     Secret, Security, Target, Tcp,
 };
-use criterion::{BenchmarkId, Criterion, Throughput, criterion_group, criterion_main};
 use tokio::time::Instant;
 
 const KIND: u16 = 300;

@@ -6,11 +6,11 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
+use link::{NodeId, Request, Shown, Target};
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{info, warn};
 
 use crate::cluster::Cluster;
-use crate::link::{NodeId, Request, Shown, Target};
 use crate::messages::{Answer, CHANGE, STATUS, begin, check_end, check_version, put_text, text};
 use crate::node::{Role, View};
 use crate::raft::codec::CodecError;

@@ -9,12 +9,12 @@ use std::time::Duration;
 
 use broker::Checkpoint;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use link::{NodeId, Request, Shown, Target};
 use tokio::time::Instant;
 use tracing::{debug, error, warn};
 use types::LogIndex;
 
 use crate::cluster::Cluster;
-use crate::link::{NodeId, Request, Shown, Target};
 use crate::messages::{COMPARE, REVERTED};
 use crate::raft::codec::{CodecError, NODES_MAX};
 

@@ -3,11 +3,11 @@
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use link::Request;
 use tokio::time::{Instant, sleep_until};
 use types::{Term, Timestamp};
 
 use crate::cluster::Cluster;
-use crate::link::Request;
 use crate::messages::CLOCK;
 use crate::node::Role;
 use crate::raft::codec::CodecError;

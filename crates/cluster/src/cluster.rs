@@ -8,6 +8,10 @@ use std::time::Duration;
 use broker::{Asker, Broker, Checkpoint, Clock, ForwardError, Forwarding, Leader, Process, Random, Reply};
 use bytes::Bytes;
 use journal::{Disk, JournalError, LocalOptions, Lock, ReplicatedLog, RestoreSnapshot, Space};
+use link::{
+    ClusterId, Handler, HandlerError, Identity, LinkError, Links, Network, NodeId, Options, Outside, Peer,
+    Request, Security, Target, answer_bytes_max,
+};
 use tokio::runtime::Handle;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, sleep_until};
@@ -19,10 +23,6 @@ use crate::clocks;
 use crate::counts::{Counts, LinkCounts, LinkObserver};
 use crate::driver::ClusterJournal;
 use crate::forming;
-use crate::link::{
-    ClusterId, Handler, HandlerError, Identity, LinkError, Links, Network, NodeId, Options, Outside, Peer,
-    Request, Security, Target, answer_bytes_max,
-};
 use crate::messages::{
     self, ADOPT, CHANGE, CLOCK, COMPARE, DISCOVER, FORWARD, Found, Founding, JOIN, Place, REVERTED, ROOM,
     STATUS, TELL,

@@ -1,10 +1,10 @@
 //! What is counted of the links between nodes.
 
+use link::{Lost, Observer, Peer, Reason, Side};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::agreement::Levels;
-use crate::link::{Lost, Observer, Peer, Reason, Side};
 
 /// Counts since the start of the process, of all links together.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

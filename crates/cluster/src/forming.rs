@@ -7,11 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use link::{ClusterId, Request, Shown, Target};
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{info, warn};
 
 use crate::cluster::Cluster;
-use crate::link::{ClusterId, Request, Shown, Target};
 use crate::messages::{ADOPT, Answer, DISCOVER, Found, Founding, JOIN, Place};
 use crate::node::View;
 

@@ -14,7 +14,6 @@ mod counts;
 mod driver;
 mod forming;
 mod founding;
-pub mod link;
 mod messages;
 mod node;
 mod raft;

@@ -8,6 +8,7 @@ use std::time::Duration;
 use broker::Process;
 use bytes::Bytes;
 use journal::{ReplicatedLog, StoredCopies};
+use link::Shown;
 use openraft::async_runtime::instant::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{ChangeMembers, Config, ServerState, SnapshotPolicy};
@@ -17,7 +18,6 @@ use tracing::{info, warn};
 use types::LogIndex;
 
 use crate::driver::{ClusterJournal, Deliveries, Leadership, Shared};
-use crate::link::Shown;
 use crate::raft::codec::Mark;
 use crate::raft::incoming::Incoming;
 use crate::raft::log_store::{self, LogStore};

@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use journal::Space;
+use link::Request;
 use tokio::time::Instant;
 use tracing::warn;
 
 use crate::cluster::Cluster;
-use crate::link::Request;
 use crate::messages::ROOM;
 use crate::node::Role;
 use crate::raft::codec::CodecError;

@@ -9,12 +9,12 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use broker::Random;
+use link::{Secret, Security};
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac::{self, HMAC_SHA256};
 use zeroize::Zeroizing;
 
 use crate::cluster::Cluster;
-use crate::link::{Secret, Security};
 
 /// How long a token counts at most.
 pub const TOKEN_LIFE_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);

@@ -68,6 +68,69 @@ pub(crate) fn check(
     }))
 }
 
+/// How instances that share a Redis reach each other, where an operator has said so.
+#[derive(Debug, Clone)]
+pub struct LinkOptions {
+    /// The address to listen on.
+    pub listen: Option<NodeAddress>,
+    /// The address that the others dial.
+    pub advertise: Option<NodeAddress>,
+    /// How they authenticate each other.
+    pub security: Option<ClusterSecurity>,
+}
+
+/// Checks the section for an instance over Redis, which uses the links of a cluster and nothing else of it.
+pub(crate) fn check_links(
+    raw: &Raw,
+    environment: Environment<'_>,
+    read_file: ReadFile<'_>,
+    warnings: &mut Vec<String>,
+) -> Result<LinkOptions, ConfigError> {
+    let of_raft = [
+        &table::SEEDS,
+        &table::NAME,
+        &table::ELECTION_SILENCE,
+        &table::REPLICATE_TIMEOUT,
+        &table::PREFERRED_LEADER,
+    ];
+    if let Some(option) = raw.asked_for("cluster").find(|option| of_raft.contains(option)) {
+        let what = format!("{} cannot be used with Redis", option.name);
+        let cause = "instances find each other and choose their owner through Redis";
+        return Err(ConfigError::new(
+            what,
+            cause,
+            "leave it out, or leave out redis.url for a Raft cluster",
+        )
+        .at(raw.origin(option)));
+    }
+    let listen = raw.parse_given(&table::LISTEN, NodeAddress::parse)?;
+    let advertise = match (&listen, raw.given(&table::ADVERTISE)) {
+        (_, None) => None,
+        (Some(listen), Some(_)) => Some(addresses::advertise(raw, listen, warnings)?),
+        (None, Some(_)) => {
+            let (what, cause) = (
+                "cluster.advertise is set and cluster.listen is not",
+                "the instance would listen on a random port",
+            );
+            return Err(
+                ConfigError::new(what, cause, "set cluster.listen, for example to 0.0.0.0:7901")
+                    .at(raw.origin(&table::ADVERTISE)),
+            );
+        }
+    };
+    let has_security = raw
+        .asked_for("cluster")
+        .any(|option| ![&table::LISTEN, &table::ADVERTISE].contains(&option));
+    let security = has_security
+        .then(|| security::check(raw, environment, read_file, warnings))
+        .transpose()?;
+    Ok(LinkOptions {
+        listen,
+        advertise,
+        security,
+    })
+}
+
 /// Refuses an option that would do nothing: whoever sets it believes to have a cluster.
 fn refuse_without_listen(raw: &Raw) -> Result<(), ConfigError> {
     let Some(option) = raw.asked_for("cluster").next() else {

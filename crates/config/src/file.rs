@@ -179,6 +179,9 @@ impl Reader<'_> {
                 | Kind::Secret,
                 DeValue::String(text),
             ) => Ok(text.to_string()),
+            (Kind::Text(_), DeValue::Integer(number)) if *option == crate::table::redis::REPLICAS => {
+                Ok(number.as_str().to_owned())
+            }
             (Kind::Boolean, DeValue::Boolean(value)) => Ok(value.to_string()),
             (Kind::NodeAddresses, DeValue::Array(list)) if list.iter().all(is_text) => {
                 let texts: Vec<&str> = list.iter().filter_map(|item| item.get_ref().as_str()).collect();

@@ -6,7 +6,6 @@ use clap::{Arg, ArgAction, ArgMatches};
 
 use crate::declared::{Declared, Kind};
 use crate::table::OPTIONS;
-use crate::table::foreign::FOREIGN;
 
 /// What was given on the command line, as text.
 #[derive(Debug, Clone, Default)]
@@ -36,11 +35,6 @@ impl Flags {
                 }
             }
         }
-        for flag in foreign() {
-            if let Some(text) = matches.get_one::<String>(flag) {
-                flags.set(flag, text);
-            }
-        }
         flags
     }
 
@@ -50,34 +44,20 @@ impl Flags {
     ///
     /// If the table has no such flag.
     pub fn set(&mut self, flag: &str, text: &str) {
-        let mut declared = OPTIONS.iter().filter_map(|option| option.flag).chain(foreign());
+        let mut declared = OPTIONS.iter().filter_map(|option| option.flag);
         let declared = declared.find(|declared| *declared == flag);
         self.0
             .insert(declared.expect("a flag of the table"), text.to_owned());
     }
 
     pub(crate) fn of(&self, option: &Declared) -> Option<&str> {
-        self.text(option.flag?)
+        self.0.get(option.flag?).map(String::as_str)
     }
-
-    pub(crate) fn text(&self, flag: &str) -> Option<&str> {
-        self.0.get(flag).map(String::as_str)
-    }
-}
-
-/// Returns the flags of other programs.
-fn foreign() -> impl Iterator<Item = &'static str> {
-    FOREIGN.iter().filter_map(|foreign| foreign.flag)
 }
 
 /// Returns clap's arguments for every option that has a flag. Values are checked with all others, not by clap.
 pub fn arguments() -> Vec<Arg> {
-    let hidden = |flag: &'static str| {
-        let argument = Arg::new(flag).long(flag).hide(true);
-        argument.num_args(0..=1).default_missing_value("true")
-    };
-    let ours = OPTIONS.iter().filter_map(|option| argument(option));
-    ours.chain(foreign().map(hidden)).collect()
+    OPTIONS.iter().filter_map(|option| argument(option)).collect()
 }
 
 fn argument(option: &'static Declared) -> Option<Arg> {

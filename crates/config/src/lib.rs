@@ -23,13 +23,15 @@ mod options;
 mod origin;
 mod queues;
 mod raw;
+mod redis;
+mod redis_url;
 mod reference;
 mod secret;
 mod sources;
 mod table;
 mod tls;
 
-pub use cluster::{ClusterOptions, ClusterSecurity};
+pub use cluster::{ClusterOptions, ClusterSecurity, LinkOptions};
 pub use declared::{Alias, Declared, Kind};
 pub use election_silence::ElectionSilence;
 pub use error::ConfigError;
@@ -42,6 +44,8 @@ pub use options::{
 };
 pub use origin::{Origin, Setting};
 pub use queues::QueueOptions;
+pub use redis::RedisOptions;
+pub use redis_url::RedisUrl;
 pub use reference::render_reference;
 pub use secret::{AdminToken, ClusterSecret, SealKey, read_secret};
 pub use sources::{Environment, ReadFile};

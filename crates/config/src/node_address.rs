@@ -24,10 +24,15 @@ pub struct NodeAddress {
 impl NodeAddress {
     /// Reads `host:port`, a host alone, or `:port` for every address of the machine.
     pub(crate) fn parse(text: &str) -> Option<Self> {
+        Self::parse_or(text, DEFAULT_PORT)
+    }
+
+    /// Does the same with another default port.
+    pub(crate) fn parse_or(text: &str, default_port: u16) -> Option<Self> {
         if let Ok(address) = text.parse::<Ipv6Addr>() {
             return Some(Self {
                 host: address.to_string(),
-                port: DEFAULT_PORT,
+                port: default_port,
             });
         }
         let (host, port) = if let Some(bracketed) = text.strip_prefix('[') {
@@ -45,7 +50,7 @@ impl NodeAddress {
                 None => (host_name(text)?, None),
             }
         };
-        let port = port.map_or(Some(DEFAULT_PORT), |digits| {
+        let port = port.map_or(Some(default_port), |digits| {
             u16::try_from(parse_number(digits)?).ok()
         })?;
         (port != 0).then_some(Self { host, port })

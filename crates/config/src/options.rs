@@ -21,6 +21,7 @@ use crate::node_file;
 use crate::origin::{Origin, Setting};
 use crate::queues::{self, QueueOptions};
 use crate::raw::Raw;
+use crate::redis::{self, RedisOptions};
 use crate::secret::{self, AdminToken, SealKey};
 use crate::sources::{Environment, ReadFile};
 use crate::table;
@@ -37,6 +38,8 @@ pub struct Options {
     pub broker: BrokerOptions,
     /// The cluster that the server is a node of; `None` for a server alone.
     pub cluster: Option<ClusterOptions>,
+    /// The Redis that stores everything; `None` if the data directory does.
+    pub redis: Option<RedisOptions>,
     /// Whose requests are accepted.
     pub auth: AuthOptions,
     /// Who may change how the server runs.
@@ -232,15 +235,7 @@ pub fn load(
         reserve_bytes: raw.optional_number(&table::RESERVE_BYTES)?,
         cache_bytes: raw.number(&table::CACHE_BYTES)?,
     };
-    let broker = BrokerOptions {
-        inbox_commands_max: raw.number(&table::INBOX_COMMANDS_MAX)?,
-        in_flight_max: raw.number(&table::IN_FLIGHT_MAX)?,
-        deduplication_ids_max: raw.number(&table::DEDUPLICATION_IDS_MAX)?,
-        state_memory_max: raw.optional_number(&table::STATE_MEMORY_MAX)?,
-        jobs_memory_bytes: raw.number(&table::JOBS_MEMORY_BYTES)?,
-        bytes_in_flight_max: raw.number(&table::BYTES_IN_FLIGHT_MAX)?,
-        tenant_bytes_in_flight_max: raw.number(&table::TENANT_BYTES_IN_FLIGHT_MAX)?,
-    };
+    let broker = broker_options(&raw)?;
     let faults = raw.text(&table::FAULTS).map(PathBuf::from);
     if faults.is_some() && !auth.dev {
         return Err(ConfigError::new(
@@ -251,14 +246,19 @@ pub fn load(
         .at(raw.origin(&table::FAULTS)));
     }
     let mut warnings = warnings(&server, &auth, &admin, &store);
-    foreign::check(flags, environment, &mut warnings)?;
-    let cluster = cluster::check(&raw, environment, read_file, &mut warnings)?;
+    foreign::check(environment, &mut warnings);
+    let redis = redis::check(&raw, environment, read_file, &mut warnings)?;
+    let cluster = match redis {
+        Some(_) => None,
+        None => cluster::check(&raw, environment, read_file, &mut warnings)?,
+    };
     Ok(Options {
         warnings,
         server,
         store,
         broker,
         cluster,
+        redis,
         auth,
         admin,
         log: log_options(&raw)?,
@@ -310,6 +310,18 @@ fn find_file(raw: &Raw, read_file: ReadFile<'_>) -> Result<File, ConfigError> {
         }
     }
     Ok(File::default())
+}
+
+fn broker_options(raw: &Raw) -> Result<BrokerOptions, ConfigError> {
+    Ok(BrokerOptions {
+        inbox_commands_max: raw.number(&table::INBOX_COMMANDS_MAX)?,
+        in_flight_max: raw.number(&table::IN_FLIGHT_MAX)?,
+        deduplication_ids_max: raw.number(&table::DEDUPLICATION_IDS_MAX)?,
+        state_memory_max: raw.optional_number(&table::STATE_MEMORY_MAX)?,
+        jobs_memory_bytes: raw.number(&table::JOBS_MEMORY_BYTES)?,
+        bytes_in_flight_max: raw.number(&table::BYTES_IN_FLIGHT_MAX)?,
+        tenant_bytes_in_flight_max: raw.number(&table::TENANT_BYTES_IN_FLIGHT_MAX)?,
+    })
 }
 
 fn log_options(raw: &Raw) -> Result<LogOptions, ConfigError> {

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use crate::declared::{Declared, Kind};
 use crate::queues;
-use crate::table::foreign::{FOREIGN, Fate, Foreign};
+use crate::table::foreign::FOREIGN;
 use crate::table::{self, OPTIONS};
 
 const INTRODUCTION: &str = "\
@@ -107,27 +107,10 @@ pub fn render_reference() -> String {
     }
     page += TAGS;
     page += WITHOUT_EFFECT;
-    for foreign in &FOREIGN {
-        if let Fate::WithoutEffect(reason) = foreign.fate {
-            write_to(&mut page, &format!("- {}: {reason}.\n", names_of(foreign)));
-        }
-    }
-    page += "\nWith these, the server does not start unless they are off:\n\n";
-    for foreign in &FOREIGN {
-        if let Fate::Refused { missing, hint } = foreign.fate {
-            write_to(
-                &mut page,
-                &format!("- {}: {missing}; {hint}.\n", names_of(foreign)),
-            );
-        }
+    for (variable, reason) in FOREIGN {
+        write_to(&mut page, &format!("- {}: {reason}.\n", code(variable)));
     }
     page
-}
-
-fn names_of(foreign: &Foreign) -> String {
-    let flag = foreign.flag.map(|flag| code(&format!("--{flag}")));
-    let names: Vec<String> = foreign.variable.map(code).into_iter().chain(flag).collect();
-    names.join(", ")
 }
 
 fn section(page: &mut String, option: &Declared) {

@@ -3,6 +3,7 @@
 pub(crate) mod cluster;
 pub(crate) mod foreign;
 pub(crate) mod queue;
+pub(crate) mod redis;
 
 use crate::declared::{Alias, Declared, Kind};
 
@@ -221,7 +222,7 @@ pub(crate) static DATA_DIR: Declared = Declared {
     variable: Some("HOLDFAST_DATA_DIR"),
     flag: Some("data-dir"),
     doc: "The directory for all data of the server. The server creates it if it does not exist. Only one server can \
-          use it at a time.",
+          use it at a time. With Redis it holds no messages, and an instance runs without it if the default is in use.",
     ..Declared::BLANK
 };
 
@@ -450,6 +451,7 @@ pub static OPTIONS: &[&Declared] = &[
     &CONNECTIONS_PER_ADDRESS_MAX,
     &REQUESTS_PER_TENANT_MAX,
     &REQUEST_BYTES_IN_FLIGHT_MAX,
+    &redis::STORE,
     &DATA_DIR,
     &FSYNC,
     &SEGMENT_BYTES,
@@ -476,6 +478,19 @@ pub static OPTIONS: &[&Declared] = &[
     &cluster::ELECTION_SILENCE,
     &cluster::REPLICATE_TIMEOUT,
     &cluster::PREFERRED_LEADER,
+    &redis::URL,
+    &redis::PASSWORD,
+    &redis::SENTINEL_PASSWORD,
+    &redis::TLS_CA,
+    &redis::TLS_CERT,
+    &redis::TLS_KEY,
+    &redis::PREFIX,
+    &redis::REPLICAS,
+    &redis::READY,
+    &redis::LEADER_ELECTION,
+    &redis::LEADER_TTL,
+    &redis::LEADER_INTERVAL,
+    &redis::TIMEOUT,
     &ADMIN_TOKEN,
     &SEAL_KEY,
     &LOG_LEVEL,
@@ -528,12 +543,8 @@ mod tests {
             }
         }
         // What is an option is answered as one.
-        for foreign in &foreign::FOREIGN {
-            assert!(
-                foreign.variable.is_none_or(|variable| variables.insert(variable)),
-                "{foreign:?}"
-            );
-            assert!(foreign.flag.is_none_or(|flag| flags.insert(flag)), "{foreign:?}");
+        for (variable, _) in foreign::FOREIGN {
+            assert!(variables.insert(variable), "{variable}");
         }
     }
 }

@@ -192,6 +192,11 @@ pub trait Journal: Debug + Send {
     /// Returns how many bytes of log would be replayed at a start.
     fn log_bytes_since_snapshot(&self) -> u64;
 
+    /// Returns after how many bytes of log the storage needs a snapshot at the latest; none while another process takes them.
+    fn snapshot_after_bytes(&self) -> Option<u64> {
+        Some(u64::MAX)
+    }
+
     /// Writes contents that lie in an old segment once more, so that the old one can go. It is a record of this node
     /// alone and no entry; it is durable with the next sync, and a start replays it in its place among the entries.
     /// None if the driver keeps nothing in segments. Not allowed while a proposal is not waited for, unless the driver

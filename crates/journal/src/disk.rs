@@ -67,6 +67,17 @@ pub trait File: Debug + Send + Sync {
     fn read_cached_at(&self, _buffer: &mut [u8], _offset: u64) -> io::Result<Option<usize>> {
         Ok(None)
     }
+    /// Reads several parts, each given as its offset and length; storage across a network does so in one round trip. The error
+    /// `NotConnected` means that the storage is away for now, and says nothing about the bytes.
+    fn read_many_at(&self, parts: &[(u64, usize)]) -> Vec<io::Result<Vec<u8>>> {
+        let read = |(offset, bytes): &(u64, usize)| {
+            let mut part = vec![0; *bytes];
+            let read = self.read_at(&mut part, *offset)?;
+            part.truncate(read);
+            Ok(part)
+        };
+        parts.iter().map(read).collect()
+    }
     /// Writes at a place and returns how many bytes were taken; fewer than given means that the disk is filling up.
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<usize>;
     /// Makes the content and the length durable.

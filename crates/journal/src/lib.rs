@@ -60,6 +60,6 @@ pub use replicated::{
     EntryKind, LogReader, MARK_BYTES_MAX, NewEntry, ReplicatedLog, ReplicatedRecovery, RestoreSnapshot,
     StoredCopies, StoredEntry, StoredSnapshot,
 };
-pub use segment::segment_name;
+pub use segment::{is_segment, segment_name};
 pub use segment_log::{PendingSync, Synced};
 pub use verify::{Discarding, Verification, damage_of_kept, verify, verify_replicated};

@@ -43,6 +43,11 @@ pub fn segment_name(segment: u32) -> String {
     name(u64::from(segment))
 }
 
+/// Whether a file of a data directory is a segment.
+pub fn is_segment(name: &str) -> bool {
+    id_of(name).is_some()
+}
+
 /// Returns the id of a segment with this name.
 pub(crate) fn id_of(name: &str) -> Option<u64> {
     number_between(name, "log-", ".seg")

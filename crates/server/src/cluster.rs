@@ -7,13 +7,13 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::cluster::link::{Secret, Security, Tcp, Tls};
 use ::cluster::{Cluster, ENTRIES_KEPT, ElectionSilence, OpenError, Role, Settings, World};
 use admin_api::id_text;
 use broker::{Clock, OsProcess, OsRandom, Recovered, Restoring};
 use config::{ClusterOptions, ClusterSecurity};
 use http::StatusCode;
 use journal::{Disk, Journal, JournalError, LocalOptions, Lock, RecoveryReport};
+use link::{Secret, Security, Tcp, Tls};
 use serde::Serialize;
 use tokio::runtime::{Builder, Runtime};
 
@@ -25,9 +25,9 @@ pub(crate) use metrics::measure;
 const LINKS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The threads of Raft and of the links: they go on while a disk holds up everything else.
-pub(crate) fn runtime() -> io::Result<Runtime> {
+pub(crate) fn runtime(threads: usize) -> io::Result<Runtime> {
     Builder::new_multi_thread()
-        .worker_threads(2)
+        .worker_threads(threads)
         .thread_name("cluster")
         .enable_all()
         .build()
@@ -65,7 +65,7 @@ pub(crate) fn prepare(
     Ok(Cluster::new(settings, world))
 }
 
-fn security(options: &ClusterSecurity) -> Result<Security, ServeError> {
+pub(crate) fn security(options: &ClusterSecurity) -> Result<Security, ServeError> {
     let secret = |secret: &config::ClusterSecret| {
         let made = Secret::new(secret.expose());
         made.ok_or_else(|| ServeError::Cluster("the shared secret is empty".to_owned()))
@@ -105,11 +105,6 @@ pub(crate) fn open(
             source: io::Error::other(error),
         }),
     }
-}
-
-/// Leaves: the leader hands over first.
-pub(crate) async fn leave(cluster: &Cluster) {
-    cluster.step_down().await;
 }
 
 /// Ends links and Raft.

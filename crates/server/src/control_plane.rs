@@ -17,7 +17,6 @@ use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 
-use crate::cluster;
 use crate::drain;
 use crate::endpoints::Port;
 use crate::health::Health;
@@ -167,9 +166,7 @@ async fn metrics(
             .metrics
             .inbox_commands
             .set(i64::try_from(waiting).unwrap_or(i64::MAX));
-        if let Some(cluster) = &plane.health.cluster {
-            cluster::measure(cluster, &plane.metrics);
-        }
+        plane.health.deployment.measure(&plane.metrics);
         let queues = queue_page(&plane, move |samples| {
             telemetry::render_queues(samples, wanted.queues)
         });

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use ::cluster::Cluster;
 use admin_api::AdminAnswer;
 use broker::Broker;
 use serde::Serialize;
 use tokio::sync::OnceCell;
 use tracing::{error, info, warn};
+
+use crate::deployment::Deployment;
 
 /// Where `POST` drains, on both ports.
 pub(crate) const PATH: &str = "/api/drain";
@@ -58,16 +59,16 @@ impl Drain {
     }
 
     /// Drains, and answers how much is left to finish. It goes on if whoever asked goes away, and is done once.
-    pub(crate) async fn begin(&self, broker: &Broker, cluster: Option<&Cluster>) -> AdminAnswer {
+    pub(crate) async fn begin(&self, broker: &Broker, deployment: &Deployment) -> AdminAnswer {
         if !self.0.is_begun.swap(true, Ordering::SeqCst) {
             info!("draining: new requests are refused until the server is restarted");
         }
-        let (drain, broker, cluster) = (self.clone(), broker.clone(), cluster.cloned());
+        let (drain, broker, deployment) = (self.clone(), broker.clone(), deployment.clone());
         let work = tokio::spawn(async move {
             drain
                 .0
                 .done
-                .get_or_init(|| drain.close(&broker, cluster.as_ref()))
+                .get_or_init(|| drain.close(&broker, &deployment))
                 .await;
         });
         if let Err(error) = work.await {
@@ -79,10 +80,8 @@ impl Drain {
         })
     }
 
-    async fn close(&self, broker: &Broker, cluster: Option<&Cluster>) {
-        if let Some(cluster) = cluster {
-            cluster.stop_leading().await;
-        }
+    async fn close(&self, broker: &Broker, deployment: &Deployment) {
+        deployment.stop_leading().await;
         self.0.refuses.store(true, Ordering::SeqCst);
         if let Err(error) = broker.end_polls().await {
             warn!(%error, "cannot end long polls");

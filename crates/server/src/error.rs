@@ -38,6 +38,9 @@ pub enum ServeError {
     /// The settings of the cluster cannot be used.
     #[error("cannot start as a node of a cluster: {0}")]
     Cluster(String),
+    /// The settings for Redis cannot be used.
+    #[error("cannot start over Redis: {0}")]
+    Redis(String),
     /// The commit thread ended by itself.
     #[error("the commit thread has ended")]
     CommitThread,

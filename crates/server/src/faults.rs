@@ -22,17 +22,18 @@ use plan::Plan;
 
 /// What the process has of its machine.
 pub(crate) struct Machine {
-    pub(crate) disk: Arc<dyn Disk>,
+    plan: Option<Arc<Plan>>,
     pub(crate) clock: Arc<dyn Clock>,
 }
 
 impl Machine {
-    /// Opens the data directory. Disk and clocks are those of the system, unless a file of faults is named.
-    pub(crate) fn open(options: &Options) -> io::Result<Self> {
-        let disk = Arc::new(OsDisk::open(&options.store.data_dir)?);
+    /// Disk and clocks are those of the system, unless a file of faults is named.
+    pub(crate) fn new(options: &Options) -> Self {
         let Some(file) = &options.faults else {
-            let clock = Arc::new(OsClock);
-            return Ok(Self { disk, clock });
+            return Self {
+                plan: None,
+                clock: Arc::new(OsClock),
+            };
         };
         warn!(file = %file.display(), "this file makes the disk and the clock fail");
         let plan = Arc::new(Plan::new(file.clone()));
@@ -40,9 +41,18 @@ impl Machine {
             warn!(level, "the server acts as the version of this feature level");
             queue_core::act_as_version_of(level);
         }
-        Ok(Self {
-            disk: Arc::new(FaultyDisk::new(disk, plan.clone())),
+        Self {
+            plan: Some(plan.clone()),
             clock: Arc::new(FaultyClock::new(plan)),
+        }
+    }
+
+    /// Opens the data directory.
+    pub(crate) fn disk(&self, options: &Options) -> io::Result<Arc<dyn Disk>> {
+        let disk = Arc::new(OsDisk::open(&options.store.data_dir)?);
+        Ok(match &self.plan {
+            Some(plan) => Arc::new(FaultyDisk::new(disk, plan.clone())),
+            None => disk,
         })
     }
 }

@@ -1,15 +1,16 @@
 //! Health and readiness, the same on both ports.
 
-use ::cluster::Cluster;
 use admin_api::{AdminAnswer, Gate, encode};
 use broker::{Broker, Status, Writable};
 use http::StatusCode;
 use serde::Serialize;
 
 use crate::declared_queues::AreTried;
+use crate::deployment::Deployment;
 use crate::drain::Drain;
 use crate::endpoints::{Endpoints, Port};
 use crate::leadership::Leadership;
+use crate::redis::Readiness;
 
 /// What both ports say about the process.
 #[derive(Debug, Clone)]
@@ -17,9 +18,8 @@ pub(crate) struct Health {
     pub(crate) broker: Broker,
     pub(crate) endpoints: Endpoints,
     pub(crate) durability: &'static str,
-    /// The cluster that the server is a node of; none if it is alone.
-    pub(crate) cluster: Option<Cluster>,
-    /// Whether a node of it leads; nobody asks a server that is alone.
+    pub(crate) deployment: Deployment,
+    /// Whether a leader answers; nobody asks a server that is alone.
     pub(crate) leadership: Leadership,
     pub(crate) drain: Drain,
     pub(crate) gate: Gate,
@@ -28,7 +28,7 @@ pub(crate) struct Health {
 }
 
 /// What a server answers about a cluster that it has none of.
-const ALONE: &str = r#"{"error":"this server is not a node of a cluster: cluster.listen is not set"}"#;
+const ALONE: &str = r#"{"error":"this server is not a node of a cluster"}"#;
 
 #[derive(Serialize)]
 struct Alive<'a> {
@@ -41,6 +41,8 @@ struct Alive<'a> {
 struct Ready<'a> {
     status: &'static str,
     durability: &'static str,
+    #[serde(flatten)]
+    redis: Option<&'a Readiness>,
     #[serde(skip_serializing_if = "Option::is_none")]
     recovery: Option<Recovery>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -66,21 +68,19 @@ impl Health {
         (StatusCode::OK, encode(&alive))
     }
 
-    /// Why the node takes no part in its cluster any more.
-    fn halted(&self) -> Option<&str> {
-        self.cluster.as_ref()?.halted()
-    }
-
     fn lack_of_room(&self) -> Option<&'static str> {
         match self.broker.writable() {
             Writable::All => None,
+            Writable::NoSends if self.deployment.redis().is_some() => Some(
+                "Redis is almost full: sends are refused, everything else works; consume messages, or raise maxmemory",
+            ),
             Writable::NoSends => Some("the disk is almost full: sends are refused, everything else works"),
             Writable::Nothing => Some("the disk is full: nothing can be written"),
         }
     }
 
     fn has_leader(&self) -> bool {
-        self.cluster.is_none() || self.leadership.is_there()
+        matches!(self.deployment, Deployment::Alone) || self.leadership.is_there()
     }
 
     /// Answers on the data port what is the same on both ports; none for any other path.
@@ -99,14 +99,14 @@ impl Health {
             return AdminAnswer::method_not_allowed("POST");
         }
         match self.gate.check(authorization) {
-            Ok(()) => self.drain.begin(&self.broker, self.cluster.as_ref()).await,
+            Ok(()) => self.drain.begin(&self.broker, &self.deployment).await,
             Err(refused) => refused,
         }
     }
 
     /// `GET /api/cluster/status`: the node's own view of its cluster.
     pub(crate) fn cluster_status(&self) -> (StatusCode, String) {
-        match &self.cluster {
+        match self.deployment.cluster() {
             Some(cluster) => crate::cluster::status(cluster, self.has_leader()),
             None => (StatusCode::NOT_FOUND, ALONE.to_owned()),
         }
@@ -114,20 +114,30 @@ impl Health {
 
     /// `GET /leader`: who leads.
     pub(crate) fn leader(&self) -> (StatusCode, String) {
-        match &self.cluster {
-            Some(cluster) => crate::cluster::leader(cluster, self.has_leader()),
-            None => (StatusCode::NOT_FOUND, ALONE.to_owned()),
+        match &self.deployment {
+            Deployment::Cluster(cluster) => crate::cluster::leader(cluster, self.has_leader()),
+            Deployment::Redis(redis) => redis.leader(self.has_leader()),
+            Deployment::Alone => (StatusCode::NOT_FOUND, ALONE.to_owned()),
         }
     }
 
     /// `GET /ready`: it can serve.
     pub(crate) fn ready(&self) -> (StatusCode, String) {
+        let is_answered = (self.broker.status() != Status::Recovering).then(|| self.has_leader());
+        let redis = self.deployment.redis().map(|redis| redis.readiness(is_answered));
+        let (halted, refusal) = (
+            self.deployment.halted(),
+            redis.as_ref().and_then(|redis| redis.refusal.as_ref()),
+        );
         let (code, status) = match self.broker.status() {
-            Status::Recovering => (StatusCode::SERVICE_UNAVAILABLE, "recovering"),
-            Status::Serving if self.halted().is_some() => (StatusCode::SERVICE_UNAVAILABLE, "halted"),
+            Status::Serving if halted.is_some() => (StatusCode::SERVICE_UNAVAILABLE, "halted"),
             Status::Serving | Status::Stopping if self.drain.is_begun() => {
                 (StatusCode::SERVICE_UNAVAILABLE, "draining")
             }
+            Status::Recovering | Status::Serving if let Some((status, _)) = refusal => {
+                (StatusCode::SERVICE_UNAVAILABLE, *status)
+            }
+            Status::Recovering => (StatusCode::SERVICE_UNAVAILABLE, "recovering"),
             Status::Serving if !self.has_leader() => (StatusCode::SERVICE_UNAVAILABLE, "no leader"),
             Status::Serving if !self.queues.get() => (StatusCode::SERVICE_UNAVAILABLE, "making queues"),
             Status::Serving if self.broker.writable() == Writable::Nothing => {
@@ -149,7 +159,10 @@ impl Health {
                 status,
                 durability: self.durability,
                 recovery,
-                reason: self.halted().or_else(|| self.lack_of_room()),
+                redis: redis.as_ref(),
+                reason: halted
+                    .or(refusal.map(|(_, reason)| &**reason))
+                    .or_else(|| self.lack_of_room()),
             }),
         )
     }

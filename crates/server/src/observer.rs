@@ -10,11 +10,15 @@ use queue_core::Operations;
 use telemetry::Metrics;
 
 #[derive(Debug)]
-pub(crate) struct MetricsObserver(pub(crate) Arc<Metrics>, pub(crate) Arc<Directory>);
+pub(crate) struct MetricsObserver {
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) directory: Arc<Directory>,
+    pub(crate) is_redis: bool,
+}
 
 impl Observer for MetricsObserver {
     fn committed(&self, commit: &Commit) {
-        let metrics = &self.0;
+        let metrics = &self.metrics;
         metrics.commit_batch_commands.observe(commit.commands);
         metrics.written_bytes.add(commit.journal_bytes);
         metrics.messages_sent.add(commit.sent);
@@ -24,23 +28,28 @@ impl Observer for MetricsObserver {
         metrics.takes_given_back.add(commit.given_back);
         metrics.segment_waits.add(commit.segments_waited_for);
         if commit.syncs > 0 {
-            metrics.fsync.observe(commit.sync_nanos);
+            let durations = if self.is_redis {
+                &metrics.redis_append
+            } else {
+                &metrics.fsync
+            };
+            durations.observe(commit.sync_nanos);
         }
     }
 
     fn job(&self, count: JobCount) {
         match count {
-            JobCount::Ended(state) => self.0.jobs_ended.increment(state),
-            JobCount::Quarantined(reason) => self.0.jobs_quarantined.increment(reason),
-            JobCount::Repeated => self.0.jobs_repeated.increment(),
-            JobCount::LateCall => self.0.jobs_late_calls.increment(),
-            JobCount::Ran(millis) => self.0.job_run.observe(millis),
+            JobCount::Ended(state) => self.metrics.jobs_ended.increment(state),
+            JobCount::Quarantined(reason) => self.metrics.jobs_quarantined.increment(reason),
+            JobCount::Repeated => self.metrics.jobs_repeated.increment(),
+            JobCount::LateCall => self.metrics.jobs_late_calls.increment(),
+            JobCount::Ran(millis) => self.metrics.job_run.observe(millis),
         }
     }
 
     fn ledger(&self, bytes: usize, remembered: Duration) {
-        self.0.jobs_memory.set(bytes as u64);
-        self.0.jobs_remembered.set(remembered.as_secs());
+        self.metrics.jobs_memory.set(bytes as u64);
+        self.metrics.jobs_remembered.set(remembered.as_secs());
     }
 
     fn operated(&self, operations: &Operations) {
@@ -49,45 +58,49 @@ impl Observer for MetricsObserver {
             .values()
             .flat_map(|managed| managed.keys.values());
         let unsealed = keys.filter(|key| SecretBox::is_plain(&key.secret)).count();
-        self.0
+        self.metrics
             .access_keys_unsealed
             .set(i64::try_from(unsealed).unwrap_or(i64::MAX));
-        self.1.hear(operations);
+        self.directory.hear(operations);
     }
 
     fn delivered(&self, waited_millis: u64) {
-        self.0.send_to_receive.observe(waited_millis);
+        self.metrics.send_to_receive.observe(waited_millis);
     }
 
     fn parked(&self, polls: usize) {
-        self.0
+        self.metrics
             .long_polls_parked
             .set(i64::try_from(polls).unwrap_or(i64::MAX));
     }
 
     fn snapshot_begun(&self, pause: Duration) {
-        self.0.snapshot_pause.observe_duration(pause);
+        self.metrics.snapshot_pause.observe_duration(pause);
     }
 
     fn snapshot(&self, _bytes: u64, seconds: f64) {
-        self.0.snapshot.observe_duration(Duration::from_secs_f64(seconds));
+        self.metrics
+            .snapshot
+            .observe_duration(Duration::from_secs_f64(seconds));
     }
 
     fn copied(&self, bytes: u64) {
-        self.0.copied_bytes.add(bytes);
+        self.metrics.copied_bytes.add(bytes);
     }
 
     fn damaged(&self, contents: u64) {
-        self.0.damaged_contents.add(contents);
+        self.metrics.damaged_contents.add(contents);
     }
 
     fn cached(&self, bytes: usize) {
-        self.0.payload_cache.set(i64::try_from(bytes).unwrap_or(i64::MAX));
+        self.metrics
+            .payload_cache
+            .set(i64::try_from(bytes).unwrap_or(i64::MAX));
     }
 
     fn room(&self, space: Space, is_short: bool) {
         let available = i64::try_from(space.available).unwrap_or(i64::MAX);
-        self.0.disk_available.set(available);
-        self.0.disk_short.set(i64::from(is_short));
+        self.metrics.disk_available.set(available);
+        self.metrics.disk_short.set(i64::from(is_short));
     }
 }

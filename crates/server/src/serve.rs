@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use ::cluster::Cluster;
 use admin_api::{AdminApi, Directory, Gate, SecretBox};
 use auth::{Mode, Verifier};
-use broker::{Broker, BudgetLimits, Clock, HeldLimits, InboxLimits, JournalOpener, Leader, OsRandom};
+use broker::{Broker, BudgetLimits, Clock, HeldLimits, InboxLimits, JournalOpener, OsRandom};
 use config::{Options, QueueOptions};
 use journal::{Disk, Fsync, Journal, JournalError, LocalJournal, LocalOptions, Lock, TornTail};
 use socket2::SockRef;
@@ -29,6 +29,7 @@ use crate::control_port::ControlPort;
 use crate::cpu_share::CpuShares;
 use crate::data_plane::{DataPlane, Labels};
 use crate::declared_queues::{self, AreTried};
+use crate::deployment::Deployment;
 use crate::drain::Drain;
 use crate::endpoints::Endpoints;
 use crate::error::ServeError;
@@ -38,6 +39,7 @@ use crate::leadership::Leadership;
 use crate::machine_memory;
 use crate::observer::MetricsObserver;
 use crate::open_files::OpenFiles;
+use crate::redis;
 use crate::refused::Refused;
 use crate::service::{self, State};
 use crate::tls::Tls;
@@ -72,47 +74,47 @@ const fn use_small_pages() {}
 
 /// Runs a server until it is told to stop by SIGTERM or SIGINT.
 pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), ServeError> {
-    let store = &options.store;
     let open_files = OpenFiles::raise(options.server.connections_max);
     use_small_pages();
     let tls = options.server.tls.as_ref().map(Tls::open).transpose()?;
-    let data_directory = |source| ServeError::DataDirectory {
-        path: store.data_dir.display().to_string(),
-        source,
-    };
-    let Machine { disk, clock } = Machine::open(options).map_err(data_directory)?;
-    let is_held = |error: &JournalError| matches!(error, JournalError::Locked { .. });
-    let lock = once_free(|| LocalJournal::lock(&*disk), is_held)?;
-    Endpoints::remove(&store.data_dir).map_err(data_directory)?;
+    let machine = Machine::new(options);
+    let mut data_dir = open_data_dir(options, &machine)?;
+    let disk = data_dir.as_ref().map(|(disk, _)| disk.clone());
     let sqs = bind(options, options.server.port)?;
     let control = bind(options, options.server.control_port)?;
     let endpoints = Endpoints::new(sqs.local_addr()?, control.local_addr()?, tls.is_some());
-    endpoints.write(&store.data_dir).map_err(data_directory)?;
+    if data_dir.is_some() {
+        endpoints
+            .write(&options.store.data_dir)
+            .map_err(unusable(options))?;
+    }
     let (sqs_url, control_url) = (&endpoints.sqs, &endpoints.control);
     println!("holdfast: SQS on {sqs_url}, control on {control_url}");
 
     let (metrics, durability) = metrics(options, actions);
-    let (node, cluster_runtime) = prepare_node(options, &clock)?.unzip();
+    let (deployment, link_runtime) = Deployment::prepare(options, &machine.clock, disk)?;
     let (verifier, directory) = directory(options);
     let (opened, is_open) = oneshot::channel();
-    let observer = MetricsObserver(metrics.clone(), directory.clone());
+    let observer = MetricsObserver {
+        metrics: metrics.clone(),
+        directory: directory.clone(),
+        is_redis: options.redis.is_some(),
+    };
     let (broker, commit_thread) = Broker::start(
-        broker_options(options, clock, observer, node.as_ref()),
-        journal_opener(options, disk, lock, node.clone()),
+        broker_options(options, machine.clock, observer, &deployment),
+        opener(options, &deployment, &mut data_dir),
         move |result| {
             // The receiver is gone only if the server could not start, and then it says so itself.
             let _ = opened.send(result);
         },
     )?;
-    if let Some(node) = &node {
-        node.serve(broker.clone());
-    }
+    deployment.serve(&broker);
     let health = Health {
         broker: broker.clone(),
         endpoints,
         durability,
-        cluster: node.clone(),
-        leadership: Leadership::followed(cluster_runtime.as_ref(), &broker),
+        deployment: deployment.clone(),
+        leadership: Leadership::followed(link_runtime.as_ref(), &broker),
         drain: Drain::default(),
         gate: Gate::new(options.admin.token.clone(), options.auth.dev),
         queues: AreTried::new(&options.queues),
@@ -128,23 +130,73 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
         traces: traces.clone(),
         ..data_plane(options, api, health, metrics, actions, open_files, tls)
     });
-    let served = data_runtime.block_on(run(plane, &options.queues, node.as_ref(), sqs, is_open));
+    let served = data_runtime.block_on(run(plane, &options.queues, sqs, is_open));
     traces.inspect(|traces| traces.end());
-    broker.stop();
-    commit_thread.join().map_err(|_| ServeError::CommitThread)?;
-    if let (Some(node), Some(runtime)) = (node, cluster_runtime) {
-        runtime.block_on(cluster::end(&node));
-        runtime.shutdown_background();
-    }
+    stop(&broker, commit_thread, &deployment, link_runtime)?;
     data_runtime.shutdown_background();
     control_runtime.shutdown_background();
     served
+}
+
+/// Ends the commits, then the links.
+fn stop(
+    broker: &Broker,
+    commit_thread: thread::JoinHandle<()>,
+    deployment: &Deployment,
+    link_runtime: Option<Runtime>,
+) -> Result<(), ServeError> {
+    if let Some(instance) = deployment
+        .instance()
+        .filter(|_| broker.status() == broker::Status::Recovering)
+    {
+        instance.log().close();
+    }
+    broker.stop();
+    commit_thread.join().map_err(|_| ServeError::CommitThread)?;
+    if let Some(runtime) = link_runtime {
+        runtime.block_on(deployment.end());
+        runtime.shutdown_background();
+    }
+    Ok(())
+}
+
+/// The data directory, with its lock.
+type DataDir = (Arc<dyn Disk>, Box<dyn Lock>);
+
+/// Takes the data directory. Only an instance over Redis can do without one, if none was named.
+fn open_data_dir(options: &Options, machine: &Machine) -> Result<Option<DataDir>, ServeError> {
+    let open = || {
+        let disk = machine.disk(options).map_err(unusable(options))?;
+        if let Some(redis) = &options.redis {
+            redis::check_directory(redis, &*disk)?;
+        }
+        let is_held = |error: &JournalError| matches!(error, JournalError::Locked { .. });
+        let lock = once_free(|| LocalJournal::lock(&*disk), is_held)?;
+        Endpoints::remove(&options.store.data_dir).map_err(unusable(options))?;
+        Ok((disk, lock))
+    };
+    let is_optional = options.redis.as_ref().is_some_and(|redis| !redis.needs_data_dir);
+    match open() {
+        Err(reason @ (ServeError::DataDirectory { .. } | ServeError::Journal(_))) if is_optional => {
+            warn!(%reason, "running without a data directory: if this instance starts alone, it cannot tell an emptied Redis from a new one");
+            Ok(None)
+        }
+        opened => opened.map(Some),
+    }
+}
+
+fn unusable(options: &Options) -> impl Fn(io::Error) -> ServeError {
+    |source| ServeError::DataDirectory {
+        path: options.store.data_dir.display().to_string(),
+        source,
+    }
 }
 
 /// Makes the metrics, and returns the name of the durability mode, which they carry.
 fn metrics(options: &Options, actions: &'static [&'static str]) -> (Arc<Metrics>, &'static str) {
     let metrics = Arc::new(Metrics::new(actions));
     let durability = match options.store.fsync {
+        _ if options.redis.is_some() => redis::DURABILITY,
         config::Fsync::Always => "always",
         config::Fsync::Off => "off",
     };
@@ -167,7 +219,8 @@ fn control_plane(
         gate: health.gate.clone(),
         directory,
         metrics: Arc::clone(&metrics),
-        cluster: health.cluster.clone(),
+        cluster: health.deployment.cluster().cloned(),
+        instance: health.deployment.instance().cloned(),
         host,
         settings: options.document().into(),
         backup_turn: Arc::new(Semaphore::new(1)),
@@ -184,17 +237,20 @@ fn control_plane(
     }
 }
 
-/// Prepares the node of a cluster, and what it runs on, if the server is one.
-fn prepare_node(options: &Options, clock: &Arc<dyn Clock>) -> Result<Option<(Cluster, Runtime)>, ServeError> {
-    let Some(cluster) = &options.cluster else {
-        return Ok(None);
-    };
-    let runtime = cluster::runtime()?;
-    let node = cluster::prepare(cluster, options.auth.dev, clock.clone(), &runtime)?;
-    Ok(Some((node, runtime)))
+/// Returns what opens the journal on the commit thread. A journal on the disk takes the data directory.
+fn opener(options: &Options, deployment: &Deployment, data_dir: &mut Option<DataDir>) -> JournalOpener {
+    if let Some(instance) = deployment.instance().cloned() {
+        return Box::new(move |recovered: &mut broker::Recovered| {
+            Ok(Box::new(instance.log().open(recovered)?))
+        });
+    }
+    let (disk, lock) = data_dir
+        .take()
+        .expect("only an instance over Redis has no data directory");
+    journal_opener(options, disk, lock, deployment.cluster().cloned())
 }
 
-/// Returns what opens the journal on the commit thread, and says in the log what it found.
+/// Returns what opens a journal on the disk, and says in the log what it found.
 fn journal_opener(
     options: &Options,
     disk: Arc<dyn Disk>,
@@ -262,7 +318,6 @@ fn fit_to_disk(journal: &mut LocalOptions, reserve_bytes: Option<u64>, disk: &dy
 async fn run(
     plane: Arc<DataPlane>,
     queues: &[QueueOptions],
-    node: Option<&Cluster>,
     listener: TcpListener,
     is_open: oneshot::Receiver<Result<(), JournalError>>,
 ) -> Result<(), ServeError> {
@@ -288,9 +343,7 @@ async fn run(
         () = broker.ended() => return Err(ServeError::CommitThread),
     }
     service::notify(State::Stopping);
-    if let Some(node) = node {
-        cluster::leave(node).await;
-    }
+    plane.health.deployment.stop_leading().await;
     if let Err(error) = broker.end_polls().await {
         warn!(%error, "cannot end long polls");
     }
@@ -337,7 +390,7 @@ fn broker_options(
     options: &Options,
     clock: Arc<dyn Clock>,
     observer: MetricsObserver,
-    node: Option<&Cluster>,
+    deployment: &Deployment,
 ) -> broker::BrokerOptions {
     broker::BrokerOptions {
         limits: match options.server.limits {
@@ -370,7 +423,7 @@ fn broker_options(
         random: Arc::new(OsRandom),
         process: Arc::new(broker::OsProcess),
         observer: Arc::new(observer),
-        leader: node.map(|node| Arc::new(node.clone()) as Arc<dyn Leader>),
+        leader: deployment.leader(),
     }
 }
 

@@ -86,7 +86,7 @@ fn plane(broker: &Broker) -> DataPlane {
             broker: broker.clone(),
             endpoints: Endpoints::new(address, address, false),
             durability: "always",
-            cluster: None,
+            deployment: crate::deployment::Deployment::Alone,
             leadership: Leadership::default(),
             drain: Drain::default(),
             gate: Gate::new(None, true),

@@ -115,8 +115,8 @@ macro_rules! metrics {
 metrics! {
     build: Info as Gauge, "holdfast_build_info", "1", ["version"],
         "Which build this is.";
-    durability: Info as Gauge, "holdfast_durability_info", "1", ["fsync"],
-        "Whether requests are answered after the disk has stored them (always) or before (off).";
+    durability: Info as Gauge, "holdfast_durability_info", "1", ["fsync", "promise"],
+        "Whether requests are answered after the disk has stored them (always) or before (off). With Redis (redis), `promise` says what can be lost.";
     connections_open: Gauge as Gauge, "holdfast_connections_open", "connections", [],
         "Open client connections.";
     tls_stale: Reading as Gauge, "holdfast_tls_certificate_stale", "", [],
@@ -177,7 +177,7 @@ metrics! {
     payload_cache: Gauge as Gauge, "holdfast_payload_cache_bytes", "bytes", [],
         "Memory used to cache message bodies, as of the last check.";
     disk_available: Gauge as Gauge, "holdfast_disk_available_bytes", "bytes", [],
-        "Free space on the file system of the data directory.";
+        "Free space on the file system of the data directory, or free memory of Redis.";
     disk_short: Gauge as Gauge, "holdfast_disk_short", "", [],
         "1 while sends are refused because the disk is almost full, else 0.";
     cluster_is_leader: Reading as Gauge, "holdfast_cluster_is_leader", "", [],
@@ -200,6 +200,24 @@ metrics! {
         "Connections with other nodes that ended, for any reason.";
     cluster_links_refused: Reading as Counter, "holdfast_cluster_links_refused_total", "connections", [],
         "Connections refused by this node or another one because of a different secret, cluster or version, or a duplicate node id.";
+    redis_up: Reading as Gauge, "holdfast_redis_up", "", [],
+        "1 if Redis has shown this instance the log within the time of the lease, else 0. Absent without Redis.";
+    redis_is_owner: Reading as Gauge, "holdfast_redis_is_owner", "", [],
+        "1 while this instance owns the log in Redis, else 0.";
+    redis_terms: Reading as Counter, "holdfast_redis_terms_total", "terms", [],
+        "Terms that this instance has begun: by taking over, or after losing its connection to Redis.";
+    redis_append: Histogram(&FSYNC_NANOS) as Histogram, "holdfast_redis_append_seconds", "seconds", [],
+        "Time that Redis took to store a commit, including the wait for replicas.";
+    redis_replicas: Reading as Gauge, "holdfast_redis_replicas", "replicas", [],
+        "Replicas of Redis that are connected and answer.";
+    redis_lag: Reading as Gauge, "holdfast_redis_lag_entries", "entries", [],
+        "Entries that this instance had not read yet when it last looked at the log.";
+    redis_written_again: Reading as Counter, "holdfast_redis_entries_written_again_total", "entries", [],
+        "Entries that Redis had lost and this instance wrote again.";
+    redis_log_lost: Reading as Gauge, "holdfast_redis_log_lost", "", [],
+        "1 while this instance has stopped because Redis lost entries that it cannot write again, else 0.";
+    redis_bytes: Info as Gauge, "holdfast_redis_bytes", "bytes", ["part"],
+        "What a start needs from Redis, by part: log or snapshot.";
 }
 
 impl Metrics {

@@ -1,7 +1,7 @@
 //! Counters, gauges and fixed facts.
 
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
+use std::sync::{Mutex, PoisonError};
 
 use crate::declared::{Declared, Family, Page};
 
@@ -165,24 +165,32 @@ impl Family for Reading {
     }
 }
 
-/// A fact that is set once: a sample of 1 whose label says it. There is no sample before.
+/// Samples with labels, which are replaced as a whole. There are none at first.
 #[derive(Debug)]
 pub struct Info {
-    text: OnceLock<String>,
+    samples: Mutex<Vec<(Vec<String>, u64)>>,
     declared: &'static Declared,
 }
 
 impl Info {
     pub(crate) const fn new(declared: &'static Declared) -> Self {
         Self {
-            text: OnceLock::new(),
+            samples: Mutex::new(Vec::new()),
             declared,
         }
     }
 
-    /// States the fact; what was stated first stays.
+    /// States a fact: a sample of 1 whose first label says it.
     pub fn set(&self, text: &str) {
-        self.text.get_or_init(|| text.to_owned());
+        self.set_all(&[(&[text], 1)]);
+    }
+
+    /// Sets all samples, each with the values of its first labels.
+    pub fn set_all(&self, samples: &[(&[&str], u64)]) {
+        let owned = samples
+            .iter()
+            .map(|(texts, value)| (texts.iter().map(ToString::to_string).collect(), *value));
+        *self.samples.lock().unwrap_or_else(PoisonError::into_inner) = owned.collect();
     }
 }
 
@@ -192,14 +200,14 @@ impl Family for Info {
     }
 
     fn samples(&self, page: &mut Page) {
-        if let Some(text) = self.text.get() {
-            let labels: Vec<(&str, &str)> = self
+        for (texts, value) in &*self.samples.lock().unwrap_or_else(PoisonError::into_inner) {
+            let labels = self
                 .declared
                 .labels
                 .iter()
-                .map(|label| (*label, text.as_str()))
-                .collect();
-            page.sample(self.declared.name, "", &labels, 1);
+                .copied()
+                .zip(texts.iter().map(String::as_str));
+            page.sample(self.declared.name, "", &Vec::from_iter(labels), *value);
         }
     }
 }

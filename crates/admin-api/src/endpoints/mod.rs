@@ -1,5 +1,6 @@
 //! The endpoints, one file each, and the table of them all. Routes and description come from the table.
 
+mod accept_loss;
 mod add_node;
 mod call_sqs;
 mod cancel_operation;
@@ -28,6 +29,7 @@ mod rotate_key;
 mod show_config;
 mod show_operation;
 mod show_queue;
+mod show_redis;
 mod show_tenant;
 mod stream_events;
 mod take_backup;
@@ -56,6 +58,7 @@ macro_rules! endpoints {
 }
 
 endpoints! {
+    accept_loss::AcceptLoss,
     add_node::AddNode,
     call_sqs::CallSqs,
     cancel_operation::CancelOperation,
@@ -84,6 +87,7 @@ endpoints! {
     show_config::ShowConfig,
     show_operation::ShowOperation,
     show_queue::ShowQueue,
+    show_redis::ShowRedis,
     show_tenant::ShowTenant,
     stream_events::StreamEvents,
     take_backup::TakeBackup,

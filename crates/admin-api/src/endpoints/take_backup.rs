@@ -173,21 +173,23 @@ fn write(frozen: &Frozen, after: u64, outlet: Outlet) -> io::Result<usize> {
         return fail(frames, damaged);
     }
     wanted.sort_unstable_by_key(|content| (content.id.index, content.id.ordinal));
-    let mut payload = Vec::new();
+    let mut piece_bytes = 0;
     // A frame holds all of an entry, so that a client can go on behind it.
-    for of_entry in wanted.chunk_by(|one, next| one.id.index == next.id.index) {
-        for content in of_entry {
-            match frozen.read(content) {
-                Ok(bytes) => put_content(&mut payload, content.id.index.0, content.id.ordinal, &bytes),
-                Err(damaged) => return fail(frames, damaged),
-            }
+    let pieces = wanted.chunk_by(|one, next| {
+        piece_bytes += one.bytes as usize;
+        let is_same = one.id.index == next.id.index || piece_bytes < PIECE_BYTES;
+        piece_bytes *= usize::from(is_same);
+        is_same
+    });
+    for piece in pieces {
+        let mut payload = Vec::new();
+        let read = match frozen.read_all(piece) {
+            Ok(read) => read,
+            Err(damaged) => return fail(frames, damaged),
+        };
+        for (content, bytes) in piece.iter().zip(read) {
+            put_content(&mut payload, content.id.index.0, content.id.ordinal, &bytes);
         }
-        if payload.len() >= PIECE_BYTES {
-            frames.put(Kind::Contents, &payload)?;
-            payload.clear();
-        }
-    }
-    if !payload.is_empty() {
         frames.put(Kind::Contents, &payload)?;
     }
     frames.end(0, begin.entry)?;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use link::Shown;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
@@ -22,7 +23,6 @@ use super::log_store;
 use super::machine::SnapshotData;
 use super::sync;
 use super::types::{LogId, Member, Raft, Snapshot, Types, Vote};
-use crate::link::Shown;
 
 /// What nodes of one cluster ask each other for Raft's sake.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

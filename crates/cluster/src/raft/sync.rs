@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use broker::{DamagedContent, ExportedContents};
 use bytes::Bytes;
+use link::Shown;
 use openraft::errors::{NetworkError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::raft::SnapshotResponse;
 use tokio::time::{Instant, sleep_until};
@@ -21,7 +22,6 @@ use super::network::{Kind, Peer};
 use super::outgoing::Outgoing;
 use super::sync_codec::{SyncAnswer, SyncBegin, SyncKey, SyncPart};
 use super::types::{Snapshot, SnapshotMeta, Types, Vote};
-use crate::link::Shown;
 
 /// Bytes of one part, but for the content that ends it.
 const PART_BYTES: usize = 256 << 10;

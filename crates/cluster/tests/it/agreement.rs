@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use broker::{Checkpoint, Leader, OsClock, SeededRandom};
-use cluster::link::Security;
 use cluster::{Cluster, ClusterJournal, ElectionSilence, Settings, World};
 use journal::{Disk, LocalOptions, RaftSnapshot, ReplayError, RestoreSnapshot};
+use link::Security;
 use simulator::SimDisk;
 use tokio::runtime::{Handle, Runtime};
 use types::LogIndex;

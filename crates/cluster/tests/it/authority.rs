@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cluster::link::{Security, Tls};
+use link::{Security, Tls};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use tokio_rustls::rustls::crypto::ring;
 use tokio_rustls::rustls::pki_types::pem::PemObject;

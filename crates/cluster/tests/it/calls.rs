@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use cluster::link::{Cause, Limits, LinkError, Lost, Request, Side};
+use link::{Cause, Limits, LinkError, Lost, Request, Side};
 use tokio::time::Instant;
 
 use crate::memory::{From, Memory, Then};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use broker::{Random, SeededRandom};
-use cluster::link::{LinkError, Request};
+use link::{LinkError, Request};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use cluster::link::Security;
+use link::Security;
 
 use crate::memory::{From, Memory, Then};
 use crate::node::{ECHO, Event, setup, soon};
@@ -100,7 +100,7 @@ proptest! {
             network.clear_middle();
             let three = insecure(3, "three:7901").start(&network).await;
             prop_assert_eq!(three.ask(&two, ECHO, "x").await.unwrap(), "x");
-            let forged = |event: &Event| matches!(event, Event::Lost(_, _, cluster::link::Lost::Forged(0)));
+            let forged = |event: &Event| matches!(event, Event::Lost(_, _, link::Lost::Forged(0)));
             prop_assert!(!two.seen.events().iter().any(forged), "the frames were not let in");
             Ok(())
         })?;

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cluster::link::{Lost, Request, Security, Side};
+use link::{Lost, Request, Security, Side};
 use tokio::time::Instant;
 
 use crate::authority::Authority;

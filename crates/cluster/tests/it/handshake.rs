@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::link::{Cause, LinkError, Links, Reason, Request, Secret, Security, Side, Target};
+use link::{Cause, LinkError, Links, Reason, Request, Secret, Security, Side, Target};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::memory::{From, Memory, Then, read_message};
@@ -82,7 +82,7 @@ async fn another_node_at_the_address_is_refused() {
         one().start(&network).await,
         setup(3, "two:7901").start(&network).await,
     );
-    let target = Target::node(cluster::link::NodeId::new(2).unwrap(), "two:7901");
+    let target = Target::node(link::NodeId::new(2).unwrap(), "two:7901");
     let answer = one.links.call(&target, Request::new(DISCOVER, ""), soon()).await;
     assert_eq!(answer, Err(LinkError::NotSent(Cause::Refused(Reason::OtherNode))));
     three
@@ -266,7 +266,7 @@ async fn a_peer_has_only_so_many_connections() {
     refused_by(&again, &two, Reason::TooManyConnections).await;
     first.links.forget(&two.target());
     two.seen
-        .saw(Event::Lost(first.id, Side::Accepted, cluster::link::Lost::Closed))
+        .saw(Event::Lost(first.id, Side::Accepted, link::Lost::Closed))
         .await;
     assert_eq!(again.ask(&two, ECHO, "x").await.unwrap(), "x");
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cluster::link::{Cause, LinkError, Lost, Request, Side, Target};
+use link::{Cause, LinkError, Lost, Request, Side, Target};
 use tokio::time::Instant;
 
 use crate::memory::{Memory, Then};
@@ -161,7 +161,7 @@ async fn a_deadline_ends_the_wait_for_a_link() {
 async fn a_node_that_is_heard_again_is_dialled_at_once() {
     let network = Memory::new();
     let one = setup(1, "one:7901").start(&network).await;
-    let two_there = Target::node(cluster::link::NodeId::new(2).unwrap(), "two:7901");
+    let two_there = Target::node(link::NodeId::new(2).unwrap(), "two:7901");
     let mut dials = network.dials();
     drop(one.links.call(&two_there, Request::new(ECHO, ""), soon()).await);
     // Until the pauses are long.

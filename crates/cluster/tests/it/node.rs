@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use broker::{ManualClock, SeededRandom};
 use bytes::Bytes;
-use cluster::link::{
+use link::{
     ClusterId, Handler, HandlerError, Identity, LinkError, Links, Lost, NodeId, Observer, Options, Outside,
     Peer, PieceSender, Reason, Request, Secret, Security, Side, Target,
 };
@@ -226,11 +226,11 @@ impl Setup {
         self.start_on(network.clone()).await
     }
 
-    pub(crate) async fn start_on(self, network: Arc<dyn cluster::link::Network>) -> Node {
+    pub(crate) async fn start_on(self, network: Arc<dyn link::Network>) -> Node {
         self.try_start_on(network).await.unwrap()
     }
 
-    pub(crate) async fn try_start_on(self, network: Arc<dyn cluster::link::Network>) -> io::Result<Node> {
+    pub(crate) async fn try_start_on(self, network: Arc<dyn link::Network>) -> io::Result<Node> {
         let id = NodeId::new(self.id).unwrap();
         let identity = Identity {
             node: id,

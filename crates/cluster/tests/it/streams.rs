@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cluster::link::{Cause, LinkError, Lost, Pieces, Request};
+use link::{Cause, LinkError, Lost, Pieces, Request};
 
 use crate::memory::{From, Memory, PIPE_BYTES, Then};
 use crate::node::{Doing, ECHO, FAIL, HANG, Node, PIECES, pair, soon};

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use cluster::link::{LinkError, Lost, Security, Side};
+use link::{LinkError, Lost, Security, Side};
 
 use crate::memory::{From, Memory, Passing, Then};
 use crate::node::{ECHO, Event, Node, Setup, setup, with_secret};
@@ -243,7 +243,7 @@ async fn a_whole_session_replayed_to_the_acceptor() {
     stranger.write_all(&session).await.unwrap();
     drop(stranger.read_to_end(&mut Vec::new()).await);
     two.seen
-        .saw(Event::Refused(Side::Accepted, cluster::link::Reason::WrongSecret))
+        .saw(Event::Refused(Side::Accepted, link::Reason::WrongSecret))
         .await;
     assert!(two.doings.try_recv().is_err(), "a replayed request is served");
 }

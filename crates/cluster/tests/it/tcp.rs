@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cluster::link::{Cause, CertificateError, LinkError, Reason, Request, Security, Side, Target, Tcp, Tls};
+use link::{Cause, CertificateError, LinkError, Reason, Request, Security, Side, Target, Tcp, Tls};
 
 use crate::authority::Authority;
 use crate::node::{DISCOVER, ECHO, Event, Node, PIECES, Setup, setup, soon, with_secret};

@@ -6,6 +6,7 @@ mod foreign;
 mod precedence;
 mod process;
 mod queues;
+mod redis;
 mod reference;
 mod refusals;
 mod values;

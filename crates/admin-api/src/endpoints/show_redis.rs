@@ -1,0 +1,74 @@
+//! `GET /api/v1/redis`.
+
+use instances::Member;
+use journal_redis::Problem;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+
+pub(crate) struct ShowRedis;
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct RedisStatus {
+    /// Version of Redis or Valkey
+    version: Option<String>,
+    /// What can be lost
+    promise: Option<&'static str>,
+    /// What is wrong, and what to try
+    problem: Option<String>,
+    term: u64,
+    /// The instance that was asked comes first
+    instances: Vec<RedisInstance>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct RedisInstance {
+    /// Host name and process id
+    name: String,
+    /// Where other instances reach it
+    address: String,
+    version: String,
+    /// owner, follower or unreachable
+    role: &'static str,
+    /// Last entry of the log that it has
+    entry: Option<u64>,
+}
+
+impl Endpoint for ShowRedis {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/redis";
+    const SUMMARY: &'static str = "Shows Redis and the instances that share it";
+    type Path = Nothing;
+    type Query = Nothing;
+    type Body = Nothing;
+    type Reply = RedisStatus;
+
+    async fn run(api: &AdminApi, _: Call<Self>) -> Result<RedisStatus, AdminAnswer> {
+        let instance = api.instance()?;
+        let (members, status) = (instance.members().await, instance.log().status());
+        let shown = |Member {
+                         registration,
+                         is_owner,
+                         index,
+                     }| RedisInstance {
+            name: registration.name,
+            address: registration.address,
+            version: registration.version,
+            role: index.map_or("unreachable", |_| if is_owner { "owner" } else { "follower" }),
+            entry: index.map(|index| index.0),
+        };
+        Ok(RedisStatus {
+            promise: status
+                .server
+                .as_ref()
+                .map(|server| server.promise(status.waits_for)),
+            version: status.server.map(|server| server.version),
+            problem: status
+                .problem
+                .map(|(Problem::Waiting(text) | Problem::Lost(text))| text),
+            term: status.term.0,
+            instances: members.into_iter().map(shown).collect(),
+        })
+    }
+}

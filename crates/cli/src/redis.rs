@@ -1,0 +1,108 @@
+//! `holdfast redis`: the instances that share a Redis, and going on after it has lost data.
+
+use std::process::ExitCode;
+
+use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
+use serde_json::{Value, json};
+
+use crate::failure::{Failure, finish};
+use crate::operator::{Operator, OperatorOptions, items, text, with_schema};
+use crate::output::counted;
+use crate::session::confirm;
+use crate::table::table;
+
+const AFTER_HELP: &str = "\
+Examples:
+  holdfast redis status
+  holdfast redis accept-loss --endpoint http://10.0.1.11:4101
+
+Exit codes: 0 done, 2 invalid argument, 4 the server does not run over Redis, 5 not possible on this instance or not confirmed,
+6 token not accepted, 7 the server or Redis does not answer.";
+
+#[derive(Debug, Parser)]
+struct Arguments {
+    #[command(subcommand)]
+    verb: Verb,
+    #[command(flatten)]
+    access: OperatorOptions,
+}
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    /// Shows all instances, the owner, and what can be lost.
+    Status,
+    /// Goes on after Redis has lost data, with the accounts, queues and messages that this instance can still read.
+    AcceptLoss {
+        /// Skips the confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
+}
+
+/// Returns the command with its verbs.
+pub fn command() -> Command {
+    Arguments::augment_args(Command::new("redis"))
+        .about("Manages instances that share a Redis")
+        .long_about(None)
+        .after_help(AFTER_HELP)
+}
+
+/// Does what the arguments say, and returns the exit code.
+pub fn run(matches: &ArgMatches) -> ExitCode {
+    let arguments = Arguments::from_arg_matches(matches).expect("the matches are those of this command");
+    finish(perform(&arguments), arguments.access.json)
+}
+
+fn perform(Arguments { verb, access }: &Arguments) -> Result<String, Failure> {
+    let operator = Operator::open(access)?;
+    match verb {
+        Verb::Status => {
+            let status = operator.get("/redis")?;
+            Ok(if access.json {
+                with_schema("redis.status", status)
+            } else {
+                status_text(&status)
+            })
+        }
+        Verb::AcceptLoss { yes } => {
+            confirm("What Redis has lost will be gone for good", *yes)?;
+            let accepted = operator.post("/redis/accept-loss", json!({}))?;
+            Ok(if access.json {
+                with_schema("redis.accept-loss", accepted)
+            } else {
+                accepted_text(&accepted)
+            })
+        }
+    }
+}
+
+fn status_text(status: &Value) -> String {
+    let lines = ["version", "promise", "term", "problem"]
+        .into_iter()
+        .filter(|name| !status[name].is_null());
+    let lines: String = lines
+        .map(|name| format!("{name:9}{}\n", text(status, name)))
+        .collect();
+    let row = |instance| ["name", "address", "version", "role", "entry"].map(|name| text(instance, name));
+    format!(
+        "{lines}\n{}",
+        table(
+            ["INSTANCE", "ADDRESS", "VERSION", "ROLE", "ENTRY"],
+            &Vec::from_iter(items(status, "instances").map(row))
+        )
+    )
+}
+
+fn accepted_text(accepted: &Value) -> String {
+    if accepted["kept"].is_null() {
+        return "Going on with the log as Redis has it.\n".to_owned();
+    }
+    let dropped = accepted["dropped"].as_object().into_iter().flatten();
+    let dropped: String = dropped
+        .map(|(queue, count)| format!("Dropped {} of {queue}.\n", counted(count, "message")))
+        .collect();
+    format!(
+        "Kept all accounts, keys and queues, and {}.\n{dropped}",
+        counted(&accepted["kept"], "message")
+    )
+}

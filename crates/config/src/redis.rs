@@ -1,0 +1,159 @@
+//! Checked options of an instance that stores its messages in Redis.
+
+use std::time::Duration;
+
+use crate::cluster::{self, LinkOptions};
+use crate::declared::Declared;
+use crate::error::ConfigError;
+use crate::raw::Raw;
+use crate::redis_url::RedisUrl;
+use crate::secret;
+use crate::sources::{Environment, ReadFile};
+use crate::table::{DATA_DIR, DEV, FSYNC, SEAL_KEY, redis as table};
+
+const PREFIX_BYTES_MAX: usize = 64;
+
+/// What an instance over Redis is started with.
+#[derive(Debug, Clone)]
+pub struct RedisOptions {
+    /// Where Redis is.
+    pub url: RedisUrl,
+    /// The file of the CA that is trusted; `None` for those of the system.
+    pub tls_ca: Option<String>,
+    /// The files of a client certificate and its key.
+    pub tls_identity: Option<(String, String)>,
+    /// What all keys begin with.
+    pub prefix: String,
+    /// How many replicas must have a change; `None` for one while one answers.
+    pub replicas: Option<u32>,
+    /// Whether `/ready` is 200 on the owner alone.
+    pub is_only_owner_ready: bool,
+    /// How long the lease lasts.
+    pub leader_ttl: Duration,
+    /// How often it is renewed.
+    pub leader_interval: Duration,
+    /// How long Redis may take to answer.
+    pub timeout: Duration,
+    /// How instances reach each other.
+    pub links: LinkOptions,
+    /// Whether `store.kind` says `redis`, so that a journal in the data directory is no mistake.
+    pub is_explicit: bool,
+    /// Whether a data directory was named, so that the instance must not run without it.
+    pub needs_data_dir: bool,
+}
+
+/// Checks the section; `None` if messages are stored in the data directory.
+pub(crate) fn check(
+    raw: &Raw,
+    environment: Environment<'_>,
+    read_file: ReadFile<'_>,
+    warnings: &mut Vec<String>,
+) -> Result<Option<RedisOptions>, ConfigError> {
+    let chosen = raw
+        .given(&table::STORE)
+        .map(|_| raw.choice(&table::STORE, [false, true]))
+        .transpose()?;
+    let is_only_owner_ready =
+        raw.boolean(&table::LEADER_ELECTION)? | raw.choice(&table::READY, [false, true])?;
+    if !chosen.unwrap_or(raw.given(&table::URL).is_some()) {
+        let unused = raw
+            .asked_for("redis")
+            .chain(raw.asked_for(table::LEADER_ELECTION.name));
+        warnings.extend(unused.map(|option| {
+            format!(
+                "{} has no effect: messages are stored in store.data_dir, not in Redis",
+                option.name
+            )
+        }));
+        return Ok(None);
+    }
+    let (leader_ttl, leader_interval) = (
+        raw.duration(&table::LEADER_TTL)?,
+        raw.duration(&table::LEADER_INTERVAL)?,
+    );
+    if leader_ttl <= 3 * leader_interval {
+        let what = "redis.leader_ttl must be more than three times redis.leader_interval";
+        let error = ConfigError::new(
+            what,
+            "otherwise one slow answer costs the owner its lease",
+            "use 2.5s and 0.8s, or 10s and 3s",
+        );
+        return Err(error
+            .at(raw.origin(&table::LEADER_TTL))
+            .at(raw.origin(&table::LEADER_INTERVAL)));
+    }
+    if raw.given(&SEAL_KEY).is_none() && !raw.is_set(&DEV) {
+        warnings.push("the secrets of access keys are stored unencrypted in Redis: set auth.seal_key, the same on every instance".to_owned());
+    }
+    if raw.given(&FSYNC).is_some() {
+        warnings.push(
+            "store.fsync has no effect: appendfsync in Redis decides when changes reach a disk".to_owned(),
+        );
+    }
+    let url = url(raw, environment, read_file)?;
+    let is_prefix = |text: &str| {
+        (1..=PREFIX_BYTES_MAX).contains(&text.len())
+            && text
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b"-_.:".contains(&byte))
+    };
+    Ok(Some(RedisOptions {
+        tls_ca: raw.text(&table::TLS_CA).map(str::to_owned),
+        tls_identity: tls_identity(raw, &url)?,
+        url,
+        prefix: raw.parse(&table::PREFIX, |text| is_prefix(text).then(|| text.to_owned()))?,
+        replicas: raw.parse(&table::REPLICAS, |text| match text {
+            "auto" => Some(None),
+            number => number.parse::<u8>().ok().map(|count| Some(count.into())),
+        })?,
+        is_only_owner_ready,
+        leader_ttl,
+        leader_interval,
+        timeout: raw.duration(&table::TIMEOUT)?,
+        links: cluster::check_links(raw, environment, read_file, warnings)?,
+        is_explicit: chosen.is_some(),
+        needs_data_dir: raw.given(&DATA_DIR).is_some(),
+    }))
+}
+
+fn url(raw: &Raw, environment: Environment<'_>, read_file: ReadFile<'_>) -> Result<RedisUrl, ConfigError> {
+    let read = |option: &'static Declared| {
+        let read = |text| secret::read(option.name, text, &raw.origin(option), environment, read_file);
+        raw.given(option).map(read).transpose()
+    };
+    let refuse = |cause| {
+        let hint = "set it to a URL such as redis://host:6379 or redis://:password@host:6379/0";
+        ConfigError::new("redis.url cannot be used", cause, hint).at(raw.origin(&table::URL))
+    };
+    let text = read(&table::URL)?.ok_or_else(|| refuse("it is not set, and store.kind is redis"))?;
+    let mut url = RedisUrl::parse(&text).map_err(refuse)?;
+    url.password = url.password.or(read(&table::PASSWORD)?);
+    url.sentinel_password = read(&table::SENTINEL_PASSWORD)?;
+    match url.user.is_some() && url.password.is_none() {
+        true => Err(refuse(
+            "it names a user without a password, and redis.password is not set",
+        )),
+        false => Ok(url),
+    }
+}
+
+fn tls_identity(raw: &Raw, url: &RedisUrl) -> Result<Option<(String, String)>, ConfigError> {
+    let Some(given) = [&table::TLS_CERT, &table::TLS_KEY, &table::TLS_CA]
+        .into_iter()
+        .find(|option| raw.text(option).is_some())
+    else {
+        return Ok(None);
+    };
+    let refuse = |cause, hint| {
+        Err(ConfigError::new(format!("{} cannot be used", given.name), cause, hint).at(raw.origin(given)))
+    };
+    match (raw.text(&table::TLS_CERT), raw.text(&table::TLS_KEY)) {
+        _ if !url.is_tls => refuse("redis.url does not use TLS", "begin it with rediss://"),
+        (Some(cert), Some(key)) => Ok(Some((cert.to_owned(), key.to_owned()))),
+        (None, None) => Ok(None),
+        (Some(_), None) | (None, Some(_)) => refuse(
+            "a certificate needs its key",
+            "set both redis.tls_cert and redis.tls_key",
+        ),
+    }
+}

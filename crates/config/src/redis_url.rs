@@ -1,0 +1,92 @@
+//! Where Redis is, and how to log in.
+
+use std::fmt;
+
+use percent_encoding::percent_decode_str;
+use zeroize::Zeroizing;
+
+use crate::node_address::NodeAddress;
+
+const REDIS_PORT: u16 = 6379;
+const SENTINEL_PORT: u16 = 26379;
+
+/// A checked `redis.url`, with the passwords that belong to it. They cannot be printed.
+#[derive(Clone)]
+pub struct RedisUrl {
+    /// One server, nodes of a Redis Cluster, or Sentinels.
+    pub hosts: Vec<NodeAddress>,
+    /// Whether they speak TLS.
+    pub is_tls: bool,
+    /// The name under which Sentinel knows the primary.
+    pub sentinel: Option<String>,
+    /// The number of the database.
+    pub database: u32,
+    /// The ACL user.
+    pub user: Option<String>,
+    /// The password.
+    pub password: Option<Zeroizing<String>>,
+    /// The password of the Sentinels, if it differs.
+    pub sentinel_password: Option<Zeroizing<String>>,
+}
+
+impl RedisUrl {
+    /// The error says what is wrong without repeating any of it.
+    pub(crate) fn parse(text: &str) -> Result<Self, &'static str> {
+        let (scheme, rest) = text.split_once("://").unwrap_or(("redis", text));
+        let direct = scheme.strip_suffix("+sentinel");
+        let is_tls = match direct.unwrap_or(scheme) {
+            "redis" | "valkey" => false,
+            "rediss" | "valkeys" => true,
+            _ => {
+                return Err(
+                    "it must begin with redis://, rediss://, redis+sentinel:// or rediss+sentinel://",
+                );
+            }
+        };
+        let (login, rest) = rest.rsplit_once('@').unwrap_or(("", rest));
+        if rest.contains(['?', '#']) {
+            return Err("it cannot have parameters: use the options of [redis]");
+        }
+        let (user, password) = login.split_once(':').unwrap_or((login, ""));
+        let (hosts, path) = rest.split_once('/').unwrap_or((rest, ""));
+        let (sentinel, database, port) = match (direct, path.split_once('/').unwrap_or((path, ""))) {
+            (None, _) => (None, path, REDIS_PORT),
+            (Some(_), ("", _)) => {
+                return Err("the name of the primary is missing, as in redis+sentinel://host/mymaster");
+            }
+            (Some(_), (name, database)) => (decode(name)?, database, SENTINEL_PORT),
+        };
+        let hosts: Option<_> = hosts
+            .split(',')
+            .map(|host| NodeAddress::parse_or(host, port))
+            .collect();
+        Ok(Self {
+            hosts: hosts.ok_or("a host or a port is not valid")?,
+            is_tls,
+            sentinel,
+            database: if database.is_empty() {
+                0
+            } else {
+                database.parse().map_err(|_| "the database is not a number")?
+            },
+            user: decode(user)?,
+            password: decode(password)?.map(Zeroizing::new),
+            sentinel_password: None,
+        })
+    }
+}
+
+fn decode(part: &str) -> Result<Option<String>, &'static str> {
+    let decoded = percent_decode_str(part)
+        .decode_utf8()
+        .map_err(|_| "a percent-encoded part is not UTF-8")?;
+    Ok((!decoded.is_empty()).then(|| decoded.into_owned()))
+}
+
+impl fmt::Debug for RedisUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RedisUrl")
+            .field("hosts", &self.hosts)
+            .finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,159 @@
+//! The options of `[redis]`.
+
+use std::time::Duration;
+
+use crate::declared::{Alias, Declared, Kind};
+
+pub(crate) static STORE: Declared = Declared {
+    name: "store.kind",
+    kind: Kind::Choice(&["wal", "redis"]),
+    variable: Some("HOLDFAST_STORE"),
+    flag: Some("store"),
+    doc: "Where messages are stored: in the data directory, or in Redis. Without this option it is `redis` if \
+          `redis.url` is set, else `wal`. It must be set if there is both a `redis.url` and a journal in the data \
+          directory.",
+    ..Declared::BLANK
+};
+
+pub(crate) static URL: Declared = Declared {
+    name: "redis.url",
+    kind: Kind::Secret,
+    variable: Some("HOLDFAST_REDIS_URL"),
+    aliases: &[Alias {
+        variable: "REDIS_ADDR",
+        words: &[],
+    }],
+    flag: Some("redis"),
+    doc: "The Redis or Valkey that stores everything, such as `redis://user:password@host:6379/0`. `rediss://` uses \
+          TLS. Several hosts, separated by commas, are nodes of a Redis Cluster. `redis+sentinel://host,host/name` \
+          and `rediss+sentinel://` find the primary through Sentinel. `host:port` alone works too.",
+    ..Declared::BLANK
+};
+
+pub(crate) static PASSWORD: Declared = Declared {
+    name: "redis.password",
+    kind: Kind::Secret,
+    variable: Some("HOLDFAST_REDIS_PASSWORD"),
+    aliases: &[Alias {
+        variable: "REDIS_PASSWORD",
+        words: &[],
+    }],
+    doc: "The password for Redis, if `redis.url` has none.",
+    ..Declared::BLANK
+};
+
+pub(crate) static SENTINEL_PASSWORD: Declared = Declared {
+    name: "redis.sentinel_password",
+    kind: Kind::Secret,
+    variable: Some("HOLDFAST_REDIS_SENTINEL_PASSWORD"),
+    doc: "The password for Sentinel, if it differs from that for Redis.",
+    ..Declared::BLANK
+};
+
+pub(crate) static TLS_CA: Declared = Declared {
+    name: "redis.tls_ca",
+    kind: Kind::Text("a path"),
+    variable: Some("HOLDFAST_REDIS_TLS_CA"),
+    doc: "The certificate, in PEM, of the CA that issued the certificate of Redis. Without it, the CAs of the \
+          system are trusted.",
+    ..Declared::BLANK
+};
+
+pub(crate) static TLS_CERT: Declared = Declared {
+    name: "redis.tls_cert",
+    kind: Kind::Text("a path"),
+    variable: Some("HOLDFAST_REDIS_TLS_CERT"),
+    doc: "The client certificate, in PEM, for a Redis that asks for one.",
+    ..Declared::BLANK
+};
+
+pub(crate) static TLS_KEY: Declared = Declared {
+    name: "redis.tls_key",
+    kind: Kind::Text("a path"),
+    variable: Some("HOLDFAST_REDIS_TLS_KEY"),
+    doc: "The private key of `redis.tls_cert`, in PEM.",
+    ..Declared::BLANK
+};
+
+pub(crate) static PREFIX: Declared = Declared {
+    name: "redis.prefix",
+    kind: Kind::Text("1 to 64 letters, digits and the characters - _ . :"),
+    default: Some("ssq"),
+    variable: Some("HOLDFAST_REDIS_PREFIX"),
+    doc: "What the names of all keys in Redis begin with. Instances with different prefixes share nothing.",
+    ..Declared::BLANK
+};
+
+pub(crate) static REPLICAS: Declared = Declared {
+    name: "redis.replicas",
+    kind: Kind::Text("\"auto\", or a number from 0 to 255"),
+    default: Some("auto"),
+    variable: Some("HOLDFAST_REDIS_REPLICAS"),
+    doc: "How many replicas of Redis must have a change before it is answered. `auto` waits for one while one is \
+          connected, and stops waiting for one that is silent for a second. With a number, nothing is served while \
+          fewer answer.",
+    ..Declared::BLANK
+};
+
+pub(crate) static READY: Declared = Declared {
+    name: "redis.ready",
+    kind: Kind::Choice(&["all", "owner"]),
+    default: Some("all"),
+    variable: Some("HOLDFAST_REDIS_READY"),
+    doc: "Which instances answer `/ready` with 200: all that reach the owner, or the owner alone. All serve \
+          requests either way.",
+    ..Declared::BLANK
+};
+
+pub(crate) static LEADER_ELECTION: Declared = Declared {
+    name: "leader_election",
+    in_file: false,
+    kind: Kind::Boolean,
+    default: Some("false"),
+    variable: Some("HOLDFAST_LEADER_ELECTION"),
+    aliases: &[Alias {
+        variable: "SHARED_SQS_LEADER_ELECTION",
+        words: &[
+            ("1", "true"),
+            ("0", "false"),
+            ("yes", "true"),
+            ("no", "false"),
+            ("on", "true"),
+            ("off", "false"),
+        ],
+    }],
+    flag: Some("leader-election"),
+    doc: "Sets `redis.ready` to `owner`, as shared-sqs does. Without Redis it has no effect.",
+    ..Declared::BLANK
+};
+
+pub(crate) static LEADER_TTL: Declared = Declared {
+    name: "redis.leader_ttl",
+    kind: Kind::Duration(Duration::from_millis(200)..=Duration::from_mins(10)),
+    default: Some("2.5s"),
+    variable: Some("HOLDFAST_LEADER_TTL"),
+    flag: Some("leader-ttl"),
+    doc: "How long the lease of the owner lasts in Redis. Another instance takes over about this long after the \
+          owner dies. It must be more than three times `redis.leader_interval`.",
+    ..Declared::BLANK
+};
+
+pub(crate) static LEADER_INTERVAL: Declared = Declared {
+    name: "redis.leader_interval",
+    kind: Kind::Duration(Duration::from_millis(50)..=Duration::from_mins(3)),
+    default: Some("0.8s"),
+    variable: Some("HOLDFAST_LEADER_INTERVAL"),
+    flag: Some("leader-interval"),
+    doc: "How often the owner renews its lease in Redis.",
+    ..Declared::BLANK
+};
+
+pub(crate) static TIMEOUT: Declared = Declared {
+    name: "redis.timeout",
+    kind: Kind::Duration(Duration::from_secs(2)..=Duration::from_mins(1)),
+    default: Some("5s"),
+    variable: Some("HOLDFAST_REDIS_TIMEOUT"),
+    doc: "How long Redis may take to answer. After that, a request gets an error that says that its outcome is \
+          unknown, and the instance connects again.",
+    ..Declared::BLANK
+};

@@ -1,0 +1,82 @@
+//! The options of an instance over Redis.
+
+use crate::process::Process;
+use crate::refusals::check;
+
+fn with_url(url: &'static str) -> Process {
+    Process::default().variable("HOLDFAST_REDIS_URL", url)
+}
+
+#[test]
+fn urls_are_read_and_passwords_never_shown() {
+    let options = with_url("rediss+sentinel://me:hunter%402@a,[::1]:7/main/3")
+        .load()
+        .unwrap();
+    assert!(!format!("{options:?} {}", options.document()).contains("hunter"));
+    let url = options.redis.unwrap().url;
+    assert_eq!(
+        Vec::from_iter(url.hosts.iter().map(ToString::to_string)),
+        ["a:26379", "[::1]:7"]
+    );
+    assert_eq!(
+        (url.is_tls, url.sentinel.as_deref(), url.database),
+        (true, Some("main"), 3)
+    );
+    assert_eq!(
+        (url.user.as_deref(), url.password.unwrap().as_str()),
+        (Some("me"), "hunter@2")
+    );
+    assert!(
+        !with_url("http://:hunter2@a")
+            .load()
+            .unwrap_err()
+            .to_string()
+            .contains("hunter")
+    );
+}
+
+#[test]
+fn the_settings_of_shared_sqs_work_with_and_without_redis() {
+    let process = || {
+        Process::default()
+            .variable("SHARED_SQS_LEADER_ELECTION", "true")
+            .flag("leader-ttl", "10s")
+            .flag("leader-interval", "3s")
+    };
+    assert!(process().load().unwrap().redis.is_none());
+    let process = process()
+        .variable("REDIS_ADDR", "db:6380")
+        .variable("REDIS_PASSWORD", "p");
+    let redis = process.load().unwrap().redis.unwrap();
+    assert!(redis.is_only_owner_ready && redis.url.password.is_some());
+    assert_eq!((redis.url.hosts[0].port, redis.leader_ttl.as_secs()), (6380, 10));
+    assert!(process.flag("store", "wal").load().unwrap().redis.is_none());
+}
+
+#[test]
+fn mistakes_refuse_the_start() {
+    for (process, says) in [
+        (with_url("redis://a:0"), "a host or a port"),
+        (with_url("redis://a/x"), "not a number"),
+        (with_url("redis://secret@a"), "without a password"),
+        (with_url("redis+sentinel://a"), "name of the primary"),
+        (Process::default().flag("store", "redis"), "not set"),
+        (with_url("a").flag("leader-ttl", "2s"), "three times"),
+        (
+            with_url("a").flag("cluster-seeds", "b"),
+            "cluster.seeds cannot be used with Redis",
+        ),
+        (with_url("a").flag("cluster-advertise", "b"), "cluster.listen"),
+        (
+            with_url("a").variable("HOLDFAST_REDIS_PREFIX", "{a}"),
+            "redis.prefix",
+        ),
+        (with_url("a").variable("HOLDFAST_REDIS_REPLICAS", "-1"), "auto"),
+        (
+            with_url("a").variable("HOLDFAST_REDIS_TLS_CA", "ca.pem"),
+            "rediss://",
+        ),
+    ] {
+        check(&process, &[says]);
+    }
+}

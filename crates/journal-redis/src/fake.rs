@@ -1,0 +1,361 @@
+//! A Redis in memory, for tests: it can go away, lose replies, and forget the end of what it was told.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use journal::Place;
+use types::LogIndex;
+
+use crate::key::Key;
+use crate::options::Machine;
+use crate::record::{End, TRAILER_BYTES};
+use crate::server::{Persistence, Server};
+use crate::store::{Append, Connect, Fence, Head, Holder, Identity, Store, StoreError};
+
+/// Everything that a server stores. A clone is a replica or a backup.
+#[derive(Debug, Clone, Default)]
+pub struct Data {
+    /// The head. Of its end, only the segment counts.
+    pub head: Option<Head>,
+    /// When the lease expires.
+    pub lease_until: Duration,
+    /// Segments and pieces.
+    pub strings: BTreeMap<Key, Arc<Vec<u8>>>,
+    instances: BTreeMap<u64, String>,
+}
+
+/// What happens to one call.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fate {
+    /// It is carried out and answered.
+    Answered,
+    /// The connection breaks before it arrives.
+    RequestLost,
+    /// The connection breaks after it was carried out.
+    ReplyLost,
+}
+
+/// A mistake that a simulation must notice.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Bug {
+    /// Writes do not check the fence.
+    NoFence,
+    /// Appends do not check where the log ends.
+    NoLengthCheck,
+    /// The fence is only the number of the term.
+    FenceWithoutNonce,
+    /// An append counts although its connection broke.
+    CountedWhenSent,
+    /// Old segments are removed before the snapshot counts.
+    RemovedEarly,
+}
+
+/// A primary and its replica.
+#[derive(Debug, Default)]
+pub struct Servers {
+    /// What the primary has.
+    pub primary: Data,
+    /// What the replica has, if there is one. It catches up when it is waited for.
+    pub replica: Option<Data>,
+    /// Whether the replica has stopped doing so.
+    pub is_replica_stalled: bool,
+    /// Raising it breaks all connections.
+    pub restarts: u64,
+    /// The planted mistake.
+    pub bug: Option<Bug>,
+}
+
+/// Decides the fate of a call, by its name. It may also block, or change the servers.
+pub type Network = Arc<dyn Fn(&'static str) -> Fate + Send + Sync>;
+
+/// The way to a Redis in memory, and a connection to it.
+#[derive(Clone)]
+pub struct FakeRedis {
+    servers: Arc<Mutex<Servers>>,
+    machine: Arc<dyn Machine>,
+    network: Network,
+    restarts: u64,
+}
+
+impl fmt::Debug for FakeRedis {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("FakeRedis").finish_non_exhaustive()
+    }
+}
+
+impl FakeRedis {
+    /// Makes an empty one, whose lease expires by this machine's clock.
+    pub fn new(machine: Arc<dyn Machine>) -> Self {
+        Self {
+            servers: Arc::default(),
+            machine,
+            network: Arc::new(|_| Fate::Answered),
+            restarts: 0,
+        }
+    }
+
+    /// Returns a way to the same Redis over another network.
+    #[must_use]
+    pub fn over(&self, network: Network) -> Self {
+        Self {
+            network,
+            ..self.clone()
+        }
+    }
+
+    /// Returns the servers, to look at them or to harm them.
+    pub fn servers(&self) -> MutexGuard<'_, Servers> {
+        self.servers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn call<T>(
+        &self,
+        name: &'static str,
+        run: impl FnOnce(&mut Servers) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        let broken = || Err(StoreError::Unavailable("the connection broke".to_owned()));
+        let (fate, mut servers) = ((self.network)(name), self.servers());
+        if fate == Fate::RequestLost || servers.restarts != self.restarts {
+            return broken();
+        }
+        if self.machine.now() >= servers.primary.lease_until
+            && let Some(head) = &mut servers.primary.head
+        {
+            head.lease = None;
+        }
+        let result = run(&mut servers);
+        if fate == Fate::ReplyLost { broken() } else { result }
+    }
+}
+
+impl Data {
+    fn string(&self, key: Key) -> &[u8] {
+        self.strings.get(&key).map_or(&[], |bytes| bytes)
+    }
+
+    /// Returns the head as a look finds it.
+    pub fn look(&self) -> Option<Head> {
+        let head = self.head.clone()?;
+        let bytes = self.string(Key::Segment(head.end.place.segment));
+        let place = Place {
+            offset: bytes.len() as u32,
+            ..head.end.place
+        };
+        Some(Head {
+            end: End::of(place, &bytes[bytes.len().saturating_sub(TRAILER_BYTES)..]),
+            ..head
+        })
+    }
+}
+
+impl Servers {
+    fn fenced(&mut self, fence: Fence) -> Result<&mut Head, StoreError> {
+        let fits = |head: &&mut Head| {
+            head.fence == fence
+                || self.bug == Some(Bug::NoFence)
+                || (self.bug == Some(Bug::FenceWithoutNonce) && head.fence.term == fence.term)
+        };
+        self.primary.head.as_mut().filter(fits).ok_or(StoreError::Fenced)
+    }
+
+    fn ending_at(&mut self, fence: Fence, end: Place) -> Result<&mut Head, StoreError> {
+        let fits = self.primary.look().is_some_and(|head| head.end.place == end)
+            || self.bug == Some(Bug::NoLengthCheck);
+        Some(self.fenced(fence)?)
+            .filter(|_| fits)
+            .ok_or(StoreError::Length)
+    }
+
+    fn wait(&mut self, replicas: u32) -> u32 {
+        let answers = replicas > 0 && self.replica.is_some() && !self.is_replica_stalled;
+        if answers {
+            self.replica = Some(self.primary.clone());
+        }
+        answers.into()
+    }
+}
+
+impl Connect for FakeRedis {
+    fn connect(&self) -> Result<Box<dyn Store>, StoreError> {
+        let restarts = self.servers().restarts;
+        Ok(Box::new(Self {
+            restarts,
+            ..self.clone()
+        }))
+    }
+}
+
+impl Store for FakeRedis {
+    fn server(&mut self) -> Result<Server, StoreError> {
+        self.call("server", |servers| {
+            Ok(Server {
+                version: "7.0.0".to_owned(),
+                persistence: Persistence::Off,
+                replicas: servers.replica.is_some().into(),
+                space: None,
+                eviction: None,
+                local_address: [127, 0, 0, 1].into(),
+            })
+        })
+    }
+
+    fn look(&mut self) -> Result<Option<Head>, StoreError> {
+        self.call("look", |servers| Ok(servers.primary.look()))
+    }
+
+    fn demand(&mut self, identity: &Identity, segment: u32, floor: LogIndex) -> Result<(), StoreError> {
+        self.call("demand", |Servers { primary, .. }| {
+            let segment = if primary.strings.contains_key(&Key::Segment(segment)) {
+                segment
+            } else {
+                1
+            };
+            let head = primary.head.get_or_insert_with(|| Head {
+                identity: identity.clone(),
+                fence: Fence::default(),
+                holder: None,
+                lease: None,
+                beat: 0,
+                floor,
+                end: End::of(Place { segment, offset: 0 }, &[]),
+                manifest: Vec::new(),
+            });
+            if head.identity.log == identity.log {
+                head.floor = head.floor.max(floor);
+            }
+            Ok(())
+        })
+    }
+
+    fn take(&mut self, seen: &Head, fence: Fence, holder: &Holder, ttl: Duration) -> Result<(), StoreError> {
+        self.call("take", |servers| {
+            let head = servers.fenced(seen.fence)?;
+            if (head.identity.log, head.beat, head.floor) != (seen.identity.log, seen.beat, seen.floor) {
+                return Err(StoreError::Fenced);
+            }
+            (head.fence, head.holder, head.lease) = (fence, Some(holder.clone()), Some(holder.name.clone()));
+            servers.primary.lease_until = self.machine.now() + ttl;
+            Ok(())
+        })
+    }
+
+    fn renew(&mut self, fence: Fence, end: Place, ttl: Duration) -> Result<(), StoreError> {
+        self.call("renew", |servers| {
+            let head = servers.ending_at(fence, end)?;
+            head.lease = Some(head.holder.clone().ok_or(StoreError::Fenced)?.name);
+            (head.beat, head.floor) = (head.beat + 1, LogIndex(0));
+            servers.primary.lease_until = self.machine.now() + ttl;
+            Ok(())
+        })
+    }
+
+    fn release(&mut self, fence: Fence) -> Result<(), StoreError> {
+        self.call("release", |servers| {
+            servers
+                .fenced(fence)
+                .map(|head| (head.holder, head.lease) = (None, None))
+        })
+    }
+
+    fn append(&mut self, fence: Fence, append: Append<'_>, replicas: u32) -> Result<u32, StoreError> {
+        let appended = self.call("append", |servers| {
+            servers.ending_at(fence, append.end)?.end.place.segment = append.segment;
+            let segment = Arc::make_mut(
+                servers
+                    .primary
+                    .strings
+                    .entry(Key::Segment(append.segment))
+                    .or_default(),
+            );
+            if append.segment != append.end.segment {
+                segment.clear();
+            }
+            segment.extend_from_slice(append.bytes);
+            Ok(servers.wait(replicas))
+        });
+        let counts = self.servers().bug == Some(Bug::CountedWhenSent);
+        appended.or_else(|error| if counts { Ok(replicas) } else { Err(error) })
+    }
+
+    fn wait(&mut self, replicas: u32) -> Result<u32, StoreError> {
+        self.call("wait", |servers| Ok(servers.wait(replicas)))
+    }
+
+    fn read(&mut self, key: Key, ranges: &[Range<u32>]) -> Result<Vec<Vec<u8>>, StoreError> {
+        self.call("read", |servers| {
+            let bytes = servers.primary.string(key);
+            let part =
+                |range: &Range<u32>| bytes.get(range.start as usize..bytes.len().min(range.end as usize));
+            Ok(ranges
+                .iter()
+                .map(|range| part(range).unwrap_or_default().to_vec())
+                .collect())
+        })
+    }
+
+    fn lengths(&mut self, keys: &[Key]) -> Result<Vec<u32>, StoreError> {
+        self.call("lengths", |servers| {
+            Ok(keys
+                .iter()
+                .map(|key| servers.primary.string(*key).len() as u32)
+                .collect())
+        })
+    }
+
+    fn put(&mut self, fence: Fence, key: Key, bytes: &[u8]) -> Result<(), StoreError> {
+        self.call("put", |servers| {
+            let last = servers.fenced(fence)?.end.place.segment;
+            if servers.bug == Some(Bug::RemovedEarly) {
+                servers.primary.strings.remove(&Key::Segment(last - 1));
+            }
+            servers.primary.strings.insert(key, Arc::new(bytes.to_vec()));
+            Ok(())
+        })
+    }
+
+    fn publish(
+        &mut self,
+        fence: Fence,
+        manifest: &[u8],
+        pieces: &[Key],
+        needs: Place,
+    ) -> Result<(), StoreError> {
+        self.call("publish", |servers| {
+            let is_whole = servers.primary.string(Key::Segment(needs.segment)).len() >= needs.offset as usize
+                && pieces
+                    .iter()
+                    .all(|piece| servers.primary.strings.contains_key(piece));
+            let head = Some(servers.fenced(fence)?)
+                .filter(|_| is_whole)
+                .ok_or(StoreError::Length)?;
+            (head.manifest, head.end.place) = (manifest.to_vec(), head.end.place.max(needs));
+            Ok(())
+        })
+    }
+
+    fn keys(&mut self) -> Result<Vec<Key>, StoreError> {
+        self.call("keys", |servers| {
+            Ok(servers.primary.strings.keys().copied().collect())
+        })
+    }
+
+    fn remove(&mut self, fence: Fence, manifest: &[u8], keys: &[Key]) -> Result<(), StoreError> {
+        self.call("remove", |servers| {
+            if servers.fenced(fence)?.manifest == manifest {
+                servers.primary.strings.retain(|key, _| !keys.contains(key));
+            }
+            Ok(())
+        })
+    }
+
+    fn register(&mut self, lines: &[(u64, String)]) -> Result<Vec<(u64, String)>, StoreError> {
+        self.call("register", |Servers { primary, .. }| {
+            primary.instances.extend(lines.iter().cloned());
+            primary.instances.retain(|_, line| !line.is_empty());
+            Ok(primary.instances.clone().into_iter().collect())
+        })
+    }
+}

@@ -1,0 +1,174 @@
+//! One instance's handle to a log: it opens the journal, shows how it is doing, and takes an operator's decisions.
+
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::thread;
+use std::time::Duration;
+
+use journal::{JournalError, Replay};
+use tracing::warn;
+use types::LogIndex;
+
+use crate::driver::RedisJournal;
+use crate::options::Options;
+use crate::session::{AcceptError, ReadSegment, Salvaged, Session};
+use crate::shared::{Candidacy, Handover, Problem, Shared, State, Status};
+
+/// A log in Redis, as one instance sees it. Clones are the same instance.
+#[derive(Debug, Clone)]
+pub struct RedisLog {
+    shared: Arc<Shared>,
+    session: Arc<Mutex<Session>>,
+}
+
+impl RedisLog {
+    /// Prepares an instance. Nothing is sent to Redis yet.
+    pub fn new(options: Options) -> Self {
+        let shared = Arc::new(Shared::new(options));
+        Self {
+            session: Arc::new(Mutex::new(Session::new(shared.clone()))),
+            shared,
+        }
+    }
+
+    /// Reads the log, for as long as it takes to reach Redis, and starts the thread that follows and writes it.
+    pub fn open(&self, replay: &mut dyn Replay) -> Result<RedisJournal, JournalError> {
+        let failed = |source| JournalError::Io {
+            operation: "open",
+            file: "the log in Redis".to_owned(),
+            source,
+        };
+        let mut pause = Duration::ZERO;
+        while self.shared.lock().loaded.is_none() {
+            if !self.shared.pause(pause) {
+                return Err(failed(io::ErrorKind::Interrupted.into()));
+            }
+            pause = self.step();
+        }
+        let mut journal = self.journal();
+        journal.replay_loaded(replay)?;
+        let log = self.clone();
+        let run = move || {
+            while log.shared.pause(log.step()) {}
+            if let Err(error) = log.session().end() {
+                warn!(%error, "cannot release the lease: another instance takes over when it expires");
+            }
+        };
+        journal.thread = Some(
+            thread::Builder::new()
+                .name("redis".to_owned())
+                .spawn(run)
+                .map_err(failed)?,
+        );
+        Ok(journal)
+    }
+
+    /// Returns a journal without a thread, for a simulation that calls [`RedisLog::step`]. Its first event is `Replaced`.
+    pub fn journal(&self) -> RedisJournal {
+        RedisJournal::new(self.shared.clone())
+    }
+
+    /// Does what is due, and returns how long to pause.
+    pub fn step(&self) -> Duration {
+        self.session().step()
+    }
+
+    fn session(&self) -> MutexGuard<'_, Session> {
+        self.session.lock().expect("no step of the session has panicked")
+    }
+
+    /// Ends an [`RedisLog::open`] that still waits for Redis.
+    pub fn close(&self) {
+        self.shared.lock().is_closed = true;
+        self.shared.nudge();
+    }
+
+    /// Returns the random id of this instance, which is not 0.
+    pub fn instance(&self) -> u64 {
+        self.shared.instance
+    }
+
+    /// Returns how the instance is doing.
+    pub fn status(&self) -> Status {
+        let state = self.shared.lock();
+        let (cursor, manifest) = (state.tail.cursor(), &state.manifest);
+        let kept: u64 = manifest.kept.iter().map(|kept| kept.bytes).sum();
+        Status {
+            is_up: self.is_up(&state),
+            is_owner: self.shared.fence(&state).is_some(),
+            index: cursor.end.index,
+            marker: state.marker(),
+            log_bytes: kept + cursor.bytes.saturating_sub(manifest.cursor.bytes),
+            snapshot_bytes: manifest.bytes,
+            ..state.status.clone()
+        }
+    }
+
+    fn is_up(&self, state: &State) -> bool {
+        state
+            .heard
+            .is_some_and(|heard| self.shared.now() < heard + self.shared.options.ttl)
+    }
+
+    /// Returns the id and address of the owner, if it is another instance. None while this one cannot follow the log: it would
+    /// accept access keys that were revoked since.
+    pub fn other_owner(&self) -> Option<(u64, String)> {
+        let state = self.shared.lock();
+        let holder = state.status.holder.as_ref()?;
+        let follows = self.is_up(&state) && !matches!(state.status.problem, Some(Problem::Lost(_)));
+        (follows && holder.instance != self.shared.instance)
+            .then(|| (holder.instance, holder.address.clone()))
+    }
+
+    /// Returns the hash of the log up to a recent entry. Instances with the same hash must have the same state there.
+    pub fn chain_at(&self, index: LogIndex) -> Option<u64> {
+        let state = self.shared.lock();
+        // Until the owner has taken a new state, its entries are of another history.
+        let cursor = state
+            .tail
+            .after_entry(index)
+            .filter(|_| state.loaded.is_none() && !state.must_load)?;
+        Some(cursor.end.chain)
+    }
+
+    /// Looks at the log now, rather than at the next interval.
+    pub fn look_now(&self) {
+        self.shared.nudge();
+    }
+
+    /// Releases the lease once what was proposed is committed. From now on the instance takes over only if no other does.
+    pub fn retire(&self) {
+        self.hand_over(Candidacy::IfNobodyElse);
+    }
+
+    /// Releases the lease, and never takes over again.
+    pub fn halt(&self) {
+        self.hand_over(Candidacy::Never);
+    }
+
+    /// Releases the lease, and reads the state from Redis again.
+    pub fn reload(&self) {
+        self.shared.lock().must_load = true;
+        self.hand_over(Candidacy::AtOnce);
+    }
+
+    fn hand_over(&self, candidacy: Candidacy) {
+        let mut state = self.shared.lock();
+        state.candidacy = state.candidacy.max(candidacy);
+        if state.handover == Handover::None {
+            state.handover = Handover::Asked;
+        }
+        drop(state);
+        self.shared.wake();
+    }
+
+    /// Goes on after Redis has lost what no instance can write again. `salvage` is called if the state in memory has to replace the log.
+    pub fn accept_loss(
+        &self,
+        salvage: impl FnOnce(ReadSegment<'_>) -> io::Result<Salvaged>,
+    ) -> Result<(), AcceptError> {
+        let accepted = self.session().accept_loss(salvage);
+        self.shared.nudge();
+        accepted
+    }
+}

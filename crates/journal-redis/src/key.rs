@@ -1,0 +1,72 @@
+//! The names of keys in Redis. Listed in `docs/formats/redis.md`.
+
+use std::fmt;
+
+/// A string that holds a part of the log or of a snapshot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Key {
+    /// A segment, by its number.
+    Segment(u32),
+    /// A piece of a snapshot, by the snapshot's name and its own number.
+    Piece(u64, u32),
+}
+
+impl Key {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        if let Some(number) = text.strip_prefix("log:") {
+            return number.parse().ok().map(Self::Segment);
+        }
+        let (name, number) = text.strip_prefix("snap:")?.split_once(':')?;
+        Some(Self::Piece(
+            u64::from_str_radix(name, 16).ok()?,
+            number.parse().ok()?,
+        ))
+    }
+}
+
+impl fmt::Display for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Segment(number) => write!(f, "log:{number}"),
+            Self::Piece(name, number) => write!(f, "snap:{name:016x}:{number}"),
+        }
+    }
+}
+
+/// The names of one partition. All have the hash slot of its lease, so one script may use them in a Redis Cluster.
+#[derive(Debug, Clone)]
+pub(crate) struct Names {
+    pub(crate) prefix: String,
+    pub(crate) lease: String,
+}
+
+impl Names {
+    pub(crate) fn new(prefix: &str, partition: u32) -> Self {
+        let lease = match partition {
+            0 => format!("{prefix}:leader"),
+            number => format!("{prefix}:leader:{number}"),
+        };
+        Self {
+            prefix: prefix.to_owned(),
+            lease,
+        }
+    }
+
+    pub(crate) fn of(&self, part: impl fmt::Display) -> String {
+        format!("{{{}}}:{part}", self.lease)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_carry_the_partition_unless_it_is_the_first() {
+        assert_eq!(Names::new("ssq", 0).of(Key::Segment(7)), "{ssq:leader}:log:7");
+        assert_eq!(
+            Names::new("a", 2).of(Key::Piece(255, 1)),
+            "{a:leader:2}:snap:00000000000000ff:1"
+        );
+    }
+}

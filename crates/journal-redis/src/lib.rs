@@ -1,0 +1,45 @@
+//! The journal over Redis or Valkey, shared by any number of instances of which one owns it.
+//!
+//! The log is a row of strings. Every write runs in a script that checks a fence, so an old owner cannot write; the lease only decides
+//! when another instance tries. Every instance keeps the end of the log in memory, and writes it again if Redis forgets it.
+//!
+//! Start with `session.rs` (follow, take over, lead), then [`Store`] (all that is asked of Redis) and `docs/formats/redis.md`. This
+//! crate does not know what an entry means, nor how instances reach each other ([`Peers`]).
+
+#![forbid(unsafe_code)]
+
+mod connector;
+mod driver;
+pub mod fake;
+mod garbage;
+mod handle;
+mod key;
+mod manifest;
+mod marker;
+mod options;
+mod reader;
+mod record;
+mod redis;
+mod registry;
+mod resp;
+mod segment;
+mod server;
+mod session;
+mod shared;
+mod snapshot;
+mod store;
+mod tail;
+mod writer;
+
+pub use connector::{Connector, Endpoint};
+pub use driver::RedisJournal;
+pub use handle::RedisLog;
+pub use key::Key;
+pub use marker::Marker;
+pub use options::{Alone, Machine, Options, OsMachine, Peers, Replicas};
+pub use record::End;
+pub use registry::Registration;
+pub use server::{Persistence, Server};
+pub use session::{AcceptError, ReadSegment, Salvaged};
+pub use shared::{Problem, Status};
+pub use store::{Append, Connect, Fence, Head, Holder, Identity, Store, StoreError};

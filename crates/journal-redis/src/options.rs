@@ -1,0 +1,135 @@
+//! What the driver is given: its settings, the machine, and the other instances.
+
+use std::fmt::Debug;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use journal::ClockFile;
+use rustix::time::{ClockId, clock_gettime};
+use types::LogIndex;
+
+use crate::marker::Marker;
+use crate::registry::Registration;
+use crate::store::{Connect, Identity};
+
+/// The settings of one instance.
+#[derive(Debug, Clone)]
+pub struct Options {
+    /// The way to Redis.
+    pub connect: Arc<dyn Connect>,
+    /// Clocks and random numbers.
+    pub machine: Arc<dyn Machine>,
+    /// The other instances.
+    pub peers: Arc<dyn Peers>,
+    /// The value of the lease while this instance holds it, without spaces.
+    pub name: String,
+    /// The highest feature level that it knows.
+    pub level: u32,
+    /// How long the lease lasts.
+    pub ttl: Duration,
+    /// How often it is renewed.
+    pub interval: Duration,
+    /// How long a proposal may take before its outcome counts as unknown.
+    pub timeout: Duration,
+    /// How many replicas must have an entry.
+    pub replicas: Replicas,
+    /// The length of a segment. A Redis with little memory gets shorter ones.
+    pub segment_bytes: u32,
+    /// How much of the log stays in memory.
+    pub tail_bytes: u64,
+    /// What the instance noted before it was last stopped.
+    pub marker: Option<Marker>,
+    /// Where the owner keeps readings of its clock.
+    pub clock_file: Option<ClockFile>,
+}
+
+impl Options {
+    /// Returns the usual settings, for an instance that knows no others.
+    pub fn new(connect: Arc<dyn Connect>, name: &str) -> Self {
+        Self {
+            connect,
+            machine: Arc::new(OsMachine),
+            peers: Arc::new(Alone),
+            name: name.to_owned(),
+            level: 0,
+            ttl: Duration::from_millis(2_500),
+            interval: Duration::from_millis(800),
+            timeout: Duration::from_secs(5),
+            replicas: Replicas::Auto,
+            segment_bytes: 4 << 20,
+            tail_bytes: 64 << 20,
+            marker: None,
+            clock_file: None,
+        }
+    }
+}
+
+/// How many replicas must have an entry before it counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Replicas {
+    /// One, while one answers.
+    Auto,
+    /// So many; with fewer, nothing is committed.
+    Exactly(u32),
+}
+
+/// What the driver needs of the machine.
+pub trait Machine: Debug + Send + Sync {
+    /// Returns the time on a clock that never goes back, and that runs on while the machine is suspended.
+    fn now(&self) -> Duration;
+    /// Returns the time of day in milliseconds, which decides nothing.
+    fn wall_millis(&self) -> u64;
+    /// Returns a number that nobody can guess.
+    fn random(&self) -> u64;
+}
+
+/// The machine that the process runs on.
+#[derive(Debug)]
+pub struct OsMachine;
+
+impl Machine for OsMachine {
+    fn now(&self) -> Duration {
+        #[cfg(target_os = "linux")]
+        let now = clock_gettime(ClockId::Boottime);
+        #[cfg(not(target_os = "linux"))]
+        let now = clock_gettime(ClockId::Monotonic);
+        now.try_into().expect("the time since the boot is not negative")
+    }
+
+    fn wall_millis(&self) -> u64 {
+        SystemTime::now()
+            .duration_since(UNIX_EPOCH)
+            .unwrap_or_default()
+            .as_millis() as u64
+    }
+
+    fn random(&self) -> u64 {
+        getrandom::u64().expect("the operating system has random bytes")
+    }
+}
+
+/// The other instances. It is called on the driver's thread, and may block for a moment.
+pub trait Peers: Debug + Send + Sync {
+    /// Listens for the instances of a log, and returns where. `local` is the address from which this one reaches Redis.
+    fn listen(&self, _identity: &Identity, _local: IpAddr) -> Result<String, String> {
+        Ok(String::new())
+    }
+
+    /// Hears which other instances are registered.
+    fn registered(&self, _others: Vec<Registration>) {}
+
+    /// Asks the others for their last entries. Returns the highest, and the name of the instance that has it.
+    fn furthest(&self) -> Option<(LogIndex, String)> {
+        None
+    }
+
+    /// Tells the others that this instance has taken or released the lease.
+    fn announce(&self) {}
+}
+
+/// No other instances that can be asked.
+#[derive(Debug)]
+pub struct Alone;
+
+impl Peers for Alone {}

@@ -1,0 +1,110 @@
+//! Reads the log from Redis, and checks that each record continues the history before it.
+
+use bytes::Bytes;
+use journal::{JournalError, Place, Replay};
+
+use crate::key::Key;
+use crate::manifest::Manifest;
+use crate::record::{Cursor, Kind, Record};
+use crate::snapshot::Download;
+use crate::store::{Head, Store, StoreError};
+
+/// How much is read at a time: Redis serves nobody else meanwhile.
+const READ_BYTES: u32 = 1 << 20;
+/// How much of the log a load holds in memory. The rest is read as by any follower.
+const LOAD_BYTES_MAX: u64 = 512 << 20;
+
+/// Returns the next records before `end`, at least one; none if what Redis has there does not continue this history.
+pub(crate) fn read_next(
+    store: &mut dyn Store,
+    mut at: Cursor,
+    end: Place,
+) -> Result<Option<Vec<Record>>, StoreError> {
+    let (mut rest, mut records) = (Bytes::new(), Vec::new());
+    while records.is_empty() {
+        let place = at.end.place.plus(rest.len() as u32);
+        let range = place.offset..place.plus(READ_BYTES).min(end).offset;
+        let read = store.read(Key::Segment(place.segment), &[range])?.remove(0);
+        if read.is_empty() {
+            if !rest.is_empty() || place.offset == 0 || place.segment >= end.segment {
+                return Ok(None);
+            }
+            at = at.in_next_segment();
+        }
+        rest = if rest.is_empty() {
+            read.into()
+        } else {
+            [&*rest, &*read].concat().into()
+        };
+        while let Some(taken) = Record::take(at, &mut rest).transpose() {
+            let Ok(record) = taken else { return Ok(None) };
+            at = record.after;
+            records.push(record);
+        }
+    }
+    Ok(Some(records))
+}
+
+/// A snapshot and the log after it. All is read before the old state is given up, as Redis may go away at any time.
+#[derive(Debug)]
+pub(crate) struct Loaded {
+    pub(crate) manifest: Manifest,
+    snapshot: Download,
+    pub(crate) records: Vec<Record>,
+}
+
+impl Loaded {
+    /// The inner error names the part that is missing or damaged.
+    pub(crate) fn fetch(store: &mut dyn Store, head: &Head) -> Result<Result<Self, String>, StoreError> {
+        let Some(manifest) = Manifest::decode(&head.manifest) else {
+            return Ok(Err("the key snap".to_owned()));
+        };
+        let Some(snapshot) = Download::fetch(store, &manifest)? else {
+            return Ok(Err(format!("a piece of snap:{:016x}", manifest.name)));
+        };
+        let (mut at, mut records) = (manifest.cursor, Vec::new());
+        while at.end != head.end && at.bytes - manifest.cursor.bytes < LOAD_BYTES_MAX {
+            let Some(next) = read_next(store, at, head.end.place)? else {
+                return Ok(Err(format!(
+                    "the log after entry {} (log:{})",
+                    at.end.index, at.end.place.segment
+                )));
+            };
+            at = next.last().map_or(at, |record| record.after);
+            records.extend(next);
+        }
+        Ok(Ok(Self {
+            manifest,
+            snapshot,
+            records,
+        }))
+    }
+
+    /// Gives everything to an owner, and returns the position after the last entry.
+    pub(crate) fn replay(mut self, replay: &mut dyn Replay) -> Result<Cursor, JournalError> {
+        let (start, mut last) = (self.manifest.cursor, self.manifest.cursor);
+        let failed = |index| move |source| JournalError::Replay { index, source };
+        if self.manifest.pieces > 0 {
+            replay
+                .snapshot(start.end.index, &mut self.snapshot)
+                .map_err(failed(start.end.index))?;
+        }
+        let total = self
+            .records
+            .last()
+            .map_or(0, |record| record.after.bytes - start.bytes);
+        for record in self.records {
+            let (index, place) = (record.after.end.index, record.payload_place());
+            let taken = match record.kind {
+                Kind::Entry => {
+                    last = record.after;
+                    replay.entry(index, record.payload(), Some(place))
+                }
+                Kind::Copies => replay.copies(record.payload(), place),
+            };
+            taken.map_err(failed(index))?;
+            replay.progress(record.after.bytes - start.bytes, total);
+        }
+        Ok(last)
+    }
+}

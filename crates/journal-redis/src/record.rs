@@ -1,0 +1,202 @@
+//! The records of the log, and positions in it. Drawn in `docs/formats/redis.md`.
+
+use bytes::{Buf, BufMut, Bytes};
+use journal::{Place, RECORD_BYTES_MAX};
+use types::{LogIndex, Term};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// Length, kind and term.
+const HEADER_BYTES: usize = 4 + 1 + 8;
+/// Index and chain. They come last, so that the last bytes of a log identify its whole history.
+pub(crate) const TRAILER_BYTES: usize = 8 + 8;
+
+/// Where a log ends, and with which history.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct End {
+    /// The newest segment and its length.
+    pub place: Place,
+    /// The last entry.
+    pub index: LogIndex,
+    /// A hash of all records.
+    pub chain: u64,
+}
+
+impl End {
+    /// Reads the last bytes of a segment. An empty log has none.
+    pub(crate) fn of(place: Place, mut trailer: &[u8]) -> Self {
+        Self {
+            place,
+            index: LogIndex(trailer.try_get_u64_le().unwrap_or(0)),
+            chain: trailer.try_get_u64_le().unwrap_or(0),
+        }
+    }
+
+    pub(crate) fn trailer(&self) -> Vec<u8> {
+        [self.index.0.to_le_bytes(), self.chain.to_le_bytes()].concat()
+    }
+}
+
+/// A position between two records.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Cursor {
+    pub(crate) end: End,
+    /// The term of the record before it.
+    pub(crate) term: Term,
+    /// The length of all records before it.
+    pub(crate) bytes: u64,
+}
+
+impl Cursor {
+    pub(crate) const START: Self = Self {
+        end: End {
+            place: Place {
+                segment: 1,
+                offset: 0,
+            },
+            index: LogIndex(0),
+            chain: 0,
+        },
+        term: Term(0),
+        bytes: 0,
+    };
+
+    /// Returns the same position as the beginning of the next segment.
+    pub(crate) fn in_next_segment(mut self) -> Self {
+        self.end.place = Place {
+            segment: self.end.place.segment + 1,
+            offset: 0,
+        };
+        self
+    }
+
+    fn after(self, kind: Kind, term: Term, record_bytes: usize) -> Self {
+        let end = End {
+            place: self.end.place.plus(record_bytes as u32),
+            index: LogIndex(self.end.index.0 + u64::from(kind == Kind::Entry)),
+            ..self.end
+        };
+        Self {
+            end,
+            term,
+            bytes: self.bytes + record_bytes as u64,
+        }
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Entry = 1,
+    Copies = 2,
+}
+
+/// One record in its stored form.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Record {
+    pub(crate) kind: Kind,
+    pub(crate) bytes: Bytes,
+    pub(crate) after: Cursor,
+}
+
+/// The bytes do not continue this history: they are of another one, damaged, or of an unknown kind.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Mismatch;
+
+impl Record {
+    /// Makes the record that follows a position. It begins a segment if it does not fit into the last one.
+    pub(crate) fn new(
+        mut at: Cursor,
+        (kind, term): (Kind, Term),
+        payload: &[u8],
+        segment_bytes: u32,
+    ) -> Self {
+        let length = HEADER_BYTES + payload.len() + TRAILER_BYTES;
+        let offset = at.end.place.offset as usize;
+        if offset > 0 && offset + length > segment_bytes as usize {
+            at = at.in_next_segment();
+        }
+        let mut after = at.after(kind, term, length);
+        let mut bytes = Vec::with_capacity(length);
+        bytes.put_u32_le(payload.len() as u32);
+        bytes.put_u8(kind as u8);
+        bytes.put_u64_le(term.0);
+        bytes.put_slice(payload);
+        bytes.put_u64_le(after.end.index.0);
+        after.end.chain = xxh3_64_with_seed(&bytes, at.end.chain);
+        bytes.put_u64_le(after.end.chain);
+        Self {
+            kind,
+            bytes: bytes.into(),
+            after,
+        }
+    }
+
+    /// Takes the record at a position off the front of some bytes; none if it is not whole yet.
+    pub(crate) fn take(at: Cursor, from: &mut Bytes) -> Result<Option<Self>, Mismatch> {
+        let Some(mut header) = from.get(..HEADER_BYTES) else {
+            return Ok(None);
+        };
+        let payload_bytes = header.get_u32_le() as usize;
+        let kind = match header.get_u8() {
+            _ if payload_bytes > RECORD_BYTES_MAX => return Err(Mismatch),
+            1 => Kind::Entry,
+            2 => Kind::Copies,
+            _ => return Err(Mismatch),
+        };
+        let length = HEADER_BYTES + payload_bytes + TRAILER_BYTES;
+        let mut after = at.after(kind, Term(header.get_u64_le()), length);
+        if from.len() < length {
+            return Ok(None);
+        }
+        let bytes = from.split_to(length);
+        after.end.chain = xxh3_64_with_seed(&bytes[..length - 8], at.end.chain);
+        if End::of(after.end.place, &bytes[length - TRAILER_BYTES..]) != after.end {
+            return Err(Mismatch);
+        }
+        Ok(Some(Self { kind, bytes, after }))
+    }
+
+    pub(crate) fn place(&self) -> Place {
+        let end = self.after.end.place;
+        Place {
+            offset: end.offset - self.bytes.len() as u32,
+            ..end
+        }
+    }
+
+    pub(crate) fn payload(&self) -> &[u8] {
+        &self.bytes[HEADER_BYTES..self.bytes.len() - TRAILER_BYTES]
+    }
+
+    pub(crate) fn payload_place(&self) -> Place {
+        self.place().plus(HEADER_BYTES as u32)
+    }
+
+    /// Returns the bytes at a place, if all of them are in this record.
+    pub(crate) fn slice(&self, place: Place, bytes: usize) -> Option<Bytes> {
+        let own = self.place();
+        let from = place.offset.checked_sub(own.offset)? as usize;
+        (place.segment == own.segment && from + bytes <= self.bytes.len())
+            .then(|| self.bytes.slice(from..from + bytes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_whole_unchanged_record_of_the_same_history_is_read() {
+        let record = Record::new(Cursor::START, (Kind::Entry, Term(3)), b"hello", 100);
+        let read = |at, bytes: &[u8]| Record::take(at, &mut Bytes::copy_from_slice(bytes));
+        assert_eq!(read(Cursor::START, &record.bytes), Ok(Some(record.clone())));
+        let mut other = Cursor::START;
+        other.end.chain = 1;
+        assert_eq!(read(other, &record.bytes), Err(Mismatch));
+        for bit in 0..8 * record.bytes.len() {
+            assert_eq!(read(Cursor::START, &record.bytes[..bit / 8]), Ok(None));
+            let mut flipped = record.bytes.to_vec();
+            flipped[bit / 8] ^= 1 << (bit % 8);
+            assert!(!matches!(read(Cursor::START, &flipped), Ok(Some(_))), "bit {bit}");
+        }
+    }
+}

@@ -1,0 +1,493 @@
+//! The [`Store`] on a real server: one script or one pipeline for each call.
+
+use std::io;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use journal::Place;
+use types::{LogIndex, Term};
+
+use crate::key::{Key, Names};
+use crate::record::End;
+use crate::resp::{Command, Connection, Reply};
+use crate::server::Server;
+use crate::store::{Append, Fence, Head, Holder, Identity, Store, StoreError};
+
+/// The version of everything in `docs/formats/redis.md`.
+const FORMAT: &str = "1";
+/// How long replicas may take to acknowledge a write.
+const WAIT_MILLIS: u32 = 1_000;
+
+/// A script that writes. Without the flag, a full Redis would refuse deletes of messages too.
+macro_rules! writing {
+    ($($part:expr),*) => { concat!("#!lua flags=allow-oom\n", $($part),*) };
+}
+
+/// A script of the owner. `KEYS[1]` is the head, and `ARGV[1]` the fence.
+macro_rules! fenced {
+    ($body:literal) => {
+        writing!(
+            "local term, last, holder = unpack(redis.call('HMGET', KEYS[1], 'term', 'last', 'holder'))
+if term ~= ARGV[1] then return redis.error_reply('FENCED term') end",
+            $body
+        )
+    };
+}
+
+const LOOK: &str = "#!lua flags=no-writes
+local head = redis.call('HMGET', KEYS[1], 'format', 'log', 'term', 'instance', 'holder', 'address', 'since', 'beat', 'floor', 'last')
+if not head[1] then return {} end
+local segment = ARGV[1] .. (head[10] or '')
+return {head, redis.call('HGET', KEYS[1], 'link_secret'), redis.call('GET', KEYS[2]), redis.call('GET', KEYS[3]),
+  redis.call('STRLEN', segment), redis.call('GETRANGE', segment, -16, -1)}";
+
+const DEMAND: &str = writing!(
+    "if redis.call('EXISTS', KEYS[1]) == 0 then
+  local last = redis.call('EXISTS', KEYS[2]) == 1 and ARGV[3] or 1
+  redis.call('HSET', KEYS[1], 'format', ARGV[5], 'log', ARGV[1], 'link_secret', ARGV[2], 'last', last,
+    'term', '0-0000000000000000', 'beat', 0, 'floor', 0)
+end
+local log, floor = unpack(redis.call('HMGET', KEYS[1], 'log', 'floor'))
+if log == ARGV[1] and tonumber(floor) < tonumber(ARGV[4]) then redis.call('HSET', KEYS[1], 'floor', ARGV[4]) end"
+);
+
+const TAKE: &str = fenced!(
+    "
+local log, beat, floor = unpack(redis.call('HMGET', KEYS[1], 'log', 'beat', 'floor'))
+if log ~= ARGV[2] or beat ~= ARGV[3] or floor ~= ARGV[4] then return redis.error_reply('FENCED head') end
+local lease = redis.call('GET', KEYS[2])
+if lease and lease ~= holder and lease ~= ARGV[7] then return redis.error_reply('FENCED lease') end
+redis.call('HSET', KEYS[1], 'term', ARGV[5], 'instance', ARGV[6], 'holder', ARGV[7], 'address', ARGV[8], 'since', ARGV[9])
+redis.call('SET', KEYS[2], ARGV[7], 'PX', ARGV[10])"
+);
+
+const RENEW: &str = fenced!(
+    "
+local lease = redis.call('GET', KEYS[2])
+if not holder or (lease and lease ~= holder) then return redis.error_reply('FENCED lease') end
+if last ~= ARGV[2] or redis.call('STRLEN', KEYS[3]) ~= tonumber(ARGV[3]) then return redis.error_reply('LENGTH log') end
+redis.call('SET', KEYS[2], holder, 'PX', ARGV[4])
+redis.call('HINCRBY', KEYS[1], 'beat', 1)
+redis.call('HSET', KEYS[1], 'floor', 0)"
+);
+
+const RELEASE: &str = fenced!(
+    "
+if redis.call('GET', KEYS[2]) == holder then redis.call('DEL', KEYS[2]) end
+redis.call('HDEL', KEYS[1], 'instance', 'holder', 'address', 'since')"
+);
+
+const APPEND: &str = fenced!(
+    "
+if last ~= ARGV[2] or redis.call('STRLEN', KEYS[2]) ~= tonumber(ARGV[3]) then return redis.error_reply('LENGTH log') end
+redis.call('APPEND', KEYS[2], ARGV[4])"
+);
+
+/// Checks the length of the segment before: that the new one is empty would not show a loss.
+const BEGIN_SEGMENT: &str = fenced!(
+    "
+if last ~= ARGV[2] or redis.call('STRLEN', KEYS[2]) ~= tonumber(ARGV[3]) then return redis.error_reply('LENGTH log') end
+redis.call('SADD', KEYS[4], 'log:' .. ARGV[5])
+redis.call('SET', KEYS[3], ARGV[4])
+redis.call('HSET', KEYS[1], 'last', ARGV[5])"
+);
+
+const PUT: &str = fenced!(
+    "
+redis.call('SADD', KEYS[3], ARGV[2])
+redis.call('SET', KEYS[2], ARGV[3])"
+);
+
+const PUBLISH: &str = fenced!(
+    "
+if redis.call('STRLEN', KEYS[3]) < tonumber(ARGV[3]) then return redis.error_reply('LENGTH log') end
+for i = 4, #KEYS do
+  if redis.call('EXISTS', KEYS[i]) == 0 then return redis.error_reply('LENGTH snapshot') end
+end
+redis.call('SET', KEYS[2], ARGV[4])
+if tonumber(last) < tonumber(ARGV[2]) then redis.call('HSET', KEYS[1], 'last', ARGV[2]) end"
+);
+
+const REMOVE: &str = fenced!(
+    "
+if (redis.call('GET', KEYS[2]) or '') ~= ARGV[2] then return end
+for i = 4, #KEYS do
+  redis.call('DEL', KEYS[i])
+  redis.call('SREM', KEYS[3], ARGV[i - 1])
+end"
+);
+
+const REGISTER: &str = writing!(
+    "for i = 1, #ARGV, 2 do
+  if ARGV[i + 1] == '' then redis.call('HDEL', KEYS[1], ARGV[i]) else redis.call('HSET', KEYS[1], ARGV[i], ARGV[i + 1]) end
+end
+return redis.call('HGETALL', KEYS[1])"
+);
+
+#[derive(Debug)]
+pub(crate) struct Redis {
+    connection: Connection,
+    address: String,
+    names: Names,
+    /// Counts the failovers that Sentinel reports, and how many there were when this connection was opened.
+    failovers: (Arc<AtomicU64>, u64),
+    /// False once `CONFIG` was refused: each try would show in the server's ACL log.
+    has_config: bool,
+}
+
+impl Redis {
+    pub(crate) fn new(
+        connection: Connection,
+        address: &str,
+        names: Names,
+        failovers: &Arc<AtomicU64>,
+    ) -> Self {
+        Self {
+            connection,
+            address: address.to_owned(),
+            names,
+            failovers: (failovers.clone(), failovers.load(Ordering::Relaxed)),
+            has_config: true,
+        }
+    }
+
+    /// Whether shared-sqs has stored queues here. A server that refuses the question has none to show.
+    pub(crate) fn has_old_keys(&mut self) -> Result<bool, StoreError> {
+        let exists = Command::new("EXISTS").text(format!("{}:queues", self.names.prefix));
+        Ok(self.try_call(exists)?.into_text() == "1")
+    }
+
+    /// Sends a command that the server may refuse.
+    fn try_call(&mut self, command: Command) -> Result<Reply, StoreError> {
+        self.connection
+            .call(command)
+            .map_err(|error| unreachable(&self.address, &error))
+    }
+
+    fn pipeline(&mut self, commands: &[Command]) -> Result<Vec<Reply>, StoreError> {
+        if self.failovers.0.load(Ordering::Relaxed) != self.failovers.1 {
+            return Err(self.problem("is no longer the primary: Sentinel names another"));
+        }
+        let replies = self.connection.pipeline(commands);
+        let replies = replies.map_err(|error| unreachable(&self.address, &error))?;
+        for reply in &replies {
+            if let Reply::Error(text) = reply {
+                return Err(refusal(&self.address, text));
+            }
+        }
+        Ok(replies)
+    }
+
+    fn call(&mut self, command: Command) -> Result<Reply, StoreError> {
+        Ok(self.pipeline(&[command])?.remove(0))
+    }
+
+    /// Begins the call of a script, with the head as its first key.
+    fn script(&self, script: &str, keys: &[String]) -> Command {
+        let command = Command::new("EVAL").bytes(script.as_bytes());
+        command
+            .text(1 + keys.len())
+            .text(self.names.of("head"))
+            .texts(keys)
+    }
+
+    fn segment(&self, number: u32) -> String {
+        self.names.of(Key::Segment(number))
+    }
+
+    fn number(&self, reply: Reply) -> Result<u32, StoreError> {
+        reply
+            .into_text()
+            .parse()
+            .map_err(|_| self.problem("sent an unexpected reply: check that it is Redis or Valkey"))
+    }
+
+    fn problem(&self, text: &str) -> StoreError {
+        StoreError::Unavailable(format!("Redis at {} {text}", self.address))
+    }
+}
+
+impl Store for Redis {
+    fn server(&mut self) -> Result<Server, StoreError> {
+        let info = self.call(Command::new("INFO"))?.into_text();
+        let mut appendfsync = None;
+        if self.has_config {
+            appendfsync = self
+                .try_call(Command::new("CONFIG").texts(["GET", "appendfsync"]))?
+                .into_texts()
+                .pop();
+            self.has_config = appendfsync.is_some();
+        }
+        let local = self
+            .connection
+            .local_address()
+            .map_err(|error| unreachable(&self.address, &error))?;
+        Server::parse(&info, appendfsync.as_deref(), local).map_err(|text| self.problem(&text))
+    }
+
+    fn look(&mut self) -> Result<Option<Head>, StoreError> {
+        let look = self.script(LOOK, &[self.names.lease.clone(), self.names.of("snap")]);
+        let parts = self.call(look.text(self.names.of("log:")))?.into_list();
+        if parts.is_empty() {
+            return Ok(None);
+        }
+        parse_head(parts).map(Some).ok_or_else(|| {
+            let head = self.names.of("head");
+            self.problem(&format!("has {head} in an unknown format: start the version that wrote it, or use another redis.prefix"))
+        })
+    }
+
+    fn demand(&mut self, identity: &Identity, segment: u32, floor: LogIndex) -> Result<(), StoreError> {
+        let demand = self
+            .script(DEMAND, &[self.segment(segment)])
+            .text(format!("{:032x}", identity.log));
+        self.call(
+            demand
+                .bytes(&identity.link_secret)
+                .text(segment)
+                .text(floor.0)
+                .text(FORMAT),
+        )
+        .map(drop)
+    }
+
+    fn take(&mut self, seen: &Head, fence: Fence, holder: &Holder, ttl: Duration) -> Result<(), StoreError> {
+        let take = self
+            .script(TAKE, std::slice::from_ref(&self.names.lease))
+            .text(seen.fence)
+            .text(format!("{:032x}", seen.identity.log))
+            .texts([seen.beat, seen.floor.0])
+            .text(fence)
+            .texts([
+                &format!("{:016x}", holder.instance),
+                &holder.name,
+                &holder.address,
+            ]);
+        self.call(take.text(holder.since_millis).text(ttl.as_millis()))
+            .map(drop)
+    }
+
+    fn renew(&mut self, fence: Fence, end: Place, ttl: Duration) -> Result<(), StoreError> {
+        let renew = self.script(RENEW, &[self.names.lease.clone(), self.segment(end.segment)]);
+        self.call(
+            renew
+                .text(fence)
+                .texts([end.segment, end.offset])
+                .text(ttl.as_millis()),
+        )
+        .map(drop)
+    }
+
+    fn release(&mut self, fence: Fence) -> Result<(), StoreError> {
+        self.call(
+            self.script(RELEASE, std::slice::from_ref(&self.names.lease))
+                .text(fence),
+        )
+        .map(drop)
+    }
+
+    fn append(&mut self, fence: Fence, append: Append<'_>, replicas: u32) -> Result<u32, StoreError> {
+        let Append { end, segment, bytes } = append;
+        let last = self.segment(end.segment);
+        let script = match segment == end.segment && end.offset > 0 {
+            true => self.script(APPEND, &[last]),
+            false => self.script(
+                BEGIN_SEGMENT,
+                &[last, self.segment(segment), self.names.of("keys")],
+            ),
+        };
+        let script = script
+            .text(fence)
+            .texts([end.segment, end.offset])
+            .bytes(bytes)
+            .text(segment);
+        if replicas == 0 {
+            return self.call(script).map(|_| 0);
+        }
+        let waited = self.pipeline(&[script, wait(replicas)])?.remove(1);
+        self.number(waited)
+    }
+
+    fn wait(&mut self, replicas: u32) -> Result<u32, StoreError> {
+        if replicas == 0 {
+            return Ok(0);
+        }
+        let waited = self.call(wait(replicas))?;
+        self.number(waited)
+    }
+
+    fn read(&mut self, key: Key, ranges: &[Range<u32>]) -> Result<Vec<Vec<u8>>, StoreError> {
+        let name = self.names.of(key);
+        let read = |range: &Range<u32>| {
+            let bounds = if range.is_empty() {
+                [1, 0]
+            } else {
+                [range.start, range.end - 1]
+            };
+            Command::new("GETRANGE").text(&name).texts(bounds)
+        };
+        let replies = self.pipeline(&Vec::from_iter(ranges.iter().map(read)))?;
+        Ok(replies.into_iter().map(Reply::into_bytes).collect())
+    }
+
+    fn lengths(&mut self, keys: &[Key]) -> Result<Vec<u32>, StoreError> {
+        let commands = Vec::from_iter(
+            keys.iter()
+                .map(|key| Command::new("STRLEN").text(self.names.of(key))),
+        );
+        self.pipeline(&commands)?
+            .into_iter()
+            .map(|reply| self.number(reply))
+            .collect()
+    }
+
+    fn put(&mut self, fence: Fence, key: Key, bytes: &[u8]) -> Result<(), StoreError> {
+        let put = self.script(PUT, &[self.names.of(key), self.names.of("keys")]);
+        self.call(put.text(fence).text(key).bytes(bytes)).map(drop)
+    }
+
+    fn publish(
+        &mut self,
+        fence: Fence,
+        manifest: &[u8],
+        pieces: &[Key],
+        needs: Place,
+    ) -> Result<(), StoreError> {
+        let mut keys = vec![self.names.of("snap"), self.segment(needs.segment)];
+        keys.extend(pieces.iter().map(|piece| self.names.of(piece)));
+        let publish = self.script(PUBLISH, &keys).text(fence);
+        self.call(publish.texts([needs.segment, needs.offset]).bytes(manifest))
+            .map(drop)
+    }
+
+    fn keys(&mut self) -> Result<Vec<Key>, StoreError> {
+        let names = self
+            .call(Command::new("SMEMBERS").text(self.names.of("keys")))?
+            .into_texts();
+        Ok(names.iter().filter_map(|name| Key::parse(name)).collect())
+    }
+
+    fn remove(&mut self, fence: Fence, manifest: &[u8], keys: &[Key]) -> Result<(), StoreError> {
+        let mut names = vec![self.names.of("snap"), self.names.of("keys")];
+        names.extend(keys.iter().map(|key| self.names.of(key)));
+        self.call(
+            self.script(REMOVE, &names)
+                .text(fence)
+                .bytes(manifest)
+                .texts(keys),
+        )
+        .map(drop)
+    }
+
+    fn register(&mut self, lines: &[(u64, String)]) -> Result<Vec<(u64, String)>, StoreError> {
+        let register = Command::new("EVAL")
+            .text(REGISTER)
+            .text(1)
+            .text(self.names.of("instances"));
+        let fields = lines
+            .iter()
+            .flat_map(|(id, line)| [format!("{id:016x}"), line.clone()]);
+        let all = self.call(register.texts(fields))?.into_texts();
+        let line = |pair: &[String]| Some((u64::from_str_radix(&pair[0], 16).ok()?, pair[1].clone()));
+        Ok(all.chunks_exact(2).filter_map(line).collect())
+    }
+}
+
+fn wait(replicas: u32) -> Command {
+    Command::new("WAIT").texts([replicas, WAIT_MILLIS])
+}
+
+fn parse_head(parts: Vec<Reply>) -> Option<Head> {
+    let [fields, secret, lease, manifest, length, trailer]: [Reply; 6] = parts.try_into().ok()?;
+    let fields: [String; 10] = fields.into_texts().try_into().ok()?;
+    let [
+        format,
+        log,
+        fence,
+        instance,
+        name,
+        address,
+        since,
+        beat,
+        floor,
+        last,
+    ] = fields;
+    let (term, nonce) = fence.split_once('-').filter(|_| format == FORMAT)?;
+    let holder = match name.is_empty() {
+        true => None,
+        false => Some(Holder {
+            instance: u64::from_str_radix(&instance, 16).ok()?,
+            name,
+            address,
+            since_millis: since.parse().ok()?,
+        }),
+    };
+    let place = Place {
+        segment: last.parse().ok()?,
+        offset: length.into_text().parse().ok()?,
+    };
+    Some(Head {
+        identity: Identity {
+            log: u128::from_str_radix(&log, 16).ok()?,
+            link_secret: secret.into_bytes().into(),
+        },
+        fence: Fence {
+            term: Term(term.parse().ok()?),
+            nonce: u64::from_str_radix(nonce, 16).ok()?,
+        },
+        holder,
+        lease: Some(lease.into_text()).filter(|lease| !lease.is_empty()),
+        beat: beat.parse().ok()?,
+        floor: LogIndex(floor.parse().ok()?),
+        end: End::of(place, &trailer.into_bytes()),
+        manifest: manifest.into_bytes(),
+    })
+}
+
+/// Explains a failure of the connection.
+pub(crate) fn unreachable(address: &str, error: &io::Error) -> StoreError {
+    let cause = match matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) {
+        true => "it does not answer in time".to_owned(),
+        false => error.to_string(),
+    };
+    let hint = match cause.to_lowercase().contains("certificate") {
+        true => "check redis.tls_ca, redis.tls_cert and the host name in redis.url",
+        false => "check that it runs, and that redis.url is right (rediss:// for TLS)",
+    };
+    StoreError::Unavailable(format!("cannot reach Redis at {address}: {cause}; {hint}"))
+}
+
+/// Explains an error that the server sent.
+pub(crate) fn refusal(address: &str, text: &str) -> StoreError {
+    const RIGHTS: &str = "give its user the ACL in docs/operations/redis.md";
+    const PASSWORD: &str = "check the user and password in redis.url, or redis.password";
+    // An unknown command is repeated with its arguments, which can be a password or a message.
+    let text = text.split(", with args").next().unwrap_or(text);
+    let text = text
+        .split(" script: ")
+        .next()
+        .filter(|_| text.contains("@user_script"))
+        .unwrap_or(text);
+    let hint = match text.split(' ').next().unwrap_or_default() {
+        "FENCED" => return StoreError::Fenced,
+        "LENGTH" => return StoreError::Length,
+        "NOAUTH" | "WRONGPASS" => PASSWORD,
+        "NOPERM" => RIGHTS,
+        "READONLY" | "MASTERDOWN" => {
+            "it is a read-only replica; point redis.url at the primary, or at Sentinel"
+        }
+        "LOADING" => "wait until it has loaded its data",
+        "BUSY" => "wait for the script to end, or end it with SCRIPT KILL",
+        "MOVED" | "ASK" | "TRYAGAIN" => "wait until the hash slot has moved",
+        "CLUSTERDOWN" => "check the Redis Cluster with CLUSTER INFO",
+        "NOREPLICAS" => "start a replica, or lower min-replicas-to-write",
+        "MISCONF" => "check its disk",
+        "WRONGTYPE" => "another program uses the same keys; choose another redis.prefix",
+        _ if text.contains("AUTH") => PASSWORD,
+        _ if text.contains("ACL") || text.contains("The user executing") => RIGHTS,
+        _ => "check its log, and redis.url",
+    };
+    StoreError::Unavailable(format!("Redis at {address} answers \"{text}\": {hint}"))
+}

@@ -1,0 +1,214 @@
+//! A blocking connection that speaks RESP2. `docs/decisions/0010` says why it is not a library's.
+
+use std::fmt::{Debug, Display};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::net::{IpAddr, TcpStream, ToSocketAddrs};
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio_rustls::rustls::{ClientConfig, ClientConnection, StreamOwned};
+
+/// Bounds of a reply, far above what is ever asked for.
+const LINE_BYTES_MAX: u64 = 64 << 10;
+const LENGTH_MAX: usize = 64 << 20;
+const DEPTH_MAX: usize = 4;
+
+trait Stream: Read + Write + Send + Debug {}
+
+impl<S: Read + Write + Send + Debug> Stream for S {}
+
+#[derive(Debug)]
+pub(crate) struct Connection {
+    stream: BufReader<Box<dyn Stream>>,
+    socket: TcpStream,
+}
+
+impl Connection {
+    /// Connects to `host:port`. The timeout also applies to each read and write.
+    pub(crate) fn open(
+        address: &str,
+        tls: Option<&Arc<ClientConfig>>,
+        timeout: Duration,
+    ) -> io::Result<Self> {
+        let mut opened = Err(io::Error::other("the name has no address"));
+        for address in address.to_socket_addrs()? {
+            opened = opened.or_else(|_| TcpStream::connect_timeout(&address, timeout));
+        }
+        let socket = opened?;
+        socket.set_nodelay(true)?;
+        let stream: Box<dyn Stream> = match tls {
+            None => Box::new(socket.try_clone()?),
+            Some(config) => {
+                let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+                let name = certificates::name_of(host).map_err(io::Error::other)?;
+                let session = ClientConnection::new(config.clone(), name).map_err(io::Error::other)?;
+                Box::new(StreamOwned::new(session, socket.try_clone()?))
+            }
+        };
+        let connection = Self {
+            stream: BufReader::new(stream),
+            socket,
+        };
+        connection.set_timeout(timeout)?;
+        Ok(connection)
+    }
+
+    pub(crate) fn set_timeout(&self, timeout: Duration) -> io::Result<()> {
+        self.socket.set_read_timeout(Some(timeout))?;
+        self.socket.set_write_timeout(Some(timeout))
+    }
+
+    pub(crate) fn local_address(&self) -> io::Result<IpAddr> {
+        Ok(self.socket.local_addr()?.ip())
+    }
+
+    /// Sends commands in one round trip, and returns a reply for each.
+    pub(crate) fn pipeline(&mut self, commands: &[Command]) -> io::Result<Vec<Reply>> {
+        let mut bytes = Vec::new();
+        for command in commands {
+            write!(bytes, "*{}\r\n", command.count)?;
+            bytes.extend_from_slice(&command.arguments);
+        }
+        self.stream.get_mut().write_all(&bytes)?;
+        self.stream.get_mut().flush()?;
+        commands
+            .iter()
+            .map(|_| Reply::read(&mut self.stream, 0))
+            .collect()
+    }
+
+    pub(crate) fn call(&mut self, command: Command) -> io::Result<Reply> {
+        Ok(self.pipeline(&[command])?.remove(0))
+    }
+}
+
+/// A command with its arguments. It may hold a password, so it has no `Debug`.
+pub(crate) struct Command {
+    count: usize,
+    arguments: Vec<u8>,
+}
+
+impl Command {
+    pub(crate) fn new(name: &str) -> Self {
+        Self {
+            count: 0,
+            arguments: Vec::new(),
+        }
+        .bytes(name.as_bytes())
+    }
+
+    pub(crate) fn bytes(mut self, argument: &[u8]) -> Self {
+        self.count += 1;
+        for part in [
+            b"$",
+            argument.len().to_string().as_bytes(),
+            b"\r\n",
+            argument,
+            b"\r\n",
+        ] {
+            self.arguments.extend_from_slice(part);
+        }
+        self
+    }
+
+    pub(crate) fn text(self, argument: impl Display) -> Self {
+        self.bytes(argument.to_string().as_bytes())
+    }
+
+    pub(crate) fn texts(self, arguments: impl IntoIterator<Item = impl Display>) -> Self {
+        arguments.into_iter().fold(self, Self::text)
+    }
+}
+
+/// A reply. Numbers are kept as their text, and nil is empty.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum Reply {
+    Bytes(Vec<u8>),
+    List(Vec<Self>),
+    Error(String),
+}
+
+impl Reply {
+    fn read(from: &mut impl BufRead, depth: usize) -> io::Result<Self> {
+        let invalid = || {
+            io::Error::new(
+                io::ErrorKind::InvalidData,
+                "the reply is not in the Redis protocol",
+            )
+        };
+        let mut line = Vec::new();
+        if from.take(LINE_BYTES_MAX).read_until(b'\n', &mut line)? == 0 {
+            return Err(io::Error::new(
+                io::ErrorKind::UnexpectedEof,
+                "the connection was closed",
+            ));
+        }
+        let (kind, rest) = line
+            .strip_suffix(b"\r\n")
+            .and_then(<[u8]>::split_first)
+            .ok_or_else(invalid)?;
+        let text = String::from_utf8_lossy(rest);
+        let length = || {
+            text.parse()
+                .ok()
+                .filter(|length| *length <= LENGTH_MAX)
+                .ok_or_else(invalid)
+        };
+        match kind {
+            b'+' | b':' => Ok(Self::Bytes(rest.to_vec())),
+            b'-' => Ok(Self::Error(text.to_string())),
+            b'$' | b'*' if rest == b"-1" => Ok(Self::Bytes(Vec::new())),
+            b'$' => {
+                let mut bytes = vec![0; length()?];
+                from.read_exact(&mut bytes)?;
+                from.read_exact(&mut [0; 2])?;
+                Ok(Self::Bytes(bytes))
+            }
+            b'*' if depth < DEPTH_MAX => {
+                let items = (0..length()?).map(|_| Self::read(from, depth + 1));
+                items.collect::<io::Result<_>>().map(Self::List)
+            }
+            _ => Err(invalid()),
+        }
+    }
+
+    pub(crate) fn into_bytes(self) -> Vec<u8> {
+        match self {
+            Self::Bytes(bytes) => bytes,
+            Self::List(_) | Self::Error(_) => Vec::new(),
+        }
+    }
+
+    pub(crate) fn into_text(self) -> String {
+        String::from_utf8_lossy(&self.into_bytes()).into_owned()
+    }
+
+    pub(crate) fn into_list(self) -> Vec<Self> {
+        match self {
+            Self::List(items) => items,
+            Self::Bytes(_) | Self::Error(_) => Vec::new(),
+        }
+    }
+
+    pub(crate) fn into_texts(self) -> Vec<String> {
+        self.into_list().into_iter().map(Self::into_text).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reply_is_read_whole_or_not_at_all() {
+        let read = |text: &str| Reply::read(&mut text.as_bytes(), 0);
+        let whole = "*4\r\n:-7\r\n$-1\r\n+OK\r\n$3\r\na\r\n\r\n";
+        assert_eq!(read(whole).unwrap().into_texts(), ["-7", "", "OK", "a\r\n"]);
+        assert_eq!(read("-FENCED\r\n").unwrap(), Reply::Error("FENCED".to_owned()));
+        let deep = "*1\r\n".repeat(100_000);
+        let cuts = (0..whole.len()).map(|cut| &whole[..cut]);
+        for bad in cuts.chain(["HTTP/1.1 400\r\n", "$99999999999\r\n", "*-2\r\n", "\r\n", &deep]) {
+            assert!(read(bad).is_err(), "{bad:?}");
+        }
+    }
+}

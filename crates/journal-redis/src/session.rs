@@ -1,0 +1,778 @@
+//! One instance's part in a log: it follows, takes over when the owner is gone, repairs what Redis forgot, and leads.
+//!
+//! The session moves in steps, and has no thread or timer of its own. A lost connection ends a term: the owner begins a new one, after
+//! which nothing of the old connection can arrive, and then sees in the log what became of its writes.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use journal::Place;
+use tracing::{error, info, warn};
+use types::{LogIndex, Term};
+
+use crate::garbage::Garbage;
+use crate::key::Key;
+use crate::manifest::Manifest;
+use crate::marker::Marker;
+use crate::options::Replicas;
+use crate::reader::{Loaded, read_next};
+use crate::record::{Cursor, End, TRAILER_BYTES};
+use crate::registry::{Registration, Registry};
+use crate::segment::away;
+use crate::shared::{Candidacy, Handover, Lease, Problem, Shared};
+use crate::snapshot::{Upload, read_whole};
+use crate::store::{Fence, Head, Holder, Identity, Store, StoreError};
+use crate::tail::Stored;
+use crate::writer::{Writer, too_few};
+
+/// How often a follower looks at the log, and a lost connection is tried again.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// How often the server is inspected, the registration renewed and garbage collected.
+const INSPECT_EVERY: Duration = Duration::from_secs(1);
+/// Bytes of entries that may wait for the owner's thread.
+const EVENT_BYTES_MAX: usize = 16 << 20;
+/// An accepted loss skips so many segments, so that the log goes on beyond where any instance has been.
+const SEGMENTS_SKIPPED: u32 = 1_000;
+/// What an operator can do about a loss.
+const AFTER_LOSS: &str =
+    "Bring the data of Redis back, or run `holdfast redis accept-loss` to go on with what is left";
+
+/// Reads a whole segment from Redis; nothing if it is gone.
+pub type ReadSegment<'a> = &'a mut dyn FnMut(u32) -> io::Result<Vec<u8>>;
+
+/// The state to go on with after a loss.
+#[derive(Debug)]
+pub struct Salvaged {
+    /// Its last entry.
+    pub index: LogIndex,
+    /// The segments in Redis that it still needs.
+    pub segments: Vec<u32>,
+    /// Its snapshot.
+    pub snapshot: Vec<u8>,
+}
+
+/// Why a loss was not accepted.
+#[derive(Debug, thiserror::Error)]
+pub enum AcceptError {
+    /// There is none.
+    #[error("this instance reports no loss, so there is nothing to accept")]
+    NothingLost,
+    /// Another instance would save more.
+    #[error("the instance {0} has more of the log in memory: accept the loss there, or stop it first")]
+    Elsewhere(String),
+    /// Redis cannot be read, and this instance has never read it.
+    #[error(
+        "this instance has no state in memory: accept the loss on one that was running, or restore Redis from a backup"
+    )]
+    NoState,
+    /// Redis failed.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    /// The state could not be written.
+    #[error(transparent)]
+    Salvage(#[from] io::Error),
+}
+
+/// Why a step did not get through.
+#[derive(Debug)]
+enum Stop {
+    Store(StoreError),
+    /// No term may begin.
+    Blocked(String),
+    /// Redis lacks what this instance cannot write again. Another instance may still do so.
+    Lost(String),
+}
+
+impl From<StoreError> for Stop {
+    fn from(error: StoreError) -> Self {
+        Self::Store(error)
+    }
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Role {
+    Follower,
+    /// It owned the log last, as far as it knows, so it takes over without waiting.
+    Claimant,
+    Owner {
+        fence: Fence,
+        renewed: Duration,
+    },
+}
+
+#[derive(Debug)]
+pub(crate) struct Session {
+    shared: Arc<Shared>,
+    store: Option<Box<dyn Store>>,
+    role: Role,
+    writer: Writer,
+    garbage: Garbage,
+    registry: Registry,
+    /// The log that this instance has joined, and how it registers there.
+    member: Option<(Identity, Registration)>,
+    /// The highest term that it has seen.
+    term: Term,
+    /// When the server was last inspected, and how long the log was.
+    inspected: Option<(Duration, u64)>,
+    /// The owner's last sign of life, and since when it has been the same.
+    beat: ((Fence, u64), Duration),
+    /// When Redis was last reached anew, or found to lack entries. The last owner has the most, so others let it go first.
+    disturbed: Duration,
+    /// The beat at which this instance raised the floor.
+    demanded: Option<u64>,
+    lost_since: Option<Duration>,
+}
+
+impl Session {
+    pub(crate) fn new(shared: Arc<Shared>) -> Self {
+        Self {
+            writer: Writer::new(shared.clone()),
+            shared,
+            store: None,
+            role: Role::Follower,
+            garbage: Garbage::default(),
+            registry: Registry::default(),
+            member: None,
+            term: Term(0),
+            inspected: None,
+            beat: Default::default(),
+            disturbed: Duration::ZERO,
+            demanded: None,
+            lost_since: None,
+        }
+    }
+
+    /// Does what is due, and returns how long to pause unless something is proposed.
+    pub(crate) fn step(&mut self) -> Duration {
+        let stepped = self.connect().map_err(Stop::Store).and_then(|mut store| {
+            let stepped = self
+                .inspect(&mut *store)
+                .map_err(Stop::Store)
+                .and_then(|()| match self.role {
+                    Role::Owner { fence, renewed } => self.lead(&mut *store, fence, renewed),
+                    Role::Follower | Role::Claimant => self.follow(&mut *store),
+                });
+            self.store = Some(store);
+            stepped
+        });
+        let pause = match stepped {
+            Ok(pause) => {
+                self.lost_since = None;
+                self.report(None);
+                pause
+            }
+            Err(stop) => self.stopped(stop),
+        };
+        self.shared.wake();
+        pause
+    }
+
+    fn connect(&mut self) -> Result<Box<dyn Store>, StoreError> {
+        if let Some(store) = self.store.take() {
+            return Ok(store);
+        }
+        let store = self.shared.options.connect.connect()?;
+        self.shared.close_readers();
+        (self.inspected, self.demanded, self.disturbed) = (None, None, self.shared.now());
+        Ok(store)
+    }
+
+    fn stopped(&mut self, stop: Stop) -> Duration {
+        let mut pause = LOOK_EVERY;
+        if let Role::Owner { .. } = self.role {
+            (self.role, pause) = (Role::Claimant, Duration::ZERO);
+        }
+        let (now, lost_since) = (self.shared.now(), self.lost_since.take());
+        match stop {
+            Stop::Store(StoreError::Unavailable(text)) => {
+                self.store = None;
+                self.report(Some(Problem::Waiting(text)));
+                // The lease runs on, and clients see only a delay if Redis is back in time.
+                return pause;
+            }
+            Stop::Store(StoreError::Fenced | StoreError::Length) => {}
+            Stop::Blocked(text) => self.report(Some(Problem::Waiting(text))),
+            Stop::Lost(text) => {
+                let since = *self.lost_since.insert(lost_since.unwrap_or(now));
+                if now - since >= 2 * self.shared.options.ttl {
+                    self.report(Some(Problem::Lost(text)));
+                    pause = INSPECT_EVERY;
+                } else {
+                    let text =
+                        "Redis lacks a part of the log: waiting for another instance to write it again";
+                    self.report(Some(Problem::Waiting(text.to_owned())));
+                }
+            }
+        }
+        self.shared.lock().lease = None;
+        pause
+    }
+
+    /// Shows a problem in the status, and logs it once.
+    fn report(&self, problem: Option<Problem>) {
+        if std::mem::replace(&mut self.shared.lock().status.problem, problem.clone()) == problem {
+            return;
+        }
+        match problem {
+            None => info!("the log in Redis is available again"),
+            Some(Problem::Waiting(reason)) => warn!(reason, "the log in Redis is not available"),
+            Some(Problem::Lost(reason)) => error!(
+                reason,
+                "Redis has lost acknowledged entries: this instance has stopped serving"
+            ),
+        }
+    }
+
+    fn inspect(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        let (now, state) = (self.shared.now(), self.shared.lock());
+        let (bytes, segment_bytes) = (state.tail.cursor().bytes, self.shared.segment_bytes(&state));
+        drop(state);
+        let is_recent =
+            |(at, then): (Duration, u64)| now < at + INSPECT_EVERY && bytes < then + u64::from(segment_bytes);
+        if self.inspected.is_some_and(is_recent) {
+            return Ok(());
+        }
+        if let Role::Owner { fence, .. } = self.role {
+            self.garbage.collect(store, &self.shared, fence)?;
+        }
+        let server = store.server()?;
+        self.writer.adapt(&server);
+        self.shared.lock().status.server = Some(server);
+        self.inspected = Some((now, bytes));
+        self.register(store)
+    }
+
+    fn register(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        if let Some((_, own)) = &self.member {
+            let times = (self.shared.now(), self.shared.options.machine.wall_millis());
+            self.shared
+                .options
+                .peers
+                .registered(self.registry.refresh(store, own, times)?);
+        }
+        Ok(())
+    }
+
+    /// Refuses a server that cannot keep what an owner would promise.
+    fn check_server(&self) -> Result<(), Stop> {
+        let state = self.shared.lock();
+        let Some(server) = &state.status.server else {
+            return Ok(());
+        };
+        match (&server.eviction, self.shared.options.replicas) {
+            (Some(policy), _) => Err(Stop::Blocked(format!(
+                "Redis has maxmemory-policy {policy}, which can evict messages: set it to noeviction or to a volatile policy"
+            ))),
+            (None, Replicas::Exactly(count)) if server.replicas < count => {
+                Err(Stop::Blocked(too_few(server.replicas, count)))
+            }
+            (None, Replicas::Exactly(_) | Replicas::Auto) => Ok(()),
+        }
+    }
+
+    fn lead(&mut self, store: &mut dyn Store, fence: Fence, renewed: Duration) -> Result<Duration, Stop> {
+        self.check_server()?;
+        let due = renewed + self.shared.options.interval;
+        if self.shared.now() >= due {
+            self.renew(store, fence)?;
+        }
+        // Read first: after that nothing more is proposed.
+        let hands_over = self.shared.lock().handover == Handover::Agreed;
+        if self.writer.flush(store, fence)? {
+            return Ok(Duration::ZERO);
+        }
+        if hands_over {
+            self.release(store, fence)?;
+            return Ok(Duration::ZERO);
+        }
+        Ok(due.saturating_sub(self.shared.now()).min(INSPECT_EVERY))
+    }
+
+    fn renew(&mut self, store: &mut dyn Store, fence: Fence) -> Result<(), StoreError> {
+        let (sent, ttl) = (self.shared.now(), self.shared.options.ttl);
+        let end = self.shared.lock().tail.cursor().end;
+        store.renew(fence, end.place, ttl)?;
+        self.role = Role::Owner { fence, renewed: sent };
+        let mut state = self.shared.lock();
+        // The clocks of other machines may run a tenth faster.
+        state.lease = Some(Lease {
+            fence,
+            until: sent + ttl * 9 / 10,
+        });
+        state.heard = Some(sent);
+        Ok(())
+    }
+
+    fn release(&mut self, store: &mut dyn Store, fence: Fence) -> Result<(), StoreError> {
+        self.shared.lock().lease = None;
+        store.release(fence)?;
+        self.step_down();
+        info!(term = fence.term.0, "released the lease");
+        self.shared.options.peers.announce();
+        Ok(())
+    }
+
+    fn step_down(&mut self) {
+        self.role = Role::Follower;
+        let mut state = self.shared.lock();
+        state.abandon();
+        state.handover = Handover::None;
+    }
+
+    /// Writes what is pending, releases the lease and leaves the registry.
+    pub(crate) fn end(&mut self) -> Result<(), StoreError> {
+        let Some(mut store) = self.store.take() else {
+            return Ok(());
+        };
+        if let Role::Owner { fence, .. } = self.role {
+            while self.writer.flush(&mut *store, fence)? {}
+            self.release(&mut *store, fence)?;
+        }
+        store.register(&[(self.shared.instance, String::new())]).map(drop)
+    }
+
+    fn follow(&mut self, store: &mut dyn Store) -> Result<Duration, Stop> {
+        let Some(mut head) = self.look(store)? else {
+            return self.create(store);
+        };
+        // A claimant reads after it has taken over: only then have the replicas confirmed its pending records.
+        let is_follower = matches!(self.role, Role::Follower);
+        let stored = match is_follower {
+            true => self.catch_up(store, &head, EVENT_BYTES_MAX)?,
+            false => self.compare(&head),
+        };
+        if is_follower && stored == Stored::Longer {
+            return Ok(LOOK_EVERY / 10);
+        }
+        let (is_short, is_overruled) = self.demand(store, &mut head, stored)?;
+        if is_overruled && stored != Stored::Shorter {
+            self.load(store, &head)?;
+            self.adopt(&head);
+            return Ok(Duration::ZERO);
+        }
+        let has = self.shared.lock().tip().end.index.max(head.end.index);
+        if stored == Stored::BeyondRepair || has < head.floor {
+            let (stored, known) = (head.end.index, head.floor);
+            return Err(Stop::Lost(format!(
+                "Redis has the log up to entry {stored}, but entry {known} was acknowledged. {AFTER_LOSS}"
+            )));
+        }
+        self.check_server()?;
+        // An owner that still has a whole state to apply would hold the lease without serving.
+        let is_loading = self.shared.lock().loaded.is_some();
+        if self.may_take_over(&head, is_short, is_overruled)? && !is_loading {
+            self.check_peers(store, has)?;
+            self.take_over(store, &head)?;
+            return Ok(Duration::ZERO);
+        }
+        Ok(LOOK_EVERY)
+    }
+
+    /// Reads the head, and takes note of who owns the log.
+    fn look(&mut self, store: &mut dyn Store) -> Result<Option<Head>, Stop> {
+        let sent = self.shared.now();
+        let Some(head) = store.look()? else {
+            return Ok(None);
+        };
+        if let Some(known) = self.marker().filter(|known| known.log != head.identity.log) {
+            return Err(Stop::Lost(format!(
+                "Redis has the log {:032x}, but this instance knows the log {:032x}, up to entry {}. Check redis.url and \
+                 redis.prefix, or run `holdfast redis accept-loss` to forget that and join the log in Redis",
+                head.identity.log, known.log, known.index
+            )));
+        }
+        self.join(store, &head)?;
+        let is_own = head
+            .holder
+            .as_ref()
+            .is_some_and(|holder| holder.instance == self.shared.instance);
+        if is_own && head.fence.term >= self.term {
+            self.role = Role::Claimant;
+        } else if head.fence.term >= self.term {
+            self.step_down();
+        }
+        self.term = self.term.max(head.fence.term);
+        if self.beat.0 != (head.fence, head.beat) {
+            self.beat = ((head.fence, head.beat), self.shared.now());
+        }
+        let mut state = self.shared.lock();
+        state.heard = Some(sent);
+        (state.status.term, state.status.holder) = (head.fence.term, head.holder.clone());
+        state.status.lag_entries = head.end.index.0.saturating_sub(state.tail.cursor().end.index.0);
+        state.manifest = Manifest::decode(&head.manifest).unwrap_or(Manifest::NONE);
+        Ok(Some(head))
+    }
+
+    fn join(&mut self, store: &mut dyn Store, head: &Head) -> Result<(), Stop> {
+        if self
+            .member
+            .as_ref()
+            .is_some_and(|(joined, _)| *joined == head.identity)
+        {
+            return Ok(());
+        }
+        let options = &self.shared.options;
+        let address = options
+            .peers
+            .listen(&head.identity, store.server()?.local_address)
+            .map_err(Stop::Blocked)?;
+        let own = Registration {
+            instance: self.shared.instance,
+            name: options.name.clone(),
+            address,
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            level: options.level,
+        };
+        self.member = Some((head.identity.clone(), own));
+        Ok(self.register(store)?)
+    }
+
+    fn marker(&self) -> Option<Marker> {
+        self.shared.lock().marker()
+    }
+
+    /// Forgets what was noted before a restart: this log counts as it is.
+    fn adopt(&self, head: &Head) {
+        self.shared.lock().status.marker = Some(Marker {
+            log: head.identity.log,
+            index: LogIndex(0),
+        });
+    }
+
+    /// Makes a head where there is none: that of the log that was there, or of a new one.
+    fn create(&mut self, store: &mut dyn Store) -> Result<Duration, Stop> {
+        let (known, machine) = (self.marker(), &self.shared.options.machine);
+        if known.is_none() {
+            // If Redis was just emptied, the running instances come first.
+            if self.shared.now() < self.disturbed + self.shared.options.ttl / 5 {
+                return Ok(LOOK_EVERY);
+            }
+            if !store.keys()?.is_empty() && store.look()?.is_none() {
+                let text = "Redis has parts of a log without its key head: restore Redis from a backup, or use another redis.prefix";
+                return Err(Stop::Lost(text.to_owned()));
+            }
+        }
+        let fresh = || Identity {
+            log: known.map_or_else(
+                || u128::from(machine.random()) << 64 | u128::from(machine.random() | 1),
+                |known| known.log,
+            ),
+            link_secret: Vec::from_iter((0..4).flat_map(|_| machine.random().to_le_bytes())).into(),
+        };
+        let identity = self
+            .member
+            .as_ref()
+            .map_or_else(fresh, |(identity, _)| identity.clone());
+        let segment = self.shared.lock().tail.cursor().end.place.segment;
+        store.demand(&identity, segment, known.map_or(LogIndex(0), |known| known.index))?;
+        self.demanded = None;
+        Ok(Duration::ZERO)
+    }
+
+    fn compare(&self, head: &Head) -> Stored {
+        let state = self.shared.lock();
+        match state.tail.compare(head.end) {
+            // A former primary is back with a history that ended terms ago. It must not replace the newer one.
+            Stored::Diverged | Stored::Longer
+                if head.holder.is_some() && head.fence.term < state.tail.cursor().term =>
+            {
+                Stored::BeyondRepair
+            }
+            // The newest segment was deleted or cut: no other owner has written.
+            Stored::Diverged if head.end.place.offset == 0 => Stored::BeyondRepair,
+            stored @ (Stored::Same
+            | Stored::Longer
+            | Stored::Shorter
+            | Stored::BeyondRepair
+            | Stored::Diverged) => stored,
+        }
+    }
+
+    /// Reads what Redis has beyond this instance, until so many bytes wait for the owner's thread.
+    fn catch_up(&mut self, store: &mut dyn Store, head: &Head, bytes_max: usize) -> Result<Stored, Stop> {
+        loop {
+            let stored = self.compare(head);
+            let state = self.shared.lock();
+            let (at, must_load, is_full) = (
+                state.tail.cursor(),
+                state.must_load,
+                state.event_bytes >= bytes_max,
+            );
+            drop(state);
+            match stored {
+                Stored::Same | Stored::Longer if must_load => self.load(store, head)?,
+                Stored::Diverged => self.load(store, head)?,
+                Stored::Longer if !is_full => match read_next(store, at, head.end.place)? {
+                    Some(records) => {
+                        let mut state = self.shared.lock();
+                        records.into_iter().for_each(|record| state.commit(record));
+                    }
+                    None => self.load(store, head)?,
+                },
+                Stored::Same | Stored::Longer | Stored::Shorter | Stored::BeyondRepair => return Ok(stored),
+            }
+        }
+    }
+
+    /// Replaces the state of this instance with the snapshot and log in Redis.
+    fn load(&mut self, store: &mut dyn Store, head: &Head) -> Result<(), Stop> {
+        let damaged = |part| Stop::Lost(format!("{part} is missing or damaged in Redis. {AFTER_LOSS}"));
+        let loaded = Loaded::fetch(store, head)?.map_err(damaged)?;
+        let mut state = self.shared.lock();
+        let own = state.tail.cursor().end.index;
+        let is_common =
+            |cursor: &Cursor| matches!(state.tail.compare(cursor.end), Stored::Same | Stored::Shorter);
+        let cursors = [loaded.manifest.cursor]
+            .into_iter()
+            .chain(loaded.records.iter().map(|record| record.after));
+        let dropped = cursors
+            .take_while(is_common)
+            .last()
+            .map(|common| own.0 - common.end.index.0);
+        state.replace(loaded, self.shared.options.tail_bytes);
+        state.status.marker.get_or_insert(Marker {
+            log: head.identity.log,
+            index: LogIndex(0),
+        });
+        drop(state);
+        match dropped {
+            Some(entries @ 1..) => error!(
+                entries,
+                "Redis lost entries, and another owner went on without them: they are dropped"
+            ),
+            Some(0) | None => info!(
+                had = own.0,
+                last_index = head.end.index.0,
+                "read the snapshot and the log from Redis"
+            ),
+        }
+        Ok(())
+    }
+
+    /// Raises the floor if Redis lacks entries that this instance has seen, so that nobody takes over without them. Returns whether it
+    /// does, and whether an owner has since gone on regardless.
+    fn demand(
+        &mut self,
+        store: &mut dyn Store,
+        head: &mut Head,
+        stored: Stored,
+    ) -> Result<(bool, bool), StoreError> {
+        let known = self.marker().map_or(LogIndex(0), |known| known.index);
+        if !matches!(stored, Stored::Shorter | Stored::BeyondRepair) && head.end.index >= known {
+            self.demanded = None;
+            return Ok((false, false));
+        }
+        match self.demanded {
+            Some(beat) if head.floor.0 == 0 && head.beat > beat => {
+                self.demanded = None;
+                return Ok((true, true));
+            }
+            Some(_) => {}
+            None => self.disturbed = self.shared.now(),
+        }
+        self.demanded = Some(head.beat);
+        if head.floor < known {
+            store.demand(&head.identity, head.end.place.segment, known)?;
+            head.floor = known;
+        }
+        Ok((true, false))
+    }
+
+    fn may_take_over(&self, head: &Head, is_short: bool, is_overruled: bool) -> Result<bool, Stop> {
+        let (now, options) = (self.shared.now(), &self.shared.options);
+        let holder = head.holder.as_ref().map(|holder| &holder.name);
+        if let Some(lease) = head
+            .lease
+            .as_ref()
+            .filter(|lease| Some(*lease) != holder && **lease != options.name)
+        {
+            return Err(Stop::Blocked(format!(
+                "the lease is held by {lease}, which is not an instance of this log: stop it, or use another redis.prefix"
+            )));
+        }
+        // The lease alone is not enough: it outlives its owner if the clock of Redis is set back.
+        let silence = now - self.beat.1;
+        let is_vacant = head.lease.is_none() || silence >= options.ttl;
+        let is_released = holder.is_none() && !is_short;
+        let is_calm = is_released || now >= self.disturbed + options.ttl;
+        Ok(match self.shared.lock().candidacy {
+            Candidacy::Never => false,
+            Candidacy::AtOnce | Candidacy::IfNobodyElse
+                if is_overruled || matches!(self.role, Role::Claimant) =>
+            {
+                true
+            }
+            Candidacy::AtOnce => is_vacant && is_calm,
+            Candidacy::IfNobodyElse => is_calm && silence >= 2 * options.ttl,
+        })
+    }
+
+    /// Leaves the log to an instance that has entries which neither Redis nor this one has.
+    fn check_peers(&self, store: &mut dyn Store, has: LogIndex) -> Result<(), Stop> {
+        let Some((index, name)) = self
+            .shared
+            .options
+            .peers
+            .furthest()
+            .filter(|(index, _)| *index > has)
+        else {
+            return Ok(());
+        };
+        if store.look()?.is_some_and(|head| head.end.index >= index) {
+            // The owner has written them just now.
+            return Err(StoreError::Fenced.into());
+        }
+        Err(Stop::Blocked(format!(
+            "the instance {name} has entries that Redis has lost: let it reach Redis, or stop it to go on without them"
+        )))
+    }
+
+    /// Sets a new fence. No earlier owner can write after that.
+    fn take(&mut self, store: &mut dyn Store, head: &Head) -> Result<Fence, StoreError> {
+        let options = &self.shared.options;
+        let term = self.term.max(self.shared.lock().tip().term);
+        let fence = Fence {
+            term: Term(term.0 + 1),
+            nonce: options.machine.random(),
+        };
+        let holder = Holder {
+            instance: self.shared.instance,
+            name: options.name.clone(),
+            address: self
+                .member
+                .as_ref()
+                .map(|(_, own)| own.address.clone())
+                .unwrap_or_default(),
+            since_millis: options.machine.wall_millis(),
+        };
+        self.shared.lock().lease = None;
+        store.take(head, fence, &holder, options.ttl)?;
+        (self.term, self.role) = (fence.term, Role::Claimant);
+        // Otherwise a replica without it, once promoted, would give the log back to a paused owner.
+        self.writer.wait(store)?;
+        Ok(fence)
+    }
+
+    fn take_over(&mut self, store: &mut dyn Store, seen: &Head) -> Result<(), Stop> {
+        let fence = self.take(store, seen)?;
+        let head = self
+            .look(store)?
+            .filter(|head| head.fence == fence)
+            .ok_or(StoreError::Fenced)?;
+        // A claim on a log that cannot be read would keep the others out.
+        let is_lost = |stop: &Stop| matches!(stop, Stop::Lost(_));
+        match self.catch_up(store, &head, usize::MAX) {
+            Ok(Stored::Same) => {}
+            Ok(Stored::Shorter) => self.writer.write_again(store, fence, head.end)?,
+            Ok(Stored::Longer | Stored::BeyondRepair | Stored::Diverged) => {
+                return Err(StoreError::Length.into());
+            }
+            Err(stop) if is_lost(&stop) => {
+                return self.release(store, fence).map_err(Stop::Store).and(Err(stop));
+            }
+            Err(stop) => return Err(stop),
+        }
+        while self.writer.flush(store, fence)? {}
+        if self.shared.lock().must_load {
+            // Redis has the whole log now, so the next step can read it.
+            return Ok(());
+        }
+        self.renew(store, fence)?;
+        self.adopt(&head);
+        let mut state = self.shared.lock();
+        state.status.terms += 1;
+        state.status.lag_entries = 0;
+        let promise = state
+            .status
+            .server
+            .as_ref()
+            .map(|server| server.promise(state.status.waits_for));
+        drop(state);
+        info!(term = fence.term.0, promise, "this instance owns the log");
+        self.shared.options.peers.announce();
+        Ok(())
+    }
+
+    /// Goes on after a loss. `salvage` is called if the state in memory has to replace the log.
+    pub(crate) fn accept_loss(
+        &mut self,
+        salvage: impl FnOnce(ReadSegment<'_>) -> io::Result<Salvaged>,
+    ) -> Result<(), AcceptError> {
+        // What was seen last may be over.
+        self.step();
+        if self.lost_since.is_none() {
+            return Err(AcceptError::NothingLost);
+        }
+        let mut store = self.connect()?;
+        let mut head = store.look()?.ok_or(AcceptError::NoState)?;
+        let accepted = if self.marker().is_some_and(|known| known.log != head.identity.log) {
+            self.step_down();
+            self.load(&mut *store, &head).inspect(|()| self.adopt(&head))
+        } else {
+            let has = self.shared.lock().tip().end.index;
+            if let Some((_, name)) = self
+                .shared
+                .options
+                .peers
+                .furthest()
+                .filter(|(index, _)| *index > has)
+            {
+                return Err(AcceptError::Elsewhere(name));
+            }
+            if !matches!(self.compare(&head), Stored::Same | Stored::Shorter) {
+                if has.0 == 0 {
+                    return Err(AcceptError::NoState);
+                }
+                let salvaged =
+                    salvage(&mut |number| read_whole(&mut *store, Key::Segment(number)).map_err(away))?;
+                head = self.restart(&mut *store, &head, &salvaged)?;
+            }
+            self.take_over(&mut *store, &head)
+        };
+        accepted.map_err(|stop| match stop {
+            Stop::Store(error) => error,
+            Stop::Blocked(text) | Stop::Lost(text) => StoreError::Unavailable(text),
+        })?;
+        self.store = Some(store);
+        self.step();
+        Ok(())
+    }
+
+    /// Lets the log go on from a snapshot, in a new segment.
+    fn restart(
+        &mut self,
+        store: &mut dyn Store,
+        head: &Head,
+        salvaged: &Salvaged,
+    ) -> Result<Head, StoreError> {
+        let fence = self.take(store, head)?;
+        let (tip, machine) = (self.shared.lock().tip(), &self.shared.options.machine);
+        let segment = tip.end.place.segment.max(head.end.place.segment) + SEGMENTS_SKIPPED;
+        let place = Place {
+            segment,
+            offset: TRAILER_BYTES as u32,
+        };
+        let end = End {
+            place,
+            index: salvaged.index,
+            chain: machine.random(),
+        };
+        store.put(fence, Key::Segment(segment), &end.trailer())?;
+        let mut upload = Upload::new(
+            fence,
+            machine.random(),
+            Cursor {
+                end,
+                term: fence.term,
+                ..tip
+            },
+        );
+        upload.write(store, &salvaged.snapshot)?;
+        upload.publish(store, &salvaged.segments, place)?;
+        store
+            .look()?
+            .filter(|head| head.fence == fence)
+            .ok_or(StoreError::Fenced)
+    }
+}

@@ -1,0 +1,148 @@
+//! Everything that the driver asks of Redis. `redis.rs` asks a real server, `fake.rs` one in memory.
+
+use std::fmt::{self, Debug};
+use std::ops::Range;
+use std::time::Duration;
+
+use journal::Place;
+use types::{LogIndex, Term};
+use zeroize::Zeroizing;
+
+use crate::key::Key;
+use crate::record::End;
+use crate::server::Server;
+
+/// Finds the primary.
+pub trait Connect: Debug + Send + Sync {
+    /// Opens a connection to it.
+    fn connect(&self) -> Result<Box<dyn Store>, StoreError>;
+}
+
+/// One connection to the primary. Each call is atomic. It never reconnects: after [`StoreError::Unavailable`] it is dropped.
+pub trait Store: Debug + Send {
+    /// Returns what the server says about itself.
+    fn server(&mut self) -> Result<Server, StoreError>;
+    /// Returns the head of the log; none if there is no log.
+    fn look(&mut self) -> Result<Option<Head>, StoreError>;
+    /// Creates the head if there is none, and raises its floor. `segment` is the newest one that the caller knows.
+    fn demand(&mut self, identity: &Identity, segment: u32, floor: LogIndex) -> Result<(), StoreError>;
+    /// Begins a term, unless fence, beat or floor have changed since they were seen, or another program holds the lease.
+    fn take(&mut self, seen: &Head, fence: Fence, holder: &Holder, ttl: Duration) -> Result<(), StoreError>;
+    /// Renews the lease and clears the floor, if the log ends where its owner expects.
+    fn renew(&mut self, fence: Fence, end: Place, ttl: Duration) -> Result<(), StoreError>;
+    /// Gives the lease up.
+    fn release(&mut self, fence: Fence) -> Result<(), StoreError>;
+    /// Appends records, then does [`Store::wait`] in the same round trip.
+    fn append(&mut self, fence: Fence, append: Append<'_>, replicas: u32) -> Result<u32, StoreError>;
+    /// Waits a moment for so many replicas to have what this connection wrote. Returns how many do.
+    fn wait(&mut self, replicas: u32) -> Result<u32, StoreError>;
+    /// Reads parts of a string; less where it ends.
+    fn read(&mut self, key: Key, ranges: &[Range<u32>]) -> Result<Vec<Vec<u8>>, StoreError>;
+    /// Returns the lengths of strings; 0 for one that is missing.
+    fn lengths(&mut self, keys: &[Key]) -> Result<Vec<u32>, StoreError>;
+    /// Stores a string.
+    fn put(&mut self, fence: Fence, key: Key, bytes: &[u8]) -> Result<(), StoreError>;
+    /// Makes a snapshot count, if all its pieces are there and the log reaches `needs`. If that segment is new, the log goes on there.
+    fn publish(
+        &mut self,
+        fence: Fence,
+        manifest: &[u8],
+        pieces: &[Key],
+        needs: Place,
+    ) -> Result<(), StoreError>;
+    /// Returns all strings that were stored and not removed.
+    fn keys(&mut self) -> Result<Vec<Key>, StoreError>;
+    /// Removes strings, if this is still the snapshot that counts.
+    fn remove(&mut self, fence: Fence, manifest: &[u8], keys: &[Key]) -> Result<(), StoreError>;
+    /// Sets lines of the registry of instances, removes those set to nothing, and returns all.
+    fn register(&mut self, lines: &[(u64, String)]) -> Result<Vec<(u64, String)>, StoreError>;
+}
+
+/// Why a call failed.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum StoreError {
+    /// Nothing was written.
+    #[error("another term has begun in Redis")]
+    Fenced,
+    /// Nothing was written.
+    #[error("Redis lacks data that it had acknowledged")]
+    Length,
+    /// A write may have happened. The text says what is wrong and what to try.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+/// Records for the end of the log.
+#[derive(Debug, Clone, Copy)]
+pub struct Append<'a> {
+    /// Where the log must end.
+    pub end: Place,
+    /// Where they go: that segment, or the next one.
+    pub segment: u32,
+    /// The records.
+    pub bytes: &'a [u8],
+}
+
+/// What an owner's writes must show. The number alone is not enough: after Redis has forgotten a term, it can be given out again.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Fence {
+    /// The term.
+    pub term: Term,
+    /// Random bits.
+    pub nonce: u64,
+}
+
+impl fmt::Display for Fence {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{:016x}", self.term.0, self.nonce)
+    }
+}
+
+/// What is made once for a log.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Identity {
+    /// Its random id.
+    pub log: u128,
+    /// The secret of the links between its instances.
+    pub link_secret: Zeroizing<Vec<u8>>,
+}
+
+impl Debug for Identity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Identity({:032x})", self.log)
+    }
+}
+
+/// The instance that owns the log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Holder {
+    /// Its random id.
+    pub instance: u64,
+    /// The value of the lease: `<hostname>-<pid>`.
+    pub name: String,
+    /// Where its links listen.
+    pub address: String,
+    /// When its term began, in milliseconds since 1970. Only for people.
+    pub since_millis: u64,
+}
+
+/// The state of a log at one moment.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Head {
+    /// Which log it is.
+    pub identity: Identity,
+    /// The present term.
+    pub fence: Fence,
+    /// Who began it; none once it has released the lease.
+    pub holder: Option<Holder>,
+    /// The value of the lease, until it expires.
+    pub lease: Option<String>,
+    /// Counts renewals.
+    pub beat: u64,
+    /// An entry that some instance has seen in the log. No instance takes over without it.
+    pub floor: LogIndex,
+    /// Where the log ends.
+    pub end: End,
+    /// The manifest of the snapshot that counts; empty if there is none.
+    pub manifest: Vec<u8>,
+}

@@ -1,0 +1,159 @@
+//! The owner's writes: new records, records that Redis has forgotten, and the wait for replicas.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use journal::Place;
+use tracing::warn;
+
+use crate::options::Replicas;
+use crate::record::{End, Record};
+use crate::server::Server;
+use crate::shared::Shared;
+use crate::store::{Append, Fence, Store, StoreError};
+
+/// How much is appended at a time, unless one record is longer.
+const APPEND_BYTES: usize = 1 << 20;
+/// How long a silent replica is not waited for. After that, the primary reports its silence too.
+const SILENT_FOR: Duration = Duration::from_secs(3);
+
+#[derive(Debug)]
+pub(crate) struct Writer {
+    shared: Arc<Shared>,
+    waits_for: u32,
+    silent_until: Duration,
+}
+
+impl Writer {
+    pub(crate) fn new(shared: Arc<Shared>) -> Self {
+        Self {
+            shared,
+            waits_for: 0,
+            silent_until: Duration::ZERO,
+        }
+    }
+
+    /// Decides how many replicas to wait for.
+    pub(crate) fn adapt(&mut self, server: &Server) {
+        self.wait_for(match self.shared.options.replicas {
+            Replicas::Exactly(count) => count,
+            Replicas::Auto => u32::from(server.replicas > 0 && self.shared.now() >= self.silent_until),
+        });
+    }
+
+    fn wait_for(&mut self, replicas: u32) {
+        self.waits_for = replicas;
+        self.shared.lock().status.waits_for = replicas;
+    }
+
+    /// Waits until the replicas have all that was written before.
+    pub(crate) fn wait(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        let acknowledged = store.wait(self.waits_for)?;
+        self.check(acknowledged)
+    }
+
+    fn check(&mut self, acknowledged: u32) -> Result<(), StoreError> {
+        match self.shared.options.replicas {
+            _ if acknowledged >= self.waits_for => {}
+            Replicas::Exactly(count) => return Err(StoreError::Unavailable(too_few(acknowledged, count))),
+            Replicas::Auto => {
+                warn!("no replica of Redis answers: writes do not wait for one until it does");
+                self.silent_until = self.shared.now() + SILENT_FOR;
+                self.wait_for(0);
+            }
+        }
+        Ok(())
+    }
+
+    /// Appends the next pending records, and commits them when Redis has answered. Returns whether more are pending.
+    pub(crate) fn flush(&mut self, store: &mut dyn Store, fence: Fence) -> Result<bool, StoreError> {
+        let (end, records) = {
+            let state = self.shared.lock();
+            (
+                state.tail.cursor().end.place,
+                batch(state.pending.iter().map(|pending| &pending.record)),
+            )
+        };
+        if records.is_empty() {
+            return Ok(false);
+        }
+        let began = self.shared.now();
+        let appended = self.append(store, fence, end, &records);
+        let nanos = (self.shared.now() - began).as_nanos() as u64;
+        let mut state = self.shared.lock();
+        if let Err(StoreError::Unavailable(_)) = appended {
+            state
+                .pending
+                .iter_mut()
+                .take(records.len())
+                .for_each(|pending| pending.is_sent = true);
+        }
+        appended?;
+        state.counters.syncs += 1;
+        state.counters.sync_nanos += nanos;
+        state.counters.last_sync_nanos = nanos;
+        records.into_iter().for_each(|record| state.commit(record));
+        Ok(!state.pending.is_empty())
+    }
+
+    /// Appends the committed records that Redis lacks.
+    pub(crate) fn write_again(
+        &mut self,
+        store: &mut dyn Store,
+        fence: Fence,
+        stored: End,
+    ) -> Result<(), StoreError> {
+        let mut end = stored;
+        loop {
+            let records = batch(self.shared.lock().tail.after(end.place));
+            let Some(last) = records.last() else { break };
+            self.append(store, fence, end.place, &records)?;
+            self.shared.lock().status.entries_written_again += last.after.end.index.0 - end.index.0;
+            end = last.after.end;
+        }
+        warn!(
+            entries = end.index.0 - stored.index.0,
+            "Redis had lost the end of the log: it was written again"
+        );
+        Ok(())
+    }
+
+    fn append(
+        &mut self,
+        store: &mut dyn Store,
+        fence: Fence,
+        end: Place,
+        records: &[Record],
+    ) -> Result<(), StoreError> {
+        let bytes = match records {
+            [only] => only.bytes.clone(),
+            several => Vec::from_iter(several.iter().map(|record| &*record.bytes))
+                .concat()
+                .into(),
+        };
+        let append = Append {
+            end,
+            segment: records[0].place().segment,
+            bytes: &bytes,
+        };
+        let acknowledged = store.append(fence, append, self.waits_for)?;
+        self.check(acknowledged)
+    }
+}
+
+/// Returns the first records, as many as one append takes.
+fn batch<'a>(records: impl Iterator<Item = &'a Record>) -> Vec<Record> {
+    let mut bytes = 0;
+    let fits = |record: &&Record| {
+        let is_first = bytes == 0;
+        bytes += record.bytes.len();
+        is_first || (bytes <= APPEND_BYTES && record.place().offset > 0)
+    };
+    records.take_while(fits).cloned().collect()
+}
+
+pub(crate) fn too_few(answering: u32, wanted: u32) -> String {
+    format!(
+        "redis.replicas is {wanted}, but the number of replicas that answer is {answering}: start a replica, or set it to auto"
+    )
+}

@@ -1,0 +1,312 @@
+//! What all links of a node share.
+
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::sync::oneshot;
+use tokio::task::{AbortHandle, JoinSet};
+use tokio::time::Instant;
+
+use crate::condition::Condition;
+use crate::dialling::Dialling;
+use crate::handler::AnyHandler;
+use crate::handshake::{Established, HandshakeError, Own};
+use crate::heard::Heard;
+use crate::limits::CLOCK_DIFFERENCE_MAX;
+use crate::links::{Options, Outside};
+use crate::outbox::Outbox;
+use crate::served::Served;
+use crate::wire::Wire;
+use crate::{ClusterId, Identity, Lost, NodeId, Peer, Side, Target};
+
+/// How often the log tells of connections that came to nothing.
+const TELL_EVERY: Duration = Duration::from_secs(1);
+
+pub(crate) struct Hub {
+    pub(crate) options: Options,
+    pub(crate) outside: Outside,
+    pub(crate) handler: Arc<dyn AnyHandler>,
+    state: Mutex<State>,
+    tasks: Mutex<JoinSet<()>>,
+    accepting: Mutex<Option<AbortHandle>>,
+    /// How many connections there are, of both sides.
+    connections: Condition<usize>,
+}
+
+pub(crate) struct State {
+    pub(crate) identity: Identity,
+    pub(crate) level_min: u32,
+    pub(crate) is_shutting_down: bool,
+    pub(crate) dialled: BTreeMap<Target, Arc<Dialling>>,
+    /// The connections that others dialled, by a number of their own.
+    pub(crate) accepted: BTreeMap<u64, Accepted>,
+    pub(crate) next_accepted: u64,
+    pub(crate) unauthenticated: BTreeMap<u64, oneshot::Sender<()>>,
+    /// When the log last told of a connection that came to nothing.
+    told_at: Option<Instant>,
+    heard: BTreeMap<NodeId, Arc<Heard>>,
+}
+
+/// A connection that another node dialled.
+pub(crate) struct Accepted {
+    pub(crate) node: NodeId,
+    /// `None` until the handshake is done.
+    pub(crate) served: Option<Arc<Served>>,
+}
+
+impl Hub {
+    pub(crate) fn new(
+        identity: Identity,
+        options: Options,
+        outside: Outside,
+        handler: Arc<dyn AnyHandler>,
+    ) -> Self {
+        let state = State {
+            identity,
+            level_min: options.level_min,
+            is_shutting_down: false,
+            dialled: BTreeMap::new(),
+            accepted: BTreeMap::new(),
+            next_accepted: 0,
+            unauthenticated: BTreeMap::new(),
+            told_at: None,
+            heard: BTreeMap::new(),
+        };
+        Self {
+            options,
+            outside,
+            handler,
+            state: Mutex::new(state),
+            tasks: Mutex::default(),
+            accepting: Mutex::default(),
+            connections: Condition::new(0),
+        }
+    }
+
+    pub(crate) fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn tasks(&self) -> MutexGuard<'_, JoinSet<()>> {
+        self.tasks.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs a task that ends with the links.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
+        let mut tasks = self.tasks();
+        while let Some(ended) = tasks.try_join_next() {
+            if let Err(error) = ended
+                && error.is_panic()
+            {
+                tracing::error!(%error, "a task of the links panicked");
+            }
+        }
+        tasks.spawn(task)
+    }
+
+    /// Runs what accepts connections.
+    pub(crate) fn spawn_accepting(&self, task: impl Future<Output = ()> + Send + 'static) {
+        *self.accepting.lock().unwrap_or_else(PoisonError::into_inner) = Some(self.spawn(task));
+    }
+
+    pub(crate) fn stop_accepting(&self) {
+        if let Some(task) = self
+            .accepting
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .take()
+        {
+            task.abort();
+        }
+    }
+
+    pub(crate) fn abort_tasks(&self) {
+        self.tasks().abort_all();
+    }
+
+    /// What a handshake says of this node now.
+    pub(crate) fn own(&self) -> Own {
+        let state = self.state();
+        Own {
+            identity: state.identity.clone(),
+            level_min: state.level_min,
+            is_shutting_down: state.is_shutting_down,
+            random: self.outside.random.clone(),
+            clock: self.outside.clock.clone(),
+        }
+    }
+
+    /// When a node was heard, for setting and reading.
+    pub(crate) fn heard(&self, node: NodeId) -> Arc<Heard> {
+        let mut state = self.state();
+        state
+            .heard
+            .entry(node)
+            .or_insert_with(|| Arc::new(Heard::never()))
+            .clone()
+    }
+
+    /// When a node was last heard, if ever.
+    pub(crate) fn last_heard(&self, node: NodeId) -> Option<Instant> {
+        self.state().heard.get(&node)?.last()
+    }
+
+    /// Makes a connection of what the handshake left, and reports it.
+    pub(crate) fn connect(
+        self: &Arc<Self>,
+        established: Established,
+        outbox: Arc<Outbox>,
+        side: Side,
+    ) -> Connection {
+        let Established {
+            stream,
+            sealing,
+            opening,
+            peer,
+            clock_ahead_millis,
+        } = established;
+        let heard = self.heard(peer.node);
+        heard.now();
+        let observer = self.outside.observer.clone();
+        tracing::info!(node = %peer.node, address = peer.address, ?side, "connected");
+        observer.connected(&peer, side);
+        if u128::from(clock_ahead_millis.unsigned_abs()) > CLOCK_DIFFERENCE_MAX.as_millis() {
+            tracing::warn!(node = %peer.node, clock_ahead_millis, "the clock of a node differs");
+            observer.clock_differs(&peer, clock_ahead_millis);
+        }
+        let wire = Wire {
+            stream,
+            sealing,
+            opening,
+            outbox,
+            timing: self.options.timing.clone(),
+            observer,
+            side,
+            heard,
+        };
+        let counted = Counted::new(self);
+        Connection {
+            counted,
+            peer,
+            side,
+            wire,
+        }
+    }
+
+    pub(crate) fn report_lost(&self, peer: &Peer, side: Side, lost: &Lost) {
+        match lost {
+            Lost::Closed | Lost::ClosedHere => {
+                tracing::info!(node = %peer.node, ?side, %lost, "disconnected")
+            }
+            Lost::Silent
+            | Lost::Truncated
+            | Lost::Io(_)
+            | Lost::Oversized(_)
+            | Lost::OutOfSequence { .. }
+            | Lost::Forged(_)
+            | Lost::Malformed(_) => tracing::warn!(node = %peer.node, ?side, %lost, "link lost"),
+        }
+        self.outside.observer.lost(peer, side, lost);
+    }
+
+    /// Whether the log tells of a connection that came to nothing: of one a second, however many come.
+    pub(crate) fn may_tell(&self) -> bool {
+        let (mut state, now) = (self.state(), Instant::now());
+        let may_tell = state.told_at.is_none_or(|told| now - told >= TELL_EVERY);
+        if may_tell {
+            state.told_at = Some(now);
+        }
+        may_tell
+    }
+
+    /// Reports a handshake that came to nothing; the log says it only if it is news.
+    pub(crate) fn report_refused(&self, side: Side, address: &str, error: &HandshakeError, is_news: bool) {
+        match error.reason() {
+            Some(reason) => {
+                match is_news {
+                    true => tracing::warn!(address, ?side, %error, "handshake refused"),
+                    false => tracing::debug!(address, ?side, %error, "handshake refused again"),
+                }
+                self.outside.observer.refused(side, reason);
+            }
+            None if is_news => tracing::info!(address, ?side, %error, "handshake failed"),
+            None => tracing::debug!(address, ?side, %error, "handshake failed again"),
+        }
+    }
+
+    pub(crate) fn has_joined(&self, peer: &Peer) -> bool {
+        self.state().has_joined(peer)
+    }
+
+    /// Waits until no connection is left.
+    pub(crate) async fn all_disconnected(&self) {
+        self.connections
+            .wait(|connections| (*connections == 0).then_some(()))
+            .await;
+    }
+
+    /// Becomes a member: what was connected before is connected anew.
+    pub(crate) fn set_cluster(&self, cluster: ClusterId) {
+        use crate::frame::Goodbye::Renew;
+        let mut state = self.state();
+        if state.identity.cluster == Some(cluster) {
+            return;
+        }
+        state.identity.cluster = Some(cluster);
+        for served in state
+            .accepted
+            .values()
+            .filter_map(|accepted| accepted.served.as_ref())
+        {
+            served.say_goodbye(Renew);
+        }
+        for dialling in state.dialled.values() {
+            dialling.retire(Renew);
+        }
+    }
+}
+
+impl State {
+    /// Whether this node has become a member of the peer's cluster since the handshake with it.
+    pub(crate) fn has_joined(&self, peer: &Peer) -> bool {
+        !peer.is_member && peer.cluster.is_some() && peer.cluster == self.identity.cluster
+    }
+}
+
+/// A connection that is counted.
+pub(crate) struct Connection {
+    counted: Counted,
+    peer: Peer,
+    side: Side,
+    wire: Wire,
+}
+
+impl Connection {
+    pub(crate) fn peer(&self) -> &Peer {
+        &self.peer
+    }
+
+    /// Runs it to its end, which is reported.
+    pub(crate) async fn run(self, receive: impl FnMut(super::frame::Received) -> Result<(), Lost>) -> Lost {
+        let lost = self.wire.run(receive).await;
+        self.counted.0.report_lost(&self.peer, self.side, &lost);
+        lost
+    }
+}
+
+struct Counted(Arc<Hub>);
+
+impl Counted {
+    fn new(hub: &Arc<Hub>) -> Self {
+        hub.connections.change(|connections| *connections += 1);
+        Self(hub.clone())
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        self.0.connections.change(|connections| *connections -= 1);
+    }
+}

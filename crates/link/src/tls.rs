@@ -1,0 +1,131 @@
+//! Mutual TLS 1.3: both ends show a certificate that the cluster's CA issued.
+
+use std::fmt;
+use std::io;
+use std::sync::Arc;
+
+use certificates::{CertificateError, name_of, unusable};
+use tokio_rustls::rustls::pki_types::ServerName;
+use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use tokio_rustls::rustls::{ClientConfig, ServerConfig, client, version};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+use crate::handshakes::Handshakes;
+use crate::network::BoxStream;
+
+/// Nothing else that trusts the same CA speaks this, so a stream cannot be led to another service.
+const ALPN: &[u8] = b"holdfast-link";
+
+/// The certificates of a node.
+#[derive(Clone)]
+pub struct Tls {
+    acceptor: TlsAcceptor,
+    connector: TlsConnector,
+    server_name: Option<ServerName<'static>>,
+    handshakes: Arc<Handshakes>,
+}
+
+impl Tls {
+    /// Takes the CA's certificates, this node's certificate with its chain, and its key, each as PEM.
+    ///
+    /// A node that is dialled must show a certificate for the host that was dialled, or for `server_name` if that is
+    /// given: one name that all certificates of the cluster carry.
+    ///
+    /// # Errors
+    ///
+    /// If a part cannot be read, is missing, or does not fit the others.
+    pub fn from_pem(
+        ca: &[u8],
+        certificate: &[u8],
+        key: &[u8],
+        server_name: Option<&str>,
+    ) -> Result<Self, CertificateError> {
+        let provider = certificates::provider();
+        let roots = Arc::new(certificates::roots(ca)?);
+        let chain = certificates::chain("certificate", certificate)?;
+        let key = certificates::private_key(key)?;
+        let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
+            .build()
+            .map_err(unusable)?;
+        let mut accepting = ServerConfig::builder_with_provider(provider.clone())
+            .with_protocol_versions(&[&version::TLS13])
+            .map_err(unusable)?
+            .with_client_cert_verifier(verifier)
+            .with_single_cert(chain.clone(), key.clone_key())
+            .map_err(unusable)?;
+        accepting.alpn_protocols = vec![ALPN.to_vec()];
+        // Every link proves itself anew.
+        accepting.session_storage = Arc::new(NoServerSessionStorage {});
+        accepting.send_tls13_tickets = 0;
+        let mut dialling = ClientConfig::builder_with_provider(provider)
+            .with_protocol_versions(&[&version::TLS13])
+            .map_err(unusable)?
+            .with_root_certificates(roots)
+            .with_client_auth_cert(chain, key)
+            .map_err(unusable)?;
+        dialling.alpn_protocols = vec![ALPN.to_vec()];
+        dialling.resumption = client::Resumption::disabled();
+        let server_name = server_name.map(name_of).transpose()?;
+        Ok(Self {
+            acceptor: TlsAcceptor::from(Arc::new(accepting)),
+            connector: TlsConnector::from(Arc::new(dialling)),
+            server_name,
+            handshakes: Arc::new(Handshakes::new().map_err(unusable)?),
+        })
+    }
+
+    /// Begins a session with whoever dialled from this address.
+    pub(crate) async fn accept(&self, from: &str, stream: BoxStream) -> io::Result<BoxStream> {
+        let accepting = self.acceptor.accept(stream);
+        let stream = self.handshakes.begin(from, accepting).await?;
+        check_alpn(stream.get_ref().1.alpn_protocol())?;
+        Ok(Box::new(stream))
+    }
+
+    pub(crate) async fn dial(&self, address: &str, stream: BoxStream) -> io::Result<BoxStream> {
+        let name = match &self.server_name {
+            Some(name) => name.clone(),
+            None => name_of(host_of(address)).map_err(io::Error::other)?,
+        };
+        let stream = self.connector.connect(name, stream).await?;
+        check_alpn(stream.get_ref().1.alpn_protocol())?;
+        Ok(Box::new(stream))
+    }
+}
+
+impl fmt::Debug for Tls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Tls")
+            .field("server_name", &self.server_name)
+            .finish_non_exhaustive()
+    }
+}
+
+/// Returns the host of `host:port`, without the brackets of an IPv6 address.
+fn host_of(address: &str) -> &str {
+    let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
+    host.trim_start_matches('[').trim_end_matches(']')
+}
+
+fn check_alpn(protocol: Option<&[u8]>) -> io::Result<()> {
+    if protocol == Some(ALPN) {
+        return Ok(());
+    }
+    Err(io::Error::other("the other end of the TLS session is no node"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hosts_of_addresses() {
+        for (address, host) in [
+            ("a.b:7901", "a.b"),
+            ("10.0.0.1:1", "10.0.0.1"),
+            ("[::1]:7901", "::1"),
+        ] {
+            assert_eq!(host_of(address), host);
+        }
+    }
+}
