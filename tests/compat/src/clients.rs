@@ -158,7 +158,7 @@ fn without_aws_settings(command: &mut Command) {
         .env("PYTHONDONTWRITEBYTECODE", "1");
 }
 
-fn installed(variable: &str) -> Result<PathBuf> {
+pub(crate) fn installed(variable: &str) -> Result<PathBuf> {
     let path = env::var_os(variable).map(PathBuf::from);
     path.filter(|path| path.exists()).with_context(|| {
         format!("{variable} does not name an installed client: run the tests with `cargo xtask test`")

@@ -6,9 +6,11 @@
 
 mod clients;
 mod http;
+mod port;
 mod postgres;
 mod process;
 mod random;
+mod redis;
 mod scratch;
 mod server;
 mod signer;
@@ -18,9 +20,11 @@ mod stream;
 
 pub use clients::{Client, aws_cli, check_manifests, run_client, run_script};
 pub use http::{Connection, Reply};
+pub use port::Port;
 pub use postgres::Postgres;
 pub use process::{interrupt, run_to_end, wait_for, wait_for_end};
 pub use random::Random;
+pub use redis::{Flavor, Redis};
 pub use scratch::Scratch;
 pub use server::{ACCESS_KEY_ID, ACCOUNT, Launch, SECRET_ACCESS_KEY, Server, holdfast};
 pub use signer::Signer;

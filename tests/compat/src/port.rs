@@ -1,0 +1,46 @@
+//! Ports for processes that must come back on the same address after a restart.
+
+use std::net::{Ipv4Addr, SocketAddr, TcpStream, UdpSocket};
+use std::ops::Range;
+use std::process;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use anyhow::{Context, Result};
+
+/// Below the ephemeral range, so the kernel never hands one out while its process is down.
+const PORTS: Range<u16> = 12_000..20_000;
+
+static NEXT: AtomicUsize = AtomicUsize::new(0);
+
+/// A free TCP port on the loopback interface. No other test gets it until this value is dropped.
+#[derive(Debug)]
+pub struct Port {
+    number: u16,
+    /// The UDP port of the same number serves as a lock between test processes.
+    _lock: UdpSocket,
+}
+
+impl Port {
+    /// Reserves a port.
+    pub fn reserve() -> Result<Self> {
+        let start = usize::try_from(process::id())? * 61 + NEXT.fetch_add(1, Ordering::Relaxed);
+        let mut numbers = PORTS.cycle().skip(start % PORTS.len()).take(PORTS.len());
+        let found = numbers.find_map(|number| {
+            let lock = UdpSocket::bind((Ipv4Addr::LOCALHOST, number)).ok()?;
+            // Probing with a listener would leak it into a process that another thread is starting.
+            let is_free = TcpStream::connect((Ipv4Addr::LOCALHOST, number)).is_err();
+            is_free.then_some(Self { number, _lock: lock })
+        });
+        found.context("no port is free")
+    }
+
+    /// Returns the port number.
+    pub fn number(&self) -> u16 {
+        self.number
+    }
+
+    /// Returns the loopback address with this port.
+    pub fn address(&self) -> SocketAddr {
+        (Ipv4Addr::LOCALHOST, self.number).into()
+    }
+}
