@@ -65,6 +65,7 @@ mod state_clock;
 mod take;
 mod unconfirmed;
 mod waiters;
+mod windows;
 mod written;
 
 pub use agreement::Checkpoint;

@@ -23,6 +23,7 @@ use crate::forward::{
 use crate::handle::{Broker, Received};
 use crate::leader::ForwardError;
 use crate::request::{Receive, ReceivedMessage, Reply, Request, Taken, WaiterId};
+use crate::share::Pool;
 use crate::shared::{Shared, Status};
 
 /// How long a request is tried again that no node has taken.
@@ -284,6 +285,8 @@ impl Broker {
             let reply = if self.shared.leads() {
                 self.ask_own(request.clone()).await?
             } else {
+                let entered = timeout(PATIENCE, self.shared.windows.enter(&request)).await;
+                let _window = entered.map_err(|_| BrokerError::Throttled(Pool::Requests))?;
                 self.forward(&request, PATIENCE)
                     .await?
                     .unwrap_or_else(reply_of_loss)

@@ -31,6 +31,7 @@ use crate::room::Found;
 use crate::seal::Seals;
 use crate::state_clock::SharedClock;
 use crate::unconfirmed::Unconfirmed;
+use crate::windows::Windows;
 
 /// How long the node that leads waits at most to hear of answers that have arrived.
 const CONFIRMED_EVERY: Duration = Duration::from_millis(5);
@@ -105,6 +106,7 @@ pub(crate) struct Shared {
     pub(crate) ended: Notify,
     pub(crate) policies: Policies,
     pub(crate) rights: Rights,
+    pub(crate) windows: Windows,
     pub(crate) progress: Arc<Progress>,
     pub(crate) budget: Arc<Budget>,
     pub(crate) room: Found,
@@ -133,6 +135,7 @@ impl Shared {
             seals: Seals::default(),
             policies: Policies::default(),
             rights: Rights::default(),
+            windows: Windows::default(),
             progress: Arc::default(),
             budget: Arc::new(Budget::new(options.budget)),
             room: Found::default(),
