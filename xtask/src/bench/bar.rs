@@ -55,6 +55,14 @@ impl Bar {
         }
     }
 
+    /// A lower bound without an aim beyond it.
+    pub(super) const fn minimum(floor: f64, unit: &'static str) -> Self {
+        Self {
+            good: Good::Above,
+            ..Self::bound(floor, unit)
+        }
+    }
+
     /// Compares a figure, which is in the unit of the bar; one that is not a number reaches nothing.
     pub(super) fn reached(&self, value: f64) -> Reached {
         let is_good = |limit: f64| match self.good {

@@ -75,6 +75,14 @@ impl Client {
         self.call("DeleteMessage", &input).map(|_| ())
     }
 
+    /// Returns how many messages wait in a queue.
+    pub(super) fn waiting(&mut self, queue: &str) -> Result<u32> {
+        let name = "ApproximateNumberOfMessages";
+        let input = json!({ "QueueUrl": queue, "AttributeNames": [name] });
+        let output = self.call("GetQueueAttributes", &input)?;
+        Ok(output["Attributes"][name].as_str().context(name)?.parse()?)
+    }
+
     fn call(&mut self, action: &str, input: &Value) -> Result<Value> {
         self.exchange(action, &request(action, input)?)
     }

@@ -25,6 +25,8 @@ pub(super) struct Effort {
     pub(super) recovered: &'static [(u32, f64)],
     /// Messages that pass through while one stays.
     pub(super) passed: u32,
+    /// How often the owner of a log in Redis is killed, and how often it is stopped.
+    pub(super) owner_changes: u32,
 }
 
 const STANDARD: Effort = Effort {
@@ -38,6 +40,7 @@ const STANDARD: Effort = Effort {
     weighed: [1_000_000, 5_000_000],
     recovered: &[(1_000_000, 5.0)],
     passed: 2_000_000,
+    owner_changes: 50,
 };
 /// For the record.
 const FULL: Effort = Effort {
@@ -58,6 +61,7 @@ const QUICK: Effort = Effort {
     weighed: [100_000, 500_000],
     recovered: &[(100_000, 0.5)],
     passed: 200_000,
+    owner_changes: 5,
 };
 
 /// What the command line asks for.

@@ -25,6 +25,7 @@ mod group_commit;
 mod hello;
 mod home;
 mod idle_queues;
+mod instances;
 mod jobs;
 mod load;
 mod memory;
@@ -69,7 +70,7 @@ struct Binaries {
 
 type Section = fn(&Bench, &mut Report) -> Result<()>;
 
-const SECTIONS: [(&str, Section); 20] = [
+const SECTIONS: [(&str, Section); 26] = [
     ("micro-benchmarks", micro_benchmarks),
     ("start and idle", start::run),
     ("sends, 1 connection", |bench, report| {
@@ -96,6 +97,12 @@ const SECTIONS: [(&str, Section); 20] = [
     ("jobs, lists", jobs::lists),
     ("cluster", cluster::run),
     ("joining", cluster::join),
+    ("redis, take-over", instances::take_over),
+    ("redis, planned stop", instances::planned_stop),
+    ("redis, start", instances::start),
+    ("redis, sends", instances::sends),
+    ("redis, memory", instances::memory),
+    ("redis, forwarding", instances::forwarding),
 ];
 
 /// Runs the verb.

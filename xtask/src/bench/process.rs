@@ -4,7 +4,8 @@ use std::collections::HashMap;
 use std::fs;
 use std::process::{Child, Command};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
+use rustix::process::{Pid, Signal, kill_process};
 
 /// A child process, killed when dropped.
 #[derive(Debug)]
@@ -42,6 +43,14 @@ impl Process {
     pub(super) fn kill(&mut self) -> Result<()> {
         self.0.kill()?;
         self.0.wait()?;
+        Ok(())
+    }
+
+    /// Sends SIGTERM and waits for the process to end.
+    pub(super) fn stop(&mut self) -> Result<()> {
+        kill_process(Pid::from_child(&self.0), Signal::TERM)?;
+        let status = self.0.wait()?;
+        ensure!(status.success(), "the process ended with {status}");
         Ok(())
     }
 

@@ -18,7 +18,8 @@ pub(super) fn run(bench: &Bench, report: &mut Report) -> Result<()> {
         let disk_bytes = server.data_bytes()?;
         let mut seconds = Vec::new();
         for _ in 0..bench.effort.runs {
-            server.crash_and_restart()?;
+            server.kill()?;
+            server.restart()?;
             seconds.push(server.started_in().as_secs_f64());
             // The next one has something to find that no snapshot has.
             backlog::add(&server.url, &queue, 10, BODY_BYTES)?;

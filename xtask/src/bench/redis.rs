@@ -1,6 +1,8 @@
-//! Redis that syncs before it answers: what a user might take instead for a durable list.
+//! A Redis: the store of instances, and what a user might take instead for a durable list.
 
+use std::fmt;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -9,35 +11,38 @@ use anyhow::{Context, Result, ensure};
 
 use super::home::Home;
 use super::process::Process;
-use crate::install::apt_install;
-use crate::tools::{capture, works};
+use crate::clients;
+use crate::tools::capture;
+
+/// Values of `appendfsync`.
+pub(super) const ALWAYS: &str = "always";
+pub(super) const EVERY_SECOND: &str = "everysec";
 
 const START_LIMIT: Duration = Duration::from_secs(30);
 /// Requests per connection that show how many fill a run.
 const PROBE_REQUESTS: u32 = 100;
 
-/// A Redis with `appendfsync always`.
+/// A Redis with an append-only file. It is displayed as its durability.
 #[derive(Debug)]
 pub(super) struct Redis {
     // Before the folder, so that the process has ended when its files go.
     process: Process,
     _home: Home,
+    program: PathBuf,
     port: u16,
+    appendfsync: &'static str,
 }
 
 impl Redis {
     /// Installs Redis if need be and starts one on a free port.
-    pub(super) fn start() -> Result<Self> {
-        let is_there = |program: &str| works(Command::new(program).arg("--version"));
-        if !is_there("redis-server") || !is_there("redis-benchmark") {
-            apt_install(&["redis-server", "redis-tools"])?;
-        }
+    pub(super) fn start(appendfsync: &'static str) -> Result<Self> {
+        let program = clients::redis()?;
         let home = Home::new()?;
         let port = free_port()?;
-        let mut command = Command::new("redis-server");
+        let mut command = Command::new(&program);
         command
             .args(["--bind", "127.0.0.1", "--port", &port.to_string()])
-            .args(["--appendonly", "yes", "--appendfsync", "always", "--save", ""])
+            .args(["--appendonly", "yes", "--appendfsync", appendfsync, "--save", ""])
             .args(["--auto-aof-rewrite-percentage", "0", "--dir"])
             .arg(home.path())
             .stdin(Stdio::null())
@@ -45,7 +50,9 @@ impl Redis {
         let mut redis = Self {
             process: Process::spawn(&mut command)?,
             _home: home,
+            program,
             port,
+            appendfsync,
         };
         let started = Instant::now();
         while TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_err() {
@@ -56,6 +63,22 @@ impl Redis {
         Ok(redis)
     }
 
+    pub(super) fn url(&self) -> String {
+        format!("redis://127.0.0.1:{}", self.port)
+    }
+
+    /// Returns `used_memory`, which is what counts against `maxmemory`.
+    pub(super) fn used_bytes(&self) -> Result<f64> {
+        let info = capture(Command::new(self.program.with_file_name("redis-cli")).args([
+            "-u",
+            &self.url(),
+            "info",
+            "memory",
+        ]))?;
+        let used = info.lines().find_map(|line| line.strip_prefix("used_memory:"));
+        Ok(used.context("INFO has no used_memory")?.trim().parse()?)
+    }
+
     /// Pushes 100 bytes at a time for about `seconds` and returns how many a second.
     pub(super) fn pushes_per_second(&self, connections: u32, seconds: u32) -> Result<f64> {
         let probe = self.push(connections, PROBE_REQUESTS * connections)?;
@@ -64,13 +87,19 @@ impl Redis {
     }
 
     fn push(&self, connections: u32, requests: u32) -> Result<f64> {
-        let mut command = Command::new("redis-benchmark");
+        let mut command = Command::new(self.program.with_file_name("redis-benchmark"));
         command
             .args(["-h", "127.0.0.1", "-p", &self.port.to_string(), "--csv"])
             .args(["-c", &connections.to_string(), "-n", &requests.to_string()])
             .args(["-d", "100", "-t", "lpush"]);
         let printed = capture(&mut command)?;
         rate(&printed).with_context(|| format!("redis-benchmark printed {printed:?}"))
+    }
+}
+
+impl fmt::Display for Redis {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "appendfsync {}, no replica", self.appendfsync)
     }
 }
 

@@ -115,7 +115,8 @@ fn facts(options: &Options) -> Result<[(&'static str, String); 8]> {
         ("file system of the data", file_system()?),
         (
             "mode",
-            "`dist` build, one node, durable (fdatasync before the answer) unless a line says off".to_owned(),
+            "`dist` build, one node, durable (fdatasync before the answer) unless a line says otherwise"
+                .to_owned(),
         ),
         (
             "requests",

@@ -8,7 +8,7 @@ use super::group_commit;
 use super::hello::Hello;
 use super::home::Home;
 use super::load::{Figures, Scenario};
-use super::redis::Redis;
+use super::redis::{ALWAYS, Redis};
 use super::report::{Report, median};
 use super::server::{Server, Settings};
 
@@ -69,7 +69,7 @@ struct Series {
 /// Measures sends of 100 bytes.
 pub(super) fn run(bench: &Bench, bars: Bars, report: &mut Report) -> Result<()> {
     let hello = Hello::start(&bench.binaries.hello)?;
-    let redis = Redis::start();
+    let redis = Redis::start(ALWAYS);
     let server = bench.server(Settings::signed())?;
     let mut series = Series::default();
     for _ in 0..bench.effort.runs {

@@ -104,11 +104,22 @@ impl Server {
         Ok(server)
     }
 
-    /// Ends the process as a crash would, and starts it again with the same data.
-    pub(super) fn crash_and_restart(&mut self) -> Result<()> {
-        self.process.kill()?;
+    /// Ends the process as a crash would.
+    pub(super) fn kill(&mut self) -> Result<()> {
+        self.process.kill()
+    }
+
+    /// Ends the process as an init system would.
+    pub(super) fn stop(&mut self) -> Result<()> {
+        self.process.stop()
+    }
+
+    /// Starts the process again with the same data, after it has ended.
+    pub(super) fn restart(&mut self) -> Result<()> {
         // It names the ports of the process that has ended.
-        fs::remove_file(self.endpoints())?;
+        if self.endpoints().exists() {
+            fs::remove_file(self.endpoints())?;
+        }
         let started = Instant::now();
         self.process = spawn(&self.program, &self.settings, self.home.path())?;
         self.wait_until_ready(started)
