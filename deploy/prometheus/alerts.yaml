@@ -214,6 +214,38 @@ groups:
           description: "Whoever reaches its cluster port can read and change everything."
           runbook: docs/operations/runbooks.md#insecure-links
 
+  - name: holdfast-redis
+    rules:
+      - alert: HoldfastRedisDown
+        expr: holdfast_redis_up == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} cannot use Redis"
+          description: "It serves no requests. Its /ready says why."
+          runbook: docs/operations/runbooks.md#redis
+
+      - alert: HoldfastRedisNoOwner
+        expr: max by (job) (holdfast_redis_is_owner) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No instance of {{ $labels.job }} owns the log in Redis"
+          description: "No requests are served. /ready of any instance says why."
+          runbook: docs/operations/runbooks.md#redis
+
+      - alert: HoldfastRedisLogLost
+        expr: holdfast_redis_log_lost == 1
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Redis has lost the log of {{ $labels.instance }}"
+          description: "Do not restart the instances: they hold what is left."
+          runbook: docs/operations/runbooks.md#redis
+
   - name: holdfast-tls
     rules:
       - alert: HoldfastCertificateStale

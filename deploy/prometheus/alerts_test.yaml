@@ -134,6 +134,9 @@ tests:
       - {series: 'holdfast_wal_fsync_seconds_bucket{job="holdfast", instance="a", le="+Inf"}', values: '0+100x30'}
       - {series: 'holdfast_cluster_insecure{job="holdfast", instance="a"}', values: '1x30'}
       - {series: 'holdfast_tls_certificate_stale{job="holdfast", instance="a"}', values: '1x30'}
+      - {series: 'holdfast_redis_up{job="holdfast", instance="a"}', values: '0x30'}
+      - {series: 'holdfast_redis_is_owner{job="holdfast", instance="a"}', values: '0x30'}
+      - {series: 'holdfast_redis_log_lost{job="holdfast", instance="a"}', values: '1x30'}
       - {series: 'holdfast_metrics_series_dropped{job="holdfast", instance="a"}', values: '7x30'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -148,3 +151,6 @@ tests:
           - {labels: '{alertname="HoldfastQueuesUnwatched"}', value: 1}
           - {labels: '{alertname="HoldfastSyncSlow"}', value: 1}
           - {labels: '{alertname="HoldfastThrottled"}', value: 1}
+          - {labels: '{alertname="HoldfastRedisDown"}', value: 1}
+          - {labels: '{alertname="HoldfastRedisLogLost"}', value: 1}
+          - {labels: '{alertname="HoldfastRedisNoOwner"}', value: 1}

@@ -91,12 +91,6 @@ pub(crate) fn check(
         );
     }
     let url = url(raw, environment, read_file)?;
-    let is_prefix = |text: &str| {
-        (1..=PREFIX_BYTES_MAX).contains(&text.len())
-            && text
-                .bytes()
-                .all(|byte| byte.is_ascii_alphanumeric() || b"-_.:".contains(&byte))
-    };
     Ok(Some(RedisOptions {
         tls_ca: raw.text(&table::TLS_CA).map(str::to_owned),
         tls_identity: tls_identity(raw, &url)?,
@@ -114,6 +108,13 @@ pub(crate) fn check(
         is_explicit: chosen.is_some(),
         needs_data_dir: raw.given(&DATA_DIR).is_some(),
     }))
+}
+
+fn is_prefix(text: &str) -> bool {
+    (1..=PREFIX_BYTES_MAX).contains(&text.len())
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_alphanumeric() || b"-_.:".contains(&byte))
 }
 
 fn url(raw: &Raw, environment: Environment<'_>, read_file: ReadFile<'_>) -> Result<RedisUrl, ConfigError> {

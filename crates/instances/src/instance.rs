@@ -206,6 +206,7 @@ impl Instance {
             } else {
                 status.index
             },
+            chain: status.chain,
             is_candidate: is_serving && status.is_up && !self.0.is_leaving.load(Ordering::Relaxed),
             clock: broker
                 .and_then(Broker::leading_time)
@@ -524,12 +525,12 @@ impl Peers for Serving {
             .inspect(|instance| instance.0.others.registered(others));
     }
 
-    fn furthest(&self) -> Option<(LogIndex, String)> {
+    fn furthest(&self) -> Option<(LogIndex, u64, String)> {
         let instance = self.instance()?;
         let reports = instance.0.settings.runtime.block_on(instance.reports());
         reports
             .into_iter()
-            .map(|(other, report)| (report.index, other.name))
+            .map(|(other, report)| (report.index, report.chain, other.name))
             .max()
     }
 

@@ -37,6 +37,8 @@ pub(crate) fn open(envelope: &[u8]) -> Result<&[u8], HandlerError> {
 pub(crate) struct Report {
     /// Its last entry.
     pub(crate) index: LogIndex,
+    /// The hash of its log.
+    pub(crate) chain: u64,
     /// Whether it would take over.
     pub(crate) is_candidate: bool,
     /// Its term and state clock, if it is the owner.
@@ -48,7 +50,13 @@ impl Report {
     pub(crate) fn encode(&self) -> Bytes {
         let (term, at) = self.clock.unwrap_or((Term(0), Timestamp::ZERO));
         let mut to = vec![self.is_candidate.into()];
-        let head = [self.index.0, term.0, at.as_millis(), self.hashes.len() as u64];
+        let head = [
+            self.index.0,
+            self.chain,
+            term.0,
+            at.as_millis(),
+            self.hashes.len() as u64,
+        ];
         let hashes = self
             .hashes
             .iter()
@@ -63,7 +71,8 @@ impl Report {
     pub(crate) fn decode(mut from: &[u8]) -> Result<Self, TryGetError> {
         let is_candidate = from.try_get_u8()? != 0;
         let mut next = || from.try_get_u64_le();
-        let (index, term, at) = (LogIndex(next()?), next()?, Timestamp::from_millis(next()?));
+        let (index, chain) = (LogIndex(next()?), next()?);
+        let (term, at) = (next()?, Timestamp::from_millis(next()?));
         let mut hashes = Hashes::new();
         for _ in 0..next()? {
             hashes.insert(
@@ -77,6 +86,7 @@ impl Report {
         }
         Ok(Self {
             index,
+            chain,
             is_candidate,
             clock: (term > 0).then_some((Term(term), at)),
             hashes,
@@ -92,6 +102,7 @@ mod tests {
     fn the_bytes_are_those_of_the_format() {
         let report = Report {
             index: LogIndex(2),
+            chain: 9,
             is_candidate: true,
             clock: Some((Term(3), Timestamp::from_millis(4))),
             hashes: [(
@@ -106,7 +117,7 @@ mod tests {
         };
         let bytes = [
             &[1],
-            [2, 3, 4, 1, 5, 6, 7, 8].map(u64::to_le_bytes).as_flattened(),
+            [2, 9, 3, 4, 1, 5, 6, 7, 8].map(u64::to_le_bytes).as_flattened(),
         ]
         .concat();
         assert_eq!(report.encode(), bytes);

@@ -97,6 +97,7 @@ impl RedisLog {
             is_up: self.is_up(&state),
             is_owner: self.shared.fence(&state).is_some(),
             index: cursor.end.index,
+            chain: cursor.end.chain,
             marker: state.marker(),
             log_bytes: kept + cursor.bytes.saturating_sub(manifest.cursor.bytes),
             snapshot_bytes: manifest.bytes,

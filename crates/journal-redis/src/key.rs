@@ -12,7 +12,8 @@ pub enum Key {
 }
 
 impl Key {
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    /// Reads a name without its hash tag.
+    pub fn parse(text: &str) -> Option<Self> {
         if let Some(number) = text.strip_prefix("log:") {
             return number.parse().ok().map(Self::Segment);
         }

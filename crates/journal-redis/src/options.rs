@@ -119,8 +119,8 @@ pub trait Peers: Debug + Send + Sync {
     /// Hears which other instances are registered.
     fn registered(&self, _others: Vec<Registration>) {}
 
-    /// Asks the others for their last entries. Returns the highest, and the name of the instance that has it.
-    fn furthest(&self) -> Option<(LogIndex, String)> {
+    /// Asks the others for their last entries. Returns the highest with its chain, and the name of the instance that has it.
+    fn furthest(&self) -> Option<(LogIndex, u64, String)> {
         None
     }
 

@@ -30,6 +30,8 @@ use crate::writer::{Writer, too_few};
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// How often the server is inspected, the registration renewed and garbage collected.
 const INSPECT_EVERY: Duration = Duration::from_secs(1);
+/// How long an instance that finds no log waits before it creates one.
+const CREATE_AFTER: Duration = Duration::from_millis(300);
 /// Bytes of entries that may wait for the owner's thread.
 const EVENT_BYTES_MAX: usize = 16 << 20;
 /// An accepted loss skips so many segments, so that the log goes on beyond where any instance has been.
@@ -362,7 +364,7 @@ impl Session {
         // An owner that still has a whole state to apply would hold the lease without serving.
         let is_loading = self.shared.lock().loaded.is_some();
         if self.may_take_over(&head, is_short, is_overruled)? && !is_loading {
-            self.check_peers(store, has)?;
+            self.check_peers(store, &head)?;
             self.take_over(store, &head)?;
             return Ok(Duration::ZERO);
         }
@@ -445,7 +447,7 @@ impl Session {
         let (known, machine) = (self.marker(), &self.shared.options.machine);
         if known.is_none() {
             // If Redis was just emptied, the running instances come first.
-            if self.shared.now() < self.disturbed + self.shared.options.ttl / 5 {
+            if self.shared.now() < self.disturbed + CREATE_AFTER {
                 return Ok(LOOK_EVERY);
             }
             if !store.keys()?.is_empty() && store.look()?.is_none() {
@@ -609,14 +611,8 @@ impl Session {
     }
 
     /// Leaves the log to an instance that has entries which neither Redis nor this one has.
-    fn check_peers(&self, store: &mut dyn Store, has: LogIndex) -> Result<(), Stop> {
-        let Some((index, name)) = self
-            .shared
-            .options
-            .peers
-            .furthest()
-            .filter(|(index, _)| *index > has)
-        else {
+    fn check_peers(&self, store: &mut dyn Store, head: &Head) -> Result<(), Stop> {
+        let Some((index, name)) = self.peer_ahead().filter(|(index, _)| *index > head.end.index) else {
             return Ok(());
         };
         if store.look()?.is_some_and(|head| head.end.index >= index) {
@@ -626,6 +622,18 @@ impl Session {
         Err(Stop::Blocked(format!(
             "the instance {name} has entries that Redis has lost: let it reach Redis, or stop it to go on without them"
         )))
+    }
+
+    /// Returns the last entry and the name of an instance that has more than this one.
+    fn peer_ahead(&self) -> Option<(LogIndex, String)> {
+        let (index, chain, name) = self.shared.options.peers.furthest()?;
+        let state = self.shared.lock();
+        // A follower can have read what is still pending here. Another entry with that index may have been acknowledged.
+        let is_pending = state
+            .pending
+            .iter()
+            .any(|pending| pending.record.after.end.chain == chain);
+        (index > state.tail.cursor().end.index && !is_pending).then_some((index, name))
     }
 
     /// Sets a new fence. No earlier owner can write after that.
@@ -648,7 +656,7 @@ impl Session {
         };
         self.shared.lock().lease = None;
         store.take(head, fence, &holder, options.ttl)?;
-        (self.term, self.role) = (fence.term, Role::Claimant);
+        (self.term, self.role, self.demanded) = (fence.term, Role::Claimant, None);
         // Otherwise a replica without it, once promoted, would give the log back to a paused owner.
         self.writer.wait(store)?;
         Ok(fence)
@@ -711,13 +719,7 @@ impl Session {
             self.load(&mut *store, &head).inspect(|()| self.adopt(&head))
         } else {
             let has = self.shared.lock().tip().end.index;
-            if let Some((_, name)) = self
-                .shared
-                .options
-                .peers
-                .furthest()
-                .filter(|(index, _)| *index > has)
-            {
+            if let Some((_, name)) = self.peer_ahead() {
                 return Err(AcceptError::Elsewhere(name));
             }
             if !matches!(self.compare(&head), Stored::Same | Stored::Shorter) {

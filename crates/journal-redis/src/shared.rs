@@ -41,6 +41,8 @@ pub struct Status {
     pub is_owner: bool,
     /// The last entry that this instance has.
     pub index: LogIndex,
+    /// The hash of its log.
+    pub chain: u64,
     /// What to note in the data directory.
     pub marker: Option<Marker>,
     /// How many entries it was behind when it last looked.

@@ -1,9 +1,9 @@
 //! What an owner promises, played by hand turn by turn, and what the running broker makes of it.
 
-/// Runs each case twice: the commit thread takes the commit turns, or the reactor does.
+/// Runs each case twice: the commit thread takes the commit turns, or the reactor does. With `+ redis`, also over Redis.
 #[cfg(test)]
 macro_rules! by_both_drivers {
-    ($($case:ident,)*) => {$(
+    ($($case:ident $(+ $redis:ident)?,)*) => {$(
         mod $case {
             use crate::served::Driver;
 
@@ -16,6 +16,13 @@ macro_rules! by_both_drivers {
             async fn reactor() {
                 super::$case(Driver::Reactor).await;
             }
+
+            $(
+                #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+                async fn $redis() {
+                    super::$case(Driver::Redis).await;
+                }
+            )?
         }
     )*};
 }

@@ -89,7 +89,7 @@ async fn a_restart_begins_at_the_last_snapshot_and_the_log_before_it_is_gone(dri
     let disk = served.stop().kill();
 
     let served = Served::start(&disk, &settings);
-    let report = &served.report;
+    let report = served.report.as_ref().unwrap();
     let snapshot = report.snapshot.expect("there were three").0;
     assert!(snapshot > 10, "{report:?}");
     assert_eq!(

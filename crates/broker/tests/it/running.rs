@@ -17,20 +17,20 @@ use crate::served::{Driver, Served, Settings, poll_once, receive, send, until};
 
 by_both_drivers!(
     waits_and_leases_end_in_real_time_also_right_after_a_restart,
-    a_message_is_sent_received_and_deleted,
-    senders_that_come_while_a_sync_runs_share_the_next_one,
-    a_full_inbox_refuses_and_loses_nothing_that_it_took,
-    what_waits_is_bounded_although_batches_are_small,
-    a_dropped_receive_is_cancelled_and_nothing_is_taken_for_it,
-    a_receive_dropped_after_its_answer_was_sent_is_undone,
-    a_take_is_given_back_unless_it_was_delivered,
-    what_a_receive_hides_from_nobody_counts_only_when_its_answer_has_arrived,
-    a_lease_that_ends_before_its_answer_arrives_does_not_count,
+    a_message_is_sent_received_and_deleted + redis,
+    senders_that_come_while_a_sync_runs_share_the_next_one + redis,
+    a_full_inbox_refuses_and_loses_nothing_that_it_took + redis,
+    what_waits_is_bounded_although_batches_are_small + redis,
+    a_dropped_receive_is_cancelled_and_nothing_is_taken_for_it + redis,
+    a_receive_dropped_after_its_answer_was_sent_is_undone + redis,
+    a_take_is_given_back_unless_it_was_delivered + redis,
+    what_a_receive_hides_from_nobody_counts_only_when_its_answer_has_arrived + redis,
+    a_lease_that_ends_before_its_answer_arrives_does_not_count + redis,
     a_receive_whose_answer_was_on_its_way_when_the_process_ended_does_not_count,
     one_that_hid_nothing_does_not_count_either,
-    polls_end_with_nothing_when_they_are_ended_and_when_the_broker_stops,
-    a_stop_answers_what_was_accepted_and_refuses_the_rest,
-    d15_senders_and_consumers_that_come_and_go_lose_nothing_and_share_nothing,
+    polls_end_with_nothing_when_they_are_ended_and_when_the_broker_stops + redis,
+    a_stop_answers_what_was_accepted_and_refuses_the_rest + redis,
+    d15_senders_and_consumers_that_come_and_go_lose_nothing_and_share_nothing + redis,
 );
 
 async fn a_message_is_sent_received_and_deleted(driver: Driver) {
@@ -534,5 +534,27 @@ async fn one_that_hid_nothing_does_not_count_either(driver: Driver) {
 
     let served = Served::start(&cut, &Settings::of(driver));
     assert_eq!(served.take().await, Some(("m".to_owned(), 1)));
+    served.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_body_that_redis_does_not_send_is_not_damaged_and_its_receive_does_not_count() {
+    let served = Served::with_queue(&Settings {
+        cache_bytes: 0,
+        ..Settings::of(Driver::Redis)
+    })
+    .await;
+    served.send("m").await.unwrap();
+    served.gate.fail_reads(true);
+    assert_eq!(served.receive(0).await.unwrap_err(), BrokerError::Overloaded);
+    served.gate.fail_reads(false);
+    let again = served.receive(20).await.unwrap();
+    assert_eq!(
+        (
+            again.messages[0].delivery.receive_count,
+            served.counts.now().damaged
+        ),
+        (1, 0)
+    );
     served.stop();
 }

@@ -17,6 +17,8 @@ use journal::{
     ClockFile, Counters, Disk, Event, File, Fsync, Journal, JournalError, Kept, LocalJournal, LocalOptions,
     Place, Preparation, Prepared, ProposeError, RecoveryReport, SnapshotReceipt, SnapshotSink, Space, Ticket,
 };
+use journal_redis::fake::{FakeRedis, Fate};
+use journal_redis::{OsMachine, RedisLog};
 use simulator::SimDisk;
 use types::{LogIndex, Term, WallTime};
 
@@ -31,6 +33,8 @@ const PATIENCE: Duration = Duration::from_secs(30);
 pub(crate) enum Driver {
     CommitThread,
     Reactor,
+    /// The commit thread, over a new Redis in memory instead of the disk.
+    Redis,
 }
 
 /// How a broker of a test differs from the usual one.
@@ -78,7 +82,8 @@ pub(crate) struct Served {
     pub(crate) gate: Arc<Gate>,
     pub(crate) clock: Arc<ManualClock>,
     pub(crate) disk: SimDisk,
-    pub(crate) report: RecoveryReport,
+    /// None over Redis.
+    pub(crate) report: Option<RecoveryReport>,
 }
 
 impl Served {
@@ -95,7 +100,7 @@ impl Served {
                 memory_max: settings.memory_max,
                 jobs_memory_max: settings.jobs_memory_max,
             },
-            kick_on_push: settings.driver == Driver::CommitThread,
+            kick_on_push: settings.driver != Driver::Reactor,
             inline: settings.driver == Driver::Reactor,
             snapshot_log_bytes: settings.snapshot_log_bytes,
             cache_bytes: settings.cache_bytes,
@@ -118,8 +123,13 @@ impl Served {
         };
         let (on, held) = (Arc::new(disk.clone()), gate.clone());
         let (reported, report) = mpsc::channel();
-        let keeps_clock = settings.keeps_clock;
+        let Settings {
+            keeps_clock, driver, ..
+        } = *settings;
         let opener = move |recovered: &mut Recovered| {
+            if driver == Driver::Redis {
+                return over_redis(held, recovered);
+            }
             let (inner, report) = LocalJournal::open(on, log, recovered)?;
             reported.send(report).unwrap();
             Ok(Box::new(GatedJournal {
@@ -135,7 +145,7 @@ impl Served {
         if settings.driver == Driver::Reactor {
             tokio::spawn(broker.clone().drive());
         }
-        let report = report.recv().unwrap();
+        let report = report.recv().ok();
         Self {
             broker,
             thread,
@@ -150,6 +160,7 @@ impl Served {
     /// Starts on an empty disk and makes the queue `q`.
     pub(crate) async fn with_queue(settings: &Settings) -> Self {
         let served = Self::start(&SimDisk::new(1), settings);
+        until("it leads", || served.broker.leads()).await;
         served
             .broker
             .create_queue(key("q"), Vec::new(), Vec::new())
@@ -183,6 +194,29 @@ impl Served {
         self.thread.join().unwrap();
         self.disk
     }
+}
+
+/// Opens a log whose appends pass the gate, and that keeps only its last record in memory.
+fn over_redis(gate: Arc<Gate>, recovered: &mut Recovered) -> Result<Box<dyn Journal>, JournalError> {
+    let network = move |call| {
+        if call == "append" {
+            gate.pass();
+        }
+        if call == "read" && gate.state().fails_reads {
+            Fate::RequestLost
+        } else {
+            Fate::Answered
+        }
+    };
+    let redis = FakeRedis::new(Arc::new(OsMachine)).over(Arc::new(network));
+    let usual = journal_redis::Options::new(Arc::new(redis), "test");
+    let log = RedisLog::new(journal_redis::Options {
+        ttl: PATIENCE,
+        timeout: PATIENCE,
+        tail_bytes: 1,
+        ..usual
+    });
+    Ok(Box::new(log.open(recovered)?))
 }
 
 pub(crate) async fn send(broker: Broker, text: String) -> Result<(), BrokerError> {
@@ -302,6 +336,7 @@ struct Held {
     /// How much longer than it did each sync is said to have taken.
     slower_by: Duration,
     panics: bool,
+    fails_reads: bool,
 }
 
 impl Gate {
@@ -348,6 +383,11 @@ impl Gate {
     /// Lets syncs seem to take so much longer.
     pub(crate) fn slow_down(&self, by: Duration) {
         self.state().slower_by = by;
+    }
+
+    /// Lets Redis answer no reads of the log.
+    pub(crate) fn fail_reads(&self, fails: bool) {
+        self.state().fails_reads = fails;
     }
 
     /// Lets the next commit panic.

@@ -101,7 +101,7 @@ async fn contents_come_back_from_the_disk_as_they_were(driver: Driver) {
     let (cut, stopped) = (served.disk.fork().crash(5), served.stop().kill());
     for disk in [cut, stopped] {
         let served = Served::start(&disk, &settings);
-        assert!(served.report.snapshot.is_some());
+        assert!(served.report.as_ref().unwrap().snapshot.is_some());
         let mut found = Vec::new();
         while found.len() < texts.len() {
             let more = taken(&served, "q", 10).await;
@@ -371,7 +371,7 @@ async fn contents_of_an_earlier_version_are_moved_to_the_disk(driver: Driver) {
     let mut disk = disk.kill();
     for _ in 0..3 {
         let served = Served::start(&disk, &small(driver));
-        assert_eq!(served.report.snapshot, Some(LogIndex(9)));
+        assert_eq!(served.report.as_ref().unwrap().snapshot, Some(LogIndex(9)));
         let Received { messages, take } = take(&served, "q", 10).await;
         let texts: Vec<_> = messages.iter().map(|message| text_of(&message.content)).collect();
         assert_eq!(texts, ["waiting"]);

@@ -1,0 +1,12 @@
+//! The driver over a Redis in memory.
+
+#[cfg(test)]
+mod conform;
+#[cfg(test)]
+mod golden;
+#[cfg(test)]
+mod repair;
+#[cfg(test)]
+mod simulation;
+#[cfg(test)]
+mod world;

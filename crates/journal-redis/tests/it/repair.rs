@@ -1,0 +1,207 @@
+//! Who owns the log, and what happens when Redis forgets: one case for each rule.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use journal_redis::fake::{Data, Fate};
+use journal_redis::{AcceptError, Key, Options};
+
+use crate::world::{Node, TICK, World};
+
+/// An owner that has committed 1 to 10, and a follower that has read them.
+fn pair(tail_bytes: u64) -> (World, Node, Node) {
+    let world = World::new(1);
+    let options = |name| Options {
+        tail_bytes,
+        ..world.options(name)
+    };
+    let (mut owner, mut follower) = (world.owner(options("a")), Node::new(options("b")));
+    owner.commit(1..=10);
+    world.run(&mut [&mut owner, &mut follower], 3);
+    (world, owner, follower)
+}
+
+#[test]
+fn every_cut_of_a_log_is_written_again_by_the_owner_or_a_follower() {
+    for (cut, owner_dies) in (0..=200).flat_map(|cut| [(cut, false), (cut, true)]) {
+        let world = World::new(cut);
+        let (mut owner, mut follower) = (world.owner(world.options("a")), Node::new(world.options("b")));
+        owner.commit(1..=cut);
+        let earlier = if cut == 0 { Data::default() } else { world.data() };
+        owner.commit(cut + 1..=200);
+        follower.step();
+        world.restore(earlier);
+        let mut survivor = if owner_dies { follower } else { owner };
+        world.run(&mut [&mut survivor], 4);
+        survivor.commit([201]);
+        assert_eq!(world.stored(), Vec::from_iter(1..=201));
+        assert_eq!(survivor.log.status().entries_written_again, 200 - cut);
+    }
+}
+
+#[test]
+fn a_follower_that_reconnects_first_lets_the_owner_go_first() {
+    let (world, mut owner, mut follower) = pair(u64::MAX);
+    let earlier = world.data();
+    owner.commit([11]);
+    world.restore(earlier);
+    world.machine.advance(Duration::from_hours(1));
+    world.run(&mut [&mut follower], 2);
+    world.until(&mut [&mut owner, &mut follower], Node::leads);
+    assert_eq!(world.stored(), Vec::from_iter(1..=11));
+}
+
+#[test]
+fn another_history_of_any_length_replaces_the_own_one() {
+    for last in 21..=25 {
+        let (world, mut owner, mut follower) = pair(u64::MAX);
+        let earlier = world.data();
+        owner.commit(11..=13);
+        world.restore(earlier);
+        world.until(&mut [&mut follower], Node::leads);
+        follower.commit(21..=last);
+        world.run(&mut [&mut owner], 5);
+        assert_eq!(owner.state.numbers, Vec::from_iter((1..=10).chain(21..=last)));
+        assert_eq!(world.stored(), owner.state.numbers);
+    }
+}
+
+#[test]
+fn a_former_primary_with_a_dead_history_replaces_nothing() {
+    let (world, mut owner, mut follower) = pair(u64::MAX);
+    let replica = world.data();
+    owner.commit([11]);
+    let former = world.data();
+    world.restore(replica);
+    world.until(&mut [&mut follower], Node::leads);
+    follower.commit(21..=30);
+    world.restore(former);
+    world.until(&mut [&mut follower], Node::has_lost);
+    follower.accept_loss().unwrap();
+    assert_eq!(world.stored(), Vec::from_iter((1..=10).chain(21..=30)));
+}
+
+#[test]
+fn a_loss_beyond_the_tail_stops_everybody_until_it_is_accepted() {
+    let (world, mut owner, mut follower) = pair(100);
+    assert!(matches!(owner.accept_loss(), Err(AcceptError::NothingLost)));
+    world.restore(Data::default());
+    world.until(&mut [&mut owner, &mut follower], Node::has_lost);
+    let mut fresh = Node::new(world.options("c"));
+    world.run(&mut [&mut fresh, &mut owner, &mut follower], 30);
+    assert!(
+        [&owner, &follower, &fresh]
+            .iter()
+            .all(|node| node.has_lost() && !node.leads())
+    );
+    follower.accept_loss().unwrap();
+    world.run(&mut [&mut follower, &mut fresh, &mut owner], 3);
+    follower.commit([11]);
+    for mut node in [owner, fresh] {
+        node.step();
+        assert_eq!(
+            (node.has_lost(), node.state.numbers),
+            (false, Vec::from_iter(1..=11))
+        );
+    }
+}
+
+#[test]
+fn a_restart_notices_an_emptied_redis_and_another_log() {
+    for is_other_log in [false, true] {
+        let (world, owner, _) = pair(u64::MAX);
+        world.restore(Data::default());
+        if is_other_log {
+            world.owner(world.options("other")).commit([99]);
+        }
+        let mut again = Node::new(Options {
+            marker: owner.log.status().marker,
+            ..world.options("a")
+        });
+        world.until(&mut [&mut again], Node::has_lost);
+        again.accept_loss().unwrap();
+        world.until(&mut [&mut again], Node::leads);
+        assert_eq!(again.state.numbers, Vec::from_iter(is_other_log.then_some(99)));
+    }
+}
+
+#[test]
+fn a_deleted_key_never_costs_the_state() {
+    for key in [None, Some(Key::Segment(1)), Some(Key::Segment(2))] {
+        let (world, mut owner, mut follower) = pair(u64::MAX);
+        let mut data = world.data();
+        match key {
+            Some(key) => drop(data.strings.remove(&key).unwrap()),
+            None => data.head = None,
+        }
+        world.restore(data);
+        world.run(&mut [&mut owner, &mut follower], 10);
+        if owner.has_lost() {
+            owner.accept_loss().unwrap();
+        }
+        world.until(&mut [&mut owner], Node::leads);
+        owner.copy();
+        owner.step();
+        assert!(owner.snapshot());
+        assert_eq!(world.stored(), Vec::from_iter(1..=10), "{key:?}");
+    }
+}
+
+#[test]
+fn a_lease_that_never_expires_is_taken_over_and_the_old_owner_is_fenced() {
+    let (world, mut owner, mut follower) = pair(u64::MAX);
+    owner.propose(11);
+    world.redis.servers().primary.lease_until = Duration::MAX;
+    let took = world.until(&mut [&mut follower], Node::leads);
+    assert!(took <= Duration::from_millis(2_500) + TICK && !owner.leads());
+    world.run(&mut [&mut owner, &mut follower], 1);
+    assert_eq!((owner.rejected, world.stored().len()), (vec![11], 10));
+}
+
+#[test]
+fn an_owner_that_retires_commits_its_last_entry_and_is_succeeded_at_once() {
+    let (world, mut owner, mut follower) = pair(u64::MAX);
+    owner.propose(11);
+    owner.log.retire();
+    assert!(world.until(&mut [&mut follower, &mut owner], Node::leads) <= 2 * TICK);
+    assert_eq!(follower.state.numbers, owner.acknowledged);
+    assert!(world.until(&mut [&mut owner], Node::leads) >= Duration::from_secs(5));
+}
+
+#[test]
+fn a_lost_connection_is_no_unknown_outcome() {
+    for fate in [Fate::RequestLost, Fate::ReplyLost] {
+        let (world, is_broken) = (World::new(1), AtomicBool::new(false));
+        let network = move |call| {
+            if call == "append" && !is_broken.swap(true, Ordering::Relaxed) {
+                fate
+            } else {
+                Fate::Answered
+            }
+        };
+        let mut owner = world.owner(Options {
+            connect: Arc::new(world.redis.over(Arc::new(network))),
+            ..world.options("a")
+        });
+        owner.propose(1);
+        world.until(&mut [&mut owner], |owner| owner.acknowledged == [1]);
+        assert_eq!((world.stored(), owner.log.status().terms), (vec![1], 2));
+    }
+}
+
+#[test]
+fn old_keys_go_a_minute_after_the_snapshot_and_a_late_follower_reads_that() {
+    let (world, mut owner, mut follower) = pair(100);
+    owner.commit(11..=60);
+    assert!(owner.snapshot() && owner.snapshot());
+    let keys = world.data().strings.len();
+    world.run(&mut [&mut owner], 55);
+    assert_eq!(world.data().strings.len(), keys);
+    world.run(&mut [&mut owner], 10);
+    // Three segments without contents, and the first snapshot.
+    assert_eq!(world.data().strings.len(), keys - 4);
+    follower.step();
+    follower.check_contents();
+    assert_eq!(follower.state, owner.state);
+}
