@@ -138,8 +138,8 @@ impl Connection {
             has_known_key: AtomicBool::new(false),
             waker: Mutex::new(None),
             client: place.as_ref().map(Admitted::client),
+            meter: Meter::new(place.as_ref().map(Admitted::address)),
             place: Mutex::new(place),
-            meter: Meter::default(),
         }))
     }
 

@@ -2,10 +2,11 @@
 //!
 //! A reactor runs ready connections in order, so thousands of one account's connections would delay everybody behind them. Here
 //! each poll of a connection is timed and charged to its payer. A payer that has used up its slice lets the reactor serve the
-//! others first, and its connections wait in its own line meanwhile. Nobody waits while a reactor is idle.
+//! others first, and its connections wait in its own line meanwhile, where addresses take turns. Nobody waits while a reactor is idle.
 
 use std::collections::HashMap;
 use std::future::poll_fn;
+use std::net::IpAddr;
 use std::num::NonZero;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,7 +29,7 @@ const RUNNABLE_PER_PROCESSOR: usize = 4;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Payer {
     /// It has sent nothing yet, or only probes.
-    Newcomer,
+    Newcomer { is_known_address: bool },
     /// Its headers name no key of this server.
     Stranger,
     /// It names a key of the account. Anybody can, so the account's verified connections do not pay for it.
@@ -52,11 +53,17 @@ struct Share {
     payer: Payer,
     spent_nanos: AtomicU64,
     line: Semaphore,
+    /// Only a few connections of each address are in the line. The others wait here.
+    lanes: Mutex<HashMap<Option<IpAddr>, Arc<Semaphore>>>,
+    runnable_max: usize,
 }
 
 /// Charges the time of one connection.
-#[derive(Debug, Default)]
-pub(crate) struct Meter(Mutex<Option<Arc<Share>>>);
+#[derive(Debug)]
+pub(crate) struct Meter {
+    share: Mutex<Option<Arc<Share>>>,
+    address: Option<IpAddr>,
+}
 
 impl CpuShares {
     pub(crate) fn new() -> Self {
@@ -68,13 +75,15 @@ impl CpuShares {
 
     /// Charges a connection to a payer from now on.
     pub(crate) fn assign(&self, meter: &Meter, payer: Payer) {
-        let mut current = lock(&meter.0);
+        let mut current = lock(&meter.share);
         if current.as_ref().is_none_or(|share| share.payer != payer) {
             let new = || {
                 Arc::new(Share {
                     payer,
                     spent_nanos: AtomicU64::new(0),
                     line: Semaphore::new(self.runnable_max),
+                    lanes: Mutex::default(),
+                    runnable_max: self.runnable_max,
                 })
             };
             *current = Some(lock(&self.shares).entry(payer).or_insert_with(new).clone());
@@ -83,7 +92,10 @@ impl CpuShares {
 
     /// Forgets the payers without a connection.
     pub(crate) fn prune(&self) {
-        lock(&self.shares).retain(|_, share| Arc::strong_count(share) > 1);
+        lock(&self.shares).retain(|_, share| {
+            lock(&share.lanes).retain(|_, lane| Arc::strong_count(lane) > 1);
+            Arc::strong_count(share) > 1
+        });
     }
 }
 
@@ -92,7 +104,11 @@ impl Share {
         Duration::from_nanos(self.spent_nanos.load(Ordering::Relaxed)) >= SLICE
     }
 
-    async fn wait(self: Arc<Self>) {
+    async fn wait(self: Arc<Self>, address: Option<IpAddr>) {
+        // Twice as many as may run, so that the line stays full while any wait.
+        let new = || Arc::new(Semaphore::new(2 * self.runnable_max));
+        let lane = lock(&self.lanes).entry(address).or_insert_with(new).clone();
+        let _in_line = lane.acquire().await.expect("it is never closed");
         let _runnable = self.line.acquire().await.expect("it is never closed");
         if self.is_spent() {
             // Returns when the other ready tasks have run and the sockets were polled.
@@ -103,11 +119,19 @@ impl Share {
 }
 
 impl Meter {
+    pub(crate) fn new(address: Option<IpAddr>) -> Self {
+        Self {
+            share: Mutex::default(),
+            address,
+        }
+    }
+
     /// Returns what the connection has to wait for before it goes on, if anything. Boxed, as it is rare.
     fn delay(&self) -> Option<Pin<Box<impl Future<Output = ()> + use<>>>> {
-        let share = lock(&self.0);
+        let share = lock(&self.share);
         let share = share.as_ref()?;
-        (share.is_spent() || share.line.available_permits() == 0).then(|| Box::pin(share.clone().wait()))
+        (share.is_spent() || share.line.available_permits() == 0)
+            .then(|| Box::pin(share.clone().wait(self.address)))
     }
 
     /// Whether the connection has to wait before its next poll.
@@ -116,7 +140,7 @@ impl Meter {
     }
 
     fn charge(&self, time: Duration) {
-        if let Some(share) = &*lock(&self.0) {
+        if let Some(share) = &*lock(&self.share) {
             let nanos = time.min(SLICE).subsec_nanos();
             share.spent_nanos.fetch_add(nanos.into(), Ordering::Relaxed);
         }
@@ -181,7 +205,7 @@ mod tests {
             name: &'static str,
             work: impl Future<Output = ()> + Send + 'static,
         ) {
-            let meter = Meter::default();
+            let meter = Meter::new(Some([10, 0, 0, u8::from(name == "neighbour")].into()));
             self.shares.assign(&meter, payer);
             self.tasks.spawn(async move {
                 meter.run(pin!(work)).await;
@@ -206,7 +230,15 @@ mod tests {
     async fn a_neighbour_overtakes_thousands_of_expensive_requests() {
         let mut reactor = Reactor::new();
         reactor.flood();
-        reactor.spawn(Payer::Newcomer, "neighbour", async {});
+        reactor.spawn(Payer::Account(TenantId::DEV), "neighbour", async {});
+        assert!(reactor.place_of_neighbour().await < 50);
+    }
+
+    #[tokio::test]
+    async fn another_address_of_the_same_payer_overtakes_them_too() {
+        let mut reactor = Reactor::new();
+        reactor.flood();
+        reactor.spawn(Payer::Stranger, "neighbour", async {});
         assert!(reactor.place_of_neighbour().await < 50);
     }
 

@@ -76,7 +76,7 @@ impl DataPlane {
     pub(crate) async fn serve(&self, stream: impl Stream, connection: &Connection) {
         let mut socket = Socket::new(stream, connection.clone());
         let exchanges = pin!(self.exchanges(&mut socket));
-        self.cpu.assign(connection.meter(), Payer::Newcomer);
+        self.cpu.assign(connection.meter(), self.newcomer(connection));
         let exchanges = pin!(connection.meter().run(exchanges));
         // Clients come and go as they like.
         if let Some(Err(error)) = connection.unless(Order::Close, exchanges).await {
@@ -203,12 +203,18 @@ impl DataPlane {
                     .is_some_and(|client| self.accounts.has(account, client)),
             },
             None if head.len <= PROBE_BYTES_MAX && matches!(head.framing, Framing::Length(0)) => {
-                Payer::Newcomer
+                self.newcomer(connection)
             }
             None => Payer::Stranger,
         };
         self.cpu.assign(connection.meter(), payer);
         connection.meter().is_delayed()
+    }
+
+    fn newcomer(&self, connection: &Connection) -> Payer {
+        Payer::Newcomer {
+            is_known_address: connection.client().is_some_and(|client| self.known.has(client)),
+        }
     }
 
     /// Takes note of an answer, and of whether its client has a key that is accepted.
