@@ -11,6 +11,8 @@ use crate::share::{self, Pool};
 const JOBS_CEILING: u64 = 6;
 /// An account whose state is smaller than this can create and configure queues however full the disk is.
 const SMALL_STATE_BYTES: u64 = 1 << 20;
+/// From this length on, a change of settings takes disk space as a message does, even if it changes nothing.
+const LONG_CHANGE_BYTES: usize = 1_024;
 
 impl<R> Owner<R> {
     /// Returns the answer to a change that is not taken now, whatever the state says to it.
@@ -44,6 +46,14 @@ impl<R> Owner<R> {
             && call.stores_more()
         {
             return self.admit_growth(*queue);
+        }
+        if self.last_bytes.is_some()
+            && command.free_bytes() >= LONG_CHANGE_BYTES
+            && self
+                .configurer(command)
+                .is_some_and(|tenant| self.has_its_disk(tenant))
+        {
+            return Err(Reply::NoRoom);
         }
         let Some((tenant, added)) = self.partition.addition(command) else {
             return Ok(());
@@ -93,6 +103,21 @@ impl<R> Owner<R> {
             return Ok(());
         }
         admitted
+    }
+
+    /// Returns the account of a command that creates or configures a queue.
+    fn configurer(&self, command: &Command) -> Option<TenantId> {
+        if let Command::SetQueueAttributes { queue, .. }
+        | Command::TagQueue { queue, .. }
+        | Command::UntagQueue { queue, .. } = command
+        {
+            return Some(self.partition.queue(*queue)?.key().tenant);
+        }
+        if let Command::CreateQueue { key, .. } = command {
+            Some(key.tenant)
+        } else {
+            None
+        }
     }
 
     /// Whether an account holds more than the disk still takes, while others have queues too: the rest is for them.

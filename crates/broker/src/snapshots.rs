@@ -2,6 +2,7 @@
 
 use std::io::{self, Write};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use journal::{JournalError, SnapshotReceipt, SnapshotSink};
@@ -21,6 +22,8 @@ const SNAPSHOTS_IN_APPLYING: u32 = 4;
 
 pub(crate) struct Snapshots {
     is_running: bool,
+    /// How much the one that runs has written.
+    written: Arc<AtomicU64>,
     /// How long the last one took, and how long entries since it was begun took to apply.
     took: Duration,
     applying: Duration,
@@ -35,6 +38,7 @@ impl Snapshots {
     pub(crate) fn new(bytes: u64) -> Self {
         Self {
             is_running: false,
+            written: Arc::default(),
             took: Duration::ZERO,
             applying: Duration::ZERO,
             bytes,
@@ -54,7 +58,7 @@ impl Snapshots {
     /// Returns how much room the next snapshot takes while the last one is still there, beyond what that will give back.
     pub(crate) fn next_bytes<R>(&self, owner: &Owner<R>) -> u64 {
         let next = owner.state_bytes();
-        next + next.saturating_sub(self.bytes)
+        (next + next.saturating_sub(self.bytes)).saturating_sub(self.written.load(Ordering::Relaxed))
     }
 
     /// Whether a start would take long: much of the log was written, or little that is much work.
@@ -79,7 +83,12 @@ impl Snapshots {
         let worthwhile = if is_short {
             2 * site.journal.segment_bytes()
         } else {
-            self.log_bytes_max(site)
+            // In time, before the log takes the last room for messages.
+            let last_room = site
+                .owner
+                .last_bytes
+                .map_or(u64::MAX, |left| (left / 2).max(2 * site.journal.segment_bytes()));
+            self.log_bytes_max(site).min(last_room)
         };
         log_bytes > 0 && log_bytes + empty_bytes >= worthwhile
     }
@@ -103,7 +112,7 @@ impl Snapshots {
             .journal
             .begin_snapshot(site.owner.index(), &site.owner.contents.segments());
         let mut sink = match begun {
-            Ok(sink) => sink,
+            Ok(sink) => Box::new(Counted(sink, self.written.clone())),
             Err(JournalError::Full { file }) => {
                 warn!(file, "no disk space for a snapshot; the log is kept");
                 return Ok(false);
@@ -143,6 +152,7 @@ impl Snapshots {
         site: &mut Site<'_>,
     ) -> Result<bool, JournalError> {
         self.is_running = false;
+        self.written.store(0, Ordering::Relaxed);
         match result {
             Ok(receipt) => {
                 (self.bytes, self.took) = (receipt.bytes(), Duration::from_secs_f64(seconds));
@@ -158,6 +168,21 @@ impl Snapshots {
                 Ok(false)
             }
         }
+    }
+}
+
+/// Counts what a sink has taken.
+#[derive(Debug)]
+struct Counted(Box<dyn SnapshotSink>, Arc<AtomicU64>);
+
+impl SnapshotSink for Counted {
+    fn write(&mut self, bytes: &[u8]) -> Result<(), JournalError> {
+        self.1.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+        self.0.write(bytes)
+    }
+
+    fn finish(self: Box<Self>) -> Result<SnapshotReceipt, JournalError> {
+        self.0.finish()
     }
 }
 
