@@ -105,11 +105,11 @@ impl Committer {
         owner.step(now, inputs, entry, output)
     }
 
-    /// Gives the entry of the batch to the journal, and waits until it is durable. Returns whether it is: not if the journal has not
-    /// taken it, nor if it commits by itself.
+    /// Gives the entry of the batch to the journal, and waits until it is durable. Returns whether it waited: not if the journal has not
+    /// taken it, nor if it commits on other threads.
     fn write(&mut self, now: Now) -> Result<bool, JournalError> {
         let proposed = match self.term {
-            Some(term) => self.journal.propose(&self.entry, term),
+            Some(term) => self.journal.propose_inline(&self.entry, term),
             None => Err(ProposeError::TermChanged { term: None }),
         };
         let has_room = !matches!(proposed, Err(ProposeError::Full { .. }));
@@ -130,7 +130,7 @@ impl Committer {
                 return Ok(false);
             }
         }
-        if self.commits_by_itself() {
+        if !self.journal.commits_inline() {
             return Ok(false);
         }
         self.journal.wait(&mut self.events)?;

@@ -137,9 +137,11 @@ impl Shared {
     /// Takes over, and returns how long to sleep at most.
     fn begin(&self, committer: Committer) -> Duration {
         let mut sleep = committer.sleep();
-        if committer.commits_by_itself() {
+        if !committer.journal.commits_inline() {
             // Nobody waits for a sync, so a reactor has nothing to gain.
             self.drivers.forbid_inline();
+        }
+        if committer.commits_by_itself() {
             // There may be something to hear since before the waker was there.
             sleep = Duration::ZERO;
         }
@@ -203,7 +205,8 @@ impl Shared {
 
     /// Commits what waits: here if this thread may, otherwise on the commit thread.
     fn commit_or_kick(&self) {
-        if !self.drivers.is_inline.load(Ordering::Relaxed) {
+        // A follower may have much to apply.
+        if !self.drivers.is_inline.load(Ordering::Relaxed) || !self.leads() {
             self.inbox.kick();
             return;
         }

@@ -352,6 +352,7 @@ impl Instance {
             security.ok_or_else(|| std::io::Error::other("link_secret is empty in Redis"))?,
         );
         options.timing.backoff_max = RECONNECT_MAX;
+        options.timing.gathers_frames = true;
         let own = link::Identity {
             node: NodeId::new(self.log().instance()).unwrap_or(NodeId::MIN),
             cluster: ClusterId::new(identity.log.to_be_bytes()),

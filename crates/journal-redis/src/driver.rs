@@ -1,8 +1,8 @@
-//! The journal contract over Redis: what the broker's owner sees. Nothing here waits for Redis on the owner's thread, and Redis being
-//! away is never an error for it.
+//! The journal contract over Redis: what the broker's owner sees. The owner's thread waits for Redis a few milliseconds at most, and
+//! Redis being away is never an error for it.
 
 use std::io;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, Mutex, Weak};
 use std::thread::JoinHandle;
 
 use journal::{
@@ -15,6 +15,7 @@ use types::{LogIndex, Term};
 use crate::key::Key;
 use crate::record::{Cursor, Kind, Record};
 use crate::segment::{Segment, away};
+use crate::session::Session;
 use crate::shared::{Handover, Pending, Shared, State};
 use crate::snapshot::Upload;
 use crate::store::{Fence, Store, StoreError};
@@ -23,6 +24,7 @@ use crate::store::{Fence, Store, StoreError};
 #[derive(Debug)]
 pub struct RedisJournal {
     shared: Arc<Shared>,
+    session: Arc<Mutex<Session>>,
     /// The thread of the session.
     pub(crate) thread: Option<JoinHandle<()>>,
     /// The term that the owner was last told of.
@@ -32,9 +34,10 @@ pub struct RedisJournal {
 }
 
 impl RedisJournal {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
+    pub(crate) fn new(shared: Arc<Shared>, session: Arc<Mutex<Session>>) -> Self {
         Self {
             shared,
+            session,
             thread: None,
             told: None,
             handed: Cursor::START,
@@ -50,6 +53,19 @@ impl RedisJournal {
 
     fn fence(&self, state: &State) -> Option<Fence> {
         self.shared.fence(state).filter(|fence| Some(*fence) == self.told)
+    }
+
+    fn queue_entry(&self, entry: &[u8], expected: Term) -> Result<Ticket, ProposeError> {
+        let mut state = self.shared.lock();
+        let term = self.fence(&state).map(|fence| fence.term);
+        if term != Some(expected) {
+            return Err(ProposeError::TermChanged { term });
+        }
+        ProposeError::check_length(entry)?;
+        state.counters.entries += 1;
+        let ticket = Ticket(state.counters.entries);
+        self.queue(&mut state, (Kind::Entry, expected), entry, Some(ticket));
+        Ok(ticket)
     }
 
     /// Gives a record to the session, and returns where its payload will lie.
@@ -73,17 +89,22 @@ impl Journal for RedisJournal {
     }
 
     fn propose(&mut self, entry: &[u8], expected: Term) -> Result<Ticket, ProposeError> {
-        let mut state = self.shared.lock();
-        let term = self.fence(&state).map(|fence| fence.term);
-        if term != Some(expected) {
-            return Err(ProposeError::TermChanged { term });
+        self.queue_entry(entry, expected).inspect(|_| self.shared.nudge())
+    }
+
+    fn commits_inline(&self) -> bool {
+        true
+    }
+
+    fn propose_inline(&mut self, entry: &[u8], expected: Term) -> Result<Ticket, ProposeError> {
+        let ticket = self.queue_entry(entry, expected)?;
+        if !self
+            .session
+            .try_lock()
+            .is_ok_and(|mut session| session.commit_inline())
+        {
+            self.shared.nudge();
         }
-        ProposeError::check_length(entry)?;
-        state.counters.entries += 1;
-        let ticket = Ticket(state.counters.entries);
-        self.queue(&mut state, (Kind::Entry, expected), entry, Some(ticket));
-        drop(state);
-        self.shared.nudge();
         Ok(ticket)
     }
 

@@ -280,6 +280,11 @@ impl Store for FakeRedis {
         appended.or_else(|error| if counts { Ok(replicas) } else { Err(error) })
     }
 
+    /// It arrives with the append that follows.
+    fn send_ahead(&mut self, _: Fence, _: Append<'_>, _: u32, _: Duration) -> Result<bool, StoreError> {
+        Ok((self.network)("send_ahead") == Fate::Answered)
+    }
+
     fn wait(&mut self, replicas: u32) -> Result<u32, StoreError> {
         self.call("wait", |servers| Ok(servers.wait(replicas)))
     }

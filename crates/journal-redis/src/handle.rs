@@ -65,7 +65,7 @@ impl RedisLog {
 
     /// Returns a journal without a thread, for a simulation that calls [`RedisLog::step`]. Its first event is `Replaced`.
     pub fn journal(&self) -> RedisJournal {
-        RedisJournal::new(self.shared.clone())
+        RedisJournal::new(self.shared.clone(), self.session.clone())
     }
 
     /// Does what is due, and returns how long to pause.

@@ -11,7 +11,7 @@ use types::{LogIndex, Term};
 
 use crate::key::{Key, Names};
 use crate::record::End;
-use crate::resp::{Command, Connection, Reply};
+use crate::resp::{Command, Connection, Reply, is_timeout};
 use crate::server::Server;
 use crate::store::{Append, Fence, Head, Holder, Identity, Store, StoreError};
 
@@ -135,6 +135,8 @@ pub(crate) struct Redis {
     failovers: (Arc<AtomicU64>, u64),
     /// False once `CONFIG` was refused: each try would show in the server's ACL log.
     has_config: bool,
+    /// How many commands were sent whose replies are not read yet.
+    unanswered: usize,
 }
 
 impl Redis {
@@ -150,6 +152,7 @@ impl Redis {
             names,
             failovers: (failovers.clone(), failovers.load(Ordering::Relaxed)),
             has_config: true,
+            unanswered: 0,
         }
     }
 
@@ -167,10 +170,26 @@ impl Redis {
     }
 
     fn pipeline(&mut self, commands: &[Command]) -> Result<Vec<Reply>, StoreError> {
+        self.send(commands)?;
+        self.receive()
+    }
+
+    fn send(&mut self, commands: &[Command]) -> Result<(), StoreError> {
+        assert_eq!(
+            self.unanswered, 0,
+            "a reply would be taken for that of another command"
+        );
         if self.failovers.0.load(Ordering::Relaxed) != self.failovers.1 {
             return Err(self.problem("is no longer the primary: Sentinel names another"));
         }
-        let replies = self.connection.pipeline(commands);
+        self.unanswered = commands.len();
+        self.connection
+            .send(commands)
+            .map_err(|error| unreachable(&self.address, &error))
+    }
+
+    fn receive(&mut self) -> Result<Vec<Reply>, StoreError> {
+        let replies = self.connection.receive(std::mem::take(&mut self.unanswered));
         let replies = replies.map_err(|error| unreachable(&self.address, &error))?;
         for reply in &replies {
             if let Reply::Error(text) = reply {
@@ -191,6 +210,27 @@ impl Redis {
             .text(1 + keys.len())
             .text(self.names.of("head"))
             .texts(keys)
+    }
+
+    fn send_append(&mut self, fence: Fence, append: Append<'_>, replicas: u32) -> Result<(), StoreError> {
+        let Append { end, segment, bytes } = append;
+        let last = self.segment(end.segment);
+        let script = match segment == end.segment && end.offset > 0 {
+            true => self.script(APPEND, &[last]),
+            false => self.script(
+                BEGIN_SEGMENT,
+                &[last, self.segment(segment), self.names.of("keys")],
+            ),
+        };
+        let script = script
+            .text(fence)
+            .texts([end.segment, end.offset])
+            .bytes(bytes)
+            .text(segment);
+        match replicas {
+            0 => self.send(&[script]),
+            _ => self.send(&[script, wait(replicas)]),
+        }
     }
 
     fn segment(&self, number: u32) -> String {
@@ -289,25 +329,26 @@ impl Store for Redis {
     }
 
     fn append(&mut self, fence: Fence, append: Append<'_>, replicas: u32) -> Result<u32, StoreError> {
-        let Append { end, segment, bytes } = append;
-        let last = self.segment(end.segment);
-        let script = match segment == end.segment && end.offset > 0 {
-            true => self.script(APPEND, &[last]),
-            false => self.script(
-                BEGIN_SEGMENT,
-                &[last, self.segment(segment), self.names.of("keys")],
-            ),
-        };
-        let script = script
-            .text(fence)
-            .texts([end.segment, end.offset])
-            .bytes(bytes)
-            .text(segment);
-        if replicas == 0 {
-            return self.call(script).map(|_| 0);
+        if self.unanswered == 0 {
+            self.send_append(fence, append, replicas)?;
         }
-        let waited = self.pipeline(&[script, wait(replicas)])?.remove(1);
-        self.number(waited)
+        self.receive()?
+            .into_iter()
+            .nth(1)
+            .map_or(Ok(0), |waited| self.number(waited))
+    }
+
+    fn send_ahead(
+        &mut self,
+        fence: Fence,
+        append: Append<'_>,
+        replicas: u32,
+        within: Duration,
+    ) -> Result<bool, StoreError> {
+        self.send_append(fence, append, replicas)?;
+        self.connection
+            .await_lines(self.unanswered, within)
+            .map_err(|error| unreachable(&self.address, &error))
     }
 
     fn wait(&mut self, replicas: u32) -> Result<u32, StoreError> {
@@ -448,7 +489,7 @@ fn parse_head(parts: Vec<Reply>) -> Option<Head> {
 
 /// Explains a failure of the connection.
 pub(crate) fn unreachable(address: &str, error: &io::Error) -> StoreError {
-    let cause = match matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut) {
+    let cause = match is_timeout(error) {
         true => "it does not answer in time".to_owned(),
         false => error.to_string(),
     };

@@ -21,6 +21,11 @@ impl<S: Read + Write + Send + Debug> Stream for S {}
 pub(crate) struct Connection {
     stream: BufReader<Box<dyn Stream>>,
     socket: TcpStream,
+    timeout: Duration,
+    /// The read timeout that the socket has now.
+    patience: Option<Duration>,
+    /// The beginning of the next replies.
+    early: Vec<u8>,
 }
 
 impl Connection {
@@ -45,17 +50,28 @@ impl Connection {
                 Box::new(StreamOwned::new(session, socket.try_clone()?))
             }
         };
-        let connection = Self {
+        let mut connection = Self {
             stream: BufReader::new(stream),
             socket,
+            timeout,
+            patience: None,
+            early: Vec::new(),
         };
         connection.set_timeout(timeout)?;
         Ok(connection)
     }
 
-    pub(crate) fn set_timeout(&self, timeout: Duration) -> io::Result<()> {
-        self.socket.set_read_timeout(Some(timeout))?;
+    pub(crate) fn set_timeout(&mut self, timeout: Duration) -> io::Result<()> {
+        self.timeout = timeout;
+        self.set_patience(timeout)?;
         self.socket.set_write_timeout(Some(timeout))
+    }
+
+    fn set_patience(&mut self, patience: Duration) -> io::Result<()> {
+        match self.patience.replace(patience) == Some(patience) {
+            true => Ok(()),
+            false => self.socket.set_read_timeout(Some(patience)),
+        }
     }
 
     pub(crate) fn local_address(&self) -> io::Result<IpAddr> {
@@ -64,22 +80,51 @@ impl Connection {
 
     /// Sends commands in one round trip, and returns a reply for each.
     pub(crate) fn pipeline(&mut self, commands: &[Command]) -> io::Result<Vec<Reply>> {
+        self.send(commands)?;
+        self.receive(commands.len())
+    }
+
+    pub(crate) fn send(&mut self, commands: &[Command]) -> io::Result<()> {
         let mut bytes = Vec::new();
         for command in commands {
             write!(bytes, "*{}\r\n", command.count)?;
             bytes.extend_from_slice(&command.arguments);
         }
         self.stream.get_mut().write_all(&bytes)?;
-        self.stream.get_mut().flush()?;
-        commands
-            .iter()
-            .map(|_| Reply::read(&mut self.stream, 0))
-            .collect()
+        self.stream.get_mut().flush()
+    }
+
+    /// Waits a moment for replies of one line each. Returns whether [`Connection::receive`] has them without waiting.
+    pub(crate) fn await_lines(&mut self, count: usize, within: Duration) -> io::Result<bool> {
+        self.set_patience(within)?;
+        for _ in 0..count {
+            match (&mut self.stream)
+                .take(LINE_BYTES_MAX)
+                .read_until(b'\n', &mut self.early)
+            {
+                Err(error) if is_timeout(&error) => return Ok(false),
+                read => read?,
+            };
+        }
+        Ok(true)
+    }
+
+    pub(crate) fn receive(&mut self, count: usize) -> io::Result<Vec<Reply>> {
+        let early = std::mem::take(&mut self.early);
+        if early.iter().filter(|byte| **byte == b'\n').count() < count {
+            self.set_patience(self.timeout)?;
+        }
+        let mut from = early.as_slice().chain(&mut self.stream);
+        (0..count).map(|_| Reply::read(&mut from, 0)).collect()
     }
 
     pub(crate) fn call(&mut self, command: Command) -> io::Result<Reply> {
         Ok(self.pipeline(&[command])?.remove(0))
     }
+}
+
+pub(crate) fn is_timeout(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::WouldBlock | io::ErrorKind::TimedOut)
 }
 
 /// A command with its arguments. It may hold a password, so it has no `Debug`.
@@ -198,6 +243,28 @@ impl Reply {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn replies_that_were_late_are_read_on_where_they_stopped() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let mut connection = Connection::open(
+            &listener.local_addr().unwrap().to_string(),
+            None,
+            Duration::from_secs(30),
+        )
+        .unwrap();
+        let (mut server, replies) = (listener.accept().unwrap().0, b"$-1\r\n:1\r\n");
+        server.set_nodelay(true).unwrap();
+        for cut in 0..replies.len() {
+            server.write_all(&replies[..cut]).unwrap();
+            assert!(!connection.await_lines(2, Duration::from_millis(1)).unwrap());
+            server.write_all(&replies[cut..]).unwrap();
+            assert_eq!(
+                Reply::List(connection.receive(2).unwrap()).into_texts(),
+                ["", "1"]
+            );
+        }
+    }
 
     #[test]
     fn a_reply_is_read_whole_or_not_at_all() {

@@ -3,28 +3,27 @@
 //! The session moves in steps, and has no thread or timer of its own. A lost connection ends a term: the owner begins a new one, after
 //! which nothing of the old connection can arrive, and then sees in the log what became of its writes.
 
-use std::io;
+mod loss;
+
 use std::sync::Arc;
 use std::time::Duration;
 
-use journal::Place;
 use tracing::{error, info, warn};
 use types::{LogIndex, Term};
 
 use crate::garbage::Garbage;
-use crate::key::Key;
 use crate::manifest::Manifest;
 use crate::marker::Marker;
 use crate::options::Replicas;
 use crate::reader::{Loaded, read_next};
-use crate::record::{Cursor, End, TRAILER_BYTES};
+use crate::record::Cursor;
 use crate::registry::{Registration, Registry};
-use crate::segment::away;
 use crate::shared::{Candidacy, Handover, Lease, Problem, Shared};
-use crate::snapshot::{Upload, read_whole};
 use crate::store::{Fence, Head, Holder, Identity, Store, StoreError};
 use crate::tail::Stored;
 use crate::writer::{Writer, too_few};
+
+pub use loss::{AcceptError, ReadSegment, Salvaged};
 
 /// How often a follower looks at the log, and a lost connection is tried again.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -34,47 +33,9 @@ const INSPECT_EVERY: Duration = Duration::from_secs(1);
 const CREATE_AFTER: Duration = Duration::from_millis(300);
 /// Bytes of entries that may wait for the owner's thread.
 const EVENT_BYTES_MAX: usize = 16 << 20;
-/// An accepted loss skips so many segments, so that the log goes on beyond where any instance has been.
-const SEGMENTS_SKIPPED: u32 = 1_000;
 /// What an operator can do about a loss.
 const AFTER_LOSS: &str =
     "Bring the data of Redis back, or run `holdfast redis accept-loss` to go on with what is left";
-
-/// Reads a whole segment from Redis; nothing if it is gone.
-pub type ReadSegment<'a> = &'a mut dyn FnMut(u32) -> io::Result<Vec<u8>>;
-
-/// The state to go on with after a loss.
-#[derive(Debug)]
-pub struct Salvaged {
-    /// Its last entry.
-    pub index: LogIndex,
-    /// The segments in Redis that it still needs.
-    pub segments: Vec<u32>,
-    /// Its snapshot.
-    pub snapshot: Vec<u8>,
-}
-
-/// Why a loss was not accepted.
-#[derive(Debug, thiserror::Error)]
-pub enum AcceptError {
-    /// There is none.
-    #[error("this instance reports no loss, so there is nothing to accept")]
-    NothingLost,
-    /// Another instance would save more.
-    #[error("the instance {0} has more of the log in memory: accept the loss there, or stop it first")]
-    Elsewhere(String),
-    /// Redis cannot be read, and this instance has never read it.
-    #[error(
-        "this instance has no state in memory: accept the loss on one that was running, or restore Redis from a backup"
-    )]
-    NoState,
-    /// Redis failed.
-    #[error(transparent)]
-    Store(#[from] StoreError),
-    /// The state could not be written.
-    #[error(transparent)]
-    Salvage(#[from] io::Error),
-}
 
 /// Why a step did not get through.
 #[derive(Debug)]
@@ -148,13 +109,7 @@ impl Session {
     /// Does what is due, and returns how long to pause unless something is proposed.
     pub(crate) fn step(&mut self) -> Duration {
         let stepped = self.connect().map_err(Stop::Store).and_then(|mut store| {
-            let stepped = self
-                .inspect(&mut *store)
-                .map_err(Stop::Store)
-                .and_then(|()| match self.role {
-                    Role::Owner { fence, renewed } => self.lead(&mut *store, fence, renewed),
-                    Role::Follower | Role::Claimant => self.follow(&mut *store),
-                });
+            let stepped = self.act(&mut *store);
             self.store = Some(store);
             stepped
         });
@@ -168,6 +123,38 @@ impl Session {
         };
         self.shared.wake();
         pause
+    }
+
+    fn act(&mut self, store: &mut dyn Store) -> Result<Duration, Stop> {
+        if let Role::Owner { fence, .. } = self.role
+            && self.writer.awaits_answer()
+        {
+            self.writer.flush(store, fence)?;
+        }
+        if self.is_inspection_due() {
+            self.inspect(store)?;
+        }
+        match self.role {
+            Role::Owner { fence, renewed } => self.lead(store, fence, renewed),
+            Role::Follower | Role::Claimant => self.follow(store),
+        }
+    }
+
+    /// Commits what is pending on the owner's thread, if Redis answers at once. Returns whether nothing is left for the next step.
+    pub(crate) fn commit_inline(&mut self) -> bool {
+        let is_due = self.is_inspection_due();
+        let (Role::Owner { fence, renewed }, Some(store)) = (self.role, self.store.as_deref_mut()) else {
+            return false;
+        };
+        if is_due || self.shared.now() >= renewed + self.shared.options.interval {
+            return false;
+        }
+        let sent = self.writer.send_ahead(store, fence);
+        sent.and_then(|is_answered| Ok(is_answered && !self.writer.flush(store, fence)?))
+            .unwrap_or_else(|error| {
+                self.stopped(error.into());
+                false
+            })
     }
 
     fn connect(&mut self) -> Result<Box<dyn Store>, StoreError> {
@@ -226,22 +213,22 @@ impl Session {
         }
     }
 
+    fn is_inspection_due(&self) -> bool {
+        let state = self.shared.lock();
+        self.inspected.is_none_or(|(at, bytes)| {
+            self.shared.now() >= at + INSPECT_EVERY
+                || state.tail.cursor().bytes >= bytes + u64::from(self.shared.segment_bytes(&state))
+        })
+    }
+
     fn inspect(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        let (now, state) = (self.shared.now(), self.shared.lock());
-        let (bytes, segment_bytes) = (state.tail.cursor().bytes, self.shared.segment_bytes(&state));
-        drop(state);
-        let is_recent =
-            |(at, then): (Duration, u64)| now < at + INSPECT_EVERY && bytes < then + u64::from(segment_bytes);
-        if self.inspected.is_some_and(is_recent) {
-            return Ok(());
-        }
         if let Role::Owner { fence, .. } = self.role {
             self.garbage.collect(store, &self.shared, fence)?;
         }
         let server = store.server()?;
         self.writer.adapt(&server);
         self.shared.lock().status.server = Some(server);
-        self.inspected = Some((now, bytes));
+        self.inspected = Some((self.shared.now(), self.shared.lock().tail.cursor().bytes));
         self.register(store)
     }
 
@@ -700,81 +687,5 @@ impl Session {
         info!(term = fence.term.0, promise, "this instance owns the log");
         self.shared.options.peers.announce();
         Ok(())
-    }
-
-    /// Goes on after a loss. `salvage` is called if the state in memory has to replace the log.
-    pub(crate) fn accept_loss(
-        &mut self,
-        salvage: impl FnOnce(ReadSegment<'_>) -> io::Result<Salvaged>,
-    ) -> Result<(), AcceptError> {
-        // What was seen last may be over.
-        self.step();
-        if self.lost_since.is_none() {
-            return Err(AcceptError::NothingLost);
-        }
-        let mut store = self.connect()?;
-        let mut head = store.look()?.ok_or(AcceptError::NoState)?;
-        let accepted = if self.marker().is_some_and(|known| known.log != head.identity.log) {
-            self.step_down();
-            self.load(&mut *store, &head).inspect(|()| self.adopt(&head))
-        } else {
-            let has = self.shared.lock().tip().end.index;
-            if let Some((_, name)) = self.peer_ahead() {
-                return Err(AcceptError::Elsewhere(name));
-            }
-            if !matches!(self.compare(&head), Stored::Same | Stored::Shorter) {
-                if has.0 == 0 {
-                    return Err(AcceptError::NoState);
-                }
-                let salvaged =
-                    salvage(&mut |number| read_whole(&mut *store, Key::Segment(number)).map_err(away))?;
-                head = self.restart(&mut *store, &head, &salvaged)?;
-            }
-            self.take_over(&mut *store, &head)
-        };
-        accepted.map_err(|stop| match stop {
-            Stop::Store(error) => error,
-            Stop::Blocked(text) | Stop::Lost(text) => StoreError::Unavailable(text),
-        })?;
-        self.store = Some(store);
-        self.step();
-        Ok(())
-    }
-
-    /// Lets the log go on from a snapshot, in a new segment.
-    fn restart(
-        &mut self,
-        store: &mut dyn Store,
-        head: &Head,
-        salvaged: &Salvaged,
-    ) -> Result<Head, StoreError> {
-        let fence = self.take(store, head)?;
-        let (tip, machine) = (self.shared.lock().tip(), &self.shared.options.machine);
-        let segment = tip.end.place.segment.max(head.end.place.segment) + SEGMENTS_SKIPPED;
-        let place = Place {
-            segment,
-            offset: TRAILER_BYTES as u32,
-        };
-        let end = End {
-            place,
-            index: salvaged.index,
-            chain: machine.random(),
-        };
-        store.put(fence, Key::Segment(segment), &end.trailer())?;
-        let mut upload = Upload::new(
-            fence,
-            machine.random(),
-            Cursor {
-                end,
-                term: fence.term,
-                ..tip
-            },
-        );
-        upload.write(store, &salvaged.snapshot)?;
-        upload.publish(store, &salvaged.segments, place)?;
-        store
-            .look()?
-            .filter(|head| head.fence == fence)
-            .ok_or(StoreError::Fenced)
     }
 }

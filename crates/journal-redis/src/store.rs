@@ -34,6 +34,15 @@ pub trait Store: Debug + Send {
     fn release(&mut self, fence: Fence) -> Result<(), StoreError>;
     /// Appends records, then does [`Store::wait`] in the same round trip.
     fn append(&mut self, fence: Fence, append: Append<'_>, replicas: u32) -> Result<u32, StoreError>;
+    /// Sends an append ahead, and returns whether its answer has come within a time. The next call must be the same [`Store::append`],
+    /// which then only reads that answer.
+    fn send_ahead(
+        &mut self,
+        fence: Fence,
+        append: Append<'_>,
+        replicas: u32,
+        within: Duration,
+    ) -> Result<bool, StoreError>;
     /// Waits a moment for so many replicas to have what this connection wrote. Returns how many do.
     fn wait(&mut self, replicas: u32) -> Result<u32, StoreError>;
     /// Reads parts of a string; less where it ends.

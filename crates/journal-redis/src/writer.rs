@@ -9,11 +9,15 @@ use tracing::warn;
 use crate::options::Replicas;
 use crate::record::{End, Record};
 use crate::server::Server;
-use crate::shared::Shared;
+use crate::shared::{Pending, Shared};
 use crate::store::{Append, Fence, Store, StoreError};
 
 /// How much is appended at a time, unless one record is longer.
 const APPEND_BYTES: usize = 1 << 20;
+/// The longest record that the owner's thread sends itself: the socket takes it without waiting.
+const INLINE_BYTES_MAX: usize = 32 << 10;
+/// How long that thread waits for the answer, before it leaves it to the session.
+const INLINE_WAIT: Duration = Duration::from_millis(3);
 /// How long a silent replica is not waited for. After that, the primary reports its silence too.
 const SILENT_FOR: Duration = Duration::from_secs(3);
 
@@ -22,6 +26,8 @@ pub(crate) struct Writer {
     shared: Arc<Shared>,
     waits_for: u32,
     silent_until: Duration,
+    /// When the first pending record was sent ahead, until its answer is read.
+    sent_ahead: Option<Duration>,
 }
 
 impl Writer {
@@ -30,6 +36,7 @@ impl Writer {
             shared,
             waits_for: 0,
             silent_until: Duration::ZERO,
+            sent_ahead: None,
         }
     }
 
@@ -65,19 +72,52 @@ impl Writer {
         Ok(())
     }
 
+    /// Sends the first pending record if it is short. Returns whether [`Writer::flush`] can commit it without waiting.
+    pub(crate) fn send_ahead(&mut self, store: &mut dyn Store, fence: Fence) -> Result<bool, StoreError> {
+        let mut state = self.shared.lock();
+        let end = state.tail.cursor().end.place;
+        let is_short = |first: &&mut Pending| first.record.bytes.len() <= INLINE_BYTES_MAX;
+        let Some(first) = state
+            .pending
+            .front_mut()
+            .filter(is_short)
+            .filter(|_| self.sent_ahead.is_none())
+        else {
+            return Ok(false);
+        };
+        first.is_sent = true;
+        let (record, began) = (first.record.clone(), self.shared.now());
+        drop(state);
+        let append = Append {
+            end,
+            segment: record.place().segment,
+            bytes: &record.bytes,
+        };
+        let is_answered = store.send_ahead(fence, append, self.waits_for, INLINE_WAIT)?;
+        self.sent_ahead = Some(began);
+        Ok(is_answered)
+    }
+
+    /// Whether [`Writer::flush`] must be the next call on the connection.
+    pub(crate) fn awaits_answer(&self) -> bool {
+        self.sent_ahead.is_some()
+    }
+
     /// Appends the next pending records, and commits them when Redis has answered. Returns whether more are pending.
     pub(crate) fn flush(&mut self, store: &mut dyn Store, fence: Fence) -> Result<bool, StoreError> {
+        let sent_ahead = self.sent_ahead.take();
+        let most = sent_ahead.map_or(usize::MAX, |_| 1);
         let (end, records) = {
             let state = self.shared.lock();
             (
                 state.tail.cursor().end.place,
-                batch(state.pending.iter().map(|pending| &pending.record)),
+                batch(state.pending.iter().take(most).map(|pending| &pending.record)),
             )
         };
         if records.is_empty() {
             return Ok(false);
         }
-        let began = self.shared.now();
+        let began = sent_ahead.unwrap_or_else(|| self.shared.now());
         let appended = self.append(store, fence, end, &records);
         let nanos = (self.shared.now() - began).as_nanos() as u64;
         let mut state = self.shared.lock();

@@ -163,6 +163,18 @@ pub trait Journal: Debug + Send {
         false
     }
 
+    /// Whether the owner's thread does the work of a commit, in [`Journal::propose_inline`] and [`Journal::wait`], so that no other
+    /// thread is woken for it.
+    fn commits_inline(&self) -> bool {
+        !self.commits_by_itself()
+    }
+
+    /// Proposes for an owner that calls [`Journal::wait`] next, if the driver commits inline. One that also commits by itself waits
+    /// only a moment, and calls its waker only if that was not enough.
+    fn propose_inline(&mut self, entry: &[u8], expected: Term) -> Result<Ticket, ProposeError> {
+        self.propose(entry, expected)
+    }
+
     /// Takes what a driver that commits by itself calls when there is something to poll.
     fn set_waker(&mut self, _waker: Waker) {}
 

@@ -107,6 +107,9 @@ pub struct Timing {
     pub backoff_max: Duration,
     /// A link that nothing was asked on for this long is closed.
     pub idle_after: Duration,
+    /// Whether a write waits for the other ready tasks, so that their frames leave together. It saves CPU, and delays a heartbeat
+    /// as long as they run.
+    pub gathers_frames: bool,
 }
 
 impl Default for Timing {
@@ -118,6 +121,7 @@ impl Default for Timing {
             backoff_min: Duration::from_millis(50),
             backoff_max: Duration::from_secs(2),
             idle_after: Duration::from_secs(60),
+            gathers_frames: false,
         }
     }
 }

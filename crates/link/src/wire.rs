@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split};
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::Lost;
@@ -59,6 +60,7 @@ impl Wire {
             outbox: &self.outbox,
             heard: &heard_here,
             ping_after: (self.side == Side::Dialled).then_some(self.timing.ping_after),
+            gathers_frames: self.timing.gathers_frames,
         };
         tokio::select! {
             biased;
@@ -138,6 +140,7 @@ struct Writer<'a, W> {
     outbox: &'a Outbox,
     heard: &'a Heard,
     ping_after: Option<Duration>,
+    gathers_frames: bool,
 }
 
 impl<W: AsyncWrite + Unpin> Writer<'_, W> {
@@ -172,6 +175,9 @@ impl<W: AsyncWrite + Unpin> Writer<'_, W> {
                 biased;
                 () = self.outbox.ready() => {}
                 () = until_ping => {}
+            }
+            if self.gathers_frames {
+                yield_now().await;
             }
         }
     }

@@ -25,9 +25,9 @@ pub(crate) use metrics::measure;
 const LINKS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The threads of Raft and of the links: they go on while a disk holds up everything else.
-pub(crate) fn runtime(threads: usize) -> io::Result<Runtime> {
+pub(crate) fn runtime() -> io::Result<Runtime> {
     Builder::new_multi_thread()
-        .worker_threads(threads)
+        .worker_threads(2)
         .thread_name("cluster")
         .enable_all()
         .build()

@@ -22,21 +22,22 @@ pub(crate) enum Deployment {
 }
 
 impl Deployment {
-    /// Also returns the runtime of the links, if there are any.
+    /// Also returns the runtime of a node. An instance has its links on the reactors: no lease depends on them, and a forwarded request
+    /// then wakes no other thread.
     pub(crate) fn prepare(
         options: &Options,
         clock: &Arc<dyn Clock>,
         disk: Option<Arc<dyn Disk>>,
+        reactors: &Runtime,
     ) -> Result<(Self, Option<Runtime>), ServeError> {
         if let Some(redis) = &options.redis {
-            let runtime = cluster::runtime(1)?;
-            let instance = OverRedis::prepare(options, redis, (clock.clone(), disk), &runtime)?;
-            return Ok((Self::Redis(instance), Some(runtime)));
+            let instance = OverRedis::prepare(options, redis, (clock.clone(), disk), reactors)?;
+            return Ok((Self::Redis(instance), None));
         }
         let Some(cluster) = &options.cluster else {
             return Ok((Self::Alone, None));
         };
-        let runtime = cluster::runtime(2)?;
+        let runtime = cluster::runtime()?;
         let node = cluster::prepare(cluster, options.auth.dev, clock.clone(), &runtime)?;
         Ok((Self::Cluster(node), Some(runtime)))
     }

@@ -92,7 +92,11 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
     println!("holdfast: SQS on {sqs_url}, control on {control_url}");
 
     let (metrics, durability) = metrics(options, actions);
-    let (deployment, link_runtime) = Deployment::prepare(options, &machine.clock, disk)?;
+    let data_runtime = data_runtime()?;
+    let (deployment, node_runtime) = Deployment::prepare(options, &machine.clock, disk, &data_runtime)?;
+    let link_runtime = node_runtime
+        .as_ref()
+        .or(deployment.redis().map(|_| &data_runtime));
     let (verifier, directory) = directory(options);
     let (opened, is_open) = oneshot::channel();
     let observer = MetricsObserver {
@@ -114,7 +118,7 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
         endpoints,
         durability,
         deployment: deployment.clone(),
-        leadership: Leadership::followed(link_runtime.as_ref(), &broker),
+        leadership: Leadership::followed(link_runtime, &broker),
         drain: Drain::default(),
         gate: Gate::new(options.admin.token.clone(), options.auth.dev),
         queues: AreTried::new(&options.queues),
@@ -123,7 +127,6 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
     let host = sqs.local_addr()?.to_string();
     let control_plane = control_plane(options, &api, directory, host, health.clone(), metrics.clone());
     let control_runtime = control_runtime(control, control_plane, tls.clone(), open_files)?;
-    let data_runtime = data_runtime()?;
     data_runtime.spawn(broker.clone().drive());
     let traces = traces(options, &control_runtime).map(Arc::new);
     let plane = Arc::new(DataPlane {
@@ -133,6 +136,7 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
     let served = data_runtime.block_on(run(plane, &options.queues, sqs, is_open));
     traces.inspect(|traces| traces.end());
     stop(&broker, commit_thread, &deployment, link_runtime)?;
+    node_runtime.into_iter().for_each(Runtime::shutdown_background);
     data_runtime.shutdown_background();
     control_runtime.shutdown_background();
     served
@@ -143,7 +147,7 @@ fn stop(
     broker: &Broker,
     commit_thread: thread::JoinHandle<()>,
     deployment: &Deployment,
-    link_runtime: Option<Runtime>,
+    link_runtime: Option<&Runtime>,
 ) -> Result<(), ServeError> {
     if let Some(instance) = deployment
         .instance()
@@ -155,7 +159,6 @@ fn stop(
     commit_thread.join().map_err(|_| ServeError::CommitThread)?;
     if let Some(runtime) = link_runtime {
         runtime.block_on(deployment.end());
-        runtime.shutdown_background();
     }
     Ok(())
 }

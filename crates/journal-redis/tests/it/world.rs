@@ -244,11 +244,14 @@ impl Node {
         }
     }
 
-    /// All entries have the same length, so that a length alone never tells two histories apart.
+    /// All entries have the same length, so that a length alone never tells two histories apart. Even numbers are committed inline.
     pub(crate) fn propose(&mut self, number: u64) {
         if let Some(term) = self.journal.term() {
-            self.proposed
-                .insert(self.journal.propose(&number.to_le_bytes(), term).unwrap(), number);
+            let ticket = match number % 2 {
+                0 => self.journal.propose_inline(&number.to_le_bytes(), term),
+                _ => self.journal.propose(&number.to_le_bytes(), term),
+            };
+            self.proposed.insert(ticket.unwrap(), number);
         }
     }
 
