@@ -16,9 +16,9 @@ const DRAIN_LIMIT: Duration = Duration::from_secs(900);
 const PAUSE: Duration = Duration::from_millis(20);
 const LEASE_SECONDS: u64 = LEASE_SECONDS_MAX;
 
-/// Empties all queues. Returns from when on they were.
-pub(crate) fn drain(shared: &Shared, process: u32) -> Result<u64> {
-    let (from, began) = (shared.now(), Instant::now());
+/// Empties all queues.
+pub(crate) fn drain(shared: &Shared, process: u32) -> Result<()> {
+    let began = Instant::now();
     let mut client = Client::new(shared, process, 0);
     let mut heard = Instant::now();
     let mut node = 0;
@@ -46,5 +46,5 @@ pub(crate) fn drain(shared: &Shared, process: u32) -> Result<u64> {
             }
         }
     }
-    Ok(from)
+    Ok(())
 }

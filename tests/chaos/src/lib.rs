@@ -10,6 +10,7 @@ mod jobs;
 mod nodes;
 mod phases;
 mod proxy;
+mod redis;
 mod report;
 
 use std::sync::Arc;
@@ -37,9 +38,20 @@ const CLOCK_ERROR: Duration = Duration::from_millis(2);
 /// How long what was done to the servers goes on after it is over: a link takes two seconds to notice that it is dead.
 const UNREST: Duration = Duration::from_secs(3);
 
+/// Where the three processes keep their log.
+#[derive(Debug, Clone, Copy)]
+pub enum Mode {
+    /// On their own disks, replicated by Raft.
+    Cluster,
+    /// In a Redis, which gets faults too.
+    Redis,
+}
+
 /// How a run goes.
 #[derive(Debug, Clone, Copy)]
 pub struct Plan {
+    /// What is tested.
+    pub mode: Mode,
     /// What is drawn by chance is drawn from this.
     pub seed: u64,
     /// Phases are gone through until so much time has passed, each at least once.
@@ -57,6 +69,8 @@ pub(crate) struct Shared {
     pub(crate) is_over: AtomicBool,
     /// Until when what is done to the servers goes on, in microseconds. It is one thing after the other.
     unrest_until: AtomicU64,
+    /// Until when an owner whose lease was deleted from Redis may answer reads from an old state, in microseconds.
+    pub(crate) stale_reads_until: AtomicU64,
 }
 
 impl Shared {
@@ -83,7 +97,8 @@ impl Shared {
     ) -> Result<T> {
         let began_micros = self.now();
         self.unrest_until.store(u64::MAX, Ordering::Release);
-        let done = work().with_context(|| format!("{name} {node:?}"))?;
+        let done =
+            work().with_context(|| node.map_or(name.to_owned(), |node| format!("{name}, node {node}")))?;
         let ended_micros = self.now();
         self.unrest_until
             .store(ended_micros + micros(UNREST), Ordering::Release);
@@ -106,29 +121,73 @@ pub fn run(plan: Plan) -> Result<Outcome> {
         began: Instant::now(),
         is_over: AtomicBool::new(false),
         unrest_until: AtomicU64::new(0),
+        stale_reads_until: AtomicU64::new(0),
     });
-    let nodes = Nodes::form(&shared, plan.seed)?;
-    clients::create_queues(&shared)?;
-    let (mut nodes, broken) = thread::scope(|scope| {
+    match plan.mode {
+        Mode::Cluster => run_cluster(&shared, plan),
+        Mode::Redis => run_over_redis(&shared, plan),
+    }
+}
+
+fn run_cluster(shared: &Arc<Shared>, plan: Plan) -> Result<Outcome> {
+    let nodes = Nodes::form(shared, plan.seed)?;
+    let (mut nodes, broken) = with_clients(shared, plan, || phases::run(nodes, shared, plan))?;
+    let drained = broken.and_then(|()| {
+        shared.network.heal();
+        nodes.wait_for_all()?;
+        nodes.leader()?;
+        drain_all(shared, plan)
+    });
+    Ok(judge(shared, plan, &nodes, drained, &phases::REQUIRED))
+}
+
+fn run_over_redis(shared: &Arc<Shared>, plan: Plan) -> Result<Outcome> {
+    let mut deployment = redis::Deployment::start(shared, plan.seed)?;
+    let played = with_clients(shared, plan, || redis::run(&mut deployment, shared, plan))?;
+    let effects = played.as_ref().cloned().unwrap_or_default();
+    let drained = played.and_then(|_| drain_all(shared, plan));
+    let outcome = judge(shared, plan, &deployment.nodes, drained, &redis::required());
+    Ok(Outcome {
+        effects,
+        error: outcome.error.or(deployment.check_logs().err()),
+        ..outcome
+    })
+}
+
+/// Keeps the clients working while `faults` runs.
+fn with_clients<T>(shared: &Shared, plan: Plan, faults: impl FnOnce() -> T) -> Result<T> {
+    clients::create_queues(shared)?;
+    Ok(thread::scope(|scope| {
         for number in 0..plan.clients {
-            let shared = &*shared;
             let seed = plan.seed.wrapping_mul(1_000).wrapping_add(u64::from(number) * 2);
             scope.spawn(move || clients::produce(shared, 2 * number, seed));
             scope.spawn(move || clients::consume(shared, 2 * number + 1, seed + 1));
             scope.spawn(move || jobs::work(shared, 2 * plan.clients + number, !seed));
         }
-        let broken = phases::run(nodes, &shared, plan);
+        let done = faults();
         shared.is_over.store(true, Ordering::Release);
-        broken
-    });
-    let drained = broken.and_then(|()| {
-        shared.network.heal();
-        nodes.wait_for_all()?;
-        nodes.leader()?;
-        let from = drain::drain(&shared, 3 * plan.clients)?;
-        jobs::drain(&shared, 3 * plan.clients)?;
-        Ok(from)
-    });
+        done
+    }))
+}
+
+/// Empties the queues and finishes the jobs. Returns when it began.
+fn drain_all(shared: &Shared, plan: Plan) -> Result<u64> {
+    let from = shared.now();
+    thread::scope(|scope| {
+        let jobs = scope.spawn(|| jobs::drain(shared, 3 * plan.clients + 1));
+        drain::drain(shared, 3 * plan.clients)?;
+        jobs.join().expect("no client panics")
+    })?;
+    Ok(from)
+}
+
+fn judge(
+    shared: &Shared,
+    plan: Plan,
+    nodes: &Nodes,
+    drained: Result<u64>,
+    required: &[(&str, u64)],
+) -> Outcome {
     let (drained_from_micros, error) = match drained {
         Ok(from) => (Some(from), None),
         Err(error) => (None, Some(error)),
@@ -143,15 +202,16 @@ pub fn run(plan: Plan) -> Result<Outcome> {
         straggle_micros: micros(STRAGGLE),
         clock_error_micros: micros(CLOCK_ERROR),
     };
-    let report = check(&history, &phases::REQUIRED);
+    let report = check(&history, required);
     let logs = (0..NODES).map(|node| nodes.log(node)).collect();
-    Ok(Outcome {
+    Outcome {
         plan,
         history,
         report,
         error,
         logs,
-    })
+        effects: Vec::new(),
+    }
 }
 
 fn micros(time: Duration) -> u64 {

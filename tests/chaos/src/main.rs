@@ -1,23 +1,28 @@
-//! `chaos [--minutes N] [--seed S]`: what `cargo xtask chaos` runs.
+//! `chaos [--redis] [--minutes N] [--seed S]`: what `cargo xtask chaos` runs.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use chaos::{Plan, run};
+use chaos::{Mode, Plan, run};
 
 const MINUTES: u64 = 5;
 const MINUTES_MAX: u64 = 10;
 
 fn main() -> Result<ExitCode> {
     let mut plan = Plan {
+        mode: Mode::Cluster,
         seed: 1,
         time: Duration::from_secs(MINUTES * 60),
         clients: 8,
     };
     let mut arguments = std::env::args().skip(1);
     while let Some(name) = arguments.next() {
+        if name == "--redis" {
+            plan.mode = Mode::Redis;
+            continue;
+        }
         let value = arguments
             .next()
             .with_context(|| format!("{name} needs a number"))?;
@@ -30,7 +35,7 @@ fn main() -> Result<ExitCode> {
             }
             "--minutes" => bail!("--minutes is 1 to {MINUTES_MAX}"),
             "--seed" => plan.seed = number,
-            _ => bail!("usage: chaos [--minutes N] [--seed S]"),
+            _ => bail!("usage: chaos [--redis] [--minutes N] [--seed S]"),
         }
     }
     let outcome = run(plan)?;

@@ -3,6 +3,7 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -18,8 +19,13 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 /// How far a date may be wrong: queues keep messages for a shorter time.
 const DATE_OFF_MILLIS: u64 = 20 * 24 * 3_600 * 1_000;
 const SECRET: &str = "a secret of the chaos that is long enough";
+/// Variables, each with a value that makes snapshots and new segments frequent, and with its default.
+const FILE_SIZES: [(&str, &str, &str); 2] = [
+    ("HOLDFAST_SNAPSHOT_LOG_BYTES", "256KiB", "128MiB"),
+    ("HOLDFAST_SEGMENT_BYTES", "1MiB", "64MiB"),
+];
 
-/// Three nodes of a cluster.
+/// Three nodes of a cluster, or three instances over Redis.
 pub(crate) struct Nodes {
     servers: Vec<Server>,
     /// Where the files lie that make disks and clocks fail.
@@ -32,32 +38,46 @@ pub(crate) struct Nodes {
 
 /// Returns the addresses on which nodes listen, and those of their proxies: of this process, on the loopback network.
 fn addresses() -> [(SocketAddr, SocketAddr); NODES] {
+    // Proxies keep listening until the process ends, so each run takes another port.
+    static PORT: AtomicU16 = AtomicU16::new(7901);
+    let port = PORT.fetch_add(1, Ordering::Relaxed);
     let pid = std::process::id();
     let (high, low) = (u8::try_from(pid / 250 % 250 + 1), u8::try_from(pid % 250));
     let (high, low) = (high.unwrap_or(1), low.unwrap_or(1));
-    let at = |last: u8| SocketAddr::from(([127, high, low, last], 7901));
+    let at = |last: u8| SocketAddr::from(([127, high, low, last], port));
     [(at(201), at(211)), (at(202), at(212)), (at(203), at(213))]
 }
 
 impl Nodes {
     /// Starts three nodes, which form a cluster.
     pub(crate) fn form(shared: &Arc<Shared>, seed: u64) -> Result<Self> {
+        Self::start(shared, seed, |_, launch, seeds| {
+            Ok(launch
+                .variable("HOLDFAST_CLUSTER_SEEDS", seeds)
+                .variable("HOLDFAST_CLUSTER_SECRET", SECRET))
+        })
+    }
+
+    /// Starts three processes. `configure` gets the number of each, its settings so far, and the addresses of all.
+    pub(crate) fn start(
+        shared: &Arc<Shared>,
+        seed: u64,
+        configure: impl Fn(usize, Launch, &str) -> Result<Launch>,
+    ) -> Result<Self> {
         let home = Scratch::new("chaos")?;
         let addresses = addresses();
         let seeds = addresses.map(|(_, proxy)| proxy.to_string()).join(",");
         let mut servers = Vec::new();
         for (node, (listen, proxy)) in addresses.into_iter().enumerate() {
             shared.network.proxy(node, proxy, listen)?;
-            let launch = Launch::dev()
+            let mut launch = Launch::dev()
                 .variable("HOLDFAST_CLUSTER_LISTEN", &listen.to_string())
                 .variable("HOLDFAST_CLUSTER_ADVERTISE", &proxy.to_string())
-                .variable("HOLDFAST_CLUSTER_SEEDS", &seeds)
-                .variable("HOLDFAST_CLUSTER_SECRET", SECRET)
-                // So that snapshots are taken and sent while the run lasts.
-                .variable("HOLDFAST_SNAPSHOT_LOG_BYTES", "256KiB")
-                .variable("HOLDFAST_SEGMENT_BYTES", "1MiB")
                 .variable("HOLDFAST_FAULTS", &faults_file(&home, node));
-            servers.push(Server::start_unready(launch)?);
+            for (name, small, _) in FILE_SIZES {
+                launch = launch.variable(name, small);
+            }
+            servers.push(Server::start_unready(configure(node, launch, &seeds)?)?);
         }
         let mut nodes = Self {
             servers,
@@ -70,6 +90,25 @@ impl Nodes {
             nodes.is_back(node)?;
         }
         Ok(nodes)
+    }
+
+    /// Chooses small or default sizes of snapshots and segments, from the next start of each node on.
+    pub(crate) fn use_small_files(&mut self, is_small: bool) {
+        for server in &mut self.servers {
+            for (name, small, default) in FILE_SIZES {
+                server.set_variable(name, if is_small { small } else { default });
+            }
+        }
+    }
+
+    pub(crate) fn server(&self, node: usize) -> &Server {
+        &self.servers[node]
+    }
+
+    /// Returns the nodes that clients know of.
+    pub(crate) fn listed(&self) -> impl Iterator<Item = usize> + use<> {
+        let addresses = *self.directory().lock().expect("no client panics with it");
+        (0..NODES).filter(move |node| addresses[*node].is_some())
     }
 
     fn directory(&self) -> &Directory {

@@ -1,7 +1,7 @@
 //! The network between the nodes: every link goes through here, and can be held, delayed and cut.
 //!
 //! A node advertises the address of its proxy, and begins a link by saying that. So it is known who dials, and one direction
-//! between two nodes can be held while all others pass.
+//! between two nodes can be held while all others pass. Each instance over Redis also has its own proxy to the primary.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -13,6 +13,9 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 
 use crate::NODES;
+
+/// Stands for Redis where a node is expected.
+pub(crate) const REDIS: usize = NODES;
 
 /// How often a held direction is looked at again, and a connection that says nothing.
 const LOOK_AGAIN: Duration = Duration::from_millis(5);
@@ -26,13 +29,15 @@ const HELLO_BYTES_MAX: usize = 4_096;
 #[derive(Debug, Default)]
 pub(crate) struct Network {
     /// Whether nothing passes from one node to another: `held[from][to]`.
-    held: [[AtomicBool; NODES]; NODES],
+    held: [[AtomicBool; REDIS + 1]; REDIS + 1],
     /// How much later everything arrives, in milliseconds.
     delay_millis: AtomicU64,
     /// Raised to cut every connection.
     cuts: AtomicU32,
     /// What each node advertises.
     advertised: [OnceLock<String>; NODES],
+    /// Where new connections to Redis go.
+    primary: Mutex<Option<SocketAddr>>,
 }
 
 impl Network {
@@ -40,6 +45,37 @@ impl Network {
     pub(crate) fn proxy(self: &Arc<Self>, node: usize, listen: SocketAddr, target: SocketAddr) -> Result<()> {
         let listener = TcpListener::bind(listen).with_context(|| format!("cannot listen on {listen}"))?;
         self.advertised[node].get_or_init(|| listen.to_string());
+        self.accept(node, listener, move |network, dialler| {
+            if let Some((from, hello)) = network.greet(dialler) {
+                network.pass((from, node), dialler, target, &hello);
+            }
+        })
+    }
+
+    /// Starts the proxy through which a node reaches Redis, and returns its address.
+    pub(crate) fn redis_proxy(self: &Arc<Self>, node: usize) -> Result<SocketAddr> {
+        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let address = listener.local_addr()?;
+        self.accept(node, listener, move |network, dialler| {
+            let primary = *network.primary.lock().expect("nobody panics with it");
+            if let Some(primary) = primary {
+                network.pass((node, REDIS), dialler, primary, &[]);
+            }
+        })?;
+        Ok(address)
+    }
+
+    /// Sends new connections to this Redis, as the endpoint of a managed service does after a failover.
+    pub(crate) fn set_primary(&self, address: SocketAddr) {
+        *self.primary.lock().expect("nobody panics with it") = Some(address);
+    }
+
+    fn accept(
+        self: &Arc<Self>,
+        node: usize,
+        listener: TcpListener,
+        serve: impl Fn(&Self, &TcpStream) + Copy + Send + 'static,
+    ) -> Result<()> {
         let network = Arc::clone(self);
         thread::Builder::new()
             .name(format!("proxy-{node}"))
@@ -47,7 +83,7 @@ impl Network {
                 for accepted in listener.incoming() {
                     let Ok(dialler) = accepted else { continue };
                     let network = Arc::clone(&network);
-                    thread::spawn(move || network.pass(node, &dialler, target));
+                    thread::spawn(move || serve(&network, &dialler));
                 }
             })?;
         Ok(())
@@ -86,17 +122,14 @@ impl Network {
             .for_each(|held| held.store(false, Ordering::Release));
     }
 
-    fn pass(&self, to: usize, dialler: &TcpStream, target: SocketAddr) {
+    fn pass(&self, (from, to): (usize, usize), dialler: &TcpStream, target: SocketAddr, hello: &[u8]) {
         let began = self.cuts.load(Ordering::Acquire);
-        let Some((from, hello)) = self.greet(dialler) else {
-            return;
-        };
         // If the node does not listen, the dialler sees a connection that ends.
         let Ok(acceptor) = TcpStream::connect(target) else {
             return;
         };
         thread::scope(|scope| {
-            scope.spawn(|| self.pump(dialler, &acceptor, (from, to), began, &hello));
+            scope.spawn(|| self.pump(dialler, &acceptor, (from, to), began, hello));
             self.pump(&acceptor, dialler, (to, from), began, &[]);
         });
     }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use anyhow::{Error, Result};
 use history::{History, Report, Verdict};
 
-use crate::Plan;
 use crate::phases::{HANDED_OVER, KILLED};
+use crate::{Mode, Plan};
 
 /// The result of a run.
 #[derive(Debug)]
@@ -20,6 +20,8 @@ pub struct Outcome {
     pub history: History,
     /// What the judge says of it.
     pub report: Report,
+    /// What the faults made instances over Redis do, and how often.
+    pub effects: Vec<(&'static str, u64)>,
     /// Why it ended before its time.
     pub error: Option<Error>,
     /// What each node wrote to its log.
@@ -69,7 +71,14 @@ impl fmt::Display for Outcome {
             self.plan.seed,
             self.history.operations.len() + self.history.job_operations.len()
         )?;
-        for name in [KILLED, HANDED_OVER] {
+        for (name, count) in &self.effects {
+            writeln!(f, "{name}: {count}")?;
+        }
+        let timed: &[&str] = match self.plan.mode {
+            Mode::Cluster => &[KILLED, HANDED_OVER],
+            Mode::Redis => &[],
+        };
+        for name in timed {
             let seconds: Vec<_> = self
                 .gaps(name)
                 .iter()

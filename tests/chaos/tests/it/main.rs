@@ -4,20 +4,30 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use chaos::{Plan, run};
+use chaos::{Mode, Plan, run};
 
 #[test]
 fn nothing_that_is_done_to_three_nodes_breaks_a_promise() -> Result<()> {
+    check(Mode::Cluster, "chaos")
+}
+
+#[test]
+fn three_instances_over_redis_keep_every_promise_under_faults() -> Result<()> {
+    check(Mode::Redis, "chaos-redis")
+}
+
+fn check(mode: Mode, folder: &str) -> Result<()> {
     let plan = Plan {
+        mode,
         seed: 7,
-        // Each phase once, which takes about two minutes.
+        // Each phase once.
         time: Duration::ZERO,
         clients: 4,
     };
     let outcome = run(plan)?;
     println!("{outcome}");
     if !outcome.has_passed() {
-        outcome.keep(&PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("chaos"))?;
+        outcome.keep(&PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(folder))?;
     }
     ensure!(outcome.has_passed(), "{outcome}");
     Ok(())
