@@ -68,6 +68,9 @@ pub(crate) struct Tls {
     /// Addresses that are known do not wait for the others.
     known: Arc<KnownAddresses>,
     known_beginning: Arc<Turns>,
+    /// Nor do those that have completed a handshake before: a health probe never shows a key.
+    returning: Arc<KnownAddresses>,
+    returning_beginning: Arc<Turns>,
 }
 
 #[derive(Debug)]
@@ -87,21 +90,22 @@ impl Tls {
             seen: AtomicU64::new(texts.fingerprint()),
             files: files.clone(),
         };
-        Ok(Self {
-            state: Arc::new(state),
-            beginning: Arc::new(Turns::new(1)),
-            known: Arc::default(),
-            known_beginning: Arc::new(Turns::new(1)),
-        })
+        Ok(Self::for_port(Arc::new(state)))
     }
 
     /// Returns the same certificates for another port, whose clients do not wait for those of this one.
     pub(crate) fn for_other_port(&self) -> Self {
+        Self::for_port(Arc::clone(&self.state))
+    }
+
+    fn for_port(state: Arc<State>) -> Self {
         Self {
-            state: Arc::clone(&self.state),
+            state,
             beginning: Arc::new(Turns::new(1)),
             known: Arc::default(),
             known_beginning: Arc::new(Turns::new(1)),
+            returning: Arc::default(),
+            returning_beginning: Arc::new(Turns::new(1)),
         }
     }
 
@@ -126,11 +130,13 @@ impl Tls {
             let address = counted_as(tcp.peer_addr()?.ip());
             let turns = match self.known.has(address) {
                 true => &self.known_beginning,
+                false if self.returning.has(address) => &self.returning_beginning,
                 false => &self.beginning,
             };
             let mut accepting = Box::pin(TlsAcceptor::from(serving).accept(tcp));
             in_turns(turns, hash(&address), accepting.as_mut())
                 .await
+                .inspect(|_| self.returning.add(address))
                 .map(Box::new)
         };
         let begun = timeout(HANDSHAKE_TIMEOUT, begin).await;
