@@ -4,6 +4,7 @@
 //! on plain sockets, and to run the SDKs of other languages. It knows nothing of the crates inside the binary:
 //! whatever is checked here is checked from the outside. Start reading at [`Server`].
 
+mod balancer;
 mod clients;
 mod http;
 mod port;
@@ -26,7 +27,7 @@ pub use process::{interrupt, run_to_end, wait_for, wait_for_end};
 pub use random::Random;
 pub use redis::{Flavor, Redis};
 pub use scratch::Scratch;
-pub use server::{ACCESS_KEY_ID, ACCOUNT, Launch, SECRET_ACCESS_KEY, Server, holdfast};
+pub use server::{ACCESS_KEY_ID, ACCOUNT, Launch, OVER_REDIS, SECRET_ACCESS_KEY, Server, holdfast};
 pub use signer::Signer;
 pub use sqs::{Refusal, Sqs, decode, post_json};
 pub use stream::Trust;

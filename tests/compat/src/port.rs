@@ -7,8 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use anyhow::{Context, Result};
 
-/// Below the ephemeral range, so the kernel never hands one out while its process is down.
-const PORTS: Range<u16> = 12_000..20_000;
+/// Below the ephemeral range, so the kernel never hands one out while its process is down, and below the ports
+/// that the tests of documents use.
+const PORTS: Range<u16> = 10_000..11_000;
 
 static NEXT: AtomicUsize = AtomicUsize::new(0);
 

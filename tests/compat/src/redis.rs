@@ -143,6 +143,14 @@ impl Redis {
         exchange(&mut stream, words).with_context(|| format!("Redis command {words:?}"))
     }
 
+    /// Sends commands that are separated by semicolons and have no spaces in their arguments. All must succeed.
+    pub fn run(&self, commands: &str) -> Result<()> {
+        for command in commands.split(';') {
+            self.command(&Vec::from_iter(command.split_whitespace()))?;
+        }
+        Ok(())
+    }
+
     /// Returns one field of `INFO`.
     pub fn info(&self, field: &str) -> Result<String> {
         let info = self.command(&["INFO", "all"])?;

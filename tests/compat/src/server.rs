@@ -11,8 +11,10 @@ use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 use serde_json::Value;
 
+use crate::balancer::Balancer;
 use crate::http::{Connection, Reply};
 use crate::process::{signal, wait_for, wait_for_end};
+use crate::redis::Redis;
 use crate::scratch::{Scratch, profile_dir};
 use crate::small_disk::SmallDisk;
 use crate::sqs::Sqs;
@@ -24,6 +26,12 @@ pub const ACCOUNT: &str = "123456789012";
 pub const ACCESS_KEY_ID: &str = "AKIAHOLDFASTCOMPAT01";
 /// The secret in that file.
 pub const SECRET_ACCESS_KEY: &str = "compat/secret+of/the/tests+0123456789abcd";
+
+/// If this variable is set, [`Server::start`] starts a Redis and three instances in the place of a single server.
+///
+/// The SQS address is then that of a round-robin balancer. The control port, the log and signals belong to the first
+/// instance, which is the owner. The other two end and restart with it.
+pub const OVER_REDIS: &str = "HOLDFAST_TEST_OVER_REDIS";
 
 /// Generous, because several servers may start at once on a small machine.
 const START_LIMIT: Duration = Duration::from_secs(30);
@@ -101,6 +109,12 @@ impl Launch {
         self
     }
 
+    /// Whether the test has chosen where messages are stored.
+    fn has_storage(&self) -> bool {
+        let chooses = |name: &str| name.contains("CLUSTER") || name.contains("REDIS");
+        self.disk_mebibytes.is_some() || self.variables.iter().any(|(name, _)| chooses(name))
+    }
+
     /// Returns the command that starts the binary of this build with free ports and its data in `home`.
     pub fn command(&self, home: &Path) -> Result<Command> {
         let mut command = holdfast()?;
@@ -131,12 +145,21 @@ pub struct Server {
     child: Child,
     sqs: SocketAddr,
     control: SocketAddr,
+    /// With [`OVER_REDIS`]: the balancer and the other instances.
+    balanced: Option<(Balancer, Vec<Self>)>,
+    redis: Option<Redis>,
 }
 
 impl Server {
     /// Starts a server on an empty data directory and waits until it can serve.
-    pub fn start(launch: Launch) -> Result<Self> {
+    pub fn start(mut launch: Launch) -> Result<Self> {
+        let is_over_redis = env::var_os(OVER_REDIS).is_some() && !launch.has_storage();
+        let redis = is_over_redis.then(|| Redis::start(&[])).transpose()?;
+        if let Some(redis) = &redis {
+            launch = launch.variable("HOLDFAST_REDIS_URL", &redis.url());
+        }
         let mut server = Self::start_unready(launch)?;
+        server.redis = redis;
         server.wait_until_ready().with_context(|| server.log_tail())?;
         Ok(server)
     }
@@ -161,6 +184,8 @@ impl Server {
             child,
             sqs: unknown,
             control: unknown,
+            balanced: None,
+            redis: None,
         })
     }
 
@@ -249,6 +274,7 @@ impl Server {
 
     /// Ends the process at once, as `kill -9` does.
     pub fn kill(&mut self) -> Result<()> {
+        self.balanced = None;
         self.child.kill().context("cannot kill the server")?;
         self.child.wait().context("cannot wait for the killed server")?;
         Ok(())
@@ -286,7 +312,9 @@ impl Server {
 
     /// Waits until the process has ended by itself.
     pub fn wait_for_exit(&mut self) -> Result<ExitStatus> {
-        wait_for_end(&mut self.child, STOP_LIMIT).with_context(|| self.log_tail())
+        let status = wait_for_end(&mut self.child, STOP_LIMIT).with_context(|| self.log_tail());
+        self.balanced = None;
+        status
     }
 
     /// Asks the process to stop and waits for it.
@@ -356,6 +384,15 @@ impl Server {
                 .and_then(|mut c| c.request("GET", "/ready", &[], b""));
             Ok(ready.ok().filter(|reply| reply.status == 200))
         })?;
+        if self.redis.is_some() {
+            let others = vec![
+                Self::start(self.launch.clone())?,
+                Self::start(self.launch.clone())?,
+            ];
+            let balancer = Balancer::start(others.iter().map(Self::sqs_address).chain([self.sqs]).collect())?;
+            self.sqs = balancer.address;
+            self.balanced = Some((balancer, others));
+        }
         Ok(())
     }
 }

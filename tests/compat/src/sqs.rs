@@ -1,4 +1,4 @@
-//! The JSON protocol of SQS in a few lines, unsigned, for a server started with `--dev`.
+//! The JSON protocol of SQS in a few lines. Requests are unsigned unless it is given a key.
 //!
 //! The real SDKs have their own tests; this one exists because it never retries and never hides an answer.
 
@@ -9,6 +9,7 @@ use anyhow::{Context, Result, bail};
 use serde_json::{Value, json};
 
 use crate::http::{Connection, Reply};
+use crate::signer::Signer;
 use crate::stream::Trust;
 
 /// Calls actions over one connection, opened when first needed and again after an error.
@@ -16,6 +17,7 @@ use crate::stream::Trust;
 pub struct Sqs {
     address: SocketAddr,
     trust: Option<Trust>,
+    signer: Option<Signer>,
     answer_limit: Option<Duration>,
     connection: Option<Connection>,
 }
@@ -37,6 +39,7 @@ impl Sqs {
         Self {
             address,
             trust: None,
+            signer: None,
             answer_limit: None,
             connection: None,
         }
@@ -46,6 +49,13 @@ impl Sqs {
     #[must_use]
     pub fn trusting(mut self, trust: Option<Trust>) -> Self {
         self.trust = trust;
+        self
+    }
+
+    /// Signs its requests with this key.
+    #[must_use]
+    pub fn signing(mut self, signer: Signer) -> Self {
+        self.signer = Some(signer);
         self
     }
 
@@ -66,7 +76,13 @@ impl Sqs {
         if let Some(limit) = self.answer_limit {
             connection.set_answer_limit(limit)?;
         }
-        let reply = post_json(&mut connection, action, &serde_json::to_vec(input)?)?;
+        let reply = match &self.signer {
+            None => post_json(&mut connection, action, &serde_json::to_vec(input)?)?,
+            Some(signer) => {
+                connection.send(&signer.encode(&connection, action, input)?)?;
+                connection.receive()?
+            }
+        };
         if reply.header("connection") != Some("close") {
             self.connection = Some(connection);
         }

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use crate::cluster::{LIMIT, QUEUE, Trio, create_queue, drain, own_addresses, patiently};
 
 /// Runs a verb with a token; returns what it printed, what it said besides, and its exit code.
-fn run_with(token: Option<&str>, arguments: &[&str]) -> Result<(String, String, i32)> {
+pub(crate) fn run_with(token: Option<&str>, arguments: &[&str]) -> Result<(String, String, i32)> {
     let mut command = holdfast()?;
     command.args(arguments);
     if let Some(token) = token {
@@ -56,7 +56,7 @@ fn restored(directory: &Path, backup: Option<&str>) -> Result<Server> {
     Ok(server)
 }
 
-fn restore(directory: &Path, backup: Option<&str>, new: &Path) -> Result<()> {
+pub(crate) fn restore(directory: &Path, backup: Option<&str>, new: &Path) -> Result<()> {
     let (directory, new) = (directory.display().to_string(), new.display().to_string());
     let mut arguments = vec!["restore", &directory, "--data-dir", &new];
     arguments.extend(backup.iter().flat_map(|id| ["--backup", id]));

@@ -54,13 +54,13 @@ pub(crate) fn repository() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
 }
 
-fn section_of<'a>(text: &'a str, heading: &str) -> Option<&'a str> {
+pub(crate) fn section_of<'a>(text: &'a str, heading: &str) -> Option<&'a str> {
     let rest = text.split_once(&format!("\n## {heading}\n"))?.1;
     rest.split("\n## ").next()
 }
 
 /// Makes one script of all blocks: commands as they are, programs run, files with a name saved.
-fn script(text: &str) -> String {
+pub(crate) fn script(text: &str) -> String {
     let blocks = text
         .split("\n```")
         .skip(1)

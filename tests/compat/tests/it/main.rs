@@ -42,6 +42,7 @@ mod operators;
 mod outbox;
 mod queue_metrics;
 mod queue_urls;
+mod redis;
 mod rights;
 mod rust_sdk;
 mod security;

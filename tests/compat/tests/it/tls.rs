@@ -21,10 +21,10 @@ use crate::unread_answers;
 use crate::verbs::Shell;
 
 /// An authority with the certificates that it issues.
-struct Authority(CertifiedIssuer<'static, KeyPair>);
+pub(crate) struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
-    fn new() -> Result<Self> {
+    pub(crate) fn new() -> Result<Self> {
         let mut params = CertificateParams::new([])?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
@@ -54,10 +54,10 @@ impl Authority {
 }
 
 /// The files that a server is given.
-struct Files(Scratch);
+pub(crate) struct Files(Scratch);
 
 impl Files {
-    fn new(authority: &Authority) -> Result<Self> {
+    pub(crate) fn new(authority: &Authority) -> Result<Self> {
         let files = Self(Scratch::new("tls")?);
         files.write("ca.pem", &authority.0.pem())?;
         files.put(authority)?;
@@ -68,7 +68,7 @@ impl Files {
         self.0.path().join(name)
     }
 
-    fn text(&self, name: &str) -> Result<String> {
+    pub(crate) fn text(&self, name: &str) -> Result<String> {
         let path = self.path(name).into_os_string();
         path.into_string().ok().context("a path that is no text")
     }

@@ -1,0 +1,120 @@
+//! A round-robin load balancer that changes no byte and retries nothing.
+//!
+//! Each request goes to the next server, even on a keep-alive connection. A connection that carries anything other than
+//! single requests and answers of known length, such as pipelined requests or TLS, stays with its server.
+
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+use anyhow::Result;
+use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::{Builder, Runtime};
+
+const HEAD_BYTES_MAX: usize = 16 << 10;
+
+/// A running balancer. Dropping it closes all its connections.
+#[derive(Debug)]
+pub(crate) struct Balancer {
+    pub(crate) address: SocketAddr,
+    runtime: Option<Runtime>,
+}
+
+impl Balancer {
+    pub(crate) fn start(addresses: Vec<SocketAddr>) -> Result<Self> {
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_io()
+            .build()?;
+        let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        listener.set_nonblocking(true)?;
+        let address = listener.local_addr()?;
+        let servers = Servers {
+            addresses,
+            turn: AtomicUsize::new(0),
+        };
+        runtime.spawn(accept(listener, Arc::new(servers)));
+        Ok(Self {
+            address,
+            runtime: Some(runtime),
+        })
+    }
+}
+
+impl Drop for Balancer {
+    fn drop(&mut self) {
+        // A plain drop would panic inside an asynchronous test.
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
+
+struct Servers {
+    addresses: Vec<SocketAddr>,
+    turn: AtomicUsize,
+}
+
+impl Servers {
+    async fn next(&self) -> io::Result<TcpStream> {
+        let turn = self.turn.fetch_add(1, Ordering::Relaxed);
+        let server = TcpStream::connect(self.addresses[turn % self.addresses.len()]).await?;
+        server.set_nodelay(true)?;
+        Ok(server)
+    }
+}
+
+async fn accept(listener: std::net::TcpListener, servers: Arc<Servers>) -> io::Result<()> {
+    let listener = TcpListener::from_std(listener)?;
+    loop {
+        // An error closes the connection, which is how the client learns of it.
+        tokio::spawn(relay(listener.accept().await?.0, servers.clone()));
+    }
+}
+
+async fn relay(mut client: TcpStream, servers: Arc<Servers>) -> io::Result<()> {
+    client.set_nodelay(true)?;
+    let mut server = servers.next().await?;
+    let (mut asked, mut answered) = (Vec::new(), Vec::new());
+    loop {
+        let (mut asked_before, answered_before) = (asked.len(), answered.len());
+        asked.reserve(HEAD_BYTES_MAX);
+        answered.reserve(HEAD_BYTES_MAX);
+        tokio::select! {
+            biased;
+            read = server.read_buf(&mut answered) => {
+                if read? == 0 {
+                    return client.shutdown().await;
+                }
+                client.write_all(&answered[answered_before..]).await?;
+            }
+            read = client.read_buf(&mut asked) => {
+                if read? == 0 {
+                    server.shutdown().await?;
+                    return copy(&mut server, &mut client).await.map(drop);
+                }
+                if message_bytes(&answered) == Some(answered_before) && message_bytes(&asked) == Some(asked_before) {
+                    server = servers.next().await?;
+                    (asked, answered, asked_before) = (asked.split_off(asked_before), Vec::new(), 0);
+                }
+                server.write_all(&asked[asked_before..]).await?;
+            }
+        }
+    }
+}
+
+/// Returns the length of the first HTTP message, if its head is complete and keeps the connection open.
+fn message_bytes(bytes: &[u8]) -> Option<usize> {
+    let end = bytes
+        .windows(4)
+        .take(HEAD_BYTES_MAX)
+        .position(|window| window == b"\r\n\r\n")?;
+    let head = str::from_utf8(&bytes[..end]).ok()?.to_ascii_lowercase();
+    let length = head.lines().find_map(|line| line.strip_prefix("content-length:"));
+    let length: usize = length.unwrap_or("0").trim().parse().ok()?;
+    length
+        .checked_add(end + 4)
+        .filter(|_| !head.contains("connection: close"))
+}

@@ -1,0 +1,150 @@
+//! A Redis that forgets: instances write again what they still have, and otherwise stop until an operator decides.
+
+use anyhow::{Context, Result, ensure};
+use compat::Redis;
+use serde_json::{Value, json};
+
+use super::fleet::{Fleet, drain, eventually, in_parallel, launch, launch_with_snapshots, redis_verb, sqs};
+use crate::cluster::{QUEUE, patiently};
+use crate::operators::{done, make_key};
+
+#[derive(Debug, PartialEq)]
+enum Loss {
+    Flushed,
+    RestartedEmpty,
+    RestoredBackup,
+}
+
+impl Loss {
+    /// Sends more messages, which Redis then loses. `before` runs in between.
+    fn cause(
+        &self,
+        redis: &mut Redis,
+        fleet: &mut Fleet,
+        before: fn(&mut Fleet) -> Result<()>,
+    ) -> Result<()> {
+        if *self == Self::RestoredBackup {
+            redis.run("SAVE")?;
+        }
+        fleet.send(3)?;
+        before(fleet)?;
+        match self {
+            Self::Flushed => redis.run("FLUSHALL"),
+            Self::RestartedEmpty | Self::RestoredBackup => redis.restart(),
+        }
+    }
+}
+
+#[test]
+fn a_young_log_is_written_again() -> Result<()> {
+    in_parallel(
+        &[Loss::Flushed, Loss::RestartedEmpty, Loss::RestoredBackup],
+        |loss| {
+            let mut redis = Redis::start(&[])?;
+            let mut fleet = Fleet::start(launch_with_snapshots(&redis.url()), 2)?;
+            loss.cause(&mut redis, &mut fleet, Fleet::send_until_snapshot)?;
+            fleet.send(2)?;
+            ensure!(fleet.metric("holdfast_redis_entries_written_again_total")? >= 3);
+            fleet.check_stored()
+        },
+    )
+}
+
+#[test]
+fn nothing_is_lost_when_all_instances_die_with_a_redis_that_syncs() -> Result<()> {
+    let mut redis = Redis::start(&["--appendonly", "yes", "--appendfsync", "always"])?;
+    let mut fleet = Fleet::start(launch_with_snapshots(&redis.url()), 1)?;
+    fleet.send_until_snapshot()?;
+    redis.kill()?;
+    fleet.instances[0].kill()?;
+    redis.restart()?;
+    fleet.replace(1)?;
+    fleet.check_messages()
+}
+
+#[test]
+fn a_loss_beyond_the_tail_stops_all_instances_until_it_is_accepted() -> Result<()> {
+    let redis = Redis::start(&[])?;
+    let mut fleet = Fleet::start(launch_with_snapshots(&redis.url()), 1)?;
+    done(
+        &fleet.instances[0],
+        "POST",
+        "/tenants",
+        json!({ "account": "200000000001", "name": "acme" }),
+    )?;
+    let key = make_key(&fleet.instances[0], "acme", json!({}))?;
+    fleet.send_until_snapshot()?;
+    // The tail of these instances begins at the snapshot.
+    fleet.replace(2)?;
+    let old = std::mem::take(&mut fleet.acknowledged);
+    fleet.send(2)?;
+    let [total, ..] = eventually(|| sqs(&fleet.instances[0]).counters(QUEUE))?;
+    fleet.wait_until_caught_up()?;
+
+    redis.run("FLUSHALL")?;
+    fleet.wait_until_unready("log lost")?;
+    ensure!(fleet.metric("holdfast_redis_log_lost")? == 2);
+    fleet.add()?;
+    fleet.check_unavailable()?;
+    fleet.wait_until_unready("holdfast redis accept-loss")?;
+    // It needs a confirmation, and the new instance has nothing to save.
+    redis_verb(&fleet.instances[0], &["accept-loss"], 5)?;
+    redis_verb(&fleet.instances[2], &["accept-loss", "--yes"], 5)?;
+
+    // Only an instance that has the last entry accepts.
+    let accept =
+        |position: usize| redis_verb(&fleet.instances[position], &["accept-loss", "--yes", "--json"], 0);
+    let report: Value = serde_json::from_str(&accept(0).or_else(|error| accept(1).context(error))?)?;
+    let kept = report["kept"].as_u64().context("nothing was kept")?;
+    let dropped = report["dropped"].as_object().context("nothing was dropped")?;
+    ensure!(
+        kept < total && Vec::from_iter(dropped.values()) == [&json!(total - kept)],
+        "{report} of {total}"
+    );
+    fleet.wait_until_ready()?;
+    ensure!(fleet.metric("holdfast_redis_log_lost")? == 0);
+    ensure!(eventually(|| sqs(&fleet.instances[2]).counters(QUEUE))? == [kept, 0, 0]);
+
+    fleet.send(3)?;
+    fleet.replace(1)?;
+    patiently(
+        &mut fleet.instances[0].sqs().signing(key),
+        "ListQueues",
+        json!({}),
+    )?;
+    ensure!(&drain(&fleet.instances[0])? - &old == fleet.acknowledged);
+    Ok(())
+}
+
+#[test]
+fn a_lone_instance_notices_what_redis_lost_while_it_was_stopped() -> Result<()> {
+    in_parallel(&[Loss::Flushed, Loss::RestoredBackup], |loss| {
+        let mut redis = Redis::start(&[])?;
+        let mut fleet = Fleet::start(launch(&redis.url()), 1)?;
+        let saved = fleet.acknowledged.clone();
+        loss.cause(&mut redis, &mut fleet, |fleet| {
+            fleet.instances[0].stop().map(drop)
+        })?;
+        fleet.instances[0].restart_unready()?;
+        fleet.instances[0].wait_until_it_listens()?;
+        fleet.check_unavailable()?;
+        fleet.wait_until_unready("log lost")?;
+
+        redis_verb(&fleet.instances[0], &["accept-loss", "--yes"], 0)?;
+        fleet.wait_until_ready()?;
+        // The next start must not report the same loss again.
+        fleet.instances[0].kill()?;
+        fleet.instances[0].restart()?;
+        fleet.acknowledged = saved;
+        if *loss == Loss::Flushed {
+            fleet.acknowledged.clear();
+            patiently(
+                &mut sqs(&fleet.instances[0]),
+                "CreateQueue",
+                json!({ "QueueName": QUEUE }),
+            )?;
+        }
+        fleet.send(1)?;
+        fleet.check_messages()
+    })
+}
