@@ -170,6 +170,12 @@ impl Deployment {
         self.nodes.kill(node)
     }
 
+    pub(super) fn kill_all(&mut self) -> Result<()> {
+        (0..NODES).try_for_each(|node| self.retire(node))?;
+        self.primary.kill()?;
+        (0..NODES).try_for_each(|node| self.nodes.kill(node))
+    }
+
     pub(super) fn stop(&mut self, node: usize) -> Result<()> {
         self.retire(node)?;
         self.nodes.stop(node)

@@ -66,6 +66,8 @@ struct Run<'a> {
     shared: &'a Shared,
     random: Random,
     round: u32,
+    /// Entries that had been written again when this phase began.
+    written_again: u64,
 }
 
 /// Returns what must be in the history: work of every kind, and every fault.
@@ -87,6 +89,7 @@ pub(crate) fn run(
         shared,
         random: Random::new(plan.seed),
         round: 0,
+        written_again: 0,
     };
     OPENING.into_iter().try_for_each(|phase| run.play(phase))?;
     loop {
@@ -104,10 +107,8 @@ pub(crate) fn run(
 impl Run<'_> {
     fn play(&mut self, (name, phase): Phase) -> Result<()> {
         let (began, shared) = (Instant::now(), self.shared);
-        let (changes, written) = (
-            self.deployment.owner_changes,
-            self.deployment.total(WRITTEN_AGAIN)?,
-        );
+        let changes = self.deployment.owner_changes;
+        self.written_again = self.deployment.total(WRITTEN_AGAIN)?;
         shared.fault(name, None, || {
             phase(self)?;
             shared.network.heal();
@@ -118,7 +119,7 @@ impl Run<'_> {
             "    {name}: {:.1} s, changes of owner: {}, entries written again: {}",
             began.elapsed().as_secs_f64(),
             self.deployment.owner_changes - changes,
-            self.deployment.total(WRITTEN_AGAIN)? - written
+            self.deployment.total(WRITTEN_AGAIN)? - self.written_again
         );
         // Later rounds also have calm periods, in which message leases expire under one owner.
         if self.round > 0 {
@@ -138,12 +139,12 @@ impl Run<'_> {
     /// Makes Redis lose entries, and waits until an instance has written them again.
     fn lose(&mut self, cause: impl FnOnce(&mut Redis) -> Result<()>) -> Result<()> {
         let deployment = &mut *self.deployment;
-        let (last, written) = (deployment.last_entry()?, deployment.total(WRITTEN_AGAIN)?);
+        let last = deployment.last_entry()?;
         cause(&mut deployment.primary)?;
-        until("entries to be written again", || {
-            Ok(deployment.total(WRITTEN_AGAIN)? > written)
-        })?;
         deployment.wait_for_entry(last)?;
+        until("entries to be written again", || {
+            Ok(deployment.total(WRITTEN_AGAIN)? > self.written_again)
+        })?;
         deployment.wait_for_progress()
     }
 
@@ -303,8 +304,7 @@ fn kill_all(run: &mut Run<'_>) -> Result<()> {
         .primary
         .command(&["CONFIG", "SET", "appendfsync", "always"])?;
     deployment.wait_for_entries(1)?;
-    deployment.primary.kill()?;
-    (0..NODES).try_for_each(|node| deployment.kill(node))?;
+    deployment.kill_all()?;
     (0..NODES).try_for_each(|node| deployment.nodes.restart_unready(node))?;
     deployment.primary.restart()
 }
