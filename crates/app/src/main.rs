@@ -10,6 +10,7 @@ mod node_file;
 mod reference;
 mod repair;
 mod restore;
+mod restore_redis;
 mod serve;
 mod settings;
 mod stopped;

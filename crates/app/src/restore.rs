@@ -1,4 +1,4 @@
-//! `holdfast restore`: makes a data directory of a backup.
+//! `holdfast restore`: makes a data directory of a backup, or a log in Redis.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -13,6 +13,7 @@ use queue_core::PayloadId;
 use serde_json::json;
 use types::LogIndex;
 
+use crate::restore_redis;
 use crate::stopped::{Failure, count};
 use crate::verify::json_argument;
 
@@ -23,12 +24,12 @@ const LOST_AND_FOUND: &str = "lost+found";
 pub(crate) fn command() -> Command {
     let path = |name: &'static str| Arg::new(name).required(true).value_parser(value_parser!(PathBuf));
     Command::new("restore")
-        .about("Creates a single node's data directory from a backup")
+        .about("Restores a backup into a single node's data directory, or into Redis")
         .after_help(
             "The data directory has everything as it was when the backup began: messages, leases, deduplication ids, settings and \
              receipt handles. All checksums are verified before anything is written, and no server starts in the directory \
              until the restore is complete. To make it the first node of a new cluster, run `holdfast cluster init`.\n\n\
-             Exit codes: 0 restored; 1 failed; 4 no such backup; 5 the data directory is not empty; 8 the backup is damaged, \
+             Exit codes: 0 restored; 1 failed; 4 no such backup; 5 the target is not empty; 8 the backup is damaged, \
              and nothing was written.",
         )
         .arg(path("directory").value_name("DIR").help("Directory with the backups"))
@@ -41,34 +42,61 @@ pub(crate) fn command() -> Command {
         .arg(
             path("data-dir")
                 .long("data-dir")
+                .required(false)
+                .required_unless_present("redis")
                 .value_name("NEW")
                 .help("Data directory to create; must be empty or missing"),
+        )
+        .arg(
+            Arg::new("redis")
+                .long("redis")
+                .value_name("URL")
+                .num_args(0..=1)
+                .default_missing_value("")
+                .conflicts_with("data-dir")
+                .help("Redis to restore into; its URL and other settings default to those of `holdfast serve`"),
         )
         .arg(json_argument())
 }
 
 /// Runs the verb.
 pub(crate) fn run(matches: &ArgMatches) -> ExitCode {
-    let path = |name| matches.get_one::<PathBuf>(name).expect("clap requires it");
-    let (directory, new) = (path("directory"), path("data-dir"));
+    let path = |name| matches.get_one::<PathBuf>(name).map(PathBuf::as_path);
+    let (directory, new) = (path("directory").expect("clap requires it"), path("data-dir"));
+    let target = new.map_or("Redis".to_owned(), |new| new.display().to_string());
     let id = matches.get_one::<String>("backup").map(String::as_str);
     let is_json = matches.get_flag("json");
     let checked = checked(directory, id, new);
     if let (Ok(stored), true) = (&checked, cli::is_dry_run()) {
         let id = &stored.manifest().id;
         let change = json!({ "action": "restore", "backup": id, "directory": new });
-        let would = format!("write backup {id} to {}", new.display());
+        let would = format!("write backup {id} to {target}");
         return cli::print_dry_run(&would, change, is_json);
     }
-    match checked.and_then(|stored| restored(&stored, new)) {
+    let restore = |stored: Stored| match new {
+        Some(new) => restored(&stored, new),
+        None => {
+            let url = matches
+                .get_one::<String>("redis")
+                .expect("clap requires one of the two");
+            Ok((
+                stored.manifest().id.clone(),
+                restore_redis::restored(&stored, url)?,
+            ))
+        }
+    };
+    let next = match new {
+        Some(_) => format!("start it with `holdfast serve --data-dir {target}`"),
+        None => "start the instances with empty data directories".to_owned(),
+    };
+    match checked.and_then(restore) {
         Ok((id, found)) if is_json => {
             println!("{}", document(&id, new, &found));
             ExitCode::SUCCESS
         }
         Ok((id, found)) => {
             println!(
-                "{} holds backup {id}: {} with {}\n  next: start it with `holdfast serve --data-dir {0}`",
-                new.display(),
+                "{target} holds backup {id}: {} with {}\n  next: {next}",
                 count(found.queues, "queue"),
                 count(found.messages, "message")
             );
@@ -78,11 +106,11 @@ pub(crate) fn run(matches: &ArgMatches) -> ExitCode {
     }
 }
 
-fn document(id: &str, new: &Path, found: &StateInspection) -> serde_json::Value {
+fn document(id: &str, new: Option<&Path>, found: &StateInspection) -> serde_json::Value {
     json!({
         "schema": "holdfast.restore/v1",
         "backup": id,
-        "directory": new.display().to_string(),
+        "directory": new.map(|new| new.display().to_string()),
         "queues": found.queues,
         "messages": found.messages,
         "content_bytes": found.content_bytes,
@@ -90,12 +118,12 @@ fn document(id: &str, new: &Path, found: &StateInspection) -> serde_json::Value 
 }
 
 /// Returns a backup that is whole, and that has a place to go to.
-fn checked(directory: &Path, id: Option<&str>, new: &Path) -> Result<Stored, Failure> {
+fn checked(directory: &Path, id: Option<&str>, new: Option<&Path>) -> Result<Stored, Failure> {
     let stored = Stored::open(directory, id)?;
     if let Some(damage) = stored.damage(&mut Checked::default())?.into_iter().next() {
         return Err(Error::Damaged(damage).into());
     }
-    check_is_empty(new)?;
+    new.map(check_is_empty).transpose()?;
     Ok(stored)
 }
 

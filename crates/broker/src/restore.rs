@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::io::Read;
 use std::sync::Arc;
 
-use journal::{Corruption, Disk, Journal, JournalError, LocalJournal, LocalOptions, Lock, Replay};
+use journal::{Corruption, Disk, Journal, JournalError, LocalJournal, LocalOptions, Lock, Place, Replay};
 use queue_core::PayloadId;
 use types::{LogIndex, QueueKey, Slot};
 
 use crate::copies::{self, Copies};
 use crate::inspect::{StateInspection, contradiction, messages, slots};
-use crate::replay::{Recovered, recover};
+use crate::replay::{Recovered, recover, write_snapshot};
 use crate::snapshots::store_snapshot;
 
 /// Bytes of contents that one record holds.
@@ -81,6 +81,31 @@ impl Incomplete {
         self.found += 1;
         self.content_bytes += u64::from(bytes);
         Some(message.slot)
+    }
+
+    /// Notes where the content of a slot lies in other storage than a data directory.
+    pub fn place(&mut self, slot: Slot, content: &[u8], place: Place) {
+        self.recovered.contents.relocate(slot, content, place);
+    }
+
+    /// Returns the snapshot with those places, and the segments that it needs.
+    pub fn snapshot(&self) -> std::io::Result<(Vec<u8>, Vec<u32>)> {
+        let (
+            Recovered {
+                partition,
+                contents,
+                last_wall,
+                ..
+            },
+            mut bytes,
+        ) = (&self.recovered, Vec::new());
+        write_snapshot(
+            *last_wall,
+            &partition.snapshot(),
+            &contents.snapshot(),
+            &mut bytes,
+        )?;
+        Ok((bytes, contents.segments()))
     }
 
     /// Says what the state holds, and what of it has no content. `place` is where that should have been.

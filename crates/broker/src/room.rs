@@ -152,12 +152,12 @@ impl Room {
             warn!(
                 available_bytes = space.available,
                 reserve_bytes = reserve,
-                "the disk is almost full: sends are refused until there is space again"
+                "storage is almost full: sends are refused until there is space again"
             );
         } else if !is_short && self.is_short {
             info!(
                 available_bytes = space.available,
-                "there is disk space again: sends are accepted"
+                "there is space again: sends are accepted"
             );
         }
         self.is_short = is_short;

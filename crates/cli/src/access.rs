@@ -149,7 +149,7 @@ fn places(
         endpoint: variable("HOLDFAST_ENDPOINT"),
         key: key("HOLDFAST_ACCESS_KEY_ID", "HOLDFAST_SECRET_ACCESS_KEY"),
         region: variable("HOLDFAST_REGION"),
-        admin_token: variable("HOLDFAST_ADMIN_TOKEN"),
+        admin_token: variable("HOLDFAST_ADMIN_TOKEN").or_else(|| variable("SHARED_SQS_ADMIN_TOKEN")),
     });
     if let Some(name) = variable("HOLDFAST_CONTEXT").filter(|_| target.context.is_none()) {
         places.push(of_context(&name, format!("HOLDFAST_CONTEXT, {name}"))?);

@@ -212,7 +212,7 @@ impl Arguments {
             Ok(page) => {
                 let document = page.document();
                 let said = document["status"].as_str().unwrap_or("no status").to_owned();
-                let status = Status::of(false, page.status != StatusCode::OK);
+                let status = Status::of(false, page.status != StatusCode::OK && said != "standby");
                 (status, format!("{endpoint} says: {said}"))
             }
             // Whoever does not answer cannot serve: that is known.

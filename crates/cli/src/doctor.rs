@@ -207,9 +207,11 @@ fn clock(server: SystemTime, here: SystemTime) -> Finding {
 fn ready(page: &Page, called: &Result<(), Failure>) -> Finding {
     let document = page.document();
     let text = |name: &str| document[name].as_str().unwrap_or_default().to_owned();
-    let says = [text("status"), text("reason")].join(" ");
+    let says = [text("status"), text("reason")].join(": ");
+    let (says, is_redis) = (says.trim_end_matches(": "), text("durability") == "redis");
     let next = match text("status").as_str() {
         "draining" => "it was drained: restart it when maintenance is over",
+        _ if is_redis => "do not restart it; see `holdfast redis status` and docs/operations/redis.md",
         _ => "wait, or check its log and `holdfast cluster status URL`",
     };
     match called {
@@ -217,28 +219,27 @@ fn ready(page: &Page, called: &Result<(), Failure>) -> Finding {
             level: Level::Failure,
             ..Finding::warning(
                 "ready",
-                format!(
-                    "the server refuses requests ({}): {}",
-                    says.trim_end(),
-                    failure.cause
-                ),
+                format!("the server refuses requests ({says}): {}", failure.cause),
                 next,
             )
         },
+        Ok(()) | Err(_) if text("status") == "standby" => {
+            Finding::ok("ready", "the instance serves, as a standby")
+        }
         Ok(()) | Err(_) if page.status != StatusCode::OK => Finding {
             level: Level::Failure,
-            ..Finding::warning(
-                "ready",
-                format!("the server is not ready: {}", says.trim_end()),
-                next,
-            )
+            ..Finding::warning("ready", format!("the server is not ready: {says}"), next)
         },
         Ok(()) | Err(_) => match text("reason").as_str() {
             "" => Finding::ok("ready", "the server is ready"),
             reason => Finding::warning(
                 "ready",
                 format!("the server is ready, but {reason}"),
-                "free some disk space: holdfast check disk",
+                if is_redis {
+                    "find the longest queues: holdfast status"
+                } else {
+                    "free some disk space: holdfast check disk"
+                },
             ),
         },
     }
@@ -269,7 +270,7 @@ fn durability(page: &Page) -> Finding {
             promise if promise.ends_with("lose everything") => Finding::warning(
                 "durability",
                 promise,
-                "check that Redis has appendonly yes: docs/operations/redis.md",
+                "check that Redis has appendonly yes, and that its user may run CONFIG GET",
             ),
             promise => Finding::ok("durability", format!("stored in Redis: {promise}")),
         },

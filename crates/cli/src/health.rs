@@ -80,8 +80,14 @@ fn ask(arguments: &Arguments) -> Result<String, Failure> {
         None => Access::find(&Target::default())?.endpoint,
     };
     let path = if *ready { "/ready" } else { "/health" };
-    let document =
-        call_within(PATIENCE, url, Method::Get, path, None).map_err(|failure| explained(failure, url))?;
+    let document = call_within(PATIENCE, url, Method::Get, path, None).or_else(|failure| {
+        // It serves, and only keeps a load balancer away.
+        let standby = failure
+            .document
+            .as_ref()
+            .filter(|document| document["status"] == "standby");
+        standby.cloned().ok_or_else(|| explained(failure, url))
+    })?;
     if *json {
         return Ok(
             json!({ "schema": "holdfast.health/v1", "url": url.to_string(), "server": document }).to_string(),
@@ -107,6 +113,10 @@ fn plain(value: &Value) -> String {
 
 /// Says why a server that answers does not serve: it tells in other words than the control API.
 fn explained(failure: Failure, url: &Endpoint) -> Failure {
+    let reason = failure
+        .document
+        .as_ref()
+        .and_then(|document| document["reason"].as_str());
     match failure
         .document
         .as_ref()
@@ -115,7 +125,10 @@ fn explained(failure: Failure, url: &Endpoint) -> Failure {
         Some(status) => Failure {
             what: format!("{url} cannot serve now"),
             cause: format!("its status is: {status}"),
-            hint: format!("wait, or check its log and `holdfast cluster status {url}`"),
+            hint: reason.map_or_else(
+                || format!("wait, or check its log and `holdfast cluster status {url}`"),
+                str::to_owned,
+            ),
             ..failure
         },
         None => failure,

@@ -95,7 +95,8 @@ fn status_text(status: &Value) -> String {
 
 fn accepted_text(accepted: &Value) -> String {
     if accepted["kept"].is_null() {
-        return "Going on with the log as Redis has it.\n".to_owned();
+        return "Going on with the log as Redis has it, which may be empty: check with `holdfast status`.\n"
+            .to_owned();
     }
     let dropped = accepted["dropped"].as_object().into_iter().flatten();
     let dropped: String = dropped

@@ -217,7 +217,7 @@ impl Session {
 
     /// Returns the URL of a queue that is named.
     pub(crate) fn queue_url(&mut self, name: &str) -> Result<String, Failure> {
-        let what = format!("cannot find queue {name}");
+        let what = format!("cannot look up queue {name}");
         let output = self.call(&what, Action::GetQueueUrl, &json!({ "QueueName": name }))?;
         Ok(output["QueueUrl"].as_str().unwrap_or_default().to_owned())
     }

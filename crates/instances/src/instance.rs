@@ -24,7 +24,7 @@ use types::{LogIndex, QueueKey};
 
 use crate::agreement::{Hashes, Point, first_difference};
 use crate::messages::{self, CATCH_UP, FORWARD, LOOK, REPORT, Report, request};
-use crate::others::{ASK_TIMEOUT, Others, lock};
+use crate::others::{ASK_TIMEOUT, Other, Others, lock};
 
 /// How often the others are asked for their reports.
 const SURVEY_EVERY: Duration = Duration::from_millis(250);
@@ -38,6 +38,8 @@ const HANDOVER_LOOK: Duration = Duration::from_millis(5);
 /// For how long, and how often, a request without an answer is repeated.
 const TELL_FOR: Duration = Duration::from_secs(30);
 const TELL_EVERY: Duration = Duration::from_millis(500);
+/// How often the owner writes a snapshot for an instance that cannot read the log.
+const HELP_EVERY: Duration = Duration::from_secs(30);
 /// How often the data directory notes how far the log has come.
 const NOTE_EVERY: Duration = Duration::from_secs(60);
 
@@ -86,6 +88,8 @@ pub struct Member {
     pub registration: Registration,
     /// Whether it owns the log.
     pub is_owner: bool,
+    /// Whether it would take over: it serves, reaches Redis, and is not drained.
+    pub is_candidate: bool,
     /// Its last entry; none if it does not answer.
     pub index: Option<LogIndex>,
 }
@@ -148,10 +152,20 @@ impl Instance {
     }
 
     async fn watch(self) {
+        let mut helped: Option<Instant> = None;
         loop {
             self.survey().await;
             self.judge();
             let status = self.log().status();
+            let has_lost = |other: Other| other.report.is_some_and(|report| report.has_lost);
+            if status.is_owner
+                && helped.is_none_or(|at| at.elapsed() >= HELP_EVERY)
+                && self.0.others.all().into_iter().any(has_lost)
+            {
+                warn!("another instance cannot read the log in Redis: writing a new snapshot");
+                self.log().ask_for_snapshot();
+                helped = Some(Instant::now());
+            }
             if status.marker.is_some_and(|marker| self.is_note_due(marker)) {
                 block_in_place(|| self.note());
             }
@@ -190,6 +204,7 @@ impl Instance {
         let member = |(registration, report): (Registration, Option<Report>)| Member {
             registration,
             is_owner: report.as_ref().is_some_and(|report| report.clock.is_some()),
+            is_candidate: report.as_ref().is_some_and(|report| report.is_candidate),
             index: report.map(|report| report.index),
         };
         [own].into_iter().chain(others).map(member).collect()
@@ -207,6 +222,7 @@ impl Instance {
                 status.index
             },
             chain: status.chain,
+            has_lost: matches!(status.problem, Some(Problem::Lost(_))),
             is_candidate: is_serving && status.is_up && !self.0.is_leaving.load(Ordering::Relaxed),
             clock: broker
                 .and_then(Broker::leading_time)
@@ -365,9 +381,10 @@ impl Instance {
             clock: settings.clock.clone(),
             observer: Arc::new(NoObserver),
         };
-        self.0
-            .others
-            .set_links(Links::start(own, options, outside, Serving(Arc::downgrade(&self.0))).await?);
+        self.0.others.set_links(
+            Links::start(own, options, outside, Serving(Arc::downgrade(&self.0))).await?,
+            &advertise,
+        );
         info!(address = advertise, "listening for other instances");
         lock(&self.0.own).address.clone_from(&advertise);
         Ok(advertise)

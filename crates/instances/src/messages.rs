@@ -41,6 +41,8 @@ pub(crate) struct Report {
     pub(crate) chain: u64,
     /// Whether it would take over.
     pub(crate) is_candidate: bool,
+    /// Whether it has stopped because it cannot use the log in Redis.
+    pub(crate) has_lost: bool,
     /// Its term and state clock, if it is the owner.
     pub(crate) clock: Option<(Term, Timestamp)>,
     pub(crate) hashes: Hashes,
@@ -49,7 +51,7 @@ pub(crate) struct Report {
 impl Report {
     pub(crate) fn encode(&self) -> Bytes {
         let (term, at) = self.clock.unwrap_or((Term(0), Timestamp::ZERO));
-        let mut to = vec![self.is_candidate.into()];
+        let mut to = vec![self.is_candidate.into(), self.has_lost.into()];
         let head = [
             self.index.0,
             self.chain,
@@ -70,6 +72,7 @@ impl Report {
     /// Ignores what later versions add at the end.
     pub(crate) fn decode(mut from: &[u8]) -> Result<Self, TryGetError> {
         let is_candidate = from.try_get_u8()? != 0;
+        let has_lost = from.try_get_u8()? != 0;
         let mut next = || from.try_get_u64_le();
         let (index, chain) = (LogIndex(next()?), next()?);
         let (term, at) = (next()?, Timestamp::from_millis(next()?));
@@ -88,6 +91,7 @@ impl Report {
             index,
             chain,
             is_candidate,
+            has_lost,
             clock: (term > 0).then_some((Term(term), at)),
             hashes,
         })
@@ -104,6 +108,7 @@ mod tests {
             index: LogIndex(2),
             chain: 9,
             is_candidate: true,
+            has_lost: false,
             clock: Some((Term(3), Timestamp::from_millis(4))),
             hashes: [(
                 Point {
@@ -116,7 +121,7 @@ mod tests {
             .into(),
         };
         let bytes = [
-            &[1],
+            &[1, 0],
             [2, 9, 3, 4, 1, 5, 6, 7, 8].map(u64::to_le_bytes).as_flattened(),
         ]
         .concat();

@@ -18,8 +18,6 @@ use crate::messages::{REPORT, Report, request};
 pub(crate) const ASK_TIMEOUT: Duration = Duration::from_millis(500);
 /// After so many missed reports in a row, nobody waits for an instance until it answers again.
 const MISSES_MAX: u32 = 2;
-/// After so many, one that is no longer registered is forgotten.
-const MISSES_FORGOTTEN: u32 = 8;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Other {
@@ -33,6 +31,8 @@ pub(crate) struct Other {
 pub(crate) struct Others {
     /// None until Redis has said which log it is.
     links: Mutex<Option<Links>>,
+    /// Where the others reach this instance.
+    address: Mutex<String>,
     known: Mutex<BTreeMap<u64, Other>>,
 }
 
@@ -41,21 +41,17 @@ impl Others {
         lock(&self.links).clone()
     }
 
-    pub(crate) fn set_links(&self, links: Links) {
+    pub(crate) fn set_links(&self, links: Links, address: &str) {
+        address.clone_into(&mut lock(&self.address));
         *lock(&self.links) = Some(links);
     }
 
     /// Takes the registry. An instance that answers stays known without it: Redis may have forgotten it.
     pub(crate) fn registered(&self, registry: Vec<Registration>) {
-        let (links, mut known) = (self.links(), lock(&self.known));
-        let is_gone = |id: &u64, other: &mut Other| {
-            other.misses >= MISSES_FORGOTTEN && !registry.iter().any(|registered| registered.instance == *id)
-        };
-        for (id, gone) in known.extract_if(.., is_gone) {
-            links
-                .iter()
-                .for_each(|links| links.forget(&target(id, gone.registration.address.clone())));
-        }
+        let mut known = lock(&self.known);
+        known.retain(|id, other| {
+            other.misses < MISSES_MAX || registry.iter().any(|registered| registered.instance == *id)
+        });
         for registration in registry {
             let new = Other {
                 registration: registration.clone(),
@@ -84,8 +80,34 @@ impl Others {
         });
     }
 
+    /// Stops dialling instances that are gone.
+    fn hang_up(&self) {
+        let (Some(links), all) = (self.links(), self.all()) else {
+            return;
+        };
+        let is_known = |target: &Target| {
+            all.iter()
+                .any(|other| NodeId::new(other.registration.instance) == target.node)
+        };
+        links
+            .peers()
+            .iter()
+            .filter(|peer| !peer.is_connected() && !is_known(&peer.target))
+            .for_each(|peer| links.forget(&peer.target));
+    }
+
     pub(crate) fn all(&self) -> Vec<Other> {
-        lock(&self.known).values().cloned().collect()
+        let (own, known) = (lock(&self.address).clone(), lock(&self.known));
+        let answering = known.values().filter(|other| other.report.is_some());
+        let taken = Vec::from_iter(answering.map(|other| &other.registration.address).chain([&own]));
+        // A killed instance stays registered for a minute, and its successor may listen at its address.
+        let is_replaced =
+            |other: &Other| other.misses >= MISSES_MAX && taken.contains(&&other.registration.address);
+        known
+            .values()
+            .filter(|other| !is_replaced(other))
+            .cloned()
+            .collect()
     }
 
     pub(crate) fn lowest_level(&self) -> Option<u32> {
@@ -151,6 +173,7 @@ impl Others {
                 }
             });
         join_all(asked).await;
+        self.hang_up();
     }
 }
 

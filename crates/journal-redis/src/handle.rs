@@ -137,6 +137,12 @@ impl RedisLog {
         self.shared.nudge();
     }
 
+    /// Has the owner write a snapshot now, after which no start reads the log before it.
+    pub fn ask_for_snapshot(&self) {
+        self.shared.lock().needs_snapshot = true;
+        self.shared.wake();
+    }
+
     /// Releases the lease once what was proposed is committed. From now on the instance takes over only if no other does.
     pub fn retire(&self) {
         self.hand_over(Candidacy::IfNobodyElse);

@@ -12,6 +12,13 @@ pub enum Key {
 }
 
 impl Key {
+    pub(crate) fn segment(self) -> Option<u32> {
+        match self {
+            Self::Segment(number) => Some(number),
+            Self::Piece(..) => None,
+        }
+    }
+
     /// Reads a name without its hash tag.
     pub fn parse(text: &str) -> Option<Self> {
         if let Some(number) = text.strip_prefix("log:") {

@@ -84,6 +84,14 @@ pub trait Machine: Debug + Send + Sync {
     fn random(&self) -> u64;
 }
 
+/// Returns the identity of a new log. Its id is not 0.
+pub(crate) fn fresh_identity(machine: &dyn Machine) -> Identity {
+    Identity {
+        log: u128::from(machine.random()) << 64 | u128::from(machine.random() | 1),
+        link_secret: Vec::from_iter((0..4).flat_map(|_| machine.random().to_le_bytes())).into(),
+    }
+}
+
 /// The machine that the process runs on.
 #[derive(Debug)]
 pub struct OsMachine;

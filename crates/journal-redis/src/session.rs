@@ -12,9 +12,10 @@ use tracing::{error, info, warn};
 use types::{LogIndex, Term};
 
 use crate::garbage::Garbage;
+use crate::key::Key;
 use crate::manifest::Manifest;
 use crate::marker::Marker;
-use crate::options::Replicas;
+use crate::options::{Replicas, fresh_identity};
 use crate::reader::{Loaded, read_next};
 use crate::record::Cursor;
 use crate::registry::{Registration, Registry};
@@ -367,7 +368,8 @@ impl Session {
         if let Some(known) = self.marker().filter(|known| known.log != head.identity.log) {
             return Err(Stop::Lost(format!(
                 "Redis has the log {:032x}, but this instance knows the log {:032x}, up to entry {}. Check redis.url and \
-                 redis.prefix, or run `holdfast redis accept-loss` to forget that and join the log in Redis",
+                 redis.prefix. To keep what this instance has, stop the instances of the other log and delete its keys; to forget it \
+                 and join that log, run `holdfast redis accept-loss`",
                 head.identity.log, known.log, known.index
             )));
         }
@@ -432,28 +434,24 @@ impl Session {
     /// Makes a head where there is none: that of the log that was there, or of a new one.
     fn create(&mut self, store: &mut dyn Store) -> Result<Duration, Stop> {
         let (known, machine) = (self.marker(), &self.shared.options.machine);
-        if known.is_none() {
-            // If Redis was just emptied, the running instances come first.
-            if self.shared.now() < self.disturbed + CREATE_AFTER {
-                return Ok(LOOK_EVERY);
-            }
-            if !store.keys()?.is_empty() && store.look()?.is_none() {
-                let text = "Redis has parts of a log without its key head: restore Redis from a backup, or use another redis.prefix";
-                return Err(Stop::Lost(text.to_owned()));
-            }
+        // If Redis was just emptied, the running instances come first.
+        if known.is_none() && self.shared.now() < self.disturbed + CREATE_AFTER {
+            return Ok(LOOK_EVERY);
         }
-        let fresh = || Identity {
-            log: known.map_or_else(
-                || u128::from(machine.random()) << 64 | u128::from(machine.random() | 1),
-                |known| known.log,
-            ),
-            link_secret: Vec::from_iter((0..4).flat_map(|_| machine.random().to_le_bytes())).into(),
+        let fresh = || {
+            let fresh = fresh_identity(&**machine);
+            Identity {
+                log: known.map_or(fresh.log, |known| known.log),
+                ..fresh
+            }
         };
         let identity = self
             .member
             .as_ref()
             .map_or_else(fresh, |(identity, _)| identity.clone());
-        let segment = self.shared.lock().tail.cursor().end.place.segment;
+        // Only the head may be gone.
+        let stored = store.keys()?.into_iter().filter_map(Key::segment).max();
+        let segment = stored.unwrap_or(self.shared.lock().tail.cursor().end.place.segment);
         store.demand(&identity, segment, known.map_or(LogIndex(0), |known| known.index))?;
         self.demanded = None;
         Ok(Duration::ZERO)

@@ -3,11 +3,13 @@
 use std::io::{self, Read};
 
 use journal::{Kept, Place};
+use types::LogIndex;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::key::Key;
 use crate::manifest::Manifest;
-use crate::record::Cursor;
+use crate::options::Machine;
+use crate::record::{Cursor, End, TRAILER_BYTES};
 use crate::store::{Fence, Store, StoreError};
 
 /// The length of a piece before it is compressed.
@@ -32,6 +34,37 @@ impl Upload {
             },
             piece: Vec::new(),
         }
+    }
+
+    /// Lets the log begin anew from the snapshot of an entry, in a segment beyond all others. Returns where it ends then.
+    pub(crate) fn begin_log(
+        store: &mut dyn Store,
+        (fence, machine): (Fence, &dyn Machine),
+        (segment, index): (u32, LogIndex),
+        snapshot: &[u8],
+        segments: &[u32],
+    ) -> Result<Place, StoreError> {
+        let place = Place {
+            segment,
+            offset: TRAILER_BYTES as u32,
+        };
+        let end = End {
+            place,
+            index,
+            chain: machine.random(),
+        };
+        store.put(fence, Key::Segment(segment), &end.trailer())?;
+        let mut upload = Self::new(
+            fence,
+            machine.random(),
+            Cursor {
+                end,
+                term: fence.term,
+                bytes: 0,
+            },
+        );
+        upload.write(store, snapshot)?;
+        upload.publish(store, segments, place).map(|()| place)
     }
 
     pub(crate) fn write(&mut self, store: &mut dyn Store, mut bytes: &[u8]) -> Result<(), StoreError> {

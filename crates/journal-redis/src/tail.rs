@@ -85,6 +85,16 @@ impl Tail {
         self.after(place).next()?.slice(place, bytes)
     }
 
+    /// Returns a segment, if the tail has it from its beginning.
+    pub(crate) fn segment(&self, segment: u32) -> Option<Vec<u8>> {
+        let start = Place { segment, offset: 0 };
+        self.after(start).next().filter(|first| first.place() == start)?;
+        let records = self
+            .after(start)
+            .take_while(|record| record.place().segment == segment);
+        Some(Vec::from_iter(records.map(|record| &*record.bytes)).concat())
+    }
+
     /// Returns the position after an entry.
     pub(crate) fn after_entry(&self, index: LogIndex) -> Option<Cursor> {
         let at = self

@@ -251,11 +251,9 @@ mod tests {
             yield_now().await;
         });
         reactor.flood();
-        reactor.spawn(
-            Payer::Newcomer,
-            "neighbour",
-            async move { drop(turns.next(2).await) },
-        );
+        reactor.spawn(Payer::Account(TenantId::DEV), "neighbour", async move {
+            drop(turns.next(2).await)
+        });
         assert!(reactor.place_of_neighbour().await < 50);
     }
 }

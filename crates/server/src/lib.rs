@@ -31,6 +31,7 @@ mod machine_memory;
 mod observer;
 mod open_files;
 mod pages;
+mod record_pace;
 mod redis;
 mod refused;
 mod serve;
@@ -42,5 +43,6 @@ mod visits;
 mod web_pages;
 
 pub use error::ServeError;
+pub use redis::connector;
 pub use serve::serve;
 pub use tls::TlsError;

@@ -57,10 +57,7 @@ impl OverRedis {
             .nodename()
             .to_string_lossy()
             .replace(' ', "-");
-        let usual = journal_redis::Options::new(
-            Connector::start(endpoint(redis)?)?,
-            &format!("{host}-{}", std::process::id()),
-        );
+        let usual = journal_redis::Options::new(connector(redis)?, &format!("{host}-{}", std::process::id()));
         let marker = disk.as_deref().map(Marker::read).transpose();
         let log = journal_redis::Options {
             ttl: redis.leader_ttl,
@@ -179,6 +176,11 @@ pub(crate) fn check_directory(redis: &RedisOptions, disk: &dyn Disk) -> Result<(
         "{} holds a journal, whose messages would not be served: set store.kind to wal to serve them, or to redis to ignore them",
         disk.describe("")
     )))
+}
+
+/// Returns the way to the Redis that the options name.
+pub fn connector(redis: &RedisOptions) -> Result<Arc<Connector>, ServeError> {
+    Ok(Connector::start(endpoint(redis)?)?)
 }
 
 fn endpoint(redis: &RedisOptions) -> Result<Endpoint, ServeError> {

@@ -30,6 +30,7 @@ use tracing::{info, warn};
 use crate::admission::counted_as;
 use crate::http1::{Asked, Next, encode};
 use crate::known_addresses::KnownAddresses;
+use crate::record_pace::RecordPace;
 
 /// Longest that a client may take until it has begun.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -115,7 +116,10 @@ impl Tls {
     }
 
     /// Begins TLS with a client.
-    pub(crate) async fn accept(&self, mut tcp: TcpStream) -> io::Result<Box<TlsStream<TcpStream>>> {
+    pub(crate) async fn accept(
+        &self,
+        mut tcp: TcpStream,
+    ) -> io::Result<Box<TlsStream<RecordPace<TcpStream>>>> {
         let begin = async {
             if !is_tls(&tcp).await? {
                 turn_away(&mut tcp).await?;
@@ -133,7 +137,7 @@ impl Tls {
                 false if self.returning.has(address) => &self.returning_beginning,
                 false => &self.beginning,
             };
-            let mut accepting = Box::pin(TlsAcceptor::from(serving).accept(tcp));
+            let mut accepting = Box::pin(TlsAcceptor::from(serving).accept(RecordPace::new(tcp)));
             in_turns(turns, hash(&address), accepting.as_mut())
                 .await
                 .inspect(|_| self.returning.add(address))

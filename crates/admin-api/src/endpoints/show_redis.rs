@@ -1,5 +1,6 @@
 //! `GET /api/v1/redis`.
 
+use broker::Writable;
 use instances::Member;
 use journal_redis::Problem;
 use schemars::JsonSchema;
@@ -29,7 +30,7 @@ struct RedisInstance {
     /// Where other instances reach it
     address: String,
     version: String,
-    /// owner, follower or unreachable
+    /// owner, follower, unreachable, or inactive: starting, drained, halted or without Redis
     role: &'static str,
     /// Last entry of the log that it has
     entry: Option<u64>,
@@ -50,12 +51,18 @@ impl Endpoint for ShowRedis {
         let shown = |Member {
                          registration,
                          is_owner,
+                         is_candidate,
                          index,
                      }| RedisInstance {
             name: registration.name,
             address: registration.address,
             version: registration.version,
-            role: index.map_or("unreachable", |_| if is_owner { "owner" } else { "follower" }),
+            role: match index {
+                None => "unreachable",
+                Some(_) if is_owner => "owner",
+                Some(_) if is_candidate => "follower",
+                Some(_) => "inactive",
+            },
             entry: index.map(|index| index.0),
         };
         Ok(RedisStatus {
@@ -66,7 +73,11 @@ impl Endpoint for ShowRedis {
             version: status.server.map(|server| server.version),
             problem: status
                 .problem
-                .map(|(Problem::Waiting(text) | Problem::Lost(text))| text),
+                .map(|(Problem::Waiting(text) | Problem::Lost(text))| text)
+                .or_else(|| {
+                    (api.broker.writable() != Writable::All)
+                        .then(|| "Redis is almost full: sends are refused".to_owned())
+                }),
             term: status.term.0,
             instances: members.into_iter().map(shown).collect(),
         })

@@ -2,15 +2,14 @@
 
 use std::io;
 
-use journal::Place;
+use tracing::warn;
 use types::LogIndex;
 
-use super::{Session, Stop};
+use super::{LOOK_EVERY, Role, Session, Stop};
 use crate::key::Key;
-use crate::record::{Cursor, End, TRAILER_BYTES};
 use crate::segment::away;
 use crate::snapshot::{Upload, read_whole};
-use crate::store::{Head, Store, StoreError};
+use crate::store::{Store, StoreError};
 use crate::tail::Stored;
 
 /// An accepted loss skips so many segments, so that the log goes on beyond where any instance has been.
@@ -60,72 +59,77 @@ impl Session {
     ) -> Result<(), AcceptError> {
         // What was seen last may be over.
         self.step();
-        if self.lost_since.is_none() {
+        let has_lost_contents = self.garbage.has_lost_contents && matches!(self.role, Role::Owner { .. });
+        if self.lost_since.is_none() && !has_lost_contents {
             return Err(AcceptError::NothingLost);
         }
+        // Nothing more is committed while this runs, and the state must have all that was.
+        while has_lost_contents && !self.shared.lock().events.is_empty() && self.shared.pause(LOOK_EVERY) {}
         let mut store = self.connect()?;
-        let mut head = store.look()?.ok_or(AcceptError::NoState)?;
-        let accepted = if self.marker().is_some_and(|known| known.log != head.identity.log) {
-            self.step_down();
-            self.load(&mut *store, &head).inspect(|()| self.adopt(&head))
-        } else {
-            let has = self.shared.lock().tip().end.index;
-            if let Some((_, name)) = self.peer_ahead() {
-                return Err(AcceptError::Elsewhere(name));
-            }
-            if !matches!(self.compare(&head), Stored::Same | Stored::Shorter) {
-                if has.0 == 0 {
-                    return Err(AcceptError::NoState);
-                }
-                let salvaged =
-                    salvage(&mut |number| read_whole(&mut *store, Key::Segment(number)).map_err(away))?;
-                head = self.restart(&mut *store, &head, &salvaged)?;
-            }
-            self.take_over(&mut *store, &head)
-        };
-        accepted.map_err(|stop| match stop {
-            Stop::Store(error) => error,
-            Stop::Blocked(text) | Stop::Lost(text) => StoreError::Unavailable(text),
-        })?;
-        self.store = Some(store);
+        let accepted = self.go_on(&mut *store, has_lost_contents, salvage);
+        // The connection ends here, and a term with it.
+        if let Role::Owner { .. } = self.role {
+            self.role = Role::Claimant;
+        }
         self.step();
-        Ok(())
+        accepted
     }
 
-    /// Lets the log go on from a snapshot, in a new segment.
-    fn restart(
+    fn go_on(
         &mut self,
         store: &mut dyn Store,
-        head: &Head,
-        salvaged: &Salvaged,
-    ) -> Result<Head, StoreError> {
-        let fence = self.take(store, head)?;
-        let (tip, machine) = (self.shared.lock().tip(), &self.shared.options.machine);
-        let segment = tip.end.place.segment.max(head.end.place.segment) + SEGMENTS_SKIPPED;
-        let place = Place {
-            segment,
-            offset: TRAILER_BYTES as u32,
-        };
-        let end = End {
-            place,
-            index: salvaged.index,
-            chain: machine.random(),
-        };
-        store.put(fence, Key::Segment(segment), &end.trailer())?;
-        let mut upload = Upload::new(
-            fence,
-            machine.random(),
-            Cursor {
-                end,
-                term: fence.term,
-                ..tip
-            },
-        );
-        upload.write(store, &salvaged.snapshot)?;
-        upload.publish(store, &salvaged.segments, place)?;
-        store
-            .look()?
-            .filter(|head| head.fence == fence)
-            .ok_or(StoreError::Fenced)
+        has_lost_contents: bool,
+        salvage: impl FnOnce(ReadSegment<'_>) -> io::Result<Salvaged>,
+    ) -> Result<(), AcceptError> {
+        let head = store.look()?.ok_or(AcceptError::NoState)?;
+        if self.marker().is_some_and(|known| known.log != head.identity.log) {
+            self.step_down();
+            self.load(store, &head)?;
+            self.adopt(&head);
+            return Ok(());
+        }
+        if let Some((_, name)) = self.peer_ahead() {
+            return Err(AcceptError::Elsewhere(name));
+        }
+        match self.compare(&head) {
+            Stored::Same | Stored::Shorter if !has_lost_contents => return Ok(self.take_over(store, &head)?),
+            // Another owner has written since.
+            Stored::Longer | Stored::Diverged if has_lost_contents => return Err(StoreError::Fenced.into()),
+            Stored::Same | Stored::Shorter | Stored::Longer | Stored::Diverged | Stored::BeyondRepair => {}
+        }
+        let tip = self.shared.lock().tip().end;
+        if tip.index.0 == 0 {
+            return Err(AcceptError::NoState);
+        }
+        let Salvaged {
+            index,
+            segments,
+            snapshot,
+        } = salvage(&mut |number| read_whole(store, Key::Segment(number)).map_err(away))?;
+        let fence = self.take(store, &head)?;
+        let segment = tip.place.segment.max(head.end.place.segment) + SEGMENTS_SKIPPED;
+        let end = Upload::begin_log(
+            store,
+            (fence, &*self.shared.options.machine),
+            (segment, index),
+            &snapshot,
+            &segments,
+        )?;
+        self.garbage.has_lost_contents = false;
+        self.adopt(&head);
+        // The loss is accepted now, whoever takes over. This only clears the floor.
+        if let Err(error) = store.renew(fence, end, self.shared.options.ttl) {
+            warn!(%error, "lost the lease right after accepting the loss");
+        }
+        Ok(())
+    }
+}
+
+impl From<Stop> for AcceptError {
+    fn from(stop: Stop) -> Self {
+        Self::Store(match stop {
+            Stop::Store(error) => error,
+            Stop::Blocked(text) | Stop::Lost(text) => StoreError::Unavailable(text),
+        })
     }
 }

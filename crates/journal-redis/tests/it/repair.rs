@@ -205,3 +205,34 @@ fn old_keys_go_a_minute_after_the_snapshot_and_a_late_follower_reads_that() {
     follower.check_contents();
     assert_eq!(follower.state, owner.state);
 }
+
+#[test]
+fn deleted_contents_are_written_again_or_can_be_given_up() {
+    for tail_bytes in [u64::MAX, 100] {
+        let (world, mut owner, mut follower) = pair(tail_bytes);
+        assert!(owner.snapshot());
+        world
+            .redis
+            .servers()
+            .primary
+            .strings
+            .remove(&Key::Segment(1))
+            .unwrap();
+        world.run(&mut [&mut owner, &mut follower], 7);
+        assert!(owner.leads());
+        assert_eq!(owner.accept_loss().is_ok(), tail_bytes == 100);
+        world.until(&mut [&mut owner, &mut follower], Node::leads);
+        owner.commit([11]);
+        assert_eq!(world.stored(), Vec::from_iter(1..=11));
+    }
+}
+
+#[test]
+fn a_log_without_its_head_is_found_at_a_start() {
+    let (world, ..) = pair(100);
+    world.redis.servers().primary.head = None;
+    assert_eq!(
+        world.owner(world.options("c")).state.numbers,
+        Vec::from_iter(1..=10)
+    );
+}

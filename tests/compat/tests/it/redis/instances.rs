@@ -185,7 +185,7 @@ fn a_new_instance_reads_a_deep_backlog_from_redis() -> Result<()> {
 }
 
 #[test]
-fn a_backup_from_any_instance_can_be_restored_to_a_directory() -> Result<()> {
+fn a_backup_from_any_instance_can_be_restored_to_a_directory_and_into_redis() -> Result<()> {
     let redis = Redis::start(&[])?;
     let mut fleet = Fleet::start(launch_with_snapshots(&redis.url()), 1)?;
     fleet.send_until_snapshot()?;
@@ -200,6 +200,24 @@ fn a_backup_from_any_instance_can_be_restored_to_a_directory() -> Result<()> {
             Server::start_prepared(Launch::with_keys(), |new| restore(backups.path(), None, new))?;
         restored.wait_until_ready().with_context(|| restored.log_tail())?;
         ensure!(drain(&restored)? == fleet.acknowledged);
+        let empty = Redis::start(&[])?;
+        for expected in [0, 5] {
+            let (output, errors, code) = run_with(None, &["restore", &to, "--redis", &empty.url()])?;
+            ensure!(code == expected, "{output}{errors}");
+        }
+        let restored = Fleet::start(launch(&empty.url()), 1)?;
+        ensure!(drain(&restored.instances[0])? == fleet.acknowledged);
     }
+    Ok(())
+}
+
+#[test]
+fn the_owner_writes_a_snapshot_for_an_instance_that_cannot_read_the_log() -> Result<()> {
+    let redis = Redis::start(&[])?;
+    let mut fleet = Fleet::start(launch(&redis.url()), 1)?;
+    fleet.send(5)?;
+    redis.command(&["SETRANGE", "{ssq:leader}:log:1", "20", "damage"])?;
+    let late = Fleet::start(launch(&redis.url()), 1)?;
+    ensure!(drain(&late.instances[0])? == fleet.acknowledged);
     Ok(())
 }
