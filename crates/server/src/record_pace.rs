@@ -8,9 +8,10 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::task::coop::poll_proceed;
 
-/// After so many records without a pause, others go first.
-const RECORDS_MAX: u32 = 16;
+/// What a record takes of the task's budget in tokio, which has 128 units for a poll. Without budget the socket is not ready.
+const RECORD_UNITS: u32 = 8;
 /// How far a read goes beyond the record that it is in.
 const AHEAD_BYTES: usize = 1_024;
 /// Type, version and length.
@@ -23,7 +24,8 @@ pub(crate) struct RecordPace<S> {
     header: (u8, u16),
     /// What is missing of the record's body.
     body_bytes: usize,
-    records: u32,
+    /// What the records that were read have not paid yet.
+    owed_units: u32,
 }
 
 impl<S> RecordPace<S> {
@@ -32,7 +34,7 @@ impl<S> RecordPace<S> {
             stream,
             header: (0, 0),
             body_bytes: 0,
-            records: 0,
+            owed_units: 0,
         }
     }
 
@@ -44,7 +46,7 @@ impl<S> RecordPace<S> {
             );
             let is_whole = self.header.0 == 0;
             self.body_bytes = if is_whole { self.header.1.into() } else { 0 };
-            self.records += u32::from(is_whole);
+            self.owed_units += RECORD_UNITS * u32::from(is_whole);
             bytes = rest;
         }
         self.body_bytes -= bytes.len();
@@ -57,15 +59,13 @@ impl<S: AsyncRead + Unpin> AsyncRead for RecordPace<S> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let records = std::mem::take(&mut self.records);
-        if records >= RECORDS_MAX {
-            context.waker().wake_by_ref();
-            return Poll::Pending;
+        while self.owed_units > 0 {
+            ready!(poll_proceed(context)).made_progress();
+            self.owed_units -= 1;
         }
         let most = buffer.remaining().min(self.body_bytes + AHEAD_BYTES);
         let mut part = ReadBuf::new(buffer.initialize_unfilled_to(most));
         ready!(Pin::new(&mut self.stream).poll_read(context, &mut part))?;
-        self.records = records;
         self.count(part.filled());
         let read = part.filled().len();
         buffer.advance(read);
@@ -105,14 +105,12 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for RecordPace<S> {
 
 #[cfg(test)]
 mod tests {
-    use std::pin::pin;
-    use std::task::Waker;
-
-    use tokio::io::AsyncReadExt;
+    use std::future::poll_fn;
 
     use super::*;
 
-    fn pauses(records: usize, body_bytes: u16) -> usize {
+    /// Returns how much one poll of a task can read, even if it goes on after `Pending` as TLS does.
+    async fn read_at_once(records: usize, body_bytes: u16) -> usize {
         let sent = [
             &[23, 3, 3][..],
             &body_bytes.to_be_bytes(),
@@ -120,22 +118,21 @@ mod tests {
         ]
         .concat()
         .repeat(records);
-        let (mut pace, mut read, mut context) = (
-            RecordPace::new(&*sent),
-            Vec::new(),
-            Context::from_waker(Waker::noop()),
-        );
-        let mut reading = pin!(pace.read_to_end(&mut read));
-        let pauses = (0..)
-            .take_while(|_| reading.as_mut().poll(&mut context).is_pending())
-            .count();
-        assert_eq!(read, sent);
-        pauses
+        let (mut pace, mut room) = (RecordPace::new(&*sent), vec![0; sent.len()]);
+        let mut read = ReadBuf::new(&mut room);
+        tokio::task::yield_now().await;
+        poll_fn(|context| {
+            (0..1_000).for_each(|_| drop(Pin::new(&mut pace).poll_read(context, &mut read)));
+            Poll::Ready(())
+        })
+        .await;
+        assert!(sent.starts_with(read.filled()));
+        read.filled().len()
     }
 
-    #[test]
-    fn many_short_records_give_way_and_a_few_long_ones_do_not() {
-        assert!(pauses(2_000, 22) >= 40);
-        assert_eq!(pauses(15, 16_000), 0);
+    #[tokio::test]
+    async fn many_short_records_give_way_and_a_few_long_ones_do_not() {
+        assert_eq!(read_at_once(2_000, 22).await, AHEAD_BYTES);
+        assert_eq!(read_at_once(15, 16_000).await, 15 * 16_005);
     }
 }
