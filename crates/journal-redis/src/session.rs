@@ -86,6 +86,10 @@ pub(crate) struct Session {
     /// The beat at which this instance raised the floor.
     demanded: Option<u64>,
     lost_since: Option<Duration>,
+    /// When the term began in which this instance last had the same log as Redis, by the clock of its owner.
+    agreed_millis: u64,
+    /// An instance that has more than Redis, its last entry, and until when to wait for it should it stop answering.
+    awaited: Option<(String, LogIndex, Duration)>,
 }
 
 impl Session {
@@ -104,6 +108,8 @@ impl Session {
             disturbed: Duration::ZERO,
             demanded: None,
             lost_since: None,
+            agreed_millis: 0,
+            awaited: None,
         }
     }
 
@@ -332,6 +338,9 @@ impl Session {
             true => self.catch_up(store, &head, EVENT_BYTES_MAX)?,
             false => self.compare(&head),
         };
+        if let (Stored::Same, Some(holder)) = (stored, &head.holder) {
+            self.agreed_millis = holder.since_millis;
+        }
         if is_follower && stored == Stored::Longer {
             return Ok(LOOK_EVERY / 10);
         }
@@ -466,6 +475,15 @@ impl Session {
             {
                 Stored::BeyondRepair
             }
+            // The same with a higher term. A wrong clock only delays this instance until it sees that owner renew.
+            Stored::Diverged
+                if head
+                    .holder
+                    .as_ref()
+                    .is_some_and(|holder| holder.since_millis < self.agreed_millis) =>
+            {
+                Stored::BeyondRepair
+            }
             // The newest segment was deleted or cut: no other owner has written.
             Stored::Diverged if head.end.place.offset == 0 => Stored::BeyondRepair,
             stored @ (Stored::Same
@@ -578,9 +596,10 @@ impl Session {
                 "the lease is held by {lease}, which is not an instance of this log: stop it, or use another redis.prefix"
             )));
         }
-        // The lease alone is not enough: it outlives its owner if the clock of Redis is set back.
+        // The key of the lease decides nothing: it outlives its owner if the clock of Redis is set back, and is evicted or deleted
+        // while its owner still answers.
         let silence = now - self.beat.1;
-        let is_vacant = head.lease.is_none() || silence >= options.ttl;
+        let is_vacant = holder.is_none() || silence >= options.ttl;
         let is_released = holder.is_none() && !is_short;
         let is_calm = is_released || now >= self.disturbed + options.ttl;
         Ok(match self.shared.lock().candidacy {
@@ -596,8 +615,14 @@ impl Session {
     }
 
     /// Leaves the log to an instance that has entries which neither Redis nor this one has.
-    fn check_peers(&self, store: &mut dyn Store, head: &Head) -> Result<(), Stop> {
-        let Some((index, name)) = self.peer_ahead().filter(|(index, _)| *index > head.end.index) else {
+    fn check_peers(&mut self, store: &mut dyn Store, head: &Head) -> Result<(), Stop> {
+        if let Some((index, name)) = self.peer_ahead() {
+            self.awaited = Some((name, index, self.shared.now() + self.shared.options.ttl));
+        }
+        let has = self.shared.lock().tail.cursor().end.index.max(head.end.index);
+        self.awaited
+            .take_if(|(_, index, until)| *index <= has || self.shared.now() >= *until);
+        let Some((name, index, _)) = self.awaited.clone() else {
             return Ok(());
         };
         if store.look()?.is_some_and(|head| head.end.index >= index) {
@@ -642,6 +667,7 @@ impl Session {
         self.shared.lock().lease = None;
         store.take(head, fence, &holder, options.ttl)?;
         (self.term, self.role, self.demanded) = (fence.term, Role::Claimant, None);
+        self.agreed_millis = holder.since_millis;
         // Otherwise a replica without it, once promoted, would give the log back to a paused owner.
         self.writer.wait(store)?;
         Ok(fence)

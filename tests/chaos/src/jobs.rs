@@ -48,11 +48,8 @@ fn run(shared: &Shared, process: u32, mut workload: impl Workload, is_over: impl
         thread::sleep(Duration::from_micros(pause));
         let node = random.below(NODES as u64) as usize;
         let address = shared.directory.lock().expect("nobody panics with it")[node];
-        // The rules do not allow for stale reads, so nothing is read while they are possible.
-        let may_be_stale = matches!(call, JobCall::Show { .. })
-            && shared.now() < shared.stale_reads_until.load(Ordering::Acquire);
         // A call that was never sent stays out of the history, where it would excuse what the servers do wrong.
-        let Some(address) = address.filter(|_| !may_be_stale) else {
+        let Some(address) = address else {
             workload.hear(shared.now(), call, &JobReply::Unknown);
             continue;
         };

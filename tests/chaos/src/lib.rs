@@ -69,8 +69,6 @@ pub(crate) struct Shared {
     pub(crate) is_over: AtomicBool,
     /// Until when what is done to the servers goes on, in microseconds. It is one thing after the other.
     unrest_until: AtomicU64,
-    /// Until when an owner whose lease was deleted from Redis may answer reads from an old state, in microseconds.
-    pub(crate) stale_reads_until: AtomicU64,
 }
 
 impl Shared {
@@ -121,7 +119,6 @@ pub fn run(plan: Plan) -> Result<Outcome> {
         began: Instant::now(),
         is_over: AtomicBool::new(false),
         unrest_until: AtomicU64::new(0),
-        stale_reads_until: AtomicU64::new(0),
     });
     match plan.mode {
         Mode::Cluster => run_cluster(&shared, plan),

@@ -69,17 +69,23 @@ fn another_history_of_any_length_replaces_the_own_one() {
 
 #[test]
 fn a_former_primary_with_a_dead_history_replaces_nothing() {
-    let (world, mut owner, mut follower) = pair(u64::MAX);
-    let replica = world.data();
-    owner.commit([11]);
-    let former = world.data();
-    world.restore(replica);
-    world.until(&mut [&mut follower], Node::leads);
-    follower.commit(21..=30);
-    world.restore(former);
-    world.until(&mut [&mut follower], Node::has_lost);
-    follower.accept_loss().unwrap();
-    assert_eq!(world.stored(), Vec::from_iter((1..=10).chain(21..=30)));
+    for later_terms in [0, 3] {
+        let (world, mut owner, mut follower) = pair(u64::MAX);
+        let replica = world.data();
+        owner.commit([11]);
+        for _ in 0..later_terms {
+            world.restore(world.data());
+            world.run(&mut [&mut owner], 1);
+        }
+        let former = world.data();
+        world.restore(replica);
+        world.until(&mut [&mut follower], Node::leads);
+        follower.commit(21..=30);
+        world.restore(former);
+        world.until(&mut [&mut follower], Node::has_lost);
+        follower.accept_loss().unwrap();
+        assert_eq!(world.stored(), Vec::from_iter((1..=10).chain(21..=30)));
+    }
 }
 
 #[test]
@@ -235,4 +241,15 @@ fn a_log_without_its_head_is_found_at_a_start() {
         world.owner(world.options("c")).state.numbers,
         Vec::from_iter(1..=10)
     );
+}
+
+#[test]
+fn an_evicted_lease_makes_no_second_owner() {
+    let (world, mut owner, mut follower) = pair(u64::MAX);
+    for _ in 0..100 {
+        world.redis.servers().primary.lease_until = Duration::ZERO;
+        world.until(&mut [&mut follower, &mut owner], |_| true);
+        assert!(owner.leads() && !follower.leads());
+        world.machine.advance(TICK);
+    }
 }

@@ -29,7 +29,7 @@ const COUNTERS: [(&str, &str); 4] = [
 const ALARMS: [&str; 6] = [
     "the loss was accepted",
     "another owner went on without them",
-    "keys of the log were deleted",
+    "deleted from Redis",
     "differs from that of the others",
     "this instance has halted",
     "panicked",

@@ -1,6 +1,5 @@
 //! The faults, one after another. Each is arranged so that `docs/operations/redis.md` promises no loss.
 
-use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -198,17 +197,11 @@ fn bad_connections(run: &mut Run<'_>) -> Result<()> {
 }
 
 fn delete_lease(run: &mut Run<'_>) -> Result<()> {
-    let deployment = &mut *run.deployment;
-    let wanted = deployment.owner_changes + 5;
-    run.shared.stale_reads_until.store(u64::MAX, Ordering::Release);
-    until("five changes of owner", || {
-        deployment.primary.command(&["DEL", LEASE])?;
-        deployment.holder()?;
-        Ok(deployment.owner_changes >= wanted)
-    })?;
-    let end = run.shared.now() + micros(TTL);
-    run.shared.stale_reads_until.store(end, Ordering::Release);
-    Ok(())
+    let mut deleted = 0;
+    until("five renewals of the lease", || {
+        deleted += u32::from(run.deployment.primary.command(&["DEL", LEASE])? == 1);
+        Ok(deleted >= 5)
+    })
 }
 
 fn failover(run: &mut Run<'_>) -> Result<()> {
