@@ -20,8 +20,8 @@ pub struct Manifest {
     pub id: String,
     /// The server that it is of.
     pub source: String,
-    /// The partition whose state it holds. So far there is only 0, which is also what a manifest without it means.
-    #[serde(default)]
+    /// The partition whose state it holds. So far there is only 0, which is left out.
+    #[serde(default, skip_serializing_if = "is_first")]
     pub partition: u32,
     /// The last journal entry in its state.
     pub entry: u64,
@@ -35,6 +35,10 @@ pub struct Manifest {
     pub state: StoredFile,
     /// The packs that hold its contents, those of other backups too.
     pub packs: Vec<StoredFile>,
+}
+
+fn is_first(partition: &u32) -> bool {
+    *partition == 0
 }
 
 /// A file of a backup.

@@ -45,7 +45,7 @@ impl<R> Owner<R> {
         if let Command::Job { queue, call } = command
             && call.stores_more()
         {
-            return self.admit_growth(*queue);
+            return self.admit_checkpoint(*queue);
         }
         if self.last_bytes.is_some()
             && command.free_bytes() >= LONG_CHANGE_BYTES
@@ -65,7 +65,9 @@ impl<R> Owner<R> {
             if self.has_its_disk(tenant) || is_too_much {
                 return Err(Reply::NoRoom);
             }
-        } else if !matches!(command, Command::Receive { .. }) && self.has_its_state(tenant) {
+        } else if !matches!(command, Command::Receive { .. })
+            && self.exceeds_disk(self.partition.held(tenant).memory)
+        {
             return Err(Reply::NoRoom);
         }
         let (all, own) = (self.partition.held_by_all(), self.partition.held(tenant));
@@ -105,6 +107,17 @@ impl<R> Owner<R> {
         admitted
     }
 
+    /// Refuses a checkpoint or a result that would take the last disk space of other accounts. The job can still end.
+    fn admit_checkpoint(&self, queue: QueueId) -> Result<(), Reply> {
+        let tenant = self.partition.queue(queue).map(|queue| queue.key().tenant);
+        let is_too_much =
+            |tenant| self.exceeds_disk(self.partition.held_by_jobs(tenant)) && self.has_neighbours(tenant);
+        if tenant.is_some_and(is_too_much) {
+            return Err(Reply::NoRoom);
+        }
+        self.admit_growth(queue)
+    }
+
     /// Returns the account of a command that creates or configures a queue.
     fn configurer(&self, command: &Command) -> Option<TenantId> {
         if let Command::SetQueueAttributes { queue, .. }
@@ -127,9 +140,9 @@ impl<R> Owner<R> {
     }
 
     /// Whether an account's part of the next snapshot is more than the disk still takes. Without that snapshot the log is never trimmed.
-    fn has_its_state(&self, tenant: TenantId) -> bool {
+    fn exceeds_disk(&self, state_bytes: u64) -> bool {
         self.last_bytes
-            .is_some_and(|left| self.partition.held(tenant).memory > left.max(SMALL_STATE_BYTES))
+            .is_some_and(|left| state_bytes > left.max(SMALL_STATE_BYTES))
     }
 
     /// Whether new jobs of an account are refused: jobs take twice their memory, and this account has half of its share.

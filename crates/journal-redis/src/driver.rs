@@ -261,13 +261,13 @@ impl Journal for RedisJournal {
     }
 
     fn space(&self) -> io::Result<Option<Space>> {
-        Ok(self
-            .shared
-            .lock()
-            .status
-            .server
-            .as_ref()
-            .and_then(|server| server.space))
+        let state = self.shared.lock();
+        let space = state.status.server.as_ref().and_then(|server| server.space);
+        let with_garbage = |space: Space| Space {
+            available: space.total.min(space.available + state.garbage_bytes),
+            ..space
+        };
+        Ok(space.map(with_garbage))
     }
 
     /// Redis has no torn writes.
@@ -327,6 +327,7 @@ impl SnapshotSink for Sink {
             let mut state = self.shared.lock();
             // A later term has read from Redis which snapshot counts.
             if state.status.term == self.upload.fence.term {
+                state.garbage_bytes += state.manifest.bytes;
                 (state.manifest, state.needs_snapshot) = (self.upload.manifest.clone(), false);
             }
         }

@@ -29,19 +29,20 @@ pub(crate) struct Garbage {
 }
 
 impl Garbage {
+    /// Returns how many bytes are left to remove later.
     pub(crate) fn collect(
         &mut self,
         store: &mut dyn Store,
         shared: &Shared,
         fence: Fence,
-    ) -> Result<(), StoreError> {
+    ) -> Result<u64, StoreError> {
         let head = store
             .look()?
             .filter(|head| head.fence == fence)
             .ok_or(StoreError::Fenced)?;
         let Some(manifest) = Manifest::decode(&head.manifest) else {
             shared.lock().needs_snapshot = true;
-            return Ok(());
+            return Ok(0);
         };
         if self
             .checked
@@ -55,10 +56,11 @@ impl Garbage {
         self.unneeded = unneeded
             .map(|key| (key, self.unneeded.get(&key).copied().unwrap_or(now)))
             .collect();
-        match &*self.due(shared, now) {
-            [] => Ok(()),
-            due => store.remove(fence, &head.manifest, due),
-        }
+        let (due, waiting) = self.sort_out(shared, now);
+        let garbage_bytes = store.lengths(&waiting)?.into_iter().map(u64::from).sum();
+        due.chunks(REMOVED_MAX)
+            .try_for_each(|keys| store.remove(fence, &head.manifest, keys))?;
+        Ok(garbage_bytes)
     }
 
     /// Writes deleted segments again if they are in memory, and otherwise asks for a snapshot that does without them.
@@ -73,11 +75,16 @@ impl Garbage {
         let kept = manifest.kept.iter().map(|kept| kept.segment);
         keys.extend(kept.chain(first..head.end.place.segment).map(Key::Segment));
         let (mut needs_snapshot, mut lost) = (false, Vec::new());
-        for (key, _) in keys
-            .iter()
-            .zip(store.lengths(&keys)?)
-            .filter(|(_, bytes)| *bytes == 0)
-        {
+        let expected = BTreeMap::from_iter(
+            manifest
+                .kept
+                .iter()
+                .map(|kept| (Key::Segment(kept.segment), kept.bytes)),
+        );
+        let is_short = |(key, bytes): &(&Key, u32)| {
+            *bytes == 0 || expected.get(key).is_some_and(|full| u64::from(*bytes) < *full)
+        };
+        for (key, _) in keys.iter().zip(store.lengths(&keys)?).filter(is_short) {
             let in_memory = key
                 .segment()
                 .and_then(|number| shared.lock().tail.segment(number));
@@ -99,7 +106,8 @@ impl Garbage {
         Ok(())
     }
 
-    fn due(&self, shared: &Shared, now: Duration) -> Vec<Key> {
+    /// Returns the unneeded keys that nobody here holds: those to remove now, and the others.
+    fn sort_out(&self, shared: &Shared, now: Duration) -> (Vec<Key>, Vec<Key>) {
         let mut state = shared.lock();
         state.files.retain(|_, file| file.strong_count() > 0);
         let space = state.status.server.as_ref().and_then(|server| server.space);
@@ -109,13 +117,7 @@ impl Garbage {
             Key::Segment(number) => !state.files.contains_key(number),
             Key::Piece(name, _) => !state.uploads.contains(name),
         };
-        let old = self
-            .unneeded
-            .iter()
-            .filter(|(_, since)| now - **since >= kept_for);
-        old.map(|(key, _)| *key)
-            .filter(is_free)
-            .take(REMOVED_MAX)
-            .collect()
+        let free = self.unneeded.keys().copied().filter(is_free);
+        free.partition(|key| now - self.unneeded[key] >= kept_for)
     }
 }

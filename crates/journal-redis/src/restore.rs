@@ -11,6 +11,8 @@ use crate::record::Cursor;
 use crate::snapshot::Upload;
 use crate::store::{Connect, Fence, Holder, Store, StoreError};
 
+/// The id under which a restore holds the lease.
+pub(crate) const NO_INSTANCE: u64 = 0;
 const SEGMENT_BYTES: usize = 4 << 20;
 /// The floor keeps instances out, so the lease need not last.
 const TTL: Duration = Duration::from_secs(1);
@@ -31,14 +33,17 @@ impl Restore {
     pub fn begin(connect: &dyn Connect, index: LogIndex, bytes: u64) -> Result<Option<Self>, StoreError> {
         let mut store = connect.connect()?;
         let (found, server) = (store.look()?, store.server()?);
+        let keys = store.keys()?;
         let is_used = match &found {
             Some(head) => head.end != Cursor::START.end,
-            None => !store.keys()?.is_empty(),
+            None => !keys.is_empty(),
         };
         if is_used {
             return Ok(None);
         }
-        if let Some(space) = server.space.filter(|space| space.available < bytes) {
+        // What an interrupted restore has left is overwritten.
+        let left: u64 = store.lengths(&keys)?.into_iter().map(u64::from).sum();
+        if let Some(space) = server.space.filter(|space| space.available + left < bytes) {
             let free = space.available;
             return Err(StoreError::Unavailable(format!(
                 "the backup has {bytes} bytes, and Redis has {free} free: raise maxmemory"
@@ -58,7 +63,7 @@ impl Restore {
             nonce: OsMachine.random(),
         };
         let holder = Holder {
-            instance: 0,
+            instance: NO_INSTANCE,
             name: "restore".to_owned(),
             address: String::new(),
             since_millis: OsMachine.wall_millis(),

@@ -19,6 +19,7 @@ use crate::options::{Replicas, fresh_identity};
 use crate::reader::{Loaded, read_next};
 use crate::record::Cursor;
 use crate::registry::{Registration, Registry};
+use crate::restore::NO_INSTANCE;
 use crate::shared::{Candidacy, Handover, Lease, Problem, Shared};
 use crate::store::{Fence, Head, Holder, Identity, Store, StoreError};
 use crate::tail::Stored;
@@ -229,12 +230,14 @@ impl Session {
     }
 
     fn inspect(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        if let Role::Owner { fence, .. } = self.role {
-            self.garbage.collect(store, &self.shared, fence)?;
-        }
+        let garbage_bytes = match self.role {
+            Role::Owner { fence, .. } => self.garbage.collect(store, &self.shared, fence)?,
+            Role::Follower | Role::Claimant => 0,
+        };
         let server = store.server()?;
         self.writer.adapt(&server);
         self.shared.lock().status.server = Some(server);
+        self.shared.lock().garbage_bytes = garbage_bytes;
         self.inspected = Some((self.shared.now(), self.shared.lock().tail.cursor().bytes));
         self.register(store)
     }
@@ -352,6 +355,14 @@ impl Session {
         }
         let has = self.shared.lock().tip().end.index.max(head.end.index);
         if stored == Stored::BeyondRepair || has < head.floor {
+            if head
+                .holder
+                .as_ref()
+                .is_some_and(|holder| holder.instance == NO_INSTANCE)
+            {
+                let text = "a restore has not finished: wait for it, or run `holdfast restore` again";
+                return Err(Stop::Blocked(text.to_owned()));
+            }
             let (stored, known) = (head.end.index, head.floor);
             return Err(Stop::Lost(format!(
                 "Redis has the log up to entry {stored}, but entry {known} was acknowledged. {AFTER_LOSS}"

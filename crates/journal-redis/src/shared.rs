@@ -118,6 +118,8 @@ pub(crate) struct State {
     pub(crate) manifest: Manifest,
     /// Whether Redis lacks something that a start needs, which a snapshot repairs.
     pub(crate) needs_snapshot: bool,
+    /// Bytes in Redis that nothing needs, and that are removed within a moment when memory is short.
+    pub(crate) garbage_bytes: u64,
     /// The names of snapshots that are being stored.
     pub(crate) uploads: BTreeSet<u64>,
     /// The segments that somebody may be reading.
@@ -259,6 +261,7 @@ impl Shared {
             must_load: true,
             manifest: Manifest::NONE,
             needs_snapshot: false,
+            garbage_bytes: 0,
             uploads: BTreeSet::new(),
             files: BTreeMap::new(),
             counters: Counters::default(),

@@ -1,7 +1,6 @@
 //! Carries the calls of a job workload (`history::jobs`) to the nodes over HTTP, and records their replies.
 
 use std::net::SocketAddr;
-use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::{Duration, Instant};
 

@@ -80,3 +80,28 @@ fn mistakes_refuse_the_start() {
         check(&process, &[says]);
     }
 }
+
+#[test]
+fn every_option_of_the_file_is_read() {
+    let file = "[store]\nkind = 'redis'\n[redis]\nurl = 'rediss://a'\npassword = 'p'\nsentinel_password = 's'\ntls_ca = 'ca'\n\
+                tls_cert = 'cert'\ntls_key = 'key'\nprefix = 'x'\nreplicas = 2\nready = 'owner'\nleader_ttl = '7s'\n\
+                leader_interval = '2s'\ntimeout = '9s'";
+    let options = Process::default().config(file).load().unwrap();
+    for setting in options
+        .origins()
+        .filter(|setting| setting.option.name.starts_with("redis."))
+    {
+        assert_ne!(setting.origin, config::Origin::Default, "{}", setting.option.name);
+    }
+    let redis = options.redis.unwrap();
+    assert!(redis.is_explicit && redis.is_only_owner_ready && redis.url.sentinel_password.is_some());
+    assert_eq!(
+        (&*redis.prefix, redis.replicas, redis.tls_ca.as_deref()),
+        ("x", Some(2), Some("ca"))
+    );
+    assert_eq!(redis.tls_identity, Some(("cert".to_owned(), "key".to_owned())));
+    assert_eq!(
+        [redis.leader_ttl, redis.leader_interval, redis.timeout].map(|time| time.as_secs()),
+        [7, 2, 9]
+    );
+}

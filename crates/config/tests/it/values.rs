@@ -136,10 +136,11 @@ fn every_option_of_the_file_is_read() {
         "{:?}",
         options.warnings
     );
-    // Those of a cluster exclude each other: they have a test of their own.
+    // Those of a cluster and of Redis exclude each other: they have tests of their own.
     let in_file = config::OPTIONS
         .iter()
         .filter(|option| option.in_file && !option.name.starts_with("cluster."))
+        .filter(|option| !option.name.starts_with("redis.") && option.name != "store.kind")
         .count();
     let from_file = options
         .origins()
@@ -157,9 +158,7 @@ fn every_variable_and_flag_is_read() {
         .iter()
         .filter(|option| option.name != "config" && option.name != "dev")
         // A secret is not among the origins, and has a test of its own.
-        .filter(|option| {
-            !option.name.starts_with("cluster.") && !matches!(option.name, "admin.token" | "auth.seal_key")
-        })
+        .filter(|option| !option.name.starts_with("cluster.") && !matches!(option.kind, config::Kind::Secret))
         // So has a part of a pair.
         .filter(|option| !option.name.starts_with("server.tls_"))
     {
@@ -168,6 +167,9 @@ fn every_variable_and_flag_is_read() {
             "server.region" => "eu-west-1",
             "server.public_url" => "http://h",
             "server.limits" => "relaxed",
+            "store.kind" => "wal",
+            "redis.ready" => "owner",
+            "leader_election" => "true",
             "store.data_dir" => "/d",
             "store.fsync" => "off",
             "store.segment_bytes"

@@ -214,16 +214,19 @@ fn old_keys_go_a_minute_after_the_snapshot_and_a_late_follower_reads_that() {
 
 #[test]
 fn deleted_contents_are_written_again_or_can_be_given_up() {
-    for tail_bytes in [u64::MAX, 100] {
+    for (tail_bytes, left) in [(u64::MAX, 0), (u64::MAX, 9), (100, 0)] {
         let (world, mut owner, mut follower) = pair(tail_bytes);
         assert!(owner.snapshot());
-        world
-            .redis
-            .servers()
-            .primary
-            .strings
-            .remove(&Key::Segment(1))
-            .unwrap();
+        Arc::make_mut(
+            world
+                .redis
+                .servers()
+                .primary
+                .strings
+                .get_mut(&Key::Segment(1))
+                .unwrap(),
+        )
+        .truncate(left);
         world.run(&mut [&mut owner, &mut follower], 7);
         assert!(owner.leads());
         assert_eq!(owner.accept_loss().is_ok(), tail_bytes == 100);

@@ -66,8 +66,8 @@ fn counters_gauges_and_facts_show_what_they_were_given() {
     metrics.connections_open.increment();
     metrics.connections_open.decrement();
     metrics.inbox_commands.set(77);
-    metrics.durability.set("always");
     metrics.durability.set("off");
+    metrics.durability.set("always");
     metrics.build.set("1.0 \"a\\b\"\n");
     metrics
         .backpressure_refusals
