@@ -8,6 +8,7 @@ use queue_core::content::Content as Decoded;
 use tokio::runtime::Handle;
 use tracing::error;
 
+use crate::budget::Reserved;
 use crate::contents::{Held, Stored, Unread};
 use crate::error::BrokerError;
 use crate::request::{ReceivedMessage, Taken};
@@ -22,8 +23,12 @@ pub(crate) struct Fetched {
     pub(crate) blocked: Vec<queue_core::Handle>,
 }
 
-/// Brings the contents of taken messages into memory. An error if their storage is away.
-pub(crate) async fn fetch(taken: Vec<Taken>) -> Result<Fetched, BrokerError> {
+/// Brings the contents of taken messages into memory. An error if their storage is away. `reserved` is held until the reading
+/// ends, even if the future is dropped before.
+pub(crate) async fn fetch(
+    taken: Vec<Taken>,
+    mut reserved: Option<&mut Reserved>,
+) -> Result<Fetched, BrokerError> {
     let mut contents: Vec<_> = taken.iter().map(read_now).collect();
     let slow = contents.iter().zip(&taken).enumerate();
     let slow = slow.filter_map(|(at, (content, taken))| match content {
@@ -32,12 +37,19 @@ pub(crate) async fn fetch(taken: Vec<Taken>) -> Result<Fetched, BrokerError> {
     });
     let slow = Vec::from_iter(slow);
     if !slow.is_empty() {
-        let read = move || read_slowly(&slow);
-        let read = match Handle::try_current() {
+        let held = reserved.as_deref_mut().map(Reserved::take);
+        let read = move || (read_slowly(&slow), held);
+        let (read, held) = match Handle::try_current() {
             // A thread that panicked has read nothing: those messages are left out of the answer.
-            Ok(runtime) => runtime.spawn_blocking(read).await.unwrap_or(Ok(Vec::new())),
+            Ok(runtime) => runtime
+                .spawn_blocking(read)
+                .await
+                .unwrap_or((Ok(Vec::new()), None)),
             Err(_) => read(),
         };
+        if let (Some(reserved), Some(held)) = (reserved, held) {
+            *reserved = held;
+        }
         for (at, content) in read? {
             contents[at] = content;
         }

@@ -417,7 +417,7 @@ impl Broker {
             messages,
             damaged,
             blocked,
-        } = fetch(taken).await?;
+        } = fetch(taken, Some(take.reserved())).await?;
         if !damaged.is_empty() {
             self.shared.options.observer.damaged(damaged.len() as u64);
             self.shared

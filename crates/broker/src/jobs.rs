@@ -77,14 +77,18 @@ impl Broker {
         self.job_summary(key.clone()).await?;
         let found: Vec<Taken> = self.look(Look::JobContent(key, id)).await?;
         let bytes = found.first().map_or(0, |found| found.delivery.content_bytes);
-        let _reserved = self
+        let mut reserved = self
             .shared
             .budget
             .reserve(tenant, bytes.into())
             .map_err(refusal_of_contents)?;
-        Ok(fetch(found).await?.messages.pop().map(|message| JobContent {
-            bytes: message.content,
-            _reserved,
-        }))
+        Ok(fetch(found, Some(&mut reserved))
+            .await?
+            .messages
+            .pop()
+            .map(|message| JobContent {
+                bytes: message.content,
+                _reserved: reserved,
+            }))
     }
 }

@@ -77,7 +77,7 @@ impl Broker {
         let search = tokio::task::spawn_blocking(move || state.messages(queue, only, page, max));
         let messages: Vec<MessageView> = search.await.map_err(|_| BrokerError::Unknown)?;
         let asked = messages.iter().map(|message| (queue, message.clone())).collect();
-        let Fetched { messages: found, .. } = fetch(self.look(Look::Contents(asked)).await?).await?;
+        let Fetched { messages: found, .. } = fetch(self.look(Look::Contents(asked)).await?, None).await?;
         let mut contents: HashMap<Sequence, Arc<[u8]>> = found
             .into_iter()
             .map(|message| (message.delivery.handle.sequence, message.content))

@@ -68,6 +68,11 @@ impl Take {
     pub(crate) fn handed_over(mut self) -> (Vec<Handle>, Reserved) {
         (std::mem::take(&mut self.handles), self.reserved.take())
     }
+
+    /// Returns what its contents take of the budget.
+    pub(crate) fn reserved(&mut self) -> &mut Reserved {
+        &mut self.reserved
+    }
 }
 
 impl Drop for Take {

@@ -558,3 +558,31 @@ async fn a_body_that_redis_does_not_send_is_not_damaged_and_its_receive_does_not
     );
     served.stop();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_counts_as_in_flight_after_its_client_has_gone() {
+    let budget = broker::BudgetLimits {
+        tenant_bytes_max: 1,
+        ..Default::default()
+    };
+    let served = Served::with_queue(&Settings {
+        cache_bytes: 0,
+        budget,
+        ..Settings::of(Driver::Redis)
+    })
+    .await;
+    served.send("m").await.unwrap();
+    let came = served.gate.came();
+    served.gate.shut();
+    served.gate.let_one_pass();
+    let mut receiving = Box::pin(served.receive(0));
+    until("the body is being read", || {
+        poll_once(&mut receiving).is_pending() && served.gate.came() == came + 2
+    })
+    .await;
+    drop(receiving);
+    let sent = poll_once(&mut Box::pin(served.send("n")));
+    served.gate.open();
+    assert_eq!(sent, Poll::Ready(Err(BrokerError::Throttled(Pool::Contents))));
+    served.stop();
+}

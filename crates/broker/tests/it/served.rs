@@ -196,10 +196,10 @@ impl Served {
     }
 }
 
-/// Opens a log whose appends pass the gate, and that keeps only its last record in memory.
+/// Opens a log whose appends and reads pass the gate, and that keeps only its last record in memory.
 fn over_redis(gate: Arc<Gate>, recovered: &mut Recovered) -> Result<Box<dyn Journal>, JournalError> {
     let network = move |call| {
-        if call == "append" {
+        if call == "append" || call == "read" {
             gate.pass();
         }
         if call == "read" && gate.state().fails_reads {
