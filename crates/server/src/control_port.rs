@@ -90,7 +90,7 @@ impl ControlPort {
         tcp.set_nodelay(true)?;
         match &self.tls {
             None => self.serve(tcp, client, visit).await,
-            Some(tls) => self.serve(tls.accept(tcp).await?, client, visit).await,
+            Some(tls) => self.serve(tls.accept(tcp, None).await?, client, visit).await,
         }
     }
 

@@ -88,7 +88,10 @@ impl DataPlane {
     pub(crate) async fn serve_tls(&self, tls: &Tls, tcp: TcpStream, connection: &Connection) {
         // Nothing was asked yet that a server that stops would have to answer.
         let begun = {
-            let accepting = pin!(tls.accept(tcp));
+            let account = connection
+                .client()
+                .and_then(|client| self.accounts.account_at(client));
+            let accepting = pin!(tls.accept(tcp, account));
             connection.unless(Order::Finish, accepting).await
         };
         match begun {

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use types::TenantId;
 
@@ -11,6 +11,9 @@ use crate::admission::counted_as;
 
 /// Most addresses that are remembered; the one that was seen longest ago is forgotten first.
 const KNOWN_MAX: usize = 1_024;
+/// Most addresses with a place that anybody can get, and how long one that does not come again keeps it.
+const REGULARS_MAX: usize = 128;
+const REGULAR_FOR: Duration = Duration::from_secs(120);
 
 /// The addresses, each with when it was last noted.
 #[derive(Debug, Default)]
@@ -34,6 +37,15 @@ impl KnownAddresses {
         addresses.insert(address, Instant::now());
     }
 
+    /// Adds an address that has proved little. It pushes out none that still comes regularly.
+    pub(crate) fn add_regular(&self, address: IpAddr) {
+        let (address, now, mut addresses) = (counted_as(address), Instant::now(), self.lock());
+        addresses.retain(|_, noted| now - *noted < REGULAR_FOR);
+        if addresses.len() < REGULARS_MAX || addresses.contains_key(&address) {
+            addresses.insert(address, now);
+        }
+    }
+
     pub(crate) fn has(&self, address: IpAddr) -> bool {
         self.lock().contains_key(&counted_as(address))
     }
@@ -49,6 +61,15 @@ impl AccountAddresses {
         accounts.entry(account).or_default().add(address);
     }
 
+    /// Returns an account that has used an address.
+    pub(crate) fn account_at(&self, address: IpAddr) -> Option<TenantId> {
+        let accounts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        accounts
+            .iter()
+            .find(|(_, known)| known.has(address))
+            .map(|(account, _)| *account)
+    }
+
     pub(crate) fn has(&self, account: TenantId, address: IpAddr) -> bool {
         let accounts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         accounts.get(&account).is_some_and(|known| known.has(address))
@@ -58,6 +79,19 @@ impl AccountAddresses {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn thousands_of_addresses_push_out_neither_a_regular_nor_another_account() {
+        let (regulars, accounts) = (KnownAddresses::default(), AccountAddresses::default());
+        let address = |number: u32| IpAddr::from(number.to_be_bytes());
+        accounts.add(TenantId::DEV, address(0));
+        for number in 0..2_000 {
+            regulars.add_regular(address(number));
+            accounts.add("000000000001".parse().unwrap(), address(number + 1));
+        }
+        assert!(regulars.has(address(0)) && !regulars.has(address(1_999)));
+        assert_eq!(accounts.account_at(address(0)), Some(TenantId::DEV));
+    }
 
     #[test]
     fn the_oldest_is_forgotten_and_one_that_comes_again_is_not() {

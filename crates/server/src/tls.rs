@@ -26,6 +26,7 @@ use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::{Error as RustlsError, ServerConfig, version};
 use tokio_rustls::server::TlsStream;
 use tracing::{info, warn};
+use types::TenantId;
 
 use crate::admission::counted_as;
 use crate::http1::{Asked, Next, encode};
@@ -115,10 +116,11 @@ impl Tls {
         Arc::clone(&self.known)
     }
 
-    /// Begins TLS with a client.
+    /// Begins TLS with a client. All addresses of an account share one line.
     pub(crate) async fn accept(
         &self,
         mut tcp: TcpStream,
+        account: Option<TenantId>,
     ) -> io::Result<Box<TlsStream<RecordPace<TcpStream>>>> {
         let begin = async {
             if !is_tls(&tcp).await? {
@@ -132,16 +134,19 @@ impl Tls {
                 .unwrap_or_else(PoisonError::into_inner)
                 .clone();
             let address = counted_as(tcp.peer_addr()?.ip());
-            let turns = match self.known.has(address) {
+            let is_known = account.is_some() || self.known.has(address);
+            let turns = match is_known {
                 true => &self.known_beginning,
                 false if self.returning.has(address) => &self.returning_beginning,
                 false => &self.beginning,
             };
             let mut accepting = Box::pin(TlsAcceptor::from(serving).accept(RecordPace::new(tcp)));
-            in_turns(turns, hash(&address), accepting.as_mut())
-                .await
-                .inspect(|_| self.returning.add(address))
-                .map(Box::new)
+            let line = account.map_or(hash(&address), TenantId::as_u64);
+            let stream = in_turns(turns, line, accepting.as_mut()).await?;
+            if !is_known {
+                self.returning.add_regular(address);
+            }
+            Ok(Box::new(stream))
         };
         let begun = timeout(HANDSHAKE_TIMEOUT, begin).await;
         begun.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
