@@ -329,6 +329,7 @@ fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
         &format!("key revoke {key}"),
         &format!("definitions import {folder}/definitions"),
         "ops cancel any",
+        "redis accept-loss",
         "jobs submit exports/new",
         "jobs cancel exports/old",
         "jobs discard exports/old",
