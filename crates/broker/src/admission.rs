@@ -9,6 +9,8 @@ use crate::share::{self, Pool};
 
 /// How many times their memory the jobs of all accounts can take, if several accounts fill their shares.
 const JOBS_CEILING: u64 = 6;
+/// The storage that a job takes with the longest timeline, error, checkpoint and result: 6 KiB in the last snapshot, and in the next.
+const JOB_STORAGE_BYTES: u64 = 12 << 10;
 /// An account whose state is smaller than this can create and configure queues however full the disk is.
 const SMALL_STATE_BYTES: u64 = 1 << 20;
 /// From this length on, a change of settings takes disk space as a message does, even if it changes nothing.
@@ -47,8 +49,7 @@ impl<R> Owner<R> {
         {
             return self.admit_checkpoint(*queue);
         }
-        if self.last_bytes.is_some()
-            && command.free_bytes() >= LONG_CHANGE_BYTES
+        if command.free_bytes() >= LONG_CHANGE_BYTES
             && self
                 .configurer(command)
                 .is_some_and(|tenant| self.has_its_disk(tenant))
@@ -135,13 +136,16 @@ impl<R> Owner<R> {
 
     /// Whether an account holds more than the disk still takes, while others have queues too: the rest is for them.
     fn has_its_disk(&self, tenant: TenantId) -> bool {
-        let holds_more = |last_bytes| self.partition.held(tenant).bytes > last_bytes;
-        self.last_bytes.is_some_and(holds_more) && self.has_neighbours(tenant)
+        // Jobs grow as they run, and cannot be refused then.
+        let growth = self.partition.open_jobs(tenant) * JOB_STORAGE_BYTES;
+        let holds_more = |left| self.partition.held(tenant).bytes + growth > left;
+        self.headroom.after(growth).last_bytes().is_some_and(holds_more) && self.has_neighbours(tenant)
     }
 
     /// Whether an account's part of the next snapshot is more than the disk still takes. Without that snapshot the log is never trimmed.
     fn exceeds_disk(&self, state_bytes: u64) -> bool {
-        self.last_bytes
+        self.headroom
+            .last_bytes()
             .is_some_and(|left| state_bytes > left.max(SMALL_STATE_BYTES))
     }
 

@@ -112,7 +112,7 @@ impl<R> Owner<R> {
         fresh.last_arrival = self.last_arrival;
         fresh.polls_ended = self.polls_ended;
         fresh.sends_refused = self.sends_refused;
-        fresh.last_bytes = self.last_bytes;
+        fresh.headroom = self.headroom;
         fresh.held = self.held;
         *self = fresh;
         let policies = self

@@ -296,7 +296,7 @@ impl Maintenance {
                 let leader = options.leader.as_deref();
                 let has_quorum = leader.is_none_or(|leader| leader.room(space, is_short));
                 site.owner.refuse_sends(is_short || !has_quorum);
-                site.owner.share_disk(self.room.last_bytes());
+                site.owner.headroom = self.room.headroom();
                 site.shared.room.refuse_sends(is_short || !has_quorum);
                 options.observer.room(space, is_short);
             }

@@ -29,6 +29,7 @@ use crate::receives::Peek;
 use crate::repeated::RepeatedLeases;
 use crate::replay::Recovered;
 use crate::request::{Input, Read, Reply, Request, Taken, WaiterId, Write};
+use crate::room::Headroom;
 use crate::state_clock::{HeardClock, StateClock};
 use crate::unconfirmed::Unconfirmed;
 use crate::waiters::{Waiter, Waiters};
@@ -192,8 +193,7 @@ pub struct Owner<R> {
     pub(crate) quiet_until: Duration,
     pub(crate) polls_ended: bool,
     pub(crate) sends_refused: bool,
-    /// What the disk still takes, when that is little.
-    pub(crate) last_bytes: Option<u64>,
+    pub(crate) headroom: Headroom,
     pub(crate) held: HeldLimits,
     /// Queues that have an access policy.
     pub(crate) with_policy: BTreeMap<QueueId, QueueKey>,
@@ -241,7 +241,7 @@ impl<R> Owner<R> {
             quiet_until: Duration::ZERO,
             polls_ended: false,
             sends_refused: false,
-            last_bytes: None,
+            headroom: Headroom::default(),
             held: HeldLimits::NONE,
             with_policy,
         }
@@ -309,11 +309,6 @@ impl<R> Owner<R> {
     /// Decides whether messages are taken: not while the disk has no room for more.
     pub(crate) fn refuse_sends(&mut self, refuses: bool) {
         self.sends_refused = refuses;
-    }
-
-    /// Hears how much the disk still takes, when that is little.
-    pub(crate) fn share_disk(&mut self, last_bytes: Option<u64>) {
-        self.last_bytes = last_bytes;
     }
 
     /// Whether an account may have its share of deduplication ids: with less than half of them held none has.

@@ -83,8 +83,29 @@ pub(crate) struct Room {
     /// How much was written to the log when somebody looked.
     written_bytes: u64,
     is_short: bool,
-    /// How much is left above the reserve, when that is less than the reserve.
-    last_bytes: Option<u64>,
+    headroom: Headroom,
+}
+
+/// The free space above the reserve. By default there is no reserve, so it is never short.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Headroom {
+    left: u64,
+    reserve: u64,
+}
+
+impl Headroom {
+    /// Returns what is left, once that is less than the reserve: then nobody may hold more than is left for the others.
+    pub(crate) fn last_bytes(self) -> Option<u64> {
+        (self.left < self.reserve).then_some(self.left)
+    }
+
+    /// Returns what it will be after so many more bytes.
+    pub(crate) const fn after(self, bytes: u64) -> Self {
+        Self {
+            left: self.left.saturating_sub(bytes),
+            ..self
+        }
+    }
 }
 
 impl Room {
@@ -94,13 +115,12 @@ impl Room {
             next_look: Duration::ZERO,
             written_bytes: 0,
             is_short: false,
-            last_bytes: None,
+            headroom: Headroom::default(),
         }
     }
 
-    /// Returns how much room there is for messages when it is about to end: then nobody may hold more than is left for the others.
-    pub(crate) fn last_bytes(&self) -> Option<u64> {
-        self.last_bytes
+    pub(crate) fn headroom(&self) -> Headroom {
+        self.headroom
     }
 
     /// Whether it is time to look: some time has passed, or a good part of a segment was written.
@@ -147,7 +167,7 @@ impl Room {
         };
         let is_short = space.available < needed;
         let left = space.available.saturating_sub(reserve);
-        self.last_bytes = (left < reserve).then_some(left);
+        self.headroom = Headroom { left, reserve };
         if is_short && !self.is_short {
             warn!(
                 available_bytes = space.available,

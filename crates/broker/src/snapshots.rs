@@ -86,7 +86,8 @@ impl Snapshots {
             // In time, before the log takes the last room for messages.
             let last_room = site
                 .owner
-                .last_bytes
+                .headroom
+                .last_bytes()
                 .map_or(u64::MAX, |left| (left / 2).max(2 * site.journal.segment_bytes()));
             self.log_bytes_max(site).min(last_room)
         };

@@ -118,6 +118,8 @@ pub struct Queue {
     pub(crate) own_bytes: u64,
     /// What its jobs take of that, with those that have ended.
     pub(crate) job_bytes: u64,
+    /// Its jobs that have not ended.
+    pub(crate) open_jobs: u64,
     pub(crate) totals: Totals,
     /// Whether nothing is delivered: an operator said so.
     pub(crate) is_paused: bool,
@@ -153,6 +155,7 @@ impl Queue {
             held: Held::default(),
             own_bytes: 0,
             job_bytes: 0,
+            open_jobs: 0,
             totals: Totals::default(),
             is_paused: false,
             in_flight_max: limits::IN_FLIGHT_MAX,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{AddAssign, SubAssign};
 
+use job_core::{Home, State};
 use types::{QueueId, TenantId, Timestamp};
 
 use crate::agreement::ATTEMPTS_LEVEL;
@@ -109,6 +110,7 @@ struct Account {
     quotas: Quotas,
     /// What its jobs take of `held`.
     job_bytes: u64,
+    open_jobs: u64,
 }
 
 /// The accounts that have a queue or a quota.
@@ -427,6 +429,14 @@ impl Partition {
             .map_or(0, |account| account.job_bytes)
     }
 
+    /// Returns how many jobs of an account have not ended.
+    pub fn open_jobs(&self, tenant: TenantId) -> u64 {
+        self.accounts
+            .by_tenant
+            .get(&tenant)
+            .map_or(0, |account| account.open_jobs)
+    }
+
     /// Returns what the jobs of a queue take.
     pub(crate) fn job_bytes(&self, id: QueueId) -> u64 {
         let home = self.home(id);
@@ -440,11 +450,17 @@ impl Partition {
             return;
         };
         let before = std::mem::replace(&mut queue.job_bytes, now);
+        let counts = self.jobs.counts(Home {
+            queue: id,
+            generation: queue.record.generation,
+        });
+        let open = counts[..=State::Quarantined as usize].iter().sum();
         queue.own_bytes = queue.own_bytes + now - before;
         self.accounts
             .replace(queue, Held::of_memory(before), Held::of_memory(now));
         let account = self.accounts.of(queue.key().tenant);
         account.job_bytes = account.job_bytes + now - before;
+        account.open_jobs = account.open_jobs + open - std::mem::replace(&mut queue.open_jobs, open);
     }
 
     /// Refuses what would make an account hold more bytes than it may.

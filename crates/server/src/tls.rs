@@ -35,6 +35,8 @@ use crate::record_pace::RecordPace;
 
 /// Longest that a client may take until it has begun.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// A handshake that has waited so long for a turn makes way for newer ones.
+const OVERDUE_AFTER: Duration = Duration::from_millis(500);
 /// How often the files are looked at.
 const LOOK: Duration = Duration::from_secs(2);
 /// The first bytes of whoever speaks TLS: a record of a handshake, and a version that begins with 3.
@@ -141,8 +143,8 @@ impl Tls {
                 false => &self.beginning,
             };
             let mut accepting = Box::pin(TlsAcceptor::from(serving).accept(RecordPace::new(tcp)));
-            let line = account.map_or(hash(&address), TenantId::as_u64);
-            let stream = in_turns(turns, line, accepting.as_mut()).await?;
+            let lines = account.map_or([hash(&address), 0], |account| [hash(&account), !hash(&account)]);
+            let stream = in_turns(turns, lines, accepting.as_mut()).await?;
             if !is_known {
                 self.returning.add_regular(address);
             }
@@ -259,9 +261,9 @@ fn hash(of: &impl Hash) -> u64 {
 }
 
 /// Does some work in steps, each in a turn of its own: from where it can go on to where it waits again.
-async fn in_turns<T>(turns: &Turns, line: u64, mut work: Pin<&mut impl Future<Output = T>>) -> T {
+async fn in_turns<T>(turns: &Turns, lines: [u64; 2], mut work: Pin<&mut impl Future<Output = T>>) -> T {
     loop {
-        let turn = turns.next(line).await;
+        let turn = next_turn(turns, lines).await;
         let done = poll_fn(|context| Poll::Ready(aside(|| work.as_mut().poll(context)))).await;
         drop(turn);
         if let Poll::Ready(done) = done {
@@ -274,6 +276,14 @@ async fn in_turns<T>(turns: &Turns, line: u64, mut work: Pin<&mut impl Future<Ou
             false => Poll::Pending,
         })
         .await;
+    }
+}
+
+/// Waits for a turn in the first line, and after a while in the second. So a burst of handshakes does not delay those that come later.
+async fn next_turn(turns: &Turns, [fresh, overdue]: [u64; 2]) -> impl Drop + use<'_> {
+    match timeout(OVERDUE_AFTER, turns.next(fresh)).await {
+        Ok(turn) => turn,
+        Err(_) => turns.next(overdue).await,
     }
 }
 
@@ -305,4 +315,29 @@ async fn turn_away(tcp: &mut TcpStream) -> io::Result<()> {
     let mut rest = vec![0; 4_096];
     while tcp.read(&mut rest).await? > 0 {}
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::{Instant, sleep_until};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_burst_of_handshakes_does_not_delay_a_later_one() {
+        let turns = Arc::new(Turns::new(1));
+        for address in 1..3_000 {
+            let turns = turns.clone();
+            tokio::spawn(async move {
+                let _turn = next_turn(&turns, [address, 0]).await;
+                sleep_until(Instant::now() + Duration::from_millis(5)).await;
+            });
+        }
+        sleep_until(Instant::now() + OVERDUE_AFTER / 2).await;
+        assert!(
+            timeout(OVERDUE_AFTER, next_turn(&turns, [3_000, 0]))
+                .await
+                .is_ok()
+        );
+    }
 }

@@ -21,6 +21,7 @@ by_both_drivers!(
     a_damaged_content_lets_none_of_its_group_pass,
     below_the_reserve_only_sends_are_refused,
     queues_with_tags_leave_room_for_the_neighbours,
+    unfinished_jobs_count_with_the_room_that_they_can_grow_to,
     contents_of_an_earlier_version_are_moved_to_the_disk,
     contents_in_flight_are_bounded_and_a_refused_receive_takes_nothing,
     deduplication_ids_are_bounded_and_none_is_forgotten_early,
@@ -294,6 +295,55 @@ async fn queues_with_tags_leave_room_for_the_neighbours(driver: Driver) {
     served.stop();
 }
 
+fn job_entry(number: usize) -> queue_core::EnqueueEntry {
+    let mut entry = entry("work");
+    let spec = Spec {
+        id: format!("job-{number}").parse().unwrap(),
+        kind: None,
+        payload_version: 1,
+        digest: [0; 8],
+        run_at: None,
+    };
+    entry.job = Some(Box::new(NewJob {
+        spec,
+        source: None,
+        created: None,
+        max_attempts: None,
+        via: job_core::Via::Message,
+    }));
+    entry
+}
+
+async fn unfinished_jobs_count_with_the_room_that_they_can_grow_to(driver: Driver) {
+    let settings = Settings {
+        reserve_bytes: Some(2 << 20),
+        has_real_time: true,
+        ..small(driver)
+    };
+    let served = Served::with_queue(&settings).await;
+    served.disk.set_capacity(Some(16 << 20));
+    let queue = QueueKey {
+        tenant: "000000000001".parse().unwrap(),
+        ..key("q")
+    };
+    served
+        .broker
+        .create_queue(queue.clone(), Vec::new(), Vec::new())
+        .await
+        .unwrap();
+    let submit = |number| served.broker.enqueue(queue.clone(), vec![job_entry(number)]);
+    let mut jobs = 0;
+    while submit(jobs).await != Err(BrokerError::NoRoom) {
+        jobs += 1;
+        assert!(jobs < 2_000, "these can grow beyond the disk");
+    }
+    assert!(jobs > 800, "refused after {jobs}");
+    served.send("of the neighbour").await.unwrap();
+    served.broker.purge_queue(queue.clone()).await.unwrap();
+    submit(0).await.unwrap();
+    served.stop();
+}
+
 async fn below_the_reserve_only_sends_are_refused(driver: Driver) {
     let settings = Settings {
         reserve_bytes: Some(16 * SEGMENT_BYTES),
@@ -526,21 +576,7 @@ async fn jobs_that_ended_are_forgotten_when_memory_is_short(driver: Driver) {
     let served = Served::with_queue(&settings).await;
     // Returns whether the job is a new one.
     let submit = async |number: usize| {
-        let mut entry = entry("work");
-        let spec = Spec {
-            id: format!("job-{number}").parse().unwrap(),
-            kind: None,
-            payload_version: 1,
-            digest: [0; 8],
-            run_at: None,
-        };
-        entry.job = Some(Box::new(NewJob {
-            spec,
-            source: None,
-            created: None,
-            max_attempts: None,
-            via: job_core::Via::Message,
-        }));
+        let entry = job_entry(number);
         let sent = served.broker.enqueue(key("q"), vec![entry]).await?;
         Ok(sent[0].as_ref().unwrap().slot.is_some())
     };
