@@ -38,6 +38,16 @@ groups:
           description: "About {{ $value | humanize }} messages of queue {{ $labels.queue }} (account {{ $labels.tenant }}) were received too often without being deleted in the last 15 minutes."
           runbook: docs/operations/runbooks.md#dead-letters
 
+      - alert: HoldfastDeliveriesDropped
+        expr: sum by (job, tenant, topic) (increase(holdfast_topic_deliveries_total{result="dropped"}[15m])) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A subscriber of {{ $labels.topic }} is missing messages"
+          description: "About {{ $value | humanize }} deliveries of topic {{ $labels.topic }} (account {{ $labels.tenant }}) were dropped in the last 15 minutes because a subscribed queue was missing or could not take them."
+          runbook: docs/operations/runbooks.md#deliveries-dropped
+
       - alert: HoldfastQuarantineGrows
         expr: max by (job, tenant, queue) (holdfast_queue_jobs{state="quarantined"} - min_over_time(holdfast_queue_jobs{state="quarantined"}[15m])) > 0
         for: 5m

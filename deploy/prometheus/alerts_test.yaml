@@ -68,6 +68,17 @@ tests:
           - {labels: '{alertname="HoldfastMessagesExpired", queue="logs"}', value: 1}
           - {labels: '{alertname="HoldfastQuarantineGrows", queue="exports"}', value: 1}
 
+  - name: one topic drops messages, and another only filters them
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_topic_deliveries_total{job="holdfast", instance="a", tenant="1", topic="orders", result="dropped"}', values: '0+1x10'}
+      - {series: 'holdfast_topic_deliveries_total{job="holdfast", instance="a", tenant="1", topic="clicks", result="filtered"}', values: '0+9x10'}
+    promql_expr_test:
+      - expr: count by (alertname, topic) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="HoldfastDeliveriesDropped", topic="orders"}', value: 1}
+
   - name: the disk fills up by 1 GB in 5 minutes, and is full
     interval: 1m
     input_series:

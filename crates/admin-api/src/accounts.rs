@@ -21,7 +21,7 @@ pub(crate) struct AccountPath {
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct AccountQuotas {
-    /// Queues
+    /// Queues and topics
     queues: Option<u64>,
     /// Messages in all queues
     messages: Option<u64>,
@@ -36,6 +36,7 @@ pub(crate) struct AccountQuotas {
 /// Usage of an account
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct AccountUsage {
+    /// Queues and topics
     queues: u64,
     messages: u64,
     bytes: u64,
@@ -123,13 +124,20 @@ impl AdminApi {
     /// Returns what each account uses.
     pub(crate) async fn usages(&self) -> Result<impl Fn(TenantId) -> Usage + use<>, AdminAnswer> {
         let queues = self.broker.queues().await.map_err(|error| refused(&error))?;
+        let broker = self.broker.clone();
         Ok(move |tenant| {
+            let topics = broker.topics().page(tenant, None, usize::MAX);
+            let of_topics = Usage {
+                queues: topics.len() as u64,
+                bytes: topics.iter().map(|topic| topic.held_bytes()).sum(),
+                ..Usage::default()
+            };
             // In the order of accounts.
             let from = queues.partition_point(|queue| queue.key().tenant < tenant);
             let own = queues[from..]
                 .iter()
                 .take_while(|queue| queue.key().tenant == tenant);
-            own.fold(Usage::default(), |sum, queue| Usage {
+            own.fold(of_topics, |sum, queue| Usage {
                 queues: sum.queues + 1,
                 messages: sum.messages + queue.counters.total(),
                 bytes: sum.bytes + queue.held_bytes,

@@ -1,12 +1,14 @@
 //! What every endpoint has at hand: the broker, the actions of SQS, accounts and keys, and the notes of who did what.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use broker::Broker;
 use cluster::Cluster;
 use instances::Instance;
 use queue_core::{Note, OperatorChange};
-use serde_json::Value;
+use serde_json::{Map, Value};
+use sns_api::SnsApi;
 use sqs_api::Api;
 use telemetry::Metrics;
 use tokio::sync::Semaphore;
@@ -114,6 +116,22 @@ impl AdminApi {
         let name: QueueName = queue.parse().map_err(|_| not_found("queue", queue, None))?;
         let tenant = self.tenant(tenant)?;
         Ok(QueueKey { tenant, name })
+    }
+
+    /// Carries out an SNS action in the name of an account, with the parameters of the Query protocol.
+    pub(crate) async fn call_sns(
+        &self,
+        tenant: TenantId,
+        action: &str,
+        input: &BTreeMap<String, String>,
+    ) -> Result<Map<String, Value>, AdminAnswer> {
+        let form = form_urlencoded::Serializer::new(String::new())
+            .extend_pairs(input)
+            .finish();
+        let sns = SnsApi::new(self.sqs.clone());
+        let output = sns.act_for(tenant, &self.host, action, form.as_bytes()).await;
+        let output = output.map_err(|refusal| refused_action(&refusal))?;
+        Ok(serde_json::from_slice(&output).unwrap_or_default())
     }
 
     /// Carries an action of SQS out in the name of an account.

@@ -1,7 +1,7 @@
-//! Definitions: accounts with their limits and queues with their settings, as one document to keep, compare and apply. No
+//! Definitions: accounts with their limits, queues and topics with their settings, as one document to keep, compare and apply. No
 //! messages, no keys.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -10,6 +10,7 @@ use serde_json::json;
 use crate::accounts::AccountQuotas;
 use crate::answer::AdminAnswer;
 use crate::api::AdminApi;
+use crate::defined_topics::DefinedTopic;
 use crate::refusals::refused;
 
 /// The form of the document.
@@ -34,6 +35,9 @@ pub(crate) struct Definitions {
     pub(crate) tenants: Vec<DefinedAccount>,
     #[serde(default)]
     pub(crate) queues: Vec<DefinedQueue>,
+    // Left out if there are none, so that versions without topics can read the document.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) topics: Vec<DefinedTopic>,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -68,7 +72,13 @@ impl AdminApi {
         });
         let views = self.broker.queues().await.map_err(|error| refused(&error))?;
         let mut queues = Vec::with_capacity(views.len());
-        for queue in views.iter() {
+        let topics = self.broker.topics().all();
+        // The queue of a webhook is created with its subscription, under a new name.
+        let of_webhooks = BTreeSet::from_iter(topics.iter().flat_map(|topic| {
+            let webhooks = topic.subscriptions.values().filter(|one| one.owns_queue);
+            webhooks.filter_map(|one| Some(topic.key.queue(one.queue.as_ref()?)))
+        }));
+        for queue in views.iter().filter(|queue| !of_webhooks.contains(queue.key())) {
             let key = queue.key();
             let input = json!({ "QueueUrl": key.name.as_str(), "AttributeNames": ["All"] });
             let output = self.call(key.tenant, "GetQueueAttributes", &input).await?;
@@ -90,6 +100,7 @@ impl AdminApi {
             schema: SCHEMA.to_owned(),
             tenants: tenants.collect(),
             queues,
+            topics: topics.iter().map(|topic| DefinedTopic::of(topic)).collect(),
         })
     }
 }

@@ -1,10 +1,11 @@
-//! The jobs API below `/api/v1/tenants/{tenant}`: operators make its calls in the name of an account.
+//! The jobs API and `/api/groups` below `/api/v1/tenants/{tenant}`: operators make their calls in the name of an account.
 
 use axum::Router;
 use axum::body::Bytes;
-use axum::extract::{FromRequest, Path, Request, State};
+use axum::extract::{FromRequest, Path, Query, Request, State};
 use axum::response::Response;
 use axum::routing::any;
+use serde::Deserialize;
 use serde_json::Value;
 use types::TenantId;
 
@@ -28,9 +29,11 @@ const NOTED: [[&str; 4]; 5] = [
 
 /// Returns the routes of all calls.
 pub(crate) fn routes() -> Router<AdminApi> {
+    let groups = |api, Path(tenant), request| serve("api", api, Path((tenant, "groups".to_owned())), request);
+    let routes = Router::new().route(&format!("{PREFIX}/api/groups"), any(groups));
     ["jobs", "claims", "quarantine"]
         .into_iter()
-        .fold(Router::new(), |routes, root| {
+        .fold(routes, |routes, root| {
             let serve = move |api, path, request| serve(root, api, path, request);
             routes.route(&format!("{PREFIX}/{root}/{{*rest}}"), any(serve))
         })
@@ -62,8 +65,12 @@ async fn call(
     let body = body.map_err(|refused| too_large(refused.status(), refused.body_text()))?;
     let (method, query) = (head.method.as_str(), head.uri.query());
     let path = format!("/{root}/{rest}");
+    let noted = match root {
+        "api" => noted_group(&head, &body),
+        _ => noted(method, [root, rest], query).map(|(action, target)| (action, target.to_owned())),
+    };
     let (status, body) = api.sqs.call_jobs_for(tenant, (method, &path, query), &body).await;
-    if let Some((action, target)) = noted(method, [root, rest], query).filter(|_| status.is_success()) {
+    if let Some((action, target)) = noted.filter(|_| status.is_success()) {
         let said = Said {
             action,
             target: &format!("{tenant}/{target}"),
@@ -93,6 +100,21 @@ fn noted<'a>(
             of_root.find_map(|[.., last, action]| Some((*action, rest.strip_suffix(last)?)))
         }
     }
+}
+
+/// Does the same for a call that creates or deletes a consumer group.
+fn noted_group(head: &http::request::Parts, body: &[u8]) -> Option<(&'static str, String)> {
+    #[derive(Deserialize)]
+    struct Group {
+        topic: String,
+        group: String,
+    }
+    let (action, Group { topic, group }) = match head.method.as_str() {
+        "POST" => ("group.create", serde_json::from_slice(body).ok()?),
+        "DELETE" => ("group.delete", Query::try_from_uri(&head.uri).ok()?.0),
+        _ => return None,
+    };
+    Some((action, format!("{topic}/{group}")))
 }
 
 impl AdminApi {

@@ -13,6 +13,7 @@ mod accounts;
 mod activity;
 mod answer;
 mod api;
+mod defined_topics;
 mod definitions;
 mod description;
 mod directory;
@@ -26,6 +27,7 @@ mod operations;
 mod queues;
 mod refusals;
 mod secret_box;
+mod subscriptions;
 
 pub use answer::{AdminAnswer, AdminError, JSON, answer, authorization, encode, json};
 pub use api::AdminApi;

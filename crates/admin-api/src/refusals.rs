@@ -64,25 +64,21 @@ pub(crate) fn not_found(what: &str, named: &str, hint: Option<String>) -> AdminA
 
 /// Says why the broker did not do something.
 pub(crate) fn refused(error: &BrokerError) -> AdminAnswer {
+    let conflict = |hint| (StatusCode::CONFLICT, "conflict", hint);
     let (status, code, hint) = match error {
         BrokerError::Queue(refusal) => match refusal {
             QueueError::NoSuchQueue
             | QueueError::NoSuchTenant
             | QueueError::NoSuchKey
             | QueueError::NoSuchJob
+            | QueueError::Topic(_)
             | QueueError::NoSuchTask => (StatusCode::NOT_FOUND, "not_found", "list what exists"),
-            QueueError::TenantExists => (
-                StatusCode::CONFLICT,
-                "conflict",
-                "choose another account and name, or change the existing account",
-            ),
-            QueueError::TenantHasQueues => (StatusCode::CONFLICT, "conflict", "delete its queues first"),
-            QueueError::TooManyKeys => (StatusCode::CONFLICT, "conflict", "revoke unused keys"),
-            QueueError::LevelTooLow => (
-                StatusCode::CONFLICT,
-                "conflict",
-                "upgrade the other nodes, then try again a moment later",
-            ),
+            QueueError::TenantExists => {
+                conflict("choose another account and name, or change the existing account")
+            }
+            QueueError::TenantHasQueues => conflict("delete its queues and topics first"),
+            QueueError::TooManyKeys => conflict("revoke unused keys"),
+            QueueError::LevelTooLow => conflict("upgrade the other nodes, then try again a moment later"),
             QueueError::QueueDeletedRecently
             | QueueError::AttributeDiffers(_)
             | QueueError::PurgeInProgress
@@ -103,11 +99,7 @@ pub(crate) fn refused(error: &BrokerError) -> AdminAnswer {
             | QueueError::QuotaExceeded(_)
             | QueueError::JobConflict
             | QueueError::NotReplayed(_)
-            | QueueError::KeyExists => (
-                StatusCode::CONFLICT,
-                "conflict",
-                "resolve the cause, then try again",
-            ),
+            | QueueError::KeyExists => conflict("resolve the cause, then try again"),
         },
         BrokerError::Overloaded
         | BrokerError::NoRoom
@@ -131,7 +123,7 @@ pub(crate) fn refused(error: &BrokerError) -> AdminAnswer {
     AdminAnswer::refused(status, &error_document)
 }
 
-/// Says why an action of SQS was not carried out.
+/// Says why an action of SQS or SNS was not carried out.
 pub(crate) fn refused_action(refusal: &OperatorRefusal) -> AdminAnswer {
     let is_missing = refusal.code.ends_with("NonExistentQueue");
     let status = match StatusCode::from_u16(refusal.status) {
@@ -143,7 +135,7 @@ pub(crate) fn refused_action(refusal: &OperatorRefusal) -> AdminAnswer {
         code: refusal.code,
         message: "the request failed".to_owned(),
         cause: refusal.message.clone(),
-        hint: "code and cause are those of SQS".to_owned(),
+        hint: "code and cause are those of SQS or SNS".to_owned(),
         retryable: status.is_server_error(),
     };
     AdminAnswer::refused(status, &error)

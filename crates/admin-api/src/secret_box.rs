@@ -71,6 +71,16 @@ impl SecretBox {
     }
 }
 
+impl topics::Vault for SecretBox {
+    fn seal(&self, name: &str, secret: &str) -> Box<[u8]> {
+        Self::seal(self, name, secret)
+    }
+
+    fn open(&self, name: &str, stored: &[u8]) -> Option<String> {
+        Self::open(self, name, stored)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -18,6 +18,8 @@ mod verbs;
 mod verify;
 mod verify_backup;
 
+use std::ffi::OsString;
+use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Command;
@@ -38,8 +40,19 @@ fn command() -> Command {
 }
 
 fn main() -> ExitCode {
+    let arguments = Vec::from_iter(std::env::args_os());
+    match arguments
+        .first()
+        .and_then(|program| Path::new(program).file_stem())
+    {
+        Some(name) if name == "tmq" => cli::tmq::run(arguments, run),
+        Some(_) | None => run(arguments),
+    }
+}
+
+fn run(arguments: Vec<OsString>) -> ExitCode {
     let matches = command()
-        .try_get_matches_from(meant::with_verb(std::env::args_os().collect()))
+        .try_get_matches_from(meant::with_verb(arguments))
         .unwrap_or_else(|error| meant::explain(error).exit());
     if dry_run::is_wanted(&matches) {
         cli::begin_dry_run();

@@ -16,7 +16,7 @@ const OTHERS: [(&str, &str); 8] = [
     ("up", "serve"),
     ("ls", "queue list"),
     ("rm", "queue delete"),
-    ("publish", "send"),
+    ("subscribe", "sub create"),
     ("consume", "receive"),
 ];
 

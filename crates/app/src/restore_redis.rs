@@ -34,8 +34,9 @@ pub(crate) fn restored(stored: &Stored, url: &str) -> Result<StateInspection, Fa
             index: LogIndex(content.entry),
             ordinal: content.ordinal,
         };
-        if let Some(slot) = state.content(id, content.bytes) {
-            state.place(slot, bytes, restore.content(bytes).map_err(failed)?);
+        let slots = state.content(id, content.bytes);
+        if !slots.is_empty() {
+            state.place(slots, bytes, restore.content(bytes).map_err(failed)?);
         }
         Ok::<_, Failure>(())
     })?;

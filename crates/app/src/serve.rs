@@ -7,7 +7,8 @@ use clap::{ArgMatches, Command};
 use config::{ConfigError, Flags};
 
 /// Whatever clients can ask for, as metrics name it.
-static CALLS: LazyLock<Vec<&str>> = LazyLock::new(|| [sqs_api::ACTIONS, sqs_api::CALLS].concat());
+static CALLS: LazyLock<Vec<&str>> =
+    LazyLock::new(|| [sqs_api::ACTIONS, sqs_api::CALLS, sns_api::ACTIONS].concat());
 
 /// Describes the verb.
 pub(crate) fn command() -> Command {
@@ -18,13 +19,14 @@ pub(crate) fn command() -> Command {
 
 /// Serves until it is told to stop.
 pub(crate) fn run(matches: &ArgMatches) -> ExitCode {
-    let options = match config::load_from_process(&Flags::from_matches(matches)) {
-        Ok(options) => options,
-        Err(error) => {
-            eprintln!("{error}");
-            return ExitCode::from(ConfigError::EXIT_CODE);
-        }
-    };
+    let options =
+        match config::load_from_process(&Flags::from_matches(matches)).and_then(server::check_filters) {
+            Ok(options) => options,
+            Err(error) => {
+                eprintln!("{error}");
+                return ExitCode::from(ConfigError::EXIT_CODE);
+            }
+        };
     let format = match options.log.format {
         config::LogFormat::Text => telemetry::LogFormat::Text,
         config::LogFormat::Json => telemetry::LogFormat::Json,

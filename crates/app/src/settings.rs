@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::{Arg, ArgAction, ArgMatches, Command};
-use config::{ConfigError, Flags, Options, Origin, QueueOptions, Setting};
+use config::{ConfigError, Flags, Options, Origin, Setting};
 use serde_json::json;
 
 use crate::stopped::Failure;
@@ -49,10 +49,11 @@ pub(crate) fn run(matches: &ArgMatches) -> ExitCode {
         return ExitCode::from(ConfigError::EXIT_CODE);
     };
     let as_json = arguments.get_flag("json");
-    let options = match config::load_from_process(&Flags::from_matches(arguments)) {
-        Ok(options) => options,
-        Err(error) => return refusal(error).report(as_json),
-    };
+    let options =
+        match config::load_from_process(&Flags::from_matches(arguments)).and_then(server::check_filters) {
+            Ok(options) => options,
+            Err(error) => return refusal(error).report(as_json),
+        };
     options
         .warnings
         .iter()
@@ -81,7 +82,7 @@ fn refusal(error: ConfigError) -> Failure {
     }
 }
 
-/// Returns lines of the settings and of the queues; settings that nobody set only if their origin is asked for.
+/// Returns lines of the settings, queues and topics; settings that nobody set only if their origin is asked for.
 fn text(options: &Options, with_origin: bool) -> String {
     let line = |setting: &Setting| {
         let Setting { option, text, origin } = setting;
@@ -91,19 +92,27 @@ fn text(options: &Options, with_origin: bool) -> String {
             format!("{} = {text}\n", option.name)
         }
     };
-    let queue = |QueueOptions { key, origin, .. }: &QueueOptions| {
+    let table = |name: String, origin: &Origin| {
         let origin = if with_origin {
             format!(" # {origin}")
         } else {
             String::new()
         };
-        format!("queue {key}{origin}\n")
+        format!("{name}{origin}\n")
     };
-    let queues = options.queues.iter().map(queue);
+    let queues = options
+        .queues
+        .iter()
+        .map(|queue| table(format!("queue {}", queue.key), &queue.origin));
+    let topics = options
+        .declared_topics
+        .iter()
+        .map(|topic| table(format!("topic {}", topic.key), &topic.origin));
     options
         .origins()
         .filter(|setting| with_origin || setting.origin != Origin::Default)
         .map(line)
         .chain(queues)
+        .chain(topics)
         .collect()
 }

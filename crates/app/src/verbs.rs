@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::{ArgMatches, Command};
 use cli::{
     backup, bench, check, cluster, context, doctor, environment, health, jobs, look, message, outbox, queue,
-    redis, redrive, tail, tenant, top, transfer,
+    redis, redrive, tail, tenant, top, topics, transfer,
 };
 
 use crate::{about, init, join, repair, restore, serve, settings, verify};
@@ -36,6 +36,11 @@ static VERBS: &[Verb] = &[
         describe: || message::commands().into(),
         run: message::run,
         reads: &[],
+    },
+    Verb {
+        describe: || topics::commands().into(),
+        run: topics::run,
+        reads: &["topic list", "topic show", "sub list", "sub test", "group list"],
     },
     verb!(redrive::command, redrive::run, ["redrive list"]),
     verb!(

@@ -33,6 +33,7 @@ pub use directory::{AccountRules, ManagedKey};
 pub use error::AuthError;
 pub use headers::{Header, Headers};
 pub use policy::{Decision, Policy, PolicyError};
+pub use presented::BEARER_KEY_ID;
 pub use scope::{Scope, ScopeError};
 pub use secret::{Key, Secret};
-pub use verifier::{Mode, Principal, SignedRequest, Verifier};
+pub use verifier::{Mode, Principal, SignedRequest, Verifier, claimed_service};

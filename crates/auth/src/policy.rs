@@ -119,14 +119,21 @@ enum Match {
 
 impl Policy {
     /// Reads the text of a policy of one resource, the queue's ARN, with the names of at most 32 actions that it may be asked
-    /// about, as in `SendMessage`.
+    /// about, as in `SendMessage`. Those of another service than SQS have their prefix, as in `sns:Publish`.
     pub fn read(text: &str, resource: &str, actions: &'static [&'static str]) -> Result<Self, PolicyError> {
         debug_assert!(actions.len() <= 32, "one bit for each action");
         let document: Document =
             serde_json::from_str(text).map_err(|error| PolicyError(error.to_string()))?;
         let lowercase: Vec<_> = actions
             .iter()
-            .map(|action| format!("sqs:{}", action.to_ascii_lowercase()))
+            .map(|action| action.to_ascii_lowercase())
+            .map(|action| {
+                if action.contains(':') {
+                    action
+                } else {
+                    format!("sqs:{action}")
+                }
+            })
             .collect();
         let statements = document.statement.as_slice().iter();
         let rules = statements.filter_map(|statement| statement.rule(resource, &lowercase));

@@ -13,6 +13,8 @@ use crate::pieces::{cut, pieces};
 use crate::sign_date::SignDate;
 use crate::{AuthError, Headers};
 
+/// The id of the key whose secret a bearer token is. No other key can have it.
+pub const BEARER_KEY_ID: &str = "@api-key";
 pub(crate) const ALGORITHM: &str = "AWS4-HMAC-SHA256";
 pub(crate) const TERMINATOR: &str = "aws4_request";
 /// The query parameter that holds the signature, and is therefore not signed itself.
@@ -164,6 +166,9 @@ impl<'a> Credential<'a> {
 /// Returns user name and password, with a colon between them, of a request that sends them as HTTP does.
 pub(crate) fn password(headers: Headers<'_>) -> Option<String> {
     let (scheme, encoded) = headers.text("authorization")?.split_once(' ')?;
+    if scheme.eq_ignore_ascii_case("bearer") {
+        return Some(format!("{BEARER_KEY_ID}:{}", encoded.trim()));
+    }
     if !scheme.eq_ignore_ascii_case("basic") {
         return None;
     }
@@ -176,11 +181,7 @@ pub(crate) fn claimed_access_key_id<'a>(headers: Headers<'a>, query: &'a Query) 
         let id = given.split(':').next().unwrap_or_default();
         return Some(Cow::Owned(id.to_owned()));
     }
-    let authorization = headers.text("authorization");
-    let credential = match authorization.and_then(|text| text.split_once("Credential=")) {
-        Some((_, credential)) => Cow::Borrowed(credential),
-        None => query.find("X-Amz-Credential").ok().flatten()?,
-    };
+    let credential = claimed_credential(headers, query)?;
     let end = credential.find(['/', ',', ' ']).unwrap_or(credential.len());
     Some(match credential {
         Cow::Borrowed(credential) => Cow::Borrowed(&credential[..end]),
@@ -189,6 +190,15 @@ pub(crate) fn claimed_access_key_id<'a>(headers: Headers<'a>, query: &'a Query) 
             Cow::Owned(credential)
         }
     })
+}
+
+/// Returns a text that begins with the credential of a request.
+pub(crate) fn claimed_credential<'a>(headers: Headers<'a>, query: &'a Query) -> Option<Cow<'a, str>> {
+    let authorization = headers.text("authorization");
+    match authorization.and_then(|text| text.split_once("Credential=")) {
+        Some((_, credential)) => Some(Cow::Borrowed(credential)),
+        None => query.find("X-Amz-Credential").ok().flatten(),
+    }
 }
 
 /// Returns a header's value, refusing a header that is there twice: two readers of it could take different ones.

@@ -14,7 +14,7 @@ fn verifier() -> Verifier {
         secret: Secret::new("wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY"),
     };
     let region: Region = "us-east-1".parse().unwrap();
-    Verifier::for_service(Mode::Keys, region, "service", [key])
+    Verifier::new(Mode::Keys, region, [key])
 }
 
 fn check(
@@ -53,7 +53,7 @@ fn check(
         headers: Headers(&headers),
         body: body.as_bytes(),
     };
-    let principal = verifier().verify(&request, NOW);
+    let principal = verifier().verify_for("service", &request, NOW);
     assert!(principal.is_ok(), "{method} {target} {extra:?}: {principal:?}");
 }
 

@@ -1,4 +1,4 @@
-//! What an access key may do: everything, or to send to or receive from some queues.
+//! What an access key may do: everything, or to send to or receive from some queues and topics.
 
 use std::fmt;
 use std::str::FromStr;
@@ -54,14 +54,19 @@ impl Scope {
     pub fn allows(&self, action: Option<&str>, queue: &str) -> bool {
         let (names, actions): (&Names, &[&str]) = match self {
             Self::Admin => return true,
-            Self::Send(names) => (names, &["SendMessage"]),
+            Self::Send(names) => (names, &["SendMessage", "sns:Publish"]),
             Self::Receive(names) => (
                 names,
-                &["ReceiveMessage", "DeleteMessage", "ChangeMessageVisibility"],
+                &[
+                    "ReceiveMessage",
+                    "DeleteMessage",
+                    "ChangeMessageVisibility",
+                    "sns:Subscribe",
+                ],
             ),
         };
         // Without these an SDK could not find the queue.
-        let always = ["GetQueueUrl", "GetQueueAttributes"];
+        let always = ["GetQueueUrl", "GetQueueAttributes", "sns:GetTopicAttributes"];
         let is_covered = |action| actions.contains(&action) || always.contains(&action);
         action.is_some_and(is_covered) && names.include(queue)
     }

@@ -12,13 +12,16 @@ use crate::Secret;
 /// An HMAC that has already taken in its key: cloning it saves two of the four compressions of a short message.
 pub(crate) type KeyedHmac = Hmac<Sha256>;
 
-/// The days whose signing keys are kept for one access key. Within the allowed clock skew there are at most two;
+/// The days whose signing keys are kept for one access key and service. Within the allowed clock skew there are at most two;
 /// the rest are for presigned URLs, which live for a week.
 const CACHED_DAYS_MAX: usize = 4;
 
-/// The signing keys of one access key for one region and service, by day.
+/// The day and the service that a key signs for.
+type Validity = ([u8; 8], &'static str);
+
+/// The signing keys of one access key for one region.
 pub(crate) struct SigningKeys {
-    days: RwLock<Vec<([u8; 8], KeyedHmac)>>,
+    days: RwLock<Vec<(Validity, KeyedHmac)>>,
 }
 
 impl SigningKeys {
@@ -29,16 +32,22 @@ impl SigningKeys {
     }
 
     /// Returns the signing key of a day, deriving it if it is not at hand.
-    pub(crate) fn of_day(&self, secret: &Secret, day: [u8; 8], region: &str, service: &str) -> KeyedHmac {
+    pub(crate) fn of_day(
+        &self,
+        secret: &Secret,
+        day: [u8; 8],
+        region: &str,
+        service: &'static str,
+    ) -> KeyedHmac {
         // A panic while the lock is held cannot leave a half-written entry, so a poisoned lock is still good.
         let cached = self.days.read().unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, key)) = cached.iter().find(|(cached_day, _)| *cached_day == day) {
+        if let Some((_, key)) = cached.iter().find(|(valid, _)| *valid == (day, service)) {
             return key.clone();
         }
         drop(cached);
         let key = derive(secret, day, region, service);
         let mut days = self.days.write().unwrap_or_else(PoisonError::into_inner);
-        keep(&mut days, day, &key);
+        keep(&mut days, (day, service), &key);
         key
     }
 }
@@ -50,14 +59,17 @@ impl fmt::Debug for SigningKeys {
 }
 
 /// Keeps the most recent days, so that presigned URLs of many old days cannot push today's key out.
-fn keep(days: &mut Vec<([u8; 8], KeyedHmac)>, day: [u8; 8], key: &KeyedHmac) {
-    if days.iter().any(|(cached_day, _)| *cached_day == day) {
+fn keep(days: &mut Vec<(Validity, KeyedHmac)>, new: Validity, key: &KeyedHmac) {
+    if days.iter().any(|(valid, _)| *valid == new) {
         return;
     }
-    days.push((day, key.clone()));
+    days.push((new, key.clone()));
     // Today's key comes first and is found by the first comparison.
     days.sort_unstable_by_key(|(day, _)| std::cmp::Reverse(*day));
-    days.truncate(CACHED_DAYS_MAX);
+    let mut of_service = (0..days.len()).filter(|at| days[*at].0.1 == new.1);
+    if let Some(oldest) = of_service.nth(CACHED_DAYS_MAX) {
+        days.remove(oldest);
+    }
 }
 
 fn derive(secret: &Secret, day: [u8; 8], region: &str, service: &str) -> KeyedHmac {
@@ -118,7 +130,13 @@ mod tests {
                 *mac(derive(&secret, *day, "us-east-1", "sqs"), b"")
             );
         }
-        let days: Vec<_> = keys.days.read().unwrap().iter().map(|(day, _)| *day).collect();
+        let days: Vec<_> = keys
+            .days
+            .read()
+            .unwrap()
+            .iter()
+            .map(|((day, _), _)| *day)
+            .collect();
         assert_eq!(days, [*b"20150830", *b"20150829", *b"20150804", *b"20150803"]);
     }
 }

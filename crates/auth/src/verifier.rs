@@ -20,7 +20,7 @@ use crate::{AccountRules, AuthError, Headers, Key, ManagedKey, Scope};
 const HOST: &str = "host";
 /// How far a signature's date may be from the server's clock, in either direction.
 const SKEW_SECONDS_MAX: u64 = 15 * 60;
-/// The service that signatures must be scoped to.
+/// The service that signatures are scoped to unless another is named.
 const SERVICE: &str = "sqs";
 /// Longest access key id that becomes a sender id without having been verified.
 const CLAIMED_KEY_ID_BYTES_MAX: usize = 128;
@@ -83,7 +83,6 @@ impl Principal {
 pub struct Verifier {
     mode: Mode,
     region: Region,
-    service: &'static str,
     /// Those of the configuration file.
     keys: HashMap<Arc<str>, KnownKey>,
     dev_principal: Principal,
@@ -109,15 +108,6 @@ impl Verifier {
     ///
     /// If two keys have the same access key id: `config` refuses such a file.
     pub fn new(mode: Mode, region: Region, keys: impl IntoIterator<Item = Key>) -> Self {
-        Self::for_service(mode, region, SERVICE, keys)
-    }
-
-    pub(crate) fn for_service(
-        mode: Mode,
-        region: Region,
-        service: &'static str,
-        keys: impl IntoIterator<Item = Key>,
-    ) -> Self {
         let mut known = HashMap::new();
         for key in keys {
             let value = KnownKey::new(ManagedKey {
@@ -131,7 +121,6 @@ impl Verifier {
         Self {
             mode,
             region,
-            service,
             keys: known,
             dev_principal: Principal {
                 tenant: TenantId::DEV,
@@ -162,6 +151,16 @@ impl Verifier {
     /// A session token must be covered by the signature, and is otherwise ignored: the keys of this server have none,
     /// and a token left over in a client's environment gives it nothing that its key does not.
     pub fn verify(&self, request: &SignedRequest<'_>, now: WallTime) -> Result<Principal, AuthError> {
+        self.verify_for(SERVICE, request, now)
+    }
+
+    /// Does the same for a request to any service, such as `sns`.
+    pub fn verify_for(
+        &self,
+        service: &'static str,
+        request: &SignedRequest<'_>,
+        now: WallTime,
+    ) -> Result<Principal, AuthError> {
         SCRATCH.with_borrow_mut(|scratch| {
             scratch.query.read(request.query);
             let verified = match self.mode {
@@ -169,7 +168,7 @@ impl Verifier {
                     let id = presented::claimed_access_key_id(request.headers, &scratch.query);
                     Ok(self.claimed(id.as_deref()))
                 }
-                Mode::Keys => self.verify_signature(request, now, scratch),
+                Mode::Keys => self.verify_signature(service, request, now, scratch),
             };
             scratch.query.shrink(SCRATCH_BYTES_MAX);
             scratch.text.clear();
@@ -236,6 +235,11 @@ impl Verifier {
         }
     }
 
+    /// Whether an operator has suspended an account.
+    pub fn is_suspended(&self, tenant: TenantId) -> bool {
+        self.directory().check(tenant).is_err()
+    }
+
     /// Returns the key of this id, if it is accepted at this time. One of the configuration file goes first.
     fn key<'a>(
         &'a self,
@@ -270,6 +274,7 @@ impl Verifier {
 
     fn verify_signature(
         &self,
+        service: &'static str,
         request: &SignedRequest<'_>,
         now: WallTime,
         scratch: &mut Scratch,
@@ -277,7 +282,7 @@ impl Verifier {
         let Scratch { query, text } = scratch;
         let presented = Presented::find(request.headers, query)?;
         let credential = Credential::parse(&presented.credential)?;
-        self.check_scope(&credential, &presented.date)?;
+        self.check_scope(service, &credential, &presented.date)?;
         check_time(&presented, now)?;
         let directory = self.directory();
         let key = self.key(&directory, credential.access_key_id, now)?;
@@ -303,14 +308,11 @@ impl Verifier {
         })?;
         let request_hash: [u8; 32] = Sha256::digest(&*text).into();
         text.clear();
-        self.write_string_to_sign(text, &presented.date, &request_hash);
+        self.write_string_to_sign(text, service, &presented.date, &request_hash);
 
-        let mut hmac = key.signing_keys.of_day(
-            &key.secret,
-            presented.date.day(),
-            self.region.as_str(),
-            self.service,
-        );
+        let mut hmac =
+            key.signing_keys
+                .of_day(&key.secret, presented.date.day(), self.region.as_str(), service);
         hmac.update(text);
         let expected: [u8; 32] = hmac.finalize().into_bytes().into();
         let expected = canonical::to_hex(&expected);
@@ -322,17 +324,19 @@ impl Verifier {
         }
     }
 
-    fn check_scope(&self, credential: &Credential<'_>, date: &SignDate) -> Result<(), AuthError> {
+    fn check_scope(
+        &self,
+        service: &str,
+        credential: &Credential<'_>,
+        date: &SignDate,
+    ) -> Result<(), AuthError> {
         let text = if credential.region != self.region.as_str() {
             format!(
                 "Credential should be scoped to a valid region, not '{}'. The region of this server is '{}'.",
                 credential.region, self.region
             )
-        } else if credential.service != self.service {
-            format!(
-                "Credential should be scoped to correct service: '{}'.",
-                self.service
-            )
+        } else if credential.service != service {
+            format!("Credential should be scoped to correct service: '{service}'.")
         } else if credential.terminator != TERMINATOR {
             format!("Credential should be scoped with a valid terminator: '{TERMINATOR}'.")
         } else if credential.day.as_bytes() != date.day() {
@@ -349,19 +353,36 @@ impl Verifier {
         Err(AuthError::SignatureDoesNotMatch(text))
     }
 
-    fn write_string_to_sign(&self, out: &mut Vec<u8>, date: &SignDate, request_hash: &[u8; 32]) {
+    fn write_string_to_sign(
+        &self,
+        out: &mut Vec<u8>,
+        service: &str,
+        date: &SignDate,
+        request_hash: &[u8; 32],
+    ) {
         out.extend_from_slice(ALGORITHM.as_bytes());
         out.push(b'\n');
         out.extend_from_slice(date.as_str().as_bytes());
         out.push(b'\n');
         out.extend_from_slice(&date.day());
-        for part in [self.region.as_str(), self.service, TERMINATOR] {
+        for part in [self.region.as_str(), service, TERMINATOR] {
             out.push(b'/');
             out.extend_from_slice(part.as_bytes());
         }
         out.push(b'\n');
         canonical::write_hex(out, request_hash);
     }
+}
+
+/// Returns the service that a request says it is signed for. Nothing is verified.
+pub fn claimed_service(headers: Headers<'_>, query: Option<&str>) -> Option<String> {
+    SCRATCH.with_borrow_mut(|scratch| {
+        scratch.query.read(query);
+        let credential = presented::claimed_credential(headers, &scratch.query);
+        let service = credential.and_then(|text| text.split('/').nth(3).map(str::to_owned));
+        scratch.query.shrink(SCRATCH_BYTES_MAX);
+        service
+    })
 }
 
 /// Checks that the server's clock is within the time for which the signature is good.

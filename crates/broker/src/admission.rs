@@ -19,7 +19,7 @@ const LONG_CHANGE_BYTES: usize = 1_024;
 impl<R> Owner<R> {
     /// Returns the answer to a change that is not taken now, whatever the state says to it.
     pub(crate) fn gate(&self, command: &Command) -> Result<(), Reply> {
-        if self.sends_refused && matches!(command, Command::Enqueue { .. }) {
+        if self.sends_refused && matches!(command, Command::Enqueue { .. } | Command::Publish(_)) {
             return Err(Reply::NoRoom);
         }
         if self.partition.level() < command.level() && self.level_ahead() < command.level() {
@@ -64,6 +64,11 @@ impl<R> Owner<R> {
             let is_too_much =
                 has_jobs && self.has_its_jobs(tenant) && !self.partition.are_repeated(*queue, entries);
             if self.has_its_disk(tenant) || is_too_much {
+                return Err(Reply::NoRoom);
+            }
+        } else if let Command::Publish(publish) = command {
+            let has_jobs = publish.messages.iter().any(|message| message.job.is_some());
+            if self.has_its_disk(tenant) || (has_jobs && self.has_its_jobs(tenant)) {
                 return Err(Reply::NoRoom);
             }
         } else if !matches!(command, Command::Receive { .. })
@@ -119,7 +124,7 @@ impl<R> Owner<R> {
         self.admit_growth(queue)
     }
 
-    /// Returns the account of a command that creates or configures a queue.
+    /// Returns the account of a command that creates or configures a queue, or is about a topic.
     fn configurer(&self, command: &Command) -> Option<TenantId> {
         if let Command::SetQueueAttributes { queue, .. }
         | Command::TagQueue { queue, .. }
@@ -130,7 +135,7 @@ impl<R> Owner<R> {
         if let Command::CreateQueue { key, .. } = command {
             Some(key.tenant)
         } else {
-            None
+            command.topic().map(|key| key.tenant)
         }
     }
 
@@ -138,8 +143,14 @@ impl<R> Owner<R> {
     fn has_its_disk(&self, tenant: TenantId) -> bool {
         // Jobs grow as they run, and cannot be refused then.
         let growth = self.partition.open_jobs(tenant) * JOB_STORAGE_BYTES;
-        let holds_more = |left| self.partition.held(tenant).bytes + growth > left;
-        self.headroom.after(growth).last_bytes().is_some_and(holds_more) && self.has_neighbours(tenant)
+        let own = self.partition.held(tenant).bytes + growth;
+        // An account leaves room for the jobs of the others, but a small one need not for a large one.
+        let of_others = own.min(self.partition.open_jobs_of_all() * JOB_STORAGE_BYTES - growth);
+        self.headroom
+            .after(growth + of_others)
+            .last_bytes()
+            .is_some_and(|left| own > left)
+            && self.has_neighbours(tenant)
     }
 
     /// Whether an account's part of the next snapshot is more than the disk still takes. Without that snapshot the log is never trimmed.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use journal::{Place, ReplayError, Ticket};
-use queue_core::{Command, Effect, EnqueueEntry, Enqueued, Entry, Outcome, QueueError, entry_hash};
+use queue_core::{Applied, Command, Effect, EnqueueEntry, Enqueued, Entry, Outcome, QueueError, entry_hash};
 use types::{LeaseToken, LogIndex, QueueKey, Timestamp};
 
 use crate::agreement::COMPARED_EVERY;
@@ -69,7 +69,7 @@ impl<R> Owner<R> {
         for Pending { command, origin } in commands.drain(..) {
             let newest = self.partition.last_lease();
             let applied = written.apply(&mut self.partition, &mut self.contents, times, &command);
-            self.follow(&command, &applied.effects, turn);
+            self.follow(&command, &applied, turn);
             self.note_repeated(&applied.outcome, newest);
             turn.commit.count(&command, &applied.outcome);
             for effect in &applied.effects {
@@ -126,7 +126,7 @@ impl<R> Owner<R> {
             let times = (entry.at, entry.wall);
             let newest = self.partition.last_lease();
             let applied = written.apply(&mut self.partition, &mut self.contents, times, command);
-            self.follow(command, &applied.effects, turn);
+            self.follow(command, &applied, turn);
             self.note_repeated(&applied.outcome, newest);
             self.note_taken(command, &applied.outcome, now.monotonic);
             if is_unanswered {
@@ -276,13 +276,16 @@ impl<R> Owner<R> {
     }
 
     /// Does outside the state what a command asks for.
-    fn follow(&mut self, command: &Command, effects: &[Effect], turn: &mut Turn<R>) {
-        for effect in effects {
+    fn follow(&mut self, command: &Command, applied: &Applied, turn: &mut Turn<R>) {
+        for effect in &applied.effects {
             match effect {
                 Effect::Available(queue) => self.woken.extend(self.waiters.wake(*queue)),
-                Effect::Freed { .. } | Effect::Job { .. } => {}
+                Effect::Freed { .. } | Effect::Stored { .. } | Effect::Shared { .. } | Effect::Job { .. } => {
+                }
                 Effect::DeadLettered { .. } => turn.commit.dead_lettered += 1,
                 Effect::QueueDeleted(queue) => {
+                    turn.policies
+                        .extend(self.with_policy.remove(queue).map(|key| (key, None)));
                     while let Some(waiter) = self.waiters.wake(*queue) {
                         turn.replies.push((waiter.reply, missing()));
                     }
@@ -294,6 +297,19 @@ impl<R> Owner<R> {
         }
         turn.has_new_seal_keys |= matches!(command, Command::AddSealKey { .. });
         turn.has_new_operations |= matches!(command, Command::Operate(_));
+        if let Command::Topic(change) = command {
+            turn.topics.push(change.key.clone());
+        } else if let (Command::Publish(publish), Ok(Outcome::Published(results))) =
+            (command, &applied.outcome)
+        {
+            let new = publish
+                .messages
+                .iter()
+                .zip(results)
+                .filter(|(message, result)| !result.is_repeated && message.copies() > 0);
+            turn.published
+                .extend(new.map(|(message, _)| (publish.key.clone(), message.contents[0].bytes.clone())));
+        }
         self.follow_policy(command, turn);
     }
 
@@ -301,7 +317,7 @@ impl<R> Owner<R> {
     fn follow_policy(&mut self, command: &Command, turn: &mut Turn<R>) {
         let id = if let Command::CreateQueue { key, .. } = command {
             self.partition.queue_id(key)
-        } else if let Command::SetQueueAttributes { queue, .. } | Command::DeleteQueue { queue } = command {
+        } else if let Command::SetQueueAttributes { queue, .. } = command {
             Some(*queue)
         } else {
             None
@@ -338,6 +354,7 @@ impl<R> Owner<R> {
             Ok(Outcome::Enqueued(results)) => self.enqueued(command, results),
             Ok(Outcome::Entries(results)) => Reply::Entries(results),
             Ok(Outcome::Moved(moved)) => Reply::Moved(moved),
+            Ok(Outcome::Published(results)) => Reply::Published(results),
             Ok(Outcome::Job(answer)) => Reply::Job(answer),
             Ok(Outcome::Received(deliveries)) => {
                 let with_content = |delivery: queue_core::Delivery| {

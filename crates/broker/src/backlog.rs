@@ -85,7 +85,7 @@ impl<R> Backlog<R> {
         let bytes = input.request.free_bytes() as u64;
         line.waiting.requests -= 1;
         line.waiting.bytes -= bytes;
-        self.given_bytes += bytes;
+        self.given_bytes += input.request.weight() as u64;
         let is_over = line.inputs.is_empty();
         if is_over || self.given_bytes >= TURN_BYTES {
             self.given_bytes = 0;

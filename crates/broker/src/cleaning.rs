@@ -7,12 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use journal::{File, JournalError};
-use queue_core::{PartitionSnapshot, PayloadId};
+use queue_core::PartitionSnapshot;
 use tracing::{error, warn};
-use types::Slot;
 
 use crate::contents::{ContentsSnapshot, Stored, Unread};
-use crate::copies;
+use crate::copies::{self, Sharers};
 use crate::maintenance::{Finished, Site, Threads};
 
 /// Bytes of contents that are read and written at a time: more would hold up a commit.
@@ -122,10 +121,12 @@ impl Cleaning {
     ) -> Result<(), JournalError> {
         copies::begin(&mut self.copies);
         let mut written = 0;
-        let is_needed = |content: &&ReadContent| site.owner.holds(content.slot, content.id, segment);
-        for content in contents.iter().filter(is_needed) {
-            copies::push(&mut self.copies, content.slot, content.id, &content.bytes);
-            written += 1;
+        for Sharers { id, slots, source } in contents {
+            let needed = slots
+                .iter()
+                .copied()
+                .filter(|slot| site.owner.holds(*slot, *id, segment));
+            written += u64::from(copies::push_shared(&mut self.copies, needed, *id, source));
         }
         if written == 0 {
             return Ok(());
@@ -143,15 +144,18 @@ impl Cleaning {
     /// Writes contents to the log that are in memory only: they came with a snapshot of an earlier version. Returns whether there were
     /// any.
     pub(crate) fn store_pinned(&mut self, site: &mut Site<'_>) -> Result<bool, JournalError> {
-        let pinned = site.owner.contents.pinned().clone();
-        let mut pinned = pinned.into_iter().peekable();
+        let pinned = site.owner.contents.pinned().iter();
+        let pinned = pinned.filter_map(|(slot, content)| {
+            Some((*slot, site.owner.partition().payload(*slot)?.id, content.clone()))
+        });
+        let mut pinned = copies::group(pinned).into_iter().peekable();
         let mut is_written = false;
         while pinned.peek().is_some() {
             copies::begin(&mut self.copies);
-            while let Some((slot, content)) = pinned.next_if(|_| self.copies.len() < PINNED_PIECE_BYTES) {
-                if let Some(payload) = site.owner.partition().payload(slot) {
-                    copies::push(&mut self.copies, slot, payload.id, &content);
-                }
+            while let Some(Sharers { id, slots, source }) =
+                pinned.next_if(|_| self.copies.len() < PINNED_PIECE_BYTES)
+            {
+                copies::push_shared(&mut self.copies, slots, id, &source);
             }
             let Some(place) = site.journal.copy_forward(&self.copies)? else {
                 break;
@@ -169,17 +173,12 @@ pub(crate) struct Segment {
     segment: u32,
     file: Arc<dyn File>,
     /// What is left, the last first.
-    left: Vec<(Slot, PayloadId, Stored)>,
+    left: Vec<Sharers<Stored>>,
     damaged: u64,
 }
 
 /// A content that was read.
-#[derive(Debug)]
-pub(crate) struct ReadContent {
-    pub(crate) slot: Slot,
-    pub(crate) id: PayloadId,
-    pub(crate) bytes: Vec<u8>,
-}
+type ReadContent = Sharers<Vec<u8>>;
 
 /// What one piece of work came to.
 #[derive(Debug)]
@@ -201,14 +200,12 @@ impl Segment {
         state: &PartitionSnapshot,
         contents: &ContentsSnapshot,
     ) -> Self {
-        let mut left: Vec<_> = contents
-            .slots_in(segment)
-            .filter_map(|(slot, place, crc)| {
-                let (id, bytes) = state.content(slot)?;
-                Some((slot, id, Stored { place, bytes, crc }))
-            })
-            .collect();
-        left.sort_unstable_by_key(|(_, _, stored)| std::cmp::Reverse(stored.place));
+        let slots = contents.slots_in(segment).filter_map(|(slot, place, crc)| {
+            let (id, bytes) = state.content(slot)?;
+            Some((slot, id, Stored { place, bytes, crc }))
+        });
+        let mut left = copies::group(slots);
+        left.sort_by_key(|sharers| std::cmp::Reverse(sharers.source.place));
         Self {
             segment,
             file,
@@ -227,17 +224,17 @@ impl Segment {
         while contents.is_empty() && !self.left.is_empty() {
             let (mut piece, mut piece_bytes) = (Vec::new(), 0);
             while let Some(next) = self.left.pop_if(|_| piece_bytes < PIECE_BYTES) {
-                piece_bytes += next.2.bytes as usize;
+                piece_bytes += next.source.bytes as usize + next.slots.len() * copies::SLOT_BYTES;
                 piece.push(next);
             }
             let read = Stored::read_all(
                 &*self.file,
-                &Vec::from_iter(piece.iter().map(|(_, _, stored)| *stored)),
+                &Vec::from_iter(piece.iter().map(|sharers| sharers.source)),
             );
-            for ((slot, id, stored), read) in piece.into_iter().zip(read) {
+            for (Sharers { id, slots, source }, read) in piece.into_iter().zip(read) {
                 match read {
-                    Ok(bytes) => contents.push(ReadContent { slot, id, bytes }),
-                    Err(Unread::Damaged(reason)) => self.report(stored, &reason),
+                    Ok(source) => contents.push(Sharers { id, slots, source }),
+                    Err(Unread::Damaged(reason)) => self.report(source, &reason),
                     // The segment is cleaned another time.
                     Err(Unread::Away) => self.left.clear(),
                 }

@@ -243,13 +243,19 @@ impl Committer {
         }
     }
 
-    /// Puts policies, keys and accounts in force as they are now.
+    /// Puts policies, topics, keys and accounts in force as they are now.
     fn publish(&mut self) {
         let (shared, index) = (&self.shared, self.owner.index());
         for (key, policy) in self.output.policies.drain(..) {
             let owner = key.tenant;
             shared.policies.set(key, policy);
             shared.rights.change(owner, index);
+        }
+        for key in self.output.topics.drain(..) {
+            shared.topics.follow(self.owner.partition(), &key);
+        }
+        for (key, content) in self.output.published.drain(..) {
+            shared.taps.push(&key, &content);
         }
         if std::mem::take(&mut self.output.has_new_seal_keys) {
             shared.seals.set(self.owner.partition().seal_keys());

@@ -1,7 +1,7 @@
 //! The column of contents beside the slab: where what clients sent lies on this node, by slot. Not part of the state,
 //! not in its hash, never sent to another node. Drawn in `docs/formats/state.md`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 
@@ -97,6 +97,8 @@ pub struct Contents {
     column: CowVec<Location>,
     cache: Cache,
     live: BTreeMap<u32, Live>,
+    /// For a content of several slots, how many there are besides the first. Its bytes count once.
+    shared: BTreeMap<Place, u32>,
 }
 
 impl Contents {
@@ -122,6 +124,9 @@ impl Contents {
     /// Says that the content of a slot lies at another place from now on.
     pub(crate) fn relocate(&mut self, slot: Slot, content: &[u8], place: Place) {
         let old = self.location(slot);
+        if old.place == place {
+            return;
+        }
         self.count(old, content.len(), false);
         let location = Location {
             place,
@@ -132,6 +137,42 @@ impl Contents {
         if old == Location::NONE {
             self.cache.remove(slot);
         }
+    }
+
+    /// Gives a slot the content of another one, where that lies. Only the first slot of a content has it in the cache.
+    pub(crate) fn share(&mut self, slot: Slot, from: Slot, content_bytes: usize) {
+        let (old, location) = (self.location(slot), self.location(from));
+        if let Some(content) = self.cache.pinned().get(&from).cloned() {
+            self.cache.pin(slot, content);
+        } else if old == Location::NONE {
+            self.cache.remove(slot);
+        }
+        if location != Location::NONE {
+            *self.shared.entry(location.place).or_default() += 1;
+        }
+        self.count(old, content_bytes, false);
+        self.put(slot, location);
+    }
+
+    /// Says that the content of all these slots lies at one place from now on.
+    pub(crate) fn relocate_all(
+        &mut self,
+        slots: impl IntoIterator<Item = Slot>,
+        content: &[u8],
+        place: Place,
+    ) {
+        let mut slots = slots.into_iter();
+        if let Some(first) = slots.next() {
+            self.relocate(first, content, place);
+            slots.for_each(|slot| self.share(slot, first, content.len()));
+        }
+    }
+
+    /// Returns how many contents are needed of all segments, and their bytes.
+    pub fn stored_in_all(&self) -> (u64, u64) {
+        self.live.values().fold((0, 0), |(contents, bytes), live| {
+            (contents + live.contents, bytes + live.bytes)
+        })
     }
 
     /// Drops the content of a slot.
@@ -219,6 +260,13 @@ impl Contents {
             live.bytes += bytes as u64;
             return;
         }
+        if let Some(others) = self.shared.get_mut(&location.place) {
+            *others -= 1;
+            if *others == 0 {
+                self.shared.remove(&location.place);
+            }
+            return;
+        }
         live.contents -= 1;
         live.bytes -= bytes as u64;
         if live.contents == 0 {
@@ -285,9 +333,10 @@ impl Contents {
     /// message is there.
     pub(crate) fn read(
         input: &mut dyn Read,
+        may_share: bool,
         content_bytes: impl Fn(Slot) -> Option<u32>,
     ) -> io::Result<Self> {
-        let mut contents = Self::default();
+        let (mut contents, mut seen) = (Self::default(), HashSet::new());
         for slot in 0..read_u32(input)? {
             let location = Location {
                 place: Place {
@@ -300,7 +349,11 @@ impl Contents {
             if location != Location::NONE {
                 let bytes =
                     content_bytes(Slot(slot)).ok_or_else(|| invalid("a content without a message"))?;
-                contents.count(location, bytes as usize, true);
+                if may_share && !seen.insert((location.place.segment, location.place.offset)) {
+                    *contents.shared.entry(location.place).or_default() += 1;
+                } else {
+                    contents.count(location, bytes as usize, true);
+                }
             }
         }
         for _ in 0..read_u32(input)? {

@@ -1,6 +1,6 @@
 //! Why a request was not answered with an outcome.
 
-use queue_core::QueueError;
+use queue_core::{QueueError, TopicError};
 
 use crate::request::Reply;
 use crate::share::{Pool, Shortage};
@@ -34,6 +34,12 @@ pub enum BrokerError {
     Stopping,
 }
 
+impl From<TopicError> for BrokerError {
+    fn from(error: TopicError) -> Self {
+        Self::Queue(error.into())
+    }
+}
+
 pub(crate) fn refusal_of_contents(shortage: Shortage) -> BrokerError {
     match shortage {
         Shortage::Own => BrokerError::Throttled(Pool::Contents),
@@ -51,6 +57,7 @@ pub(crate) fn refusal(reply: Reply) -> BrokerError {
         Reply::Unknown
         | Reply::Done
         | Reply::Enqueued(_)
+        | Reply::Published(_)
         | Reply::Received(_)
         | Reply::ReceivedAfter { .. }
         | Reply::Entries(_)

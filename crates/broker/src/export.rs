@@ -1,7 +1,7 @@
 //! A stored snapshot as another node can take it: the state, then the contents of its messages in the order of their slots.
 //! Where a content lies is a node's own affair. Drawn in `docs/formats/sync.md`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -30,6 +30,8 @@ struct Message {
     slot: Slot,
     id: PayloadId,
     bytes: u32,
+    /// The first slot with the same content.
+    first: Slot,
 }
 
 /// Some contents, in their order.
@@ -63,10 +65,23 @@ impl Export {
         let mut state = Vec::new();
         write_state(recovered.last_wall, &snapshot, &mut state)?;
         let slots = (0..u32::try_from(snapshot.slots())?).map(Slot);
+        let mut firsts = HashMap::new();
         let with_content = slots.filter_map(|slot| {
             let (id, bytes) = snapshot.content(slot)?;
             let is_there = contents.get(slot, bytes) != Held::Nowhere;
-            is_there.then_some(Message { slot, id, bytes })
+            is_there.then(|| {
+                let first = if snapshot.may_share_contents() {
+                    *firsts.entry(id).or_insert(slot)
+                } else {
+                    slot
+                };
+                Message {
+                    slot,
+                    id,
+                    bytes,
+                    first,
+                }
+            })
         });
         Ok(Self {
             state: state.into(),
@@ -98,7 +113,11 @@ impl Export {
             if copies.len() >= bytes_max {
                 break;
             }
-            copies::push(&mut copies, message.slot, message.id, &self.content(message)?);
+            if message.first == message.slot {
+                copies::push(&mut copies, message.slot, message.id, &self.content(message)?);
+            } else {
+                copies::push_reference(&mut copies, message.slot, message.id, message.first);
+            }
             next = Some(u64::from(message.slot.0) + 1);
         }
         Ok(next.map(|next| ExportedContents { copies, next }))

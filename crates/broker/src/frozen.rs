@@ -1,7 +1,7 @@
 //! The state of one moment with the contents of its messages, for a backup. It shares memory with the owner, and holds on to
 //! the segments that it reads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::io::{self, Write};
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
@@ -137,12 +137,16 @@ impl Frozen {
         write_state(self.wall, &self.state, out)
     }
 
-    /// Returns all contents, in the order of their slots. Those of purged messages are among them while they are not
+    /// Returns all contents, each once, in the order of their slots. Those of purged messages are among them while they are not
     /// reclaimed.
     pub fn contents(&self) -> impl Iterator<Item = Result<FrozenContent, DamagedContent>> {
         let slots = (0..u32::try_from(self.state.slots()).unwrap_or(u32::MAX)).map(Slot);
-        slots.filter_map(|slot| {
+        let mut listed = HashSet::new();
+        slots.filter_map(move |slot| {
             let (id, bytes) = self.state.content(slot)?;
+            if self.state.may_share_contents() && !listed.insert(id) {
+                return None;
+            }
             let crc = match self.contents.get(slot, bytes) {
                 Held::Memory(content) => crc32c::crc32c(&content),
                 Held::Disk(stored) => stored.crc,

@@ -114,6 +114,12 @@ impl<R> Owner<R> {
         fresh.sends_refused = self.sends_refused;
         fresh.headroom = self.headroom;
         fresh.held = self.held;
+        turn.topics.extend(
+            self.partition
+                .topics()
+                .chain(fresh.partition.topics())
+                .map(|topic| topic.key.clone()),
+        );
         *self = fresh;
         let policies = self
             .policies()

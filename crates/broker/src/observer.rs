@@ -43,6 +43,12 @@ impl Commit {
                 };
                 self.sent += results.iter().filter(|result| added(result)).count() as u64;
             }
+            Ok(Outcome::Published(results)) => {
+                self.sent += results
+                    .iter()
+                    .map(|one| u64::from(one.delivered + one.dead_lettered))
+                    .sum::<u64>();
+            }
             Ok(Outcome::Received(deliveries)) => self.received += deliveries.len() as u64,
             Ok(Outcome::Entries(results)) if matches!(command, Command::Delete { .. }) => {
                 self.deleted += results.iter().filter(|result| result.is_ok()).count() as u64;

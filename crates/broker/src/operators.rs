@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use queue_core::{MessageState, MessageView, OperatorChange, Page, PartitionSnapshot, QueueError, QueueView};
 use tokio::time::timeout;
-use types::{QueueKey, Sequence};
+use turns::aside;
+use types::{QueueKey, Sequence, TenantId};
 
 use crate::error::{BrokerError, refusal};
 use crate::fetch::{Fetched, fetch};
@@ -66,16 +67,32 @@ impl Broker {
 
     /// Returns messages of a queue in the order in which they were sent. Nothing is counted, hidden or moved.
     pub async fn peek(&self, key: QueueKey, options: PeekOptions) -> Result<Vec<Peeked>, BrokerError> {
-        let state = self.state().await?;
-        let queue = state.queue_id(&key).ok_or(QueueError::NoSuchQueue)?;
+        self.peek_within(key, options, u64::MAX).await
+    }
+
+    /// Does the same, and stops behind the message with which the contents reach `bytes_max`.
+    pub async fn peek_within(
+        &self,
+        key: QueueKey,
+        options: PeekOptions,
+        mut bytes_max: u64,
+    ) -> Result<Vec<Peeked>, BrokerError> {
         let PeekOptions {
             state: only,
             page,
             max,
         } = options;
-        // It goes through every message of the partition, which may take a while.
-        let search = tokio::task::spawn_blocking(move || state.messages(queue, only, page, max));
-        let messages: Vec<MessageView> = search.await.map_err(|_| BrokerError::Unknown)?;
+        let found = self.search(key.tenant, move |state| {
+            state
+                .queue_id(&key)
+                .map(|queue| (queue, state.messages(queue, only, page, max)))
+        });
+        let (queue, mut messages) = found.await?.ok_or(QueueError::NoSuchQueue)?;
+        messages.retain(|message| {
+            let has_room = bytes_max > 0;
+            bytes_max = bytes_max.saturating_sub(message.content_bytes.into());
+            has_room
+        });
         let asked = messages.iter().map(|message| (queue, message.clone())).collect();
         let Fetched { messages: found, .. } = fetch(self.look(Look::Contents(asked)).await?, None).await?;
         let mut contents: HashMap<Sequence, Arc<[u8]>> = found
@@ -87,6 +104,18 @@ impl Broker {
             message,
         };
         Ok(messages.into_iter().map(with_content).collect())
+    }
+
+    /// Goes through the whole state beside other requests. That may take a while, so one search runs at a time, accounts in turn.
+    pub async fn search<T>(
+        &self,
+        tenant: TenantId,
+        search: impl FnOnce(&PartitionSnapshot) -> T,
+    ) -> Result<T, BrokerError> {
+        self.settle().await;
+        let _turn = self.shared.searches.next(tenant.as_u64()).await;
+        let Shown(state): Shown<PartitionSnapshot> = self.look(Look::State).await?;
+        Ok(aside(|| search(&state)))
     }
 
     /// Shows something of the state of this node.

@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use journal::Place;
 use queue_core::{
-    COMMAND_BYTES_MAX, Command, EntryEncoder, Handle, Partition, PartitionSnapshot, PayloadId, QueueError,
-    entry_hash,
+    COMMAND_BYTES_MAX, Command, EntryEncoder, Handle, Partition, PartitionSnapshot, PayloadId, Publish,
+    PublishEntry, Published, QueueError, entry_hash,
 };
-use types::{LogIndex, QueueId, QueueKey, Slot, TenantId, Term, Timestamp, WallTime, limits};
+use types::{LogIndex, QueueId, QueueKey, Slot, TenantId, Term, Timestamp, TopicKey, WallTime, limits};
 
 use crate::agreement::Checkpoint;
 use crate::backlog::{Backlog, Waiting};
@@ -96,6 +96,10 @@ pub struct Turn<R> {
     pub jobs: Vec<JobCount>,
     /// Queues whose access policy changed, with the text of the new one.
     pub policies: Vec<(QueueKey, Option<Arc<str>>)>,
+    /// Topics that may have changed.
+    pub topics: Vec<TopicKey>,
+    /// Contents that were published.
+    pub published: Vec<(TopicKey, Arc<[u8]>)>,
     /// Whether the keys changed that seal receipt handles.
     pub has_new_seal_keys: bool,
     /// Whether operators have said something new.
@@ -113,6 +117,8 @@ impl<R> Default for Turn<R> {
             commit: Commit::default(),
             jobs: Vec::new(),
             policies: Vec::new(),
+            topics: Vec::new(),
+            published: Vec::new(),
             has_new_seal_keys: false,
             has_new_operations: false,
             checkpoints: Vec::new(),
@@ -374,7 +380,7 @@ impl<R> Owner<R> {
         if now.monotonic >= self.quiet_until {
             self.go_on_with_takes(at, &mut encoder, turn);
         }
-        while encoder.len() < BATCH_BYTES
+        while encoder.weight() < BATCH_BYTES
             && let Some(input) = self.backlog.pop().or_else(|| inputs.next())
         {
             self.accept(input, now, at, &mut encoder, turn);
@@ -658,7 +664,7 @@ impl<R> Owner<R> {
         turn.replies.extend(reply.map(|reply| (reply, done)));
     }
 
-    /// Returns the command of a change, unless it is refused: with the id of its queue, and the waits that this owner keeps.
+    /// Returns the command of a change, unless it is answered at once: with the id of its queue, and the waits that this owner keeps.
     fn command(&self, write: Write) -> Result<Command, Reply> {
         let Write { key, mut command } = write;
         self.gate(&command)?;
@@ -678,8 +684,29 @@ impl<R> Owner<R> {
         {
             *wait = self.limits.purge_wait_seconds;
         }
+        if let Command::Publish(publish) = &command
+            && self.changes_nothing(publish)
+        {
+            let result = |message: &PublishEntry| Published {
+                message_id: message.message_id,
+                ..Published::default()
+            };
+            return Err(Reply::Published(publish.messages.iter().map(result).collect()));
+        }
         self.admit(&command)?;
         Ok(command)
+    }
+
+    /// Whether a publish needs no entry: nobody gets it, and there is no id to remember.
+    fn changes_nothing(&self, publish: &Publish) -> bool {
+        publish
+            .messages
+            .iter()
+            .all(|message| message.copies() == 0 && message.deduplication.is_none())
+            && self
+                .partition
+                .topic(&publish.key)
+                .is_some_and(|topic| publish.revision == Some(topic.revision))
     }
 
     pub(crate) fn end_polls(&mut self, turn: &mut Turn<R>) {

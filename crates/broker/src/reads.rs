@@ -162,6 +162,7 @@ impl<R> Owner<R> {
             payload: payload.id,
             content_bytes: payload.content_bytes,
             message_id: None,
+            via: payload.via,
             claim: None,
         };
         Some(Taken {

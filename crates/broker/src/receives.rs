@@ -132,15 +132,21 @@ impl<R> Owner<R> {
         if self.waiters.is_empty() {
             return;
         }
-        let sent = |pending: &Pending<R>| {
-            let Command::Enqueue { queue: id, entries } = &pending.command else {
-                return None;
-            };
-            let queue = self.partition.queue(*id)?;
-            let at_once = entries.iter().filter(|entry| queue.delay_of(entry) == 0);
-            Some((*id, at_once.count()))
-        };
-        let sent: Vec<_> = self.batch.iter().filter_map(sent).collect();
+        let mut sent = Vec::new();
+        for Pending { command, .. } in &self.batch {
+            if let Command::Enqueue { queue: id, entries } = command
+                && let Some(queue) = self.partition.queue(*id)
+            {
+                sent.push((
+                    *id,
+                    entries.iter().filter(|entry| queue.delay_of(entry) == 0).count(),
+                ));
+            } else if let Command::Publish(publish) = command {
+                let mut queues = self.partition.queues_served_by(publish);
+                queues.sort_unstable();
+                sent.extend(queues.chunk_by(PartialEq::eq).map(|same| (same[0], same.len())));
+            }
+        }
         for (queue, mut messages) in sent {
             while messages > 0
                 && encoder.len() < WITH_RECEIVES_BYTES

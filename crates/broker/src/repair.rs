@@ -15,7 +15,7 @@ use journal::{
 use queue_core::{Command, Entry, EntryEncoder, Handle};
 use types::{LogIndex, QueueId, QueueKey};
 
-use crate::copies::{self, Copies};
+use crate::copies::{self, Copies, Sharers};
 use crate::inspect::{messages, read_contents, read_stored, slots};
 use crate::replay::{Recovered, recover};
 use crate::snapshots::store_snapshot;
@@ -71,6 +71,8 @@ impl Dropped {
         for command in &entry.commands {
             if let Command::Enqueue { entries, .. } = command {
                 self.sent += entries.len() as u64;
+            } else if let Command::Publish(publish) = command {
+                self.sent += publish.copies() as u64;
             } else if let Command::Delete { handles, .. } = command {
                 self.deleted += handles.len() as u64;
             }
@@ -193,16 +195,15 @@ impl Work<'_> {
     fn copy_forward(&mut self, bad: &BTreeSet<u32>) -> Result<(), JournalError> {
         let mut copies = Vec::new();
         copies::begin(&mut copies);
-        for slot in slots(&self.recovered) {
-            let Some(payload) = self.recovered.partition.payload(slot) else {
-                continue;
-            };
-            let stored = self.recovered.contents.stored(slot, payload.content_bytes);
-            let Some(stored) = stored.filter(|stored| bad.contains(&stored.place.segment)) else {
-                continue;
-            };
-            if let Ok(content) = read_stored(self.disk, &|segment| self.journal.segment(segment), stored)? {
-                copies::push(&mut copies, slot, payload.id, &content);
+        let endangered = slots(&self.recovered).filter_map(|slot| {
+            let payload = self.recovered.partition.payload(slot)?;
+            let stored = self.recovered.contents.stored(slot, payload.content_bytes)?;
+            bad.contains(&stored.place.segment)
+                .then_some((slot, payload.id, stored))
+        });
+        for Sharers { id, slots, source } in copies::group(endangered) {
+            if let Ok(content) = read_stored(self.disk, &|segment| self.journal.segment(segment), source)? {
+                copies::push_shared(&mut copies, slots, id, &content);
                 self.repair.rescued += 1;
             }
             if copies.len() >= COPIES_BYTES {

@@ -100,7 +100,9 @@ impl Replay for Recovered {
         let contents = if version == VERSION_WITH_CONTENTS {
             Contents::read_version_1(content)?
         } else {
-            Contents::read(content, |slot| partition.content_bytes(slot))?
+            Contents::read(content, partition.may_share_contents(), |slot| {
+                partition.content_bytes(slot)
+            })?
         };
         if content.read(&mut [0])? != 0 {
             return Err("bytes behind the end of the snapshot".into());

@@ -7,7 +7,7 @@ use job_core::{Job, JobId, Picture, Word};
 use journal::File;
 use queue_core::{
     AttributeChange, Command, Counters, Delivery, Enqueued, JobAnswer, JobSummary, MessageView, MoveTask,
-    OperatorChange, PartitionSnapshot, QueueAttributes, QueueError, QueueView,
+    OperatorChange, PartitionSnapshot, Published, QueueAttributes, QueueError, QueueView,
 };
 use types::{LogIndex, QueueId, QueueKey, QueueName, TenantId, Term, Timestamp, WallTime};
 
@@ -170,7 +170,11 @@ impl Request {
     /// Returns the account whose queue the request is about; `None` if it is about none, or of the server itself.
     pub(crate) fn tenant(&self) -> Option<TenantId> {
         match self {
-            Self::Write(write) => write.key.as_ref().map(|key| key.tenant),
+            Self::Write(write) => write
+                .key
+                .as_ref()
+                .map(|key| key.tenant)
+                .or_else(|| Some(write.command.topic()?.tenant)),
             Self::Receive(receive) => Some(receive.key.tenant),
             Self::Read(read) => read.tenant(),
             Self::Look(Look::JobContent(key, _)) => Some(key.tenant),
@@ -183,6 +187,15 @@ impl Request {
             | Self::Look(Look::Queues | Look::State | Look::Contents(_) | Look::Jobs)
             | Self::Internal(_)
             | Self::EndPolls => None,
+        }
+    }
+
+    /// Returns what it costs the commit thread, as bytes of sends.
+    pub(crate) fn weight(&self) -> usize {
+        if let Self::Write(write) = self {
+            write.command.free_bytes() + write.command.extra_work()
+        } else {
+            0
         }
     }
 
@@ -280,6 +293,7 @@ pub enum Reply {
     },
     Entries(Vec<Result<(), QueueError>>),
     Moved(u64),
+    Published(Vec<Published>),
     Job(Box<JobAnswer>),
     Submitted(Vec<Submitted>),
     /// With the last entry that was applied.
@@ -334,6 +348,7 @@ answers! {
     Received: Vec<Taken>,
     Entries: Vec<Result<(), QueueError>>,
     Moved: u64,
+    Published: Vec<Published>,
     Job: Box<JobAnswer>,
     Submitted: Vec<Submitted>,
     Jobs: Box<(LogIndex, JobSummary)>,

@@ -66,26 +66,31 @@ impl Incomplete {
         })
     }
 
-    /// Takes note of a content of this length, and returns the slot of the message that it belongs to; none if nobody needs it.
-    pub fn content(&mut self, id: PayloadId, bytes: u32) -> Option<Slot> {
-        let key = |message: &Message| (message.id.index, message.id.ordinal);
-        let place = self
-            .messages
-            .binary_search_by_key(&(id.index, id.ordinal), key)
-            .ok()?;
-        let message = &mut self.messages[place];
-        if message.is_found || message.bytes != bytes {
-            return None;
+    /// Takes note of a content of this length, and returns the slots of the messages that it belongs to.
+    pub fn content(&mut self, id: PayloadId, bytes: u32) -> Vec<Slot> {
+        let (first, mut slots) = (
+            self.messages.partition_point(|message| message.id < id),
+            Vec::new(),
+        );
+        for message in self.messages[first..]
+            .iter_mut()
+            .take_while(|message| message.id == id)
+        {
+            if !message.is_found && message.bytes == bytes {
+                message.is_found = true;
+                slots.push(message.slot);
+            }
         }
-        message.is_found = true;
-        self.found += 1;
-        self.content_bytes += u64::from(bytes);
-        Some(message.slot)
+        if !slots.is_empty() {
+            self.found += 1;
+            self.content_bytes += u64::from(bytes);
+        }
+        slots
     }
 
-    /// Notes where the content of a slot lies in other storage than a data directory.
-    pub fn place(&mut self, slot: Slot, content: &[u8], place: Place) {
-        self.recovered.contents.relocate(slot, content, place);
+    /// Notes where the content of some slots lies in other storage than a data directory.
+    pub fn place(&mut self, slots: Vec<Slot>, content: &[u8], place: Place) {
+        self.recovered.contents.relocate_all(slots, content, place);
     }
 
     /// Returns the snapshot with those places, and the segments that it needs.
@@ -173,8 +178,8 @@ impl Restoration {
     /// Takes a content; one that nobody needs is passed over.
     pub fn content(&mut self, id: PayloadId, content: &[u8]) -> Result<(), JournalError> {
         let bytes = u32::try_from(content.len()).unwrap_or(u32::MAX);
-        if let Some(slot) = self.state.content(id, bytes) {
-            copies::push(&mut self.copies, slot, id, content);
+        for slots in self.state.content(id, bytes).chunks(copies::SHARERS_MAX) {
+            copies::push_shared(&mut self.copies, slots.iter().copied(), id, content);
             if self.copies.len() >= COPIES_BYTES {
                 self.write()?;
             }

@@ -82,6 +82,9 @@ impl Committer {
         for (key, policy) in thread.owner.policies() {
             thread.shared.policies.set(key.clone(), Some(policy.into()));
         }
+        for topic in thread.owner.partition().topics() {
+            thread.shared.topics.follow(thread.owner.partition(), &topic.key);
+        }
         let operations = thread.owner.partition().operations();
         thread.shared.options.observer.operated(operations);
         thread.shared.rights.follow(operations, thread.owner.index());

@@ -9,6 +9,7 @@ use queue_core::{Command, Handle};
 use tokio::runtime;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, sleep_until};
+use turns::Turns;
 use types::QueueId;
 
 use crate::budget::{Budget, BudgetLimits};
@@ -30,6 +31,8 @@ use crate::rights::Rights;
 use crate::room::Found;
 use crate::seal::Seals;
 use crate::state_clock::SharedClock;
+use crate::taps::Taps;
+use crate::topic_table::TopicTable;
 use crate::unconfirmed::Unconfirmed;
 use crate::windows::Windows;
 
@@ -105,6 +108,9 @@ pub(crate) struct Shared {
     /// Hears when the service has ended, in order or not.
     pub(crate) ended: Notify,
     pub(crate) policies: Policies,
+    pub(crate) topics: TopicTable,
+    pub(crate) taps: Taps,
+    pub(crate) searches: Turns,
     pub(crate) rights: Rights,
     pub(crate) windows: Windows,
     pub(crate) progress: Arc<Progress>,
@@ -134,6 +140,9 @@ impl Shared {
             inbox,
             seals: Seals::default(),
             policies: Policies::default(),
+            topics: TopicTable::default(),
+            taps: Taps::default(),
+            searches: Turns::new(1),
             rights: Rights::default(),
             windows: Windows::default(),
             progress: Arc::default(),

@@ -27,7 +27,7 @@ impl Windows {
         {
             items = entries.len();
         }
-        let bytes = (request.free_bytes() + items * ITEM_BYTES).min(WINDOW_BYTES);
+        let bytes = (request.weight() + items * ITEM_BYTES).min(WINDOW_BYTES);
         self.of(request.tenant()?)
             .acquire_many_owned(bytes as u32)
             .await

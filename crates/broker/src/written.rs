@@ -1,7 +1,7 @@
 //! An entry that is durable, applied command by command: by the owner, and by a start that reads it again.
 
 use journal::Place;
-use queue_core::{Applied, Command, Context, Effect, Outcome, Partition};
+use queue_core::{Applied, Command, Context, Effect, Outcome, Partition, Publish, SharedContent};
 use types::{LogIndex, Timestamp, WallTime};
 
 use crate::contents::Contents;
@@ -52,6 +52,13 @@ impl Written {
         for effect in &applied.effects {
             match effect {
                 Effect::Freed { slot, content_bytes } => contents.clear(*slot, *content_bytes),
+                Effect::Shared { slot, from } => contents.share(*slot, *from, 0),
+                Effect::Stored { slot, ordinal } => {
+                    let content = published(command)
+                        .nth((ordinal - self.ordinal) as usize)
+                        .expect("the command brought it");
+                    contents.set(*slot, content.bytes.clone(), self.place_of(*ordinal));
+                }
                 Effect::Available(_)
                 | Effect::DeadLettered { .. }
                 | Effect::QueueDeleted(_)
@@ -59,6 +66,7 @@ impl Written {
             }
         }
         let Command::Enqueue { entries, .. } = command else {
+            self.ordinal += u32::try_from(published(command).count()).unwrap_or(u32::MAX);
             return applied;
         };
         if let Ok(Outcome::Enqueued(results)) = &applied.outcome {
@@ -76,4 +84,13 @@ impl Written {
         let offset = self.contents.get(ordinal as usize);
         self.place.zip(offset).map(|(place, offset)| place.plus(*offset))
     }
+}
+
+fn published(command: &Command) -> impl Iterator<Item = &SharedContent> {
+    let publish = if let Command::Publish(publish) = command {
+        Some(&**publish)
+    } else {
+        None
+    };
+    publish.into_iter().flat_map(Publish::contents)
 }

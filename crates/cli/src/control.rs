@@ -139,6 +139,7 @@ fn with_verbs(hint: String) -> String {
             "holdfast key list --tenant ACCOUNT",
         ),
         ("GET /api/v1/tenants", "holdfast tenant list"),
+        ("GET /api/v1/topics", "holdfast topic list"),
         ("GET /api/v1/queues", "holdfast status"),
         ("GET /api/v1/operations", "holdfast ops list"),
         (

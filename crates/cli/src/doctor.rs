@@ -159,6 +159,7 @@ fn server(access: &Access, common: &Common, findings: &mut Vec<Finding>) {
     }
     findings.extend(credentials(access, &called));
     findings.extend(closed(common));
+    findings.extend(missing_queues(common));
 }
 
 /// Makes a call as clients do: what comes of it goes before all that the server says of itself.
@@ -385,6 +386,29 @@ fn closed(common: &Common) -> Vec<Finding> {
         .chain(short_quarantines(&queues))
         .chain(items(&tenants, "tenants").flat_map(limited))
         .collect()
+}
+
+/// Subscriptions whose queue does not exist. This needs the operator token too.
+fn missing_queues(common: &Common) -> Vec<Finding> {
+    let Ok(topics) =
+        Operator::find(&common.target, None).and_then(|operator| operator.get("/topics?max=10000"))
+    else {
+        return Vec::new();
+    };
+    let mut findings = Vec::new();
+    for topic in items(&topics, "topics") {
+        let (name, account) = (text(topic, "name"), text(topic, "account"));
+        for queue in items(topic, "missing_queues").filter_map(Value::as_str) {
+            findings.push(Finding::warning(
+                "topics",
+                format!(
+                    "topic {name} of account {account} cannot deliver to {queue}: the queue does not exist"
+                ),
+                format!("create the queue, or: holdfast sub delete {name} {queue} --tenant {account}"),
+            ));
+        }
+    }
+    findings
 }
 
 /// Why an account is refused, if it is.

@@ -41,7 +41,9 @@ mod table;
 pub mod tail;
 pub mod tenant;
 mod time;
+pub mod tmq;
 pub mod top;
+pub mod topics;
 pub mod transfer;
 
 pub use cluster::{JoinFailure, ask_to_join};

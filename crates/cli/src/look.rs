@@ -62,7 +62,7 @@ struct Status {
 
 #[derive(Debug, Subcommand)]
 enum DefinitionsVerb {
-    /// Prints accounts, limits and queues with their settings; no messages, no keys.
+    /// Prints accounts, limits, queues and topics with their settings; no messages, no keys.
     Export,
     /// Creates what is missing and changes what differs. Deletes no queue; a shorter retention deletes older messages.
     Import {
@@ -128,7 +128,7 @@ pub fn commands() -> [Command; 5] {
     let status = Status::augment_args(Command::new("status"))
         .about("Shows the state of a server, its busiest accounts and its queues");
     let definitions = Definitions::augment_args(Command::new("definitions"))
-        .about("Exports, compares and imports accounts and queue settings");
+        .about("Exports, compares and imports accounts, queues and topics");
     let ops = Ops::augment_args(Command::new("ops")).about("Manages long-running operations");
     let audit = Audit::augment_args(Command::new("audit")).about("Shows the audit log, newest first");
     let [peek, status, ops, audit] =

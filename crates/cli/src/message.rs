@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{self, Read};
 use std::ops::ControlFlow;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser};
@@ -176,7 +176,12 @@ pub fn run(name: &str, matches: &ArgMatches) -> ExitCode {
     }
 }
 
-fn body_of(send: &Send) -> Result<String, Failure> {
+/// Returns the body that the argument, `--body` or `--body-file` gives.
+pub(crate) fn body_of(
+    text: Option<&str>,
+    body: Option<&str>,
+    file: Option<&Path>,
+) -> Result<String, Failure> {
     let unread = |what: String, error: io::Error| {
         Failure::new(
             Kind::Usage,
@@ -185,11 +190,11 @@ fn body_of(send: &Send) -> Result<String, Failure> {
             "the body must be readable UTF-8 text",
         )
     };
-    if let Some(text) = &send.text {
-        return Ok(text.clone());
+    if let Some(text) = text {
+        return Ok(text.to_owned());
     }
-    match (&send.body, &send.body_file) {
-        (Some(body), _) if body != "-" => Ok(body.clone()),
+    match (body, file) {
+        (Some(body), _) if body != "-" => Ok(body.to_owned()),
         (None, Some(path)) => {
             fs::read_to_string(path).map_err(|error| unread(format!("cannot read {}", path.display()), error))
         }
@@ -203,7 +208,11 @@ fn body_of(send: &Send) -> Result<String, Failure> {
 }
 
 fn perform_send(send: &Send) -> Result<String, Failure> {
-    let body = body_of(send)?;
+    let body = body_of(
+        send.text.as_deref(),
+        send.body.as_deref(),
+        send.body_file.as_deref(),
+    )?;
     let mut session = Session::open(&send.common)?;
     let queue = &send.queue;
     let url = match session.queue_url(queue) {

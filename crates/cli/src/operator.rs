@@ -65,7 +65,12 @@ impl Operator {
 
     /// Carries out an action of SQS in the name of an account. Whoever calls has seen to what a dry run may do.
     pub(crate) fn act(&self, tenant: &str, action: Action, input: &Value) -> Result<Value, Failure> {
-        let path = format!("/api/v1/tenants/{}/sqs/{}", part(tenant), action.name());
+        self.ask(&format!("/tenants/{}/sqs/{}", part(tenant), action.name()), input)
+    }
+
+    /// Posts a document even in a dry run.
+    pub(crate) fn ask(&self, path: &str, input: &Value) -> Result<Value, Failure> {
+        let path = format!("/api/v1{path}");
         read(
             &self.control,
             Method::Post(input.clone()),

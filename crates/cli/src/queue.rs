@@ -351,7 +351,13 @@ impl Settings {
     }
 }
 
-fn attributes_of(session: &mut Session, name: &str) -> Result<(String, Value), Failure> {
+/// Returns how many messages a queue holds.
+pub(crate) fn messages_in(session: &mut Session, name: &str) -> Result<u64, Failure> {
+    let (url, attributes) = attributes_of(session, name)?;
+    Ok(messages_of(&item(&url, &attributes)))
+}
+
+pub(crate) fn attributes_of(session: &mut Session, name: &str) -> Result<(String, Value), Failure> {
     let url = session.queue_url(name)?;
     let input = json!({ "QueueUrl": url, "AttributeNames": ["All"] });
     let output = session.call(

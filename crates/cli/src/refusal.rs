@@ -1,4 +1,4 @@
-//! What a refusal of SQS means to the one who asked: how the verb ends, and what to try.
+//! What a refusal of SQS or SNS means to the one who asked: how the verb ends, and what to try.
 
 use serde_json::Value;
 
@@ -6,7 +6,16 @@ use crate::failure::Kind;
 use crate::suggestion::suggestion;
 
 /// What a parameter may be, by a word of the message that refuses it.
-const ALLOWED: [(&str, &str); 14] = [
+const ALLOWED: [(&str, &str); 17] = [
+    ("nested filter policy", "look at the body instead: --scope body"),
+    (
+        "FilterPolicy",
+        r#"write an SNS filter policy, such as --filter '{"kind": ["paid"]}'"#,
+    ),
+    (
+        "Topic Name",
+        "a name has 1 to 256 letters, digits, hyphens and underscores; a FIFO topic's name ends with .fifo",
+    ),
     ("VisibilityTimeout", "use a visibility timeout of 0s to 12h"),
     ("DelaySeconds", "use a delay of 0s to 15m"),
     ("WaitTimeSeconds", "use a wait time of 0s to 20s"),
@@ -58,25 +67,33 @@ pub(crate) fn kind_of(code: &str, message: &str) -> Kind {
     // Both protocols have names of their own for some.
     let code = code.strip_prefix("AWS.SimpleQueueService.").unwrap_or(code);
     match code.strip_suffix("Exception").unwrap_or(code) {
-        "QueueDoesNotExist" | "NonExistentQueue" | "ResourceNotFound" => Kind::NotFound,
+        "QueueDoesNotExist" | "NonExistentQueue" | "ResourceNotFound" | "NotFound" => Kind::NotFound,
         "PurgeQueueInProgress"
         | "QueueDeletedRecently"
         | "QueueNameExists"
         | "QueueAlreadyExists"
         | "MessageNotInflight"
+        | "TopicLimitExceeded"
+        | "SubscriptionLimitExceeded"
         | "OverLimit" => Kind::Precondition,
+        "InvalidParameter" if message.contains("already exists") => Kind::Precondition,
         "InvalidParameterValue" if message.contains("already a task running") => Kind::Precondition,
         "InvalidClientTokenId"
         | "SignatureDoesNotMatch"
         | "AccessDenied"
+        | "AuthorizationError"
         | "MissingAuthenticationToken"
         | "InvalidSecurity"
         | "RequestExpired"
         | "UnrecognizedClient"
         | "InvalidSignature"
         | "IncompleteSignature" => Kind::Auth,
-        "ServiceUnavailable" | "Throttling" | "RequestThrottled" | "InternalFailure" => Kind::Unavailable,
+        "ServiceUnavailable" | "Throttling" | "RequestThrottled" | "InternalFailure" | "Throttled"
+        | "InternalError" => Kind::Unavailable,
         "InvalidParameterValue"
+        | "InvalidParameter"
+        | "ParameterValueInvalid"
+        | "ValidationError"
         | "InvalidAttributeName"
         | "InvalidAttributeValue"
         | "InvalidBatchEntryId"
@@ -94,6 +111,11 @@ pub(crate) fn kind_of(code: &str, message: &str) -> Kind {
     }
 }
 
+/// Whether the key is valid, but may not do this.
+pub(crate) fn is_denied(code: &str) -> bool {
+    code.starts_with("AccessDenied") || code == "AuthorizationError"
+}
+
 /// Returns what to try. `input` is that of the call.
 pub(crate) fn hint_of(code: &str, message: &str, input: &Value) -> String {
     let hint = match kind_of(code, message) {
@@ -104,13 +126,16 @@ pub(crate) fn hint_of(code: &str, message: &str, input: &Value) -> String {
             "change the existing queue: holdfast queue set"
         }
         _ if message.contains("suspended") => "ask an operator to resume the account: holdfast tenant resume",
-        _ if code == "OverLimit" => {
+        _ if message.contains("Topic already exists") => "compare its settings: holdfast topic show",
+        _ if message.contains("Subscription already exists") => "change the existing one: holdfast sub set",
+        _ if code == "NotFound" => "list the topics: holdfast topic list",
+        _ if code == "OverLimit" || code == "TopicLimitExceeded" => {
             "delete queues, or ask an operator to raise the limit: holdfast tenant set-quota --max-queues"
         }
-        _ if code.starts_with("AccessDenied") => {
+        _ if is_denied(code) => {
             "use a key that may do this; operators can see the scopes with `holdfast key list`"
         }
-        _ if code == "RequestThrottled" => {
+        _ if code == "RequestThrottled" || code == "Throttled" => {
             "delete messages or wait, or ask an operator to raise the limit: holdfast tenant set-quota"
         }
         Kind::Auth => {

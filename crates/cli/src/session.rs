@@ -15,7 +15,7 @@ use crate::dry_run;
 use crate::failure::{Failure, Kind, advised};
 use crate::operator::{Operator, OperatorOptions, part};
 use crate::probe;
-use crate::refusal::{hint_of, kind_of};
+use crate::refusal::{hint_of, is_denied, kind_of};
 use crate::suggestion::suggestion;
 
 /// Queues of one page of a list.
@@ -146,6 +146,54 @@ impl Session {
             }
             Err(error) => Err(self.refused(what, &error, input)),
         }
+    }
+
+    /// Finds the right port and account for calls that are not SQS actions.
+    pub(crate) fn locate(&mut self, what: &str) -> Result<(), Failure> {
+        match self.call(what, Action::ListQueues, &json!({ "MaxResults": 1 })) {
+            // A key with narrow scopes may still do what follows.
+            Err(failure) if !failure.cause.starts_with("AccessDenied") => Err(failure),
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+
+    /// Calls an action of `sns` or `sts` with the parameters of the Query protocol. [`Session::locate`] comes first.
+    pub(crate) fn query(
+        &mut self,
+        what: &str,
+        service: &'static str,
+        action: &str,
+        input: &Value,
+    ) -> Result<Value, Failure> {
+        if !action.starts_with("Get") && !action.starts_with("List") {
+            dry_run::stop_before(|| {
+                (
+                    format!("send: {action}"),
+                    json!({ "action": action, "input": input }),
+                )
+            })?;
+        }
+        let result = if let Some((operator, tenant)) = &self.tenant {
+            match operator.ask(&format!("/tenants/{}/{service}/{action}", part(tenant)), input) {
+                Ok(output) => Ok(output),
+                Err(failure) => Err(control::refused_action(&failure).ok_or(failure)?),
+            }
+        } else {
+            let mut form = format!("Action={action}");
+            for (name, value) in input.as_object().into_iter().flatten() {
+                form.extend(["&", name, "=", &part(value.as_str().unwrap_or_default())]);
+            }
+            let output = self.runtime.block_on(self.client.query(service, form.into()));
+            output.and_then(|output| {
+                serde_json::from_slice(&output).map_err(|error| CallError::Unreadable(error.to_string()))
+            })
+        };
+        result.map_err(|error| self.refused(what, &error, input))
+    }
+
+    /// Returns the region that requests are signed for.
+    pub(crate) fn region(&self) -> &str {
+        &self.credentials.region
     }
 
     /// Makes a call of the jobs API. [`Session::queue_url`] comes first: it finds the right port and account.
@@ -285,7 +333,7 @@ impl Session {
                 } else {
                     hint_of(code, message, input)
                 };
-                let is_key_refused = kind == Kind::Auth && !code.starts_with("AccessDenied");
+                let is_key_refused = kind == Kind::Auth && !is_denied(code);
                 let what = match is_key_refused {
                     true => "the server does not accept the key",
                     false => what,

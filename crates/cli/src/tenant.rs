@@ -60,7 +60,7 @@ enum TenantVerb {
         /// The account.
         tenant: String,
     },
-    /// Deletes an account that has no queues, with its keys.
+    /// Deletes an account that has no queues or topics, with its keys.
     Delete {
         /// The account.
         tenant: String,
@@ -73,7 +73,7 @@ enum TenantVerb {
 /// What an account may use.
 #[derive(Debug, Args)]
 struct Quotas {
-    /// Maximum number of queues.
+    /// Maximum number of queues and topics.
     #[arg(long, value_name = "N", value_parser = limit)]
     max_queues: Option<Limit>,
     /// Maximum number of messages in all queues.

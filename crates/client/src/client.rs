@@ -6,10 +6,11 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use http::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName};
+use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName};
 use http::{HeaderValue, Method, Request, StatusCode};
 use http_body_util::Full;
 use serde::Deserialize;
+use serde_json::Value;
 use tokio::time::{Instant, Sleep, sleep_until, timeout};
 
 use crate::action::Action;
@@ -113,6 +114,35 @@ impl Client {
         Err(refusal(status, &body))
     }
 
+    /// Posts a form of the Query protocol to `sns` or `sts`. Returns the result as JSON, which a Holdfast server sends on request.
+    pub async fn query(&mut self, service: &'static str, form: Bytes) -> Result<Bytes, CallError> {
+        let path = self.endpoint.path.as_str();
+        let mut signer = self.signer.for_service(service, &self.endpoint);
+        let signature = signer.sign_rest(unix_seconds(), &Method::POST, path, &form);
+        let request = Request::post(path)
+            .header(HOST, &self.endpoint.host)
+            .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
+            .header(ACCEPT, "application/json")
+            .header(AMZ_DATE, signature.date)
+            .header(AUTHORIZATION, signature.authorization)
+            .body(Full::new(form));
+        let (status, body) = self.exchange(request.expect("all parts were checked")).await?;
+        if status == StatusCode::OK {
+            return Ok(body);
+        }
+        let document: Value = serde_json::from_slice(&body).unwrap_or_default();
+        Err(
+            match ["Code", "Message"].map(|name| document["Error"][name].as_str().map(str::to_owned)) {
+                [Some(code), Some(message)] => CallError::Refused {
+                    status: status.as_u16(),
+                    code,
+                    message,
+                },
+                _ => refusal(status, &body),
+            },
+        )
+    }
+
     /// Makes a signed plain HTTP call below the endpoint, and returns the answer whatever its status.
     ///
     /// Names and values in `path_and_query` must be percent-encoded, as [`crate::jobs::encode`] does it.
@@ -122,9 +152,20 @@ impl Client {
         path_and_query: &str,
         body: Bytes,
     ) -> Result<(StatusCode, Bytes), CallError> {
+        let request = self.rest_request(method, path_and_query, body)?;
+        self.exchange(request).await
+    }
+
+    /// Returns the signed request of such a call, for a caller that sends it itself.
+    pub fn rest_request(
+        &mut self,
+        method: Method,
+        path_and_query: &str,
+        body: Bytes,
+    ) -> Result<Request<Full<Bytes>>, CallError> {
         let target = self.endpoint.below(path_and_query.trim_start_matches('/'));
         let signature = self.signer.sign_rest(unix_seconds(), &method, &target, &body);
-        let request = Request::builder()
+        Request::builder()
             .method(method)
             .uri(target)
             .header(HOST, &self.endpoint.host)
@@ -132,8 +173,7 @@ impl Client {
             .header(AMZ_DATE, signature.date)
             .header(AUTHORIZATION, signature.authorization)
             .body(Full::new(body))
-            .map_err(|error| CallError::no_answer("path", format!("cannot send the request: {error}")))?;
-        self.exchange(request).await
+            .map_err(|error| CallError::no_answer("path", format!("cannot send the request: {error}")))
     }
 
     /// Asks for a page below the endpoint, unsigned.

@@ -31,6 +31,7 @@ pub(crate) struct Signer {
     host: String,
     path: String,
     content_type: &'static str,
+    service: &'static str,
     second: Option<Second>,
 }
 
@@ -53,7 +54,16 @@ impl Signer {
             host: String::from_utf8_lossy(endpoint.host.as_bytes()).into_owned(),
             path: endpoint.path.clone(),
             content_type,
+            service: SERVICE,
             second: None,
+        }
+    }
+
+    /// Returns a signer with the same key for another service.
+    pub(crate) fn for_service(&self, service: &'static str, endpoint: &Endpoint) -> Self {
+        Self {
+            service,
+            ..Self::new(self.credentials.clone(), endpoint, self.content_type)
         }
     }
 
@@ -120,11 +130,11 @@ impl Signer {
         let day = &date[..8];
         let key = match previous {
             Some(second) if second.date.starts_with(day) => second.key,
-            Some(_) | None => signing_key(&self.credentials, day, SERVICE),
+            Some(_) | None => signing_key(&self.credentials, day, self.service),
         };
         Second {
             unix_seconds,
-            scope: format!("{day}/{}/{SERVICE}/aws4_request", self.credentials.region),
+            scope: format!("{day}/{}/{}/aws4_request", self.credentials.region, self.service),
             key,
             heads: Vec::new(),
             date,

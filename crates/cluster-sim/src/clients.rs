@@ -14,6 +14,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep_until, timeout};
 use types::{MessageId, QueueKey, TenantId};
 
+use crate::topic;
 use crate::trace::Trace;
 
 /// How long a client waits for an answer.
@@ -231,6 +232,16 @@ impl Client {
         }
     }
 
+    pub(crate) async fn create_topic(&mut self) {
+        loop {
+            let node = self.draw_node();
+            if matches!(self.ask(node, topic::create).await, Told::Answer(Ok(()))) {
+                return;
+            }
+            sleep_until(Instant::now() + Duration::from_millis(100)).await;
+        }
+    }
+
     /// Makes a queue, as often as it takes.
     pub(crate) async fn create_queue(&mut self, name: &'static str, attributes: Vec<AttributeChange>) {
         loop {
@@ -295,12 +306,7 @@ impl Client {
             padding_bytes,
         );
         let key = QUEUES[queue].key();
-        let asked = self
-            .ask(
-                node,
-                |broker| async move { broker.enqueue(key, vec![entry]).await },
-            )
-            .await;
+        let asked = self.ask(node, |broker| topic::send(broker, key, entry)).await;
         let reply = match asked {
             Told::Answer(Ok(results)) => match results.into_iter().next() {
                 Some(Ok(sent)) => Reply::Sent {

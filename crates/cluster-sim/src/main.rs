@@ -21,6 +21,7 @@ mod node;
 mod plan;
 mod process;
 mod run;
+mod topic;
 mod trace;
 
 use std::env;

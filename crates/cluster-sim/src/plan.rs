@@ -104,6 +104,8 @@ impl Fault {
 const WITH_MORE: u64 = 5;
 /// Seeds from this one on have jobs beside messages. Lower ones stay the runs that they were when they found something.
 pub(crate) const FIRST_WITH_JOBS: u64 = 1_000_000;
+/// Likewise, a topic.
+pub(crate) const FIRST_WITH_TOPIC: u64 = 2_000_000;
 /// How far the clocks of two machines may run apart, in thousandths.
 pub(crate) const DRIFT_PERMILLE_MAX: u64 = 20;
 

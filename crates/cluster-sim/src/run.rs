@@ -17,7 +17,7 @@ use crate::durability;
 use crate::ledger::Ledger;
 use crate::network::{SimNetwork, address};
 use crate::node::{Machine, Site, runtime, step};
-use crate::plan::{FIRST_WITH_JOBS, LASTS_MAX, Plan};
+use crate::plan::{FIRST_WITH_JOBS, FIRST_WITH_TOPIC, LASTS_MAX, Plan};
 use crate::trace::Trace;
 
 /// How far time goes at once, in microseconds.
@@ -143,9 +143,12 @@ impl Run {
             }
         }
         let mut first = self.client(0);
-        let has_jobs = self.has_jobs();
+        let (has_jobs, has_topic) = (self.has_jobs(), self.site.seed >= FIRST_WITH_TOPIC);
         let made = self.clients.spawn(async move {
             first.create_queues().await;
+            if has_topic {
+                first.create_topic().await;
+            }
             if has_jobs {
                 first.create_job_queues().await;
             }

@@ -1,6 +1,7 @@
 //! The configuration file: TOML in, texts with their lines out. Unknown keys are refused with the nearest known one.
 
 mod queues;
+mod topics;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -14,10 +15,12 @@ use crate::origin::Origin;
 use crate::table::OPTIONS;
 
 pub(crate) use queues::QueueTable;
+pub(crate) use topics::TopicTable;
 
-/// The sections that are not of options: one table for each access key, and one for each queue.
+/// The sections that are not of options: one table for each access key, queue and topic.
 const KEY_TABLES: &str = "key";
 const QUEUE_TABLES: &str = "queue";
+const TOPIC_TABLES: &str = "topic";
 /// The fields of such a table.
 pub(crate) const KEY_FIELDS: [&str; 3] = ["account", "access_key_id", "secret_access_key"];
 
@@ -30,7 +33,12 @@ pub(crate) struct File {
     pub(crate) keys: Vec<KeyTable>,
     /// The tables of queues.
     pub(crate) queues: Vec<QueueTable>,
+    /// The tables of topics.
+    pub(crate) topics: Vec<TopicTable>,
 }
+
+/// The fields of a table by their declared names.
+pub(crate) type Fields = BTreeMap<&'static str, FileValue>;
 
 /// A text with its place.
 pub(crate) struct FileValue {
@@ -69,6 +77,8 @@ impl File {
                 file.keys = reader.key_tables(value)?;
             } else if section.get_ref() == QUEUE_TABLES {
                 file.queues = reader.queue_tables(value)?;
+            } else if section.get_ref() == TOPIC_TABLES {
+                file.topics = reader.topic_tables(TOPIC_TABLES, value)?;
             } else {
                 reader.section(section, value, &mut file)?;
             }
@@ -108,7 +118,7 @@ impl Reader<'_> {
             return Err(error.at(self.origin(section.span().start)));
         };
         if !sections().any(|known| known == name) {
-            let hint = did_you_mean(name, sections().chain([KEY_TABLES, QUEUE_TABLES]));
+            let hint = did_you_mean(name, sections().chain([KEY_TABLES, QUEUE_TABLES, TOPIC_TABLES]));
             let error = ConfigError::new(
                 format!("unknown section \"{name}\""),
                 "the configuration reference has no such name",
@@ -183,7 +193,10 @@ impl Reader<'_> {
                 Ok(number.as_str().to_owned())
             }
             (Kind::Boolean, DeValue::Boolean(value)) => Ok(value.to_string()),
-            (Kind::NodeAddresses, DeValue::Array(list)) if list.iter().all(is_text) => {
+            (kind, DeValue::Array(list))
+                if (matches!(kind, Kind::NodeAddresses) || *option == crate::table::WEBHOOK_ALLOW)
+                    && list.iter().all(is_text) =>
+            {
                 let texts: Vec<&str> = list.iter().filter_map(|item| item.get_ref().as_str()).collect();
                 Ok(texts.join(","))
             }

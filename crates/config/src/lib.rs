@@ -9,6 +9,8 @@
 
 mod cluster;
 mod declared;
+mod declared_topics;
+mod delivery;
 mod duration;
 mod election_silence;
 mod error;
@@ -33,6 +35,8 @@ mod tls;
 
 pub use cluster::{ClusterOptions, ClusterSecurity, LinkOptions};
 pub use declared::{Alias, Declared, Kind};
+pub use declared_topics::{DeclaredSubscription, DeclaredTopic};
+pub use delivery::DeliveryOptions;
 pub use election_silence::ElectionSilence;
 pub use error::ConfigError;
 pub use flags::{Flags, arguments};

@@ -11,6 +11,8 @@ use zeroize::Zeroizing;
 
 use crate::cluster::{self, ClusterOptions};
 use crate::declared::Declared;
+use crate::declared_topics::{self, DeclaredTopic};
+use crate::delivery::{self, DeliveryOptions};
 use crate::error::ConfigError;
 use crate::file::{self, File};
 use crate::flags::Flags;
@@ -36,6 +38,8 @@ pub struct Options {
     pub store: StoreOptions,
     /// Limits of the partition owners.
     pub broker: BrokerOptions,
+    /// How topics deliver their messages.
+    pub delivery: DeliveryOptions,
     /// The cluster that the server is a node of; `None` for a server alone.
     pub cluster: Option<ClusterOptions>,
     /// The Redis that stores everything; `None` if the data directory does.
@@ -50,6 +54,8 @@ pub struct Options {
     pub traces: TracesOptions,
     /// Queues that are made at the start if they are missing, each after its dead-letter queue.
     pub queues: Vec<QueueOptions>,
+    /// Topics that are created after the queues, if they are missing.
+    pub declared_topics: Vec<DeclaredTopic>,
     /// The file that says how disk and clock fail; only under `--dev`.
     pub faults: Option<PathBuf>,
     /// What is allowed and probably not meant: to be logged at the start, each with what to do.
@@ -201,7 +207,9 @@ impl Options {
             serde_json::json!({ "account": key.tenant.to_string(), "name": key.name.as_str(), "origin": origin.to_string() })
         };
         let queues: Vec<_> = self.queues.iter().map(queue).collect();
-        serde_json::json!({ "schema": "holdfast.config.show/v1", "settings": items, "queues": queues })
+        let topic = |DeclaredTopic { key, origin, .. }: &DeclaredTopic| serde_json::json!({ "account": key.tenant.to_string(), "name": key.name.as_str(), "origin": origin.to_string() });
+        let topics: Vec<_> = self.declared_topics.iter().map(topic).collect();
+        serde_json::json!({ "schema": "holdfast.config.show/v1", "settings": items, "queues": queues, "topics": topics })
             .to_string()
     }
 }
@@ -217,11 +225,7 @@ pub fn load(
         Raw::merge(flags, environment, &file)?.parse(&table::DATA_DIR, |text| Some(PathBuf::from(text)))?;
     node_file::add(&mut file, &data_dir, read_file)?;
     let raw = Raw::merge(flags, environment, &file)?;
-    let auth = AuthOptions {
-        dev: raw.is_set(&table::DEV),
-        keys: keys::check(&file.keys, environment, read_file)?,
-        seal_key: secret_of(&table::SEAL_KEY, &raw, environment, read_file)?.map(SealKey::new),
-    };
+    let auth = auth_options(&raw, &file, environment, read_file)?;
     let server = server_options(&raw, auth.dev)?;
     let admin = AdminOptions {
         token: secret_of(&table::ADMIN_TOKEN, &raw, environment, read_file)?.map(AdminToken::new),
@@ -252,6 +256,7 @@ pub fn load(
         Some(_) => None,
         None => cluster::check(&raw, environment, read_file, &mut warnings)?,
     };
+    let mut queues = queues::check(&file.queues)?;
     Ok(Options {
         warnings,
         server,
@@ -261,9 +266,11 @@ pub fn load(
         redis,
         auth,
         admin,
+        delivery: delivery::check(&raw)?,
         log: log_options(&raw)?,
         traces: traces_options(&raw)?,
-        queues: queues::check(&file.queues)?,
+        declared_topics: declared_topics::check(&file.topics, &mut queues)?,
+        queues,
         faults,
         settings: raw.into_settings(),
     })
@@ -429,6 +436,27 @@ fn check_exposure(
         error.at(raw.origin(&table::DEV))
     } else {
         error
+    })
+}
+
+fn auth_options(
+    raw: &Raw,
+    file: &File,
+    environment: Environment<'_>,
+    read_file: ReadFile<'_>,
+) -> Result<AuthOptions, ConfigError> {
+    let dev = raw.is_set(&table::DEV);
+    let mut keys = keys::check(&file.keys, environment, read_file)?;
+    let api_key = secret_of(&table::API_KEY, raw, environment, read_file)?;
+    keys.extend(api_key.filter(|_| !dev).map(|token| Key {
+        tenant: types::TenantId::DEV,
+        access_key_id: auth::BEARER_KEY_ID.to_owned(),
+        secret: auth::Secret::new(token.as_str()),
+    }));
+    Ok(AuthOptions {
+        dev,
+        keys,
+        seal_key: secret_of(&table::SEAL_KEY, raw, environment, read_file)?.map(SealKey::new),
     })
 }
 

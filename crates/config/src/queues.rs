@@ -8,7 +8,7 @@ use types::{QueueKey, QueueName, TenantId};
 use crate::declared::{Declared, Kind};
 use crate::duration::{duration_text, parse_duration};
 use crate::error::ConfigError;
-use crate::file::QueueTable;
+use crate::file::{Fields, QueueTable};
 use crate::origin::Origin;
 use crate::table::queue as table;
 
@@ -43,7 +43,7 @@ pub struct QueueOptions {
 }
 
 impl QueueOptions {
-    fn plain(key: QueueKey, origin: Origin) -> Self {
+    pub(crate) fn plain(key: QueueKey, origin: Origin) -> Self {
         Self {
             key,
             visibility_seconds: None,
@@ -103,7 +103,7 @@ pub(crate) fn check(tables: &[QueueTable]) -> Result<Vec<QueueOptions>, ConfigEr
 }
 
 fn check_one(table: &QueueTable) -> Result<QueueOptions, ConfigError> {
-    let name = parse(table, &table::NAME, |text| text.parse::<QueueName>().ok())?;
+    let name = parse(&table.fields, &table::NAME, |text| text.parse::<QueueName>().ok())?;
     let name = name.ok_or_else(|| {
         ConfigError::new(
             "a [[queue]] has no name",
@@ -112,9 +112,9 @@ fn check_one(table: &QueueTable) -> Result<QueueOptions, ConfigError> {
         )
         .at(table.origin.clone())
     })?;
-    let tenant = parse(table, &table::ACCOUNT, |text| text.parse().ok())?.unwrap_or(TenantId::DEV);
+    let tenant = parse(&table.fields, &table::ACCOUNT, |text| text.parse().ok())?.unwrap_or(TenantId::DEV);
     let deduplication = &table::CONTENT_BASED_DEDUPLICATION;
-    let content_based_deduplication = parse(table, deduplication, |text| text.parse().ok())?;
+    let content_based_deduplication = parse(&table.fields, deduplication, |text| text.parse().ok())?;
     if content_based_deduplication.is_some() && !name.is_fifo() {
         let what = format!("the queue \"{name}\" cannot deduplicate messages");
         return Err(ConfigError::new(
@@ -138,7 +138,9 @@ fn check_one(table: &QueueTable) -> Result<QueueOptions, ConfigError> {
 }
 
 fn dead_letters(table: &QueueTable, name: &QueueName) -> Result<Option<(QueueName, u32)>, ConfigError> {
-    let dead = parse(table, &table::DLQ_QUEUE, |text| text.parse::<QueueName>().ok())?;
+    let dead = parse(&table.fields, &table::DLQ_QUEUE, |text| {
+        text.parse::<QueueName>().ok()
+    })?;
     let max_receives = number(table, &table::DLQ_MAX_RECEIVES)?;
     let refuse = |what: String, cause: &str| {
         let hint = "write dlq = { queue = \"orders-dlq\", max_receives = 5 }";
@@ -175,12 +177,12 @@ fn tags(table: &QueueTable) -> Result<Vec<(String, String)>, ConfigError> {
 }
 
 /// Returns what a function makes of a field, if the table has it; a text that it cannot read is refused.
-fn parse<T>(
-    table: &QueueTable,
+pub(crate) fn parse<T>(
+    fields: &Fields,
     option: &Declared,
     parse: impl FnOnce(&str) -> Option<T>,
 ) -> Result<Option<T>, ConfigError> {
-    let Some(value) = table.fields.get(option.name) else {
+    let Some(value) = fields.get(option.name) else {
         return Ok(None);
     };
     let refuse = || {
@@ -201,7 +203,7 @@ pub(crate) fn form(option: &Declared) -> String {
 }
 
 fn seconds(table: &QueueTable, option: &Declared) -> Result<Option<u32>, ConfigError> {
-    parse(table, option, |text| {
+    parse(&table.fields, option, |text| {
         let Kind::Duration(range) = &option.kind else {
             return None;
         };
@@ -212,5 +214,5 @@ fn seconds(table: &QueueTable, option: &Declared) -> Result<Option<u32>, ConfigE
 }
 
 fn number(table: &QueueTable, option: &Declared) -> Result<Option<u32>, ConfigError> {
-    parse(table, option, |text| option.kind.number(text))
+    parse(&table.fields, option, |text| option.kind.number(text))
 }

@@ -71,6 +71,25 @@ const TAGS: &str = "\
 - `queue.tags`: a table of at most 50 tags. Keys have 1 to 128 characters, values at most 256.
 ";
 
+const TOPICS: &str = r#"
+## Topics
+
+Each `[[topic]]` table is a [topic](../guides/topics.md) that the server creates after the queues, with its subscriptions:
+
+```toml
+[[topic]]
+name = "orders"
+subscriptions = [
+    { queue = "emails", raw = true },
+    { queue = "review", filter = '{"total": [{"numeric": [">", 1000]}]}', scope = "body" },
+]
+```
+
+The server creates missing topics and subscriptions, and never changes or deletes existing ones: if one differs from the file, the log
+says how. During a rolling upgrade, they are created once all nodes support topics. Since 0.1.
+
+"#;
+
 const WITHOUT_EFFECT: &str = "
 ## Settings of other programs
 
@@ -98,19 +117,25 @@ pub fn render_reference() -> String {
     }
     page += KEYS;
     page += QUEUES;
-    for field in table::queue::FIELDS {
-        let default = field
-            .default
-            .map_or_else(String::new, |text| format!("; default {}", code(text)));
-        let (name, doc, kind) = (code(field.name), field.doc, queues::form(field));
-        write_to(&mut page, &format!("- {name}: {doc} Value: {kind}{default}.\n"));
-    }
+    fields(&mut page, &table::queue::FIELDS);
     page += TAGS;
+    page += TOPICS;
+    fields(&mut page, &table::topic::FIELDS);
     page += WITHOUT_EFFECT;
     for (variable, reason) in FOREIGN {
         write_to(&mut page, &format!("- {}: {reason}.\n", code(variable)));
     }
     page
+}
+
+fn fields(page: &mut String, fields: &[&Declared]) {
+    for field in fields {
+        let default = field
+            .default
+            .map_or_else(String::new, |text| format!("; default {}", code(text)));
+        let (name, doc, kind) = (code(field.name), field.doc, queues::form(field));
+        write_to(page, &format!("- {name}: {doc} Value: {kind}{default}.\n"));
+    }
 }
 
 fn section(page: &mut String, option: &Declared) {

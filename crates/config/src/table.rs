@@ -4,6 +4,7 @@ pub(crate) mod cluster;
 pub(crate) mod foreign;
 pub(crate) mod queue;
 pub(crate) mod redis;
+pub(crate) mod topic;
 
 use crate::declared::{Alias, Declared, Kind};
 
@@ -387,12 +388,48 @@ pub(crate) static ADMIN_TOKEN: Declared = Declared {
     ..Declared::BLANK
 };
 
+pub(crate) static API_KEY: Declared = Declared {
+    name: "auth.api_key",
+    kind: Kind::Secret,
+    variable: Some("HOLDFAST_API_KEY"),
+    aliases: &[Alias {
+        variable: "TINYMQ_API_KEY",
+        words: &[],
+    }],
+    doc: "The token that clients of the REST calls can send as `Authorization: Bearer`. It gives full access to account \
+          000000000000, and is accepted over TLS, from this machine, or behind an https `server.public_url`. \
+          TINYMQ_API_KEY sets both this and `admin.token`.",
+    ..Declared::BLANK
+};
+
 pub(crate) static SEAL_KEY: Declared = Declared {
     name: "auth.seal_key",
     kind: Kind::Secret,
     variable: Some("HOLDFAST_SEAL_KEY"),
     doc: "The key that encrypts the secrets of access keys that operators create: any long text, the same on all \
           nodes. Without it, the secrets are stored unencrypted, in files that only the server's user can read.",
+    ..Declared::BLANK
+};
+
+pub(crate) static TOPICS_SIGN: Declared = Declared {
+    name: "topics.sign",
+    kind: Kind::Choice(&["webhooks", "all"]),
+    default: Some("webhooks"),
+    default_dev: Some("all"),
+    variable: Some("HOLDFAST_TOPICS_SIGN"),
+    doc: "Which SNS envelopes are signed. With `webhooks`, a message that goes only to queues has an empty `Signature`. \
+          A signature takes about a millisecond of CPU for each published message.",
+    ..Declared::BLANK
+};
+
+pub(crate) static WEBHOOK_ALLOW: Declared = Declared {
+    name: "topics.webhook_allow",
+    kind: Kind::Text(
+        "networks or IP addresses, such as \"10.1.0.0/16,192.168.0.7\"; in the file also a list",
+    ),
+    variable: Some("HOLDFAST_TOPICS_WEBHOOK_ALLOW"),
+    doc: "Networks that [webhooks](../guides/webhooks.md) may reach although they are not public. Every account can then \
+          send requests to every port in them. `--dev` allows loopback and private addresses without this option.",
     ..Declared::BLANK
 };
 
@@ -465,6 +502,8 @@ pub static OPTIONS: &[&Declared] = &[
     &JOBS_MEMORY_BYTES,
     &BYTES_IN_FLIGHT_MAX,
     &TENANT_BYTES_IN_FLIGHT_MAX,
+    &TOPICS_SIGN,
+    &WEBHOOK_ALLOW,
     &cluster::NAME,
     &cluster::LISTEN,
     &cluster::ADVERTISE,
@@ -492,6 +531,7 @@ pub static OPTIONS: &[&Declared] = &[
     &redis::LEADER_INTERVAL,
     &redis::TIMEOUT,
     &ADMIN_TOKEN,
+    &API_KEY,
     &SEAL_KEY,
     &LOG_LEVEL,
     &LOG_FORMAT,
@@ -513,7 +553,9 @@ mod tests {
             assert!(names.insert(option.name), "{}", option.name);
             let aliases = option.aliases.iter().map(|alias| alias.variable);
             for variable in option.variable.into_iter().chain(aliases) {
-                assert!(variables.insert(variable), "{variable}");
+                // TinyMQ has one key for clients and operators.
+                let is_shared = (option.name, variable) == (API_KEY.name, "TINYMQ_API_KEY");
+                assert!(is_shared || variables.insert(variable), "{variable}");
             }
             assert!(
                 option.flag.is_none_or(|flag| flags.insert(flag)),

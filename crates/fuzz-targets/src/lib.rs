@@ -7,6 +7,7 @@
 
 #![forbid(unsafe_code)]
 
+mod filters;
 mod flat;
 mod forwarded;
 mod policies;
@@ -39,6 +40,7 @@ mod signer;
 )]
 mod slow_verifier;
 
+pub use filters::filter_policy;
 pub use forwarded::forwarded;
 pub use policies::{policy, redrive_policy};
 pub use receipt::receipt_handle;
@@ -57,8 +59,9 @@ pub struct Target {
 }
 
 /// All targets, by name.
-pub const TARGETS: [Target; 11] = [
+pub const TARGETS: [Target; 12] = [
     Target::new("content", content),
+    Target::new("filter_policy", filter_policy),
     Target::new("forwarded", forwarded),
     Target::new("journal_entry", journal_entry),
     Target::new("json_body", json_body),

@@ -4,6 +4,7 @@
 use std::io;
 use std::sync::{Arc, Mutex, Weak};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use journal::{
     ClockFile, Counters, Event, File, Journal, JournalError, Kept, Place, ProposeError, Replay,
@@ -189,6 +190,10 @@ impl Journal for RedisJournal {
             upload: Upload::new(fence, name, cursor),
             segments: segments.to_vec(),
             needs,
+            patience: self
+                .thread
+                .as_ref()
+                .map_or(Duration::ZERO, |_| self.shared.options.timeout),
         }))
     }
 
@@ -299,9 +304,19 @@ struct Sink {
     segments: Vec<u32>,
     /// The end of the last record whose contents the snapshot may refer to.
     needs: Place,
+    /// How long it waits for that record. Zero if no other thread writes it.
+    patience: Duration,
 }
 
 impl Sink {
+    /// Copied contents may still be on their way to Redis, which refuses the snapshot until it has them.
+    fn wait_for_contents(&self) {
+        let until = self.shared.now() + self.patience;
+        while self.shared.lock().tail.cursor().end.place < self.needs && self.shared.now() < until {
+            std::thread::sleep(Duration::from_millis(1));
+        }
+    }
+
     fn connect(&mut self) -> Result<Box<dyn Store>, JournalError> {
         self.store
             .take()
@@ -318,6 +333,7 @@ impl SnapshotSink for Sink {
     }
 
     fn finish(mut self: Box<Self>) -> Result<SnapshotReceipt, JournalError> {
+        self.wait_for_contents();
         let cursor = self.upload.manifest.cursor;
         if cursor.end.index >= self.shared.lock().manifest.cursor.end.index {
             let mut store = self.connect()?;

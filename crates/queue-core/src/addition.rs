@@ -47,6 +47,8 @@ impl Partition {
             Command::TagQueue { queue, tags } => bytes_of(self.queue(*queue)?, &|settings| {
                 settings.tags.extend(tags.iter().cloned());
             }),
+            Command::Topic(change) => Some((change.key.tenant, self.added_by_change(change)?)),
+            Command::Publish(publish) => Some((publish.key.tenant, self.added_by_publish(publish)?)),
             Command::Receive { attempt: None, .. }
             | Command::DeleteQueue { .. }
             | Command::PurgeQueue { .. }

@@ -9,7 +9,7 @@ use crate::codec::DecodeError;
 use crate::{Applied, Delivery, Effect, Enqueued, Outcome, Partition, QueueError};
 
 /// The highest feature level of this version.
-pub const LEVEL: u32 = 6;
+pub const LEVEL: u32 = 7;
 
 /// The version that this process acts as.
 static UNDERSTOOD: AtomicU32 = AtomicU32::new(LEVEL);
@@ -45,6 +45,9 @@ pub(crate) const BOUNDED_LEVEL: u32 = 5;
 
 /// The feature level from which on messages carry jobs.
 pub const JOBS_LEVEL: u32 = 6;
+
+/// The feature level from which on there are topics.
+pub const TOPICS_LEVEL: u32 = 7;
 
 /// A hash over entries and outcomes, from one entry on. Two nodes that applied the same entries since the same one have
 /// the same; it is compared only between such nodes.
@@ -96,6 +99,7 @@ impl RunningHash {
             QueueError::JobConflict => (28, 0),
             QueueError::NoSuchJob => (29, 0),
             QueueError::NotReplayed(refused) => (30, *refused as u32),
+            QueueError::Topic(error) => (31, *error as u32),
         };
         self.add(number << 32 | u64::from(detail));
     }
@@ -138,6 +142,12 @@ impl RunningHash {
                 self.add(job.map_or(0, |job| job.state as u64 + 1));
                 self.add(answer.refused.map_or(0, |refused| refused as u64 + 1));
             }
+            Ok(Outcome::Published(results)) => {
+                for published in results {
+                    self.add(published.sequence);
+                    self.add(u64::from(published.delivered) << 32 | u64::from(published.dead_lettered));
+                }
+            }
             Ok(Outcome::Entries(results)) => {
                 for result in results {
                     match result {
@@ -150,7 +160,9 @@ impl RunningHash {
         for effect in &applied.effects {
             // What was freed says what background work was done, which no outcome tells.
             match effect {
-                Effect::Freed { slot, .. } => self.add(u64::from(slot.0)),
+                Effect::Freed { slot, .. } | Effect::Stored { slot, .. } | Effect::Shared { slot, .. } => {
+                    self.add(u64::from(slot.0))
+                }
                 Effect::DeadLettered { from } => self.add(from.0),
                 Effect::Job { event, .. } => self.add(*event as u64),
                 Effect::Available(_) | Effect::QueueDeleted(_) => {}
@@ -197,7 +209,10 @@ impl Partition {
 /// Refuses a level that this program does not understand.
 pub(crate) fn check_level(level: u32) -> Result<u32, DecodeError> {
     if level > level_max() {
-        return Err(DecodeError::Level { level });
+        return Err(DecodeError::Level {
+            level,
+            max: level_max(),
+        });
     }
     Ok(level)
 }

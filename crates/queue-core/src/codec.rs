@@ -3,8 +3,6 @@
 
 use std::io::{self, Read, Write};
 
-pub use crate::entry::{command, handle, kind, kind_of, put_command, put_handle};
-
 /// Bytes that do not decode.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
@@ -23,10 +21,12 @@ pub enum DecodeError {
         version: u8,
     },
     /// A feature level that this program does not understand: the cluster was upgraded beyond it.
-    #[error("feature level {level}: this version understands {max} at most", max = crate::level_max())]
+    #[error("feature level {level}: this version understands {max} at most")]
     Level {
         /// The level of the cluster.
         level: u32,
+        /// The highest that this program understands.
+        max: u32,
     },
     /// A value outside its range.
     #[error("not a valid {0}")]

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use job_core::{NewJob, ReplayPlan, Via, Word};
 use serde::{Deserialize, Serialize};
-use types::{MessageId, QueueId, QueueKey, Timestamp, limits};
+use types::{MessageId, QueueId, QueueKey, Timestamp, TopicKey, limits};
 
 use crate::task::TaskId;
-use crate::{AttributeChange, Handle, JobCall, OperatorChange};
+use crate::{AttributeChange, Handle, JobCall, OperatorChange, Publish, TopicChange, TopicStep};
 
 /// What a message takes at most in an entry beside what SQS counts: ids, digests, lengths, the trace header.
 const MESSAGE_EXTRA_BYTES_MAX: usize = 4 << 10;
@@ -187,9 +187,38 @@ pub enum Command {
         /// Those that ended from then on stay.
         before: Timestamp,
     },
+    /// Changes a topic. From [`TOPICS_LEVEL`](crate::TOPICS_LEVEL) on.
+    Topic(Box<TopicChange>),
+    /// Adds messages to the queues of a topic's subscriptions. From [`TOPICS_LEVEL`](crate::TOPICS_LEVEL) on.
+    Publish(Box<Publish>),
 }
 
 impl Command {
+    /// Returns the topic that the command is about.
+    pub fn topic(&self) -> Option<&TopicKey> {
+        if let Self::Topic(change) = self {
+            Some(&change.key)
+        } else if let Self::Publish(publish) = self {
+            Some(&publish.key)
+        } else {
+            None
+        }
+    }
+
+    /// Returns the work of applying the command beyond what its length suggests, as bytes of sends. Batches and turns count it.
+    pub fn extra_work(&self) -> usize {
+        const COPY_BYTES: usize = 128;
+        if let Self::Publish(publish) = self {
+            return COPY_BYTES * publish.copies();
+        }
+        let Self::Topic(change) = self else { return 0 };
+        if let TopicStep::Backfill { messages, .. } = &change.step {
+            return COPY_BYTES * messages.len();
+        }
+        // A change goes through all subscriptions.
+        4 * limits::SUBSCRIPTIONS_MAX
+    }
+
     /// Returns the id of the queue that clients name by its key: whoever proposes the command looks it up.
     pub fn queue_mut(&mut self) -> Option<&mut QueueId> {
         match self {
@@ -216,6 +245,8 @@ impl Command {
             | Self::RaiseLevel { .. }
             | Self::Operate(_)
             | Self::ForgetJobs { .. }
+            | Self::Topic(_)
+            | Self::Publish(_)
             | Self::Compare => None,
         }
     }
@@ -230,6 +261,11 @@ impl Command {
             Self::Enqueue { entries, .. } => entries.iter().map(|entry| entry.content.len()).sum(),
             Self::CreateQueue { attributes, tags, .. } => pairs(tags) + texts(attributes),
             Self::SetQueueAttributes { attributes, .. } => texts(attributes),
+            Self::Topic(change) => usize::try_from(change.step.text_bytes()).unwrap_or(usize::MAX),
+            Self::Publish(publish) => publish
+                .contents()
+                .map(|content| content.bytes.len() + 4 * content.subscriptions.len())
+                .sum(),
             Self::TagQueue { tags, .. } => pairs(tags),
             Self::UntagQueue { keys, .. } => keys.iter().map(|key| key.len()).sum(),
             Self::DeleteQueue { .. }

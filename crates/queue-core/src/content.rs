@@ -3,7 +3,8 @@
 //! The state machine carries these bytes and never looks inside. They are written once by the API that took the
 //! message and read by every API that shows it. Drawn byte by byte in `docs/formats/content.md`.
 
-use types::MessageId;
+use serde::{Deserialize, Serialize};
+use types::{MessageId, WallTime};
 
 /// The parts of a stored message, borrowed from its bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,6 +53,8 @@ pub enum AttributeValue<'a> {
 pub struct ContentError(&'static str);
 
 const VERSION: u8 = 1;
+/// A [`Publication`], and then a content of the first version.
+const VERSION_PUBLISHED: u8 = 2;
 const HAS_GROUP: u8 = 1;
 const HAS_DEDUPLICATION: u8 = 2;
 const HAS_TRACE: u8 = 4;
@@ -101,7 +104,7 @@ impl<'a> Content<'a> {
 
     /// Reads the stored form back.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, ContentError> {
-        let mut rest = bytes;
+        let (_, mut rest) = split(bytes)?;
         let [version, flags] = array(&mut rest)?;
         if version != VERSION {
             return Err(ContentError("unknown version"));
@@ -146,6 +149,52 @@ impl<'a> Content<'a> {
             attributes,
             body,
         })
+    }
+}
+
+/// What a published message has besides: all that its envelope needs, also when its topic is gone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Publication<'a> {
+    /// The ARN of the topic.
+    pub topic_arn: &'a str,
+    /// The seed of the topic.
+    pub seed: [u8; 16],
+    /// When it was published.
+    pub time: WallTime,
+    /// Its subject.
+    pub subject: Option<&'a str>,
+    /// 1 for SHA-1, 2 for SHA-256.
+    pub signature_version: u8,
+    /// The signature; empty if it has none.
+    pub signature: &'a [u8],
+    /// The id of the certificate for the signature.
+    pub certificate: &'a str,
+}
+
+impl<'a> Publication<'a> {
+    /// Returns the stored form of a published message.
+    pub fn encode(&self, content: &Content<'_>) -> Vec<u8> {
+        let mut bytes = vec![VERSION_PUBLISHED];
+        put(
+            &mut bytes,
+            &postcard::to_allocvec(self).expect("plain values always encode"),
+        );
+        bytes.append(&mut content.encode());
+        bytes
+    }
+
+    /// Reads it from a stored message; `None` if that was sent to a queue.
+    pub fn decode(bytes: &'a [u8]) -> Result<Option<Self>, ContentError> {
+        let publication = split(bytes)?.0.map(postcard::from_bytes);
+        publication.transpose().map_err(|_| ContentError("publication"))
+    }
+}
+
+/// Returns the publication of a stored message, and the rest.
+fn split(bytes: &[u8]) -> Result<(Option<&[u8]>, &[u8]), ContentError> {
+    match bytes.strip_prefix(&[VERSION_PUBLISHED]) {
+        Some(mut rest) => Ok((Some(block(&mut rest)?), rest)),
+        None => Ok((None, bytes)),
     }
 }
 

@@ -1,10 +1,11 @@
-//! The deduplication memory of a FIFO queue: which ids were accepted in the last five minutes.
+//! The deduplication memory of a FIFO queue or a topic: which ids were accepted in the last five minutes.
 
 use hashbrown::HashTable;
 use sha2::{Digest, Sha256};
 use types::{MessageId, Sequence, Timestamp, limits};
 
 use crate::attributes::DeduplicationScope;
+use crate::codec::{DecodeError, Decoder, put_u64};
 use crate::command::Deduplication;
 use cow::CowDeque;
 
@@ -98,6 +99,22 @@ impl Memory {
     pub(crate) fn memory_bytes(&self) -> usize {
         self.ring.memory_bytes() + self.index.allocation_size()
     }
+}
+
+pub(crate) fn put_accepted(out: &mut Vec<u8>, accepted: &Accepted) {
+    out.extend_from_slice(&accepted.key);
+    put_u64(out, accepted.at.as_millis());
+    out.extend_from_slice(accepted.message_id.as_bytes());
+    put_u64(out, accepted.sequence.0);
+}
+
+pub(crate) fn accepted(decoder: &mut Decoder<'_>) -> Result<Accepted, DecodeError> {
+    Ok(Accepted {
+        key: decoder.array()?,
+        at: Timestamp::from_millis(decoder.u64()?),
+        message_id: MessageId::from_bytes(decoder.array()?),
+        sequence: Sequence(decoder.u64()?),
+    })
 }
 
 /// Returns the element at the position of these low bits.

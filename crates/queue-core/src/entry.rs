@@ -22,7 +22,10 @@ pub use crate::codec::DecodeError;
 use crate::codec::{
     Decoder, postcard, put_block, put_length, put_optional_u32, put_postcard, put_u32, put_u64, repeat,
 };
-use crate::{COMMAND_BYTES_MAX, Command, Deduplication, EnqueueEntry, Handle, JOBS_LEVEL, OPERATOR_LEVEL};
+use crate::{
+    COMMAND_BYTES_MAX, Command, Deduplication, EnqueueEntry, Handle, JOBS_LEVEL, OPERATOR_LEVEL, Publish,
+    TOPICS_LEVEL,
+};
 
 const ENTRY_VERSION: u8 = 1;
 const COUNT_AT: usize = 1 + 8 + 8;
@@ -64,6 +67,9 @@ pub mod kind {
     pub const FORGET_JOBS: u8 = 26;
     /// From [`JOBS_LEVEL`](crate::JOBS_LEVEL) on.
     pub const REPLAY_JOBS: u8 = 27;
+    /// These two from [`TOPICS_LEVEL`](crate::TOPICS_LEVEL) on.
+    pub const TOPIC: u8 = 28;
+    pub const PUBLISH: u8 = 29;
 }
 
 const NO_DEDUPLICATION: u8 = 0;
@@ -87,6 +93,7 @@ pub struct EntryEncoder<'a> {
     out: &'a mut Vec<u8>,
     start: usize,
     count: u32,
+    extra_work: usize,
     contents: Contents,
 }
 
@@ -118,6 +125,7 @@ impl<'a> EntryEncoder<'a> {
             out,
             start,
             count: 0,
+            extra_work: 0,
             contents: Contents { start, offsets },
         }
     }
@@ -135,6 +143,7 @@ impl<'a> EntryEncoder<'a> {
         encode(self.out, command, &mut self.contents);
         let fits = self.out.len() - bytes <= COMMAND_BYTES_MAX;
         if fits {
+            self.extra_work += command.extra_work();
             self.count += 1;
         } else {
             self.out.truncate(bytes);
@@ -146,6 +155,11 @@ impl<'a> EntryEncoder<'a> {
     /// Returns the number of bytes so far.
     pub fn len(&self) -> usize {
         self.out.len() - self.start
+    }
+
+    /// Returns the same with the [extra work](Command::extra_work) of the commands of clients.
+    pub fn weight(&self) -> usize {
+        self.len() + self.extra_work
     }
 
     /// Whether no command was added.
@@ -317,6 +331,8 @@ fn put_fields(out: &mut Vec<u8>, command: &Command, key: Option<&QueueKey>, cont
         Command::Tick | Command::Compare => {}
         Command::RaiseLevel { level } => put_u32(out, *level),
         Command::Operate(change) => put_postcard(out, change),
+        Command::Topic(change) => put_postcard(out, change),
+        Command::Publish(publish) => put_publish(out, publish, contents),
         Command::Job { queue, call } => put_queue_with(out, *queue, key, call),
         Command::ReplayJobs { queue, plan } => put_queue_with(out, *queue, key, plan),
         Command::ForgetJobs { before } => put_u64(out, before.as_millis()),
@@ -369,6 +385,14 @@ fn put_messages(out: &mut Vec<u8>, entries: &[EnqueueEntry], contents: &mut Cont
     }
 }
 
+fn put_publish(out: &mut Vec<u8>, publish: &Publish, contents: &mut Contents) {
+    put_postcard(out, publish);
+    for content in publish.contents() {
+        put_block(out, &content.bytes);
+        contents.note(out.len() - content.bytes.len());
+    }
+}
+
 fn put_timeouts(out: &mut Vec<u8>, entries: &[(Handle, u32)]) {
     put_length(out, entries.len());
     for (handle, seconds) in entries {
@@ -394,6 +418,7 @@ impl Command {
         match kind_of(self) {
             kind::OPERATE => OPERATOR_LEVEL,
             kind::ENQUEUE_JOBS..=kind::REPLAY_JOBS => JOBS_LEVEL,
+            kind::TOPIC | kind::PUBLISH => TOPICS_LEVEL,
             _ => 0,
         }
     }
@@ -436,6 +461,8 @@ pub fn kind_of(command: &Command) -> u8 {
         Command::Job { .. } => kind::JOB,
         Command::ForgetJobs { .. } => kind::FORGET_JOBS,
         Command::ReplayJobs { .. } => kind::REPLAY_JOBS,
+        Command::Topic(_) => kind::TOPIC,
+        Command::Publish(_) => kind::PUBLISH,
     }
 }
 
@@ -495,6 +522,8 @@ fn fields(
         kind::TICK => Command::Tick,
         kind::COMPARE => Command::Compare,
         kind::OPERATE => Command::Operate(postcard(decoder)?),
+        kind::TOPIC => Command::Topic(postcard(decoder)?),
+        kind::PUBLISH => publish(decoder, entry_bytes, contents)?,
         kind::JOB => {
             let (queue, call) = named.queue_with(decoder)?;
             Command::Job { queue, call }
@@ -539,6 +568,23 @@ fn enqueue(
         Ok(entry)
     })?;
     Ok(Command::Enqueue { queue, entries })
+}
+
+fn publish(
+    decoder: &mut Decoder<'_>,
+    entry_bytes: usize,
+    contents: &mut Contents,
+) -> Result<Command, DecodeError> {
+    let mut publish: Box<Publish> = postcard(decoder)?;
+    for content in publish
+        .messages
+        .iter_mut()
+        .flat_map(|message| &mut message.contents)
+    {
+        content.bytes = decoder.block()?.into();
+        contents.note(entry_bytes - decoder.rest().len() - content.bytes.len());
+    }
+    Ok(Command::Publish(publish))
 }
 
 /// Reads a command that names messages by their handles.

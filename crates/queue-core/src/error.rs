@@ -2,7 +2,7 @@
 
 use job_core::Refused;
 
-use crate::{AttributeName, Quota};
+use crate::{AttributeName, Quota, TopicError};
 
 /// Why a command, or one entry of it, was refused. Nothing has changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -77,6 +77,9 @@ pub enum QueueError {
     /// The job cannot be replayed as it stands.
     #[error("the job cannot be replayed: {0}")]
     NotReplayed(Refused),
+    /// A command about a topic was refused.
+    #[error(transparent)]
+    Topic(#[from] TopicError),
     /// Too many messages of the queue are in flight.
     #[error("too many messages are in flight")]
     OverLimit,
@@ -90,7 +93,7 @@ pub enum QueueError {
     #[error("there is no such account")]
     NoSuchTenant,
     /// The account still has queues.
-    #[error("the account still has queues")]
+    #[error("the account still has queues or topics")]
     TenantHasQueues,
     /// An access key has this id already.
     #[error("there is a key with this id")]

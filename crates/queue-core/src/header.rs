@@ -2,8 +2,8 @@
 
 use types::{LogIndex, QueueId, Sequence, Timestamp, WallTime};
 
-use crate::PayloadId;
 use crate::history::NO_HISTORY;
+use crate::{PayloadId, Via};
 
 /// What a message is to a receive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,6 +41,7 @@ pub(crate) struct Header {
     pub(crate) marks: u8,
     /// Whether a job names this message. Not part of the state: the jobs know it.
     pub(crate) is_job: bool,
+    pub(crate) via: Via,
 }
 
 // There is one for each message, received or not.
@@ -64,6 +65,7 @@ impl Header {
         delivery: Delivery::Available,
         marks: 0,
         is_job: false,
+        via: Via::DIRECT,
     };
 
     pub(crate) fn is_free(&self) -> bool {

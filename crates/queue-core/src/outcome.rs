@@ -4,7 +4,7 @@ use job_core::{EventKind, Job, RowId};
 use serde::{Deserialize, Serialize};
 use types::{LogIndex, MessageId, QueueId, QueueKey, Sequence, Slot, WallTime};
 
-use crate::{Handle, JobAnswer, QueueError};
+use crate::{Handle, JobAnswer, Published, QueueError, Via};
 
 /// The result of one command.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,6 +32,8 @@ pub enum Outcome {
     Entries(Vec<Result<(), QueueError>>),
     /// A call about a job.
     Job(Box<JobAnswer>),
+    /// A publish: one result for each message.
+    Published(Vec<Published>),
 }
 
 /// A message that was added, or the one that a repeated send repeats.
@@ -54,6 +56,14 @@ pub struct PayloadId {
     pub ordinal: u32,
 }
 
+impl PayloadId {
+    /// Returns the sequence number of the published message with this content. The content is written before the message has its place,
+    /// so it cannot hold a counter; this number grows in the same order. An entry has fewer than 2^20 contents.
+    pub const fn sequence(self) -> u64 {
+        self.index.0 << 20 | self.ordinal as u64
+    }
+}
+
 /// The content of a message that is there, and whose it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Payload {
@@ -65,6 +75,8 @@ pub struct Payload {
     pub id: PayloadId,
     /// The length of the content in bytes.
     pub content_bytes: u32,
+    /// The subscription that brought the message.
+    pub via: Via,
 }
 
 /// One message handed out.
@@ -86,6 +98,8 @@ pub struct Delivery {
     pub content_bytes: u32,
     /// The id that a move task gave the message; `None` if it still has the one in its content.
     pub message_id: Option<MessageId>,
+    /// The subscription that brought it.
+    pub via: Via,
     /// What a worker is told beside it; none in a plain receive.
     pub claim: Option<Box<Claim>>,
 }
@@ -110,6 +124,20 @@ pub enum Effect {
         slot: Slot,
         /// The length of its content in bytes.
         content_bytes: u32,
+    },
+    /// A published message has a content of this entry.
+    Stored {
+        /// Where the message lies.
+        slot: Slot,
+        /// The content.
+        ordinal: u32,
+    },
+    /// A new message has the content of another one.
+    Shared {
+        /// Where the new message lies.
+        slot: Slot,
+        /// Where the other one lies.
+        from: Slot,
     },
     /// A message moved to its queue's dead-letter queue.
     DeadLettered {

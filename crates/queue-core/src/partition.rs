@@ -15,6 +15,7 @@ use crate::queue::Queue;
 use crate::slab::Slab;
 use crate::task::MoveTask;
 use crate::timers::Timers;
+use crate::topic_table::TopicTable;
 use crate::usage::Accounts;
 use crate::{Applied, Command, Effect, Handle, Operations, Outcome, Payload, RunningHash, commands};
 
@@ -95,6 +96,7 @@ pub struct Partition {
     pub(crate) timers: Timers,
     /// Background jobs, each with its message.
     pub(crate) jobs: Ledger,
+    pub(crate) topics: TopicTable,
     /// Dead-letter queues, each with the queues that name it.
     pub(crate) redrives: BTreeSet<(QueueKey, QueueKey)>,
     /// Move tasks of each source in the order in which they started.
@@ -165,6 +167,7 @@ impl Partition {
         if is_tick {
             self.run_job_timers();
             self.forget_ids(budget.reclaim_slots);
+            self.forget_topic_ids(budget.reclaim_slots);
         } else {
             let left = &mut self.work_left;
             left.transitions = left.transitions.saturating_sub(settled + moves);
@@ -293,6 +296,7 @@ impl Partition {
             sequence: header.sequence,
             id: header.payload(),
             content_bytes: header.content_bytes,
+            via: header.via,
         })
     }
 
@@ -330,7 +334,8 @@ impl Partition {
 
     /// Returns from when on a tick frees deduplication ids.
     pub fn next_ids_over(&self) -> Option<Timestamp> {
-        self.accounts.next_ids_over()
+        let of_topics = self.topics.next_ids_over().map(|(at, _)| *at);
+        self.accounts.next_ids_over().into_iter().chain(of_topics).min()
     }
 
     fn forget_ids(&mut self, mut most: u32) {

@@ -215,7 +215,11 @@ impl Queue {
 
     /// Returns the seconds until a message becomes visible, once it is taken. In a FIFO queue that is never its own matter.
     pub fn delay_of(&self, entry: &EnqueueEntry) -> u32 {
-        let own = entry.delay_seconds.filter(|_| !self.is_fifo());
+        self.delay_for(entry.delay_seconds)
+    }
+
+    pub(crate) fn delay_for(&self, asked: Option<u32>) -> u32 {
+        let own = asked.filter(|_| !self.is_fifo());
         own.unwrap_or(self.attributes().delay_seconds)
     }
 

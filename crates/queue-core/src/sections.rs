@@ -13,13 +13,15 @@ use job_core::{Ended, Home, Ledger, Tables};
 use crate::codec::{
     DecodeError, Decoder, postcard, put_block, put_postcard, put_u32, put_u64, read_block, write_block,
 };
+use crate::topic_table::{TopicTable, TopicsSnapshot};
 use crate::vectors::{RestoreError, read_vec, write_all, write_vec};
 
 const END: u8 = 0;
 const JOBS: u8 = 1;
+const TOPICS: u8 = 2;
 
 /// Writes all sections.
-pub(crate) fn write(out: &mut dyn Write, jobs: &Tables) -> io::Result<()> {
+pub(crate) fn write(out: &mut dyn Write, jobs: &Tables, topics: &TopicsSnapshot) -> io::Result<()> {
     if !jobs.rows.is_empty() || jobs.last_number > 0 {
         let mut places = vec![JOBS];
         put_u64(&mut places, jobs.forgotten());
@@ -38,17 +40,25 @@ pub(crate) fn write(out: &mut dyn Write, jobs: &Tables) -> io::Result<()> {
             put_u32(out, ended.row);
         })?;
     }
+    if topics.root.is_used() {
+        write_block(out, &[TOPICS])?;
+        topics.write(out)?;
+    }
     write_block(out, &[END])
 }
 
 /// Reads all sections. `is_there` says which queues were neither purged nor deleted.
-pub(crate) fn read(input: &mut dyn Read, is_there: impl Fn(Home) -> bool) -> Result<Ledger, RestoreError> {
-    let mut jobs = Tables::default();
+pub(crate) fn read(
+    input: &mut dyn Read,
+    is_there: impl Fn(Home) -> bool,
+) -> Result<(Ledger, TopicTable), RestoreError> {
+    let (mut jobs, mut topics) = (Tables::default(), TopicTable::default());
     loop {
         let block = read_block(input)?;
         let mut decoder = Decoder::new(&block);
         match decoder.u8()? {
             END => break,
+            TOPICS => topics = TopicTable::read(input)?,
             JOBS => {
                 jobs.ended_before = decoder.u64()?;
                 jobs.swept = decoder.u32()?;
@@ -70,5 +80,6 @@ pub(crate) fn read(input: &mut dyn Read, is_there: impl Fn(Home) -> bool) -> Res
             kind => return Err(DecodeError::UnknownKind { kind, version: 1 }.into()),
         }
     }
-    Ledger::restore(jobs, is_there).map_err(|_| DecodeError::Invalid("ledger of jobs").into())
+    let jobs = Ledger::restore(jobs, is_there).map_err(|_| DecodeError::Invalid("ledger of jobs"))?;
+    Ok((jobs, topics))
 }

@@ -10,16 +10,16 @@ use std::sync::Arc;
 
 use job_core::Ledger;
 use serde::{Deserialize, Serialize};
-use types::{
-    LeaseToken, LogIndex, MessageId, QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime, limits,
-};
+use types::{LeaseToken, LogIndex, QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime, limits};
 
 use crate::agreement::check_level;
 use crate::attempts::{Attempt, Attempts};
 use crate::attributes::QueueAttributes;
-use crate::codec::{DecodeError, Decoder, put_block, put_length, put_u32, put_u64, read_block, write_block};
-use crate::codec::{handle, put_handle, repeat};
-use crate::deduplication::{Accepted, Memory};
+use crate::codec::{
+    DecodeError, Decoder, put_block, put_length, put_u32, put_u64, read_block, repeat, write_block,
+};
+use crate::deduplication::{Accepted, Memory, accepted, put_accepted};
+use crate::entry::{handle, put_handle};
 use crate::group::{Group, Groups};
 use crate::header::{Delivery, Header, NO_GROUP};
 use crate::history::{self, Histories, History};
@@ -27,7 +27,8 @@ use crate::partition::Origin;
 use crate::queue::{Queue, Record, Settings};
 use crate::slab::Slab;
 use crate::task::{MoveTask, Moving, TaskStatus};
-use crate::usage::Accounts;
+use crate::topic_table::{TopicTable, TopicsSnapshot};
+use crate::usage::{Accounts, Held};
 use crate::vectors::{RestoreError, read_vec, write_all, write_vec};
 use crate::{JOBS_LEVEL, OPERATOR_LEVEL, Operations, Partition, PayloadId, RunningHash};
 use crate::{sections, stored_header};
@@ -57,6 +58,7 @@ pub struct PartitionSnapshot {
     free_groups: CowVec<u32>,
     pub(crate) queues: Vec<(Record, CowDeque<Accepted>, CowDeque<Attempt>)>,
     jobs: job_core::Tables,
+    topics: TopicsSnapshot,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -150,6 +152,7 @@ impl Partition {
                 })
                 .collect(),
             jobs: self.jobs.tables(),
+            topics: self.topics.snapshot(),
         }
     }
 
@@ -184,9 +187,9 @@ impl Partition {
         let in_flight_max = root.in_flight_max.unwrap_or(limits::IN_FLIGHT_MAX);
         let mut queues = read_queues(input, in_flight_max, &paused)?;
         let accounts = Accounts::restore(&operations.tenants, level, queues.values_mut());
-        let jobs = match &magic {
-            MAGIC => read_jobs(input, &queues)?,
-            _ => Ledger::default(),
+        let (jobs, topics) = match &magic {
+            MAGIC => read_sections(input, &queues)?,
+            _ => Default::default(),
         };
         let partition = Self {
             clock: root.clock,
@@ -196,11 +199,8 @@ impl Partition {
             names: names_of(&queues),
             queues,
             jobs,
-            deleted_names: root
-                .deleted_names
-                .iter()
-                .map(|(at, key)| (key.clone(), *at))
-                .collect(),
+            topics,
+            deleted_names: by_name(&root.deleted_names),
             deleted_order: in_order(root.deleted_names).into(),
             origins: root
                 .origins
@@ -283,6 +283,10 @@ impl Partition {
         }
         self.relist_groups();
         self.mark_jobs()?;
+        for (tenant, bytes, ids) in self.topics.sizes() {
+            self.accounts
+                .recount_topic(tenant, None, Some(Held::of_topic(bytes, ids)));
+        }
         Ok(self)
     }
 
@@ -340,7 +344,10 @@ fn names_of(queues: &BTreeMap<QueueId, Queue>) -> BTreeMap<QueueKey, QueueId> {
     named.collect()
 }
 
-fn read_jobs(input: &mut dyn Read, queues: &BTreeMap<QueueId, Queue>) -> Result<Ledger, RestoreError> {
+fn read_sections(
+    input: &mut dyn Read,
+    queues: &BTreeMap<QueueId, Queue>,
+) -> Result<(Ledger, TopicTable), RestoreError> {
     sections::read(input, |home| {
         let queue = queues.get(&home.queue);
         queue.is_some_and(|queue| queue.record.generation == home.generation)
@@ -389,6 +396,11 @@ impl PartitionSnapshot {
         (!header.is_free()).then(|| (header.payload(), header.content_bytes))
     }
 
+    /// Whether several messages may have the same content.
+    pub const fn may_share_contents(&self) -> bool {
+        self.topics.root.is_used()
+    }
+
     /// Writes the snapshot.
     pub fn write(&self, out: &mut dyn Write) -> io::Result<()> {
         let has_operators = self.level >= OPERATOR_LEVEL;
@@ -421,7 +433,7 @@ impl PartitionSnapshot {
             write_all(out, attempts.len(), attempts.iter(), put_attempt)?;
         }
         match self.level {
-            JOBS_LEVEL.. => sections::write(out, &self.jobs),
+            JOBS_LEVEL.. => sections::write(out, &self.jobs, &self.topics),
             _ => Ok(()),
         }
     }
@@ -488,6 +500,10 @@ impl Write for HashWriter {
     }
 }
 
+fn by_name(names: &[(Timestamp, QueueKey)]) -> BTreeMap<QueueKey, Timestamp> {
+    names.iter().map(|(at, key)| (key.clone(), *at)).collect()
+}
+
 fn in_order(mut names: Vec<(Timestamp, QueueKey)>) -> Vec<(Timestamp, QueueKey)> {
     names.sort();
     names
@@ -516,22 +532,6 @@ fn group(decoder: &mut Decoder<'_>) -> Result<Group, DecodeError> {
         ticket: decoder.u64()?.cast_signed(),
         messages: decoder.u32()?,
         name: decoder.text()?.into(),
-    })
-}
-
-fn put_accepted(out: &mut Vec<u8>, accepted: &Accepted) {
-    out.extend_from_slice(&accepted.key);
-    put_u64(out, accepted.at.as_millis());
-    out.extend_from_slice(accepted.message_id.as_bytes());
-    put_u64(out, accepted.sequence.0);
-}
-
-fn accepted(decoder: &mut Decoder<'_>) -> Result<Accepted, DecodeError> {
-    Ok(Accepted {
-        key: decoder.array()?,
-        at: Timestamp::from_millis(decoder.u64()?),
-        message_id: MessageId::from_bytes(decoder.array()?),
-        sequence: Sequence(decoder.u64()?),
     })
 }
 

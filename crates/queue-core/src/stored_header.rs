@@ -2,13 +2,16 @@
 
 use types::{LeaseToken, LogIndex, MessageId, QueueId, Sequence, Timestamp, WallTime};
 
+use crate::Via;
 use crate::codec::{DecodeError, Decoder, put_u32, put_u64};
 use crate::header::{Delivery, Header};
-use crate::history::{Histories, History, NO_HISTORY};
+use crate::history::{Histories, History};
 
 const FRESH: u8 = 0;
 const HAS_HISTORY: u8 = 1;
 const HAS_MESSAGE_ID: u8 = 2;
+/// Added to the delivery state of a message that came through a subscription.
+const HAS_VIA: u8 = 0x80;
 
 /// Writes a message. A history that says nothing is not written, so messages of equal meaning have equal bytes.
 pub(crate) fn put(out: &mut Vec<u8>, header: &Header, history: &History) {
@@ -23,7 +26,12 @@ pub(crate) fn put(out: &mut Vec<u8>, header: &Header, history: &History) {
     put_u64(out, header.sent.as_millis());
     put_u64(out, header.age_from.as_millis());
     put_u32(out, header.group);
-    out.push(header.delivery.code());
+    if header.via == Via::DIRECT {
+        out.push(header.delivery.code());
+    } else {
+        out.push(header.delivery.code() | HAS_VIA);
+        put_u32(out, header.via.0);
+    }
     put_history(out, &said(*history, header.delivery));
 }
 
@@ -72,10 +80,7 @@ pub(crate) fn read(decoder: &mut Decoder<'_>, histories: &mut Histories) -> Resu
         sent: WallTime::from_millis(decoder.u64()?),
         age_from: Timestamp::from_millis(decoder.u64()?),
         group: decoder.u32()?,
-        history: NO_HISTORY,
-        delivery: delivery(decoder)?,
-        marks: 0,
-        is_job: false,
+        ..delivery(decoder)?
     };
     let history = history(decoder)?;
     Ok(add(histories, header, history))
@@ -133,16 +138,23 @@ pub(crate) fn read_1(decoder: &mut Decoder<'_>, histories: &mut Histories) -> Re
         sent,
         age_from,
         group: decoder.u32()?,
-        history: NO_HISTORY,
-        delivery: delivery(decoder)?,
-        marks: 0,
-        is_job: false,
+        ..delivery(decoder)?
     };
     Ok(add(histories, header, history))
 }
 
-fn delivery(decoder: &mut Decoder<'_>) -> Result<Delivery, DecodeError> {
-    Delivery::from_code(decoder.u8()?).ok_or(DecodeError::Invalid("delivery state"))
+/// Reads the last fields of a header.
+fn delivery(decoder: &mut Decoder<'_>) -> Result<Header, DecodeError> {
+    let code = decoder.u8()?;
+    Ok(Header {
+        delivery: Delivery::from_code(code & !HAS_VIA).ok_or(DecodeError::Invalid("delivery state"))?,
+        via: if code & HAS_VIA == 0 {
+            Via::DIRECT
+        } else {
+            Via(decoder.u32()?)
+        },
+        ..Header::FREE
+    })
 }
 
 /// A hidden message has a history, whatever it says: its timer stands there.

@@ -50,6 +50,13 @@ impl Held {
         Self { ids, ..held }
     }
 
+    /// Returns what a topic takes with its ids.
+    pub(crate) fn of_topic(bytes: u64, ids: u64) -> Self {
+        let mut held = Self::of_ids(ids);
+        held += Self::of_memory(bytes);
+        held
+    }
+
     /// Returns what a message of a queue takes, with a content of this length.
     pub(crate) fn of_message(queue: &Queue, has_group: bool, content_bytes: u64) -> Self {
         let memory = match (has_group, queue.is_fifo()) {
@@ -83,7 +90,7 @@ impl SubAssign for Held {
 }
 
 /// A queue with nothing in it, and with all the ended move tasks that are kept.
-const QUEUE_BYTES: u64 = 4_096;
+pub(crate) const QUEUE_BYTES: u64 = 4_096;
 /// What a FIFO queue takes besides, from its first message on: its memory grows by 64 ids at a time.
 const FIFO_BYTES: u64 = 4_096;
 /// A message without a group: 100 bytes while it waits, 200 in flight.
@@ -111,6 +118,7 @@ struct Account {
     /// What its jobs take of `held`.
     job_bytes: u64,
     open_jobs: u64,
+    topics: u64,
 }
 
 /// The accounts that have a queue or a quota.
@@ -123,6 +131,7 @@ pub(crate) struct Accounts {
     ids_over: BTreeSet<(Timestamp, QueueId)>,
     /// Whether a tick forgets receives that cannot be repeated any more.
     forgets_attempts: bool,
+    open_jobs: u64,
 }
 
 impl Accounts {
@@ -165,14 +174,34 @@ impl Accounts {
 
     /// Returns how much more an account may use; `None` if there is no limit.
     pub(crate) fn room(&self, tenant: TenantId, quota: Quota) -> Option<u64> {
-        let Account { usage, quotas, .. } = self.by_tenant.get(&tenant)?;
+        let Account {
+            usage,
+            quotas,
+            topics,
+            ..
+        } = self.by_tenant.get(&tenant)?;
         let (max, used) = match quota {
-            Quota::Queues => (quotas.queues_max, usage.queues),
+            Quota::Queues => (quotas.queues_max, usage.queues + topics),
             Quota::Messages => (quotas.messages_max, usage.messages),
             Quota::Bytes => (quotas.bytes_max, usage.bytes),
             Quota::InFlight => (quotas.in_flight_max, usage.in_flight),
         };
         max.map(|max| max.saturating_sub(used))
+    }
+
+    pub(crate) fn topics(&self, tenant: TenantId) -> u64 {
+        self.by_tenant.get(&tenant).map_or(0, |account| account.topics)
+    }
+
+    /// Counts something of a topic again. `None` stands for a topic that does not exist.
+    pub(crate) fn recount_topic(&mut self, tenant: TenantId, before: Option<Held>, now: Option<Held>) {
+        let account = self.by_tenant.entry(tenant).or_default();
+        account.topics = account.topics + u64::from(now.is_some()) - u64::from(before.is_some());
+        for held in [&mut account.held, &mut self.held] {
+            *held += now.unwrap_or_default();
+            *held -= before.unwrap_or_default();
+        }
+        self.forget_if_idle(tenant);
     }
 
     /// Counts a queue whose messages are added after.
@@ -311,7 +340,9 @@ impl Accounts {
     }
 
     fn forget_if_idle(&mut self, tenant: TenantId) {
-        let idle = |account: &Account| account.usage.queues == 0 && account.quotas == Quotas::default();
+        let idle = |account: &Account| {
+            account.usage.queues + account.topics == 0 && account.quotas == Quotas::default()
+        };
         if self.by_tenant.get(&tenant).is_some_and(idle) {
             self.by_tenant.remove(&tenant);
         }
@@ -319,7 +350,11 @@ impl Accounts {
 
     /// Panics if an account is not what its queues make it, or a queue not what it has. `messages` says what the messages of
     /// each queue take.
-    pub(crate) fn check_invariants<'a>(&self, queues: impl Iterator<Item = (&'a Queue, Held)>) {
+    pub(crate) fn check_invariants<'a>(
+        &self,
+        queues: impl Iterator<Item = (&'a Queue, Held)>,
+        topics: impl Iterator<Item = (TenantId, u64, u64)>,
+    ) {
         let (mut counted, mut together): (BTreeMap<TenantId, (Usage, Held)>, Held) = Default::default();
         let mut with_ids = 0;
         for (queue, messages) in queues {
@@ -345,10 +380,14 @@ impl Accounts {
             *all += held;
             together += held;
         }
+        for (tenant, bytes, ids) in topics {
+            counted.entry(tenant).or_default().1 += Held::of_topic(bytes, ids);
+            together += Held::of_topic(bytes, ids);
+        }
         let used = self
             .by_tenant
             .iter()
-            .filter(|(_, account)| account.usage.queues > 0);
+            .filter(|(_, account)| account.usage.queues + account.topics > 0);
         let used: BTreeMap<_, _> = used
             .map(|(tenant, account)| (*tenant, (account.usage, account.held)))
             .collect();
@@ -437,6 +476,11 @@ impl Partition {
             .map_or(0, |account| account.open_jobs)
     }
 
+    /// Returns the same of all accounts.
+    pub const fn open_jobs_of_all(&self) -> u64 {
+        self.accounts.open_jobs
+    }
+
     /// Returns what the jobs of a queue take.
     pub(crate) fn job_bytes(&self, id: QueueId) -> u64 {
         let home = self.home(id);
@@ -460,7 +504,9 @@ impl Partition {
             .replace(queue, Held::of_memory(before), Held::of_memory(now));
         let account = self.accounts.of(queue.key().tenant);
         account.job_bytes = account.job_bytes + now - before;
-        account.open_jobs = account.open_jobs + open - std::mem::replace(&mut queue.open_jobs, open);
+        let open_before = std::mem::replace(&mut queue.open_jobs, open);
+        account.open_jobs = account.open_jobs + open - open_before;
+        self.accounts.open_jobs = self.accounts.open_jobs + open - open_before;
     }
 
     /// Refuses what would make an account hold more bytes than it may.
@@ -477,11 +523,17 @@ impl Partition {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::topic::{SUBSCRIPTION_BYTES, TEXT_COPIES, TOPIC_BYTES};
 
     #[test]
     fn operators_read_what_counts() {
         let page = include_str!("../../../docs/operations/tenants.md");
         for row in [
+            format!(
+                "| a topic | {} KiB, {} KiB for each subscription, and {TEXT_COPIES} times",
+                TOPIC_BYTES >> 10,
+                SUBSCRIPTION_BYTES >> 10
+            ),
             format!(
                 "| a queue | {} KiB, a FIFO queue {} KiB |",
                 QUEUE_BYTES >> 10,

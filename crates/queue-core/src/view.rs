@@ -11,7 +11,7 @@ use crate::attributes::QueueAttributes;
 use crate::header::{Delivery, NO_GROUP};
 use crate::history;
 use crate::queue::{Counters, Record, Settings, Totals};
-use crate::{MoveTask, Partition, PartitionSnapshot, PayloadId};
+use crate::{MoveTask, Partition, PartitionSnapshot, PayloadId, Via};
 
 /// A queue at one instant.
 #[derive(Debug, Clone)]
@@ -118,6 +118,8 @@ pub struct MessageView {
     pub content_bytes: u32,
     /// The id that a move task gave it; `None` if it still has the one in its content.
     pub message_id: Option<MessageId>,
+    /// The subscription that brought it.
+    pub via: Via,
 }
 
 impl From<Delivery> for MessageState {
@@ -170,6 +172,12 @@ impl PartitionSnapshot {
         records
             .find(|record| record.settings.key == *key)
             .map(|record| record.id)
+    }
+
+    /// Returns the tenant and name of a queue.
+    pub fn queue_key(&self, id: QueueId) -> Option<QueueKey> {
+        let found = self.queues.iter().find(|(record, ..)| record.id == id);
+        found.map(|(record, ..)| record.settings.key.clone())
     }
 
     /// Returns a page of the messages of a queue, in order; only those in one state if one is named. Goes through all messages of
@@ -247,6 +255,7 @@ impl PartitionSnapshot {
             payload: header.payload(),
             content_bytes: header.content_bytes,
             message_id: history.message_id,
+            via: header.via,
         })
     }
 }

@@ -1,6 +1,7 @@
 //! The control plane: health, metrics, and with `--dev` a clock to turn. It has a runtime of its own.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use admin_api::{AdminApi, answer, authorization, json};
@@ -10,9 +11,10 @@ use axum::middleware::from_fn;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get, post};
 use axum::{Extension, Router};
+use broker::KnownTopic;
 use queue_core::QueueView;
 use serde::Deserialize;
-use telemetry::{Metrics, QueueSample};
+use telemetry::{Metrics, QueueSample, TopicSample};
 use tokio::sync::Mutex;
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
@@ -92,7 +94,7 @@ async fn drain(State(plane): State<ControlPlane>, method: Method, headers: Heade
 
 #[derive(Debug, Deserialize)]
 struct Wanted {
-    /// How many queues have series of their own.
+    /// How many queues, and how many topics, have series of their own.
     #[serde(default = "queues_max")]
     queues: usize,
 }
@@ -123,6 +125,21 @@ async fn queue_samples(plane: &ControlPlane) -> Vec<QueueSample> {
         jobs: queue.jobs().collect(),
     };
     queues.iter().map(sample).collect()
+}
+
+fn topic_sample(topic: &KnownTopic) -> TopicSample {
+    let counts = &topic.counts;
+    TopicSample {
+        tenant: topic.key.tenant.to_string(),
+        topic: topic.key.name.to_string(),
+        published: counts.published.load(Relaxed),
+        deliveries: [
+            ("delivered", counts.delivered.load(Relaxed)),
+            ("filtered", counts.filtered.load(Relaxed)),
+            ("dead_lettered", counts.dead_lettered.load(Relaxed)),
+            ("dropped", counts.dropped.load(Relaxed)),
+        ],
+    }
 }
 
 /// Makes a page of what is known of queues.
@@ -167,8 +184,11 @@ async fn metrics(
             .inbox_commands
             .set(i64::try_from(waiting).unwrap_or(i64::MAX));
         plane.health.deployment.measure(&plane.metrics);
+        let broker = plane.health.broker.clone();
         let queues = queue_page(&plane, move |samples| {
+            let topics = Vec::from_iter(broker.topics().all().iter().map(|topic| topic_sample(topic)));
             telemetry::render_queues(samples, wanted.queues)
+                + &telemetry::render_topics(&topics, wanted.queues)
         });
         let queues = queues.await;
         plane.metrics.render() + &queues

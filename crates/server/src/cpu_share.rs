@@ -15,9 +15,9 @@ use std::task::ready;
 use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
-use sqs_api::TurnsHeld;
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
+use turns::TurnsHeld;
 use types::TenantId;
 
 /// How long a payer runs before the others get a turn.
@@ -175,8 +175,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 mod tests {
     use std::pin::pin;
 
-    use sqs_api::Turns;
     use tokio::task::JoinSet;
+    use turns::Turns;
 
     use super::*;
 

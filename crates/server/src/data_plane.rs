@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use sns_api::SnsApi;
 use sqs_api::{Answer, Api, Request};
 use telemetry::{ActionLabel, LastAccount, Metrics, OK, RefusalReason, RequestKind, TracedRequest, Traces};
 use tokio::net::{TcpListener, TcpStream};
@@ -36,6 +37,8 @@ const LAST_LOOKS: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct DataPlane {
     pub(crate) api: Api,
+    /// Takes every request, and passes on to `api` what is not for SNS.
+    pub(crate) sns: SnsApi,
     pub(crate) health: Health,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) labels: Labels,
@@ -220,8 +223,11 @@ impl DataPlane {
 fn kind(answer: &Answer) -> RequestKind {
     match (answer.code, answer.action) {
         (OK, "SendMessage" | "SendMessageBatch" | "SubmitJob" | "SubmitJobs") => RequestKind::Send,
-        (OK, "ReceiveMessage" | "ClaimJobs") if answer.take.is_none() => RequestKind::EmptyReceive,
-        (OK, "ReceiveMessage" | "ClaimJobs") => RequestKind::Receive,
+        (OK, "sns:Publish" | "sns:PublishBatch" | "PublishMessage" | "PublishText") => RequestKind::Send,
+        (OK, "ReceiveMessage" | "ClaimJobs" | "ConsumeMessages" | "ConsumeOne") if answer.take.is_none() => {
+            RequestKind::EmptyReceive
+        }
+        (OK, "ReceiveMessage" | "ClaimJobs" | "ConsumeMessages" | "ConsumeOne") => RequestKind::Receive,
         (OK, _) => RequestKind::Other,
         (sqs_api::THROTTLED, _) => RequestKind::Throttled,
         // A tool that looks which port this is.

@@ -1,16 +1,19 @@
-//! The queues of the configuration file: made at the start if they are missing, and never changed.
+//! The queues of the configuration file: made at the start if they are missing, and never changed. Its topics follow them.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use config::QueueOptions;
-use queue_core::{AttributeChange, RedrivePolicy};
+use broker::{Broker, BrokerError};
+use config::{DeclaredTopic, Options, QueueOptions};
+use queue_core::{AttributeChange, QueueError, RedrivePolicy};
 use sqs_api::{Api, Declaration, DeclaredQueue};
 use tokio::time::{MissedTickBehavior, interval};
 use tracing::{error, info, warn};
 use types::QueueKey;
+
+use crate::declared_topics;
 
 /// How long lies between two tries at what could not be done.
 const TRY_AGAIN: Duration = Duration::from_secs(1);
@@ -20,8 +23,9 @@ const TRY_AGAIN: Duration = Duration::from_secs(1);
 pub(crate) struct AreTried(Arc<AtomicBool>);
 
 impl AreTried {
-    pub(crate) fn new(queues: &[QueueOptions]) -> Self {
-        Self(Arc::new(AtomicBool::new(queues.is_empty())))
+    pub(crate) fn new(queues: &[QueueOptions], topics: &[DeclaredTopic]) -> Self {
+        let has_none = queues.is_empty() && topics.is_empty();
+        Self(Arc::new(AtomicBool::new(has_none)))
     }
 
     pub(crate) fn get(&self) -> bool {
@@ -31,26 +35,61 @@ impl AreTried {
 
 /// Makes those that are missing. It returns when all are there, or when one has to wait, for a leader perhaps: what is left is
 /// done beside everything else, so that no server waits for another one to be ready.
-pub(crate) async fn make(api: &Api, queues: &[QueueOptions], are_tried: &AreTried) {
-    let mut left: VecDeque<_> = queues.iter().map(declared).collect();
-    if let Some(reason) = make_some(api, &mut left).await {
+pub(crate) async fn make(api: &Api, broker: &Broker, options: &Options, are_tried: &AreTried) {
+    let mut left = Left {
+        api: api.clone(),
+        broker: broker.clone(),
+        queues: options.queues.iter().map(declared).collect(),
+        topics: options.declared_topics.clone().into(),
+    };
+    if let Some(reason) = left.make().await {
         warn!(
             reason,
-            left = left.len(),
-            "cannot create the queues of the configuration file yet"
+            left = left.queues.len() + left.topics.len(),
+            "cannot create the queues and topics of the configuration file yet"
         );
-        tokio::spawn(make_later(api.clone(), left));
+        tokio::spawn(make_later(left));
     }
     are_tried.0.store(true, Ordering::Release);
 }
 
-async fn make_later(api: Api, mut left: VecDeque<DeclaredQueue>) {
+/// What has not been created yet.
+struct Left {
+    api: Api,
+    broker: Broker,
+    queues: VecDeque<DeclaredQueue>,
+    topics: VecDeque<DeclaredTopic>,
+}
+
+impl Left {
+    /// Creates what it can, and returns why the rest has to wait. Topics come last: they would drop messages for a missing queue.
+    async fn make(&mut self) -> Option<String> {
+        if let Some(reason) = make_some(&self.api, &mut self.queues).await {
+            return Some(reason);
+        }
+        while let Some(topic) = self.topics.pop_front() {
+            match declared_topics::declare(&self.api, &self.broker, &topic).await {
+                Ok(()) => {}
+                Err(BrokerError::Queue(reason)) if reason != QueueError::LevelTooLow => {
+                    error!(topic = %topic.key, %reason, "cannot create a topic of the configuration file");
+                }
+                Err(reason) => {
+                    self.topics.push_back(topic);
+                    return Some(reason.to_string());
+                }
+            }
+        }
+        None
+    }
+}
+
+async fn make_later(mut left: Left) {
     let mut try_again = interval(TRY_AGAIN);
     try_again.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         try_again.tick().await;
-        if make_some(&api, &mut left).await.is_none() {
-            info!("all queues of the configuration file exist");
+        if left.make().await.is_none() {
+            info!("all queues and topics of the configuration file exist");
             return;
         }
     }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use admin_api::AdminAnswer;
 use broker::Broker;
 use serde::Serialize;
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, watch};
 use tracing::{error, info, warn};
 
 use crate::deployment::Deployment;
@@ -26,6 +26,7 @@ struct State {
     refuses: AtomicBool,
     in_flight: AtomicU64,
     done: OnceCell<()>,
+    stops_webhooks: watch::Sender<bool>,
 }
 
 #[derive(Serialize)]
@@ -80,7 +81,19 @@ impl Drain {
         })
     }
 
+    /// Returns what tells the sender of webhooks to stop.
+    pub(crate) fn webhooks_stop(&self) -> watch::Receiver<bool> {
+        self.0.stops_webhooks.subscribe()
+    }
+
+    /// Stops the sender of webhooks, and waits until it has stored the results of its last requests.
+    pub(crate) async fn stop_webhooks(&self) {
+        self.0.stops_webhooks.send_replace(true);
+        self.0.stops_webhooks.closed().await;
+    }
+
     async fn close(&self, broker: &Broker, deployment: &Deployment) {
+        self.stop_webhooks().await;
         deployment.stop_leading().await;
         self.0.refuses.store(true, Ordering::SeqCst);
         if let Err(error) = broker.end_polls().await {

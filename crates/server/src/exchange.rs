@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 
 use admin_api::{AdminAnswer, JSON};
 use http::StatusCode;
-use sqs_api::{Answer, Refusal, Request, refusal};
+use sns_api::refusal;
+use sqs_api::{Answer, Refusal, Request, Sequel};
 use telemetry::LastAccount;
 use tokio::net::TcpStream;
 use tokio::task::yield_now;
@@ -22,6 +23,7 @@ use crate::connection::{Connection, Order};
 use crate::cpu_share::Payer;
 use crate::data_plane::DataPlane;
 use crate::drain;
+use crate::event_stream;
 use crate::http1::{
     Asked, Came, Chunked, ChunkedError, Encoded, Framing, Head, HeadError, Next, Socket, Stream, bare,
     encode, head,
@@ -159,8 +161,8 @@ impl DataPlane {
                 }
                 in_flight = self.health.drain.accept();
                 match in_flight {
-                    None => refusal(&request, Refusal::Stopping),
-                    Some(_) if self.is_other_page(&request) => refusal(&request, Refusal::CrossOrigin),
+                    None => refusal(&request, &body, Refusal::Stopping),
+                    Some(_) if self.is_other_page(&request) => refusal(&request, &body, Refusal::CrossOrigin),
                     Some(_) => match self.answer(socket, &request, &body).await {
                         Some(answer) => {
                             self.trace(&request, &body, &answer, started);
@@ -265,7 +267,7 @@ impl DataPlane {
             // Otherwise those for whom there is no room would take all the time by trying again.
             self.refused.wait_for_room(request.client).await;
         }
-        let answer = refusal(request, reason);
+        let answer = refusal(request, &[], reason);
         self.note(socket, &answer, started, last);
         self.deliver(socket, asked, answer, false, next).await
     }
@@ -280,7 +282,7 @@ impl DataPlane {
     ) -> io::Result<Next> {
         self.refused.wait(None).await;
         let started = Instant::now();
-        let answer = self.api.call(request, &[]).await;
+        let answer = self.sns.call(request, &[]).await;
         self.note(socket, &answer, started, last);
         let next = socket.cut_off(true);
         self.deliver(socket, asked, answer, false, next).await
@@ -313,7 +315,7 @@ impl DataPlane {
                 // Boxed, as connections that wait need no memory for it.
                 Box::pin(self.refused.wait(None)).await;
             }
-            self.api.call(request, body).await
+            self.sns.call(request, body).await
         });
         poll_fn(|context| match call.as_mut().poll(context) {
             Poll::Ready(answer) => Poll::Ready(Some(answer)),
@@ -343,6 +345,9 @@ impl DataPlane {
         has_waited: bool,
         next: Next,
     ) -> io::Result<Next> {
+        if let Some(Sequel::Stream(events)) = answer.sequel.as_deref() {
+            return Box::pin(event_stream::write(&self.api, socket, asked, &answer, events)).await;
+        }
         if has_waited && answer.take.is_some() && Box::pin(has_gone(socket)).await {
             return Ok(Next::Close);
         }
@@ -356,6 +361,11 @@ impl DataPlane {
         if let Some(take) = answer.take {
             socket.be_read(answer.body.len(), next).await?;
             take.delivered();
+        }
+        if let Some(sequel) = answer.sequel
+            && let Sequel::Settle(consumed) = *sequel
+        {
+            Box::pin(consumed.delivered(self.api.broker())).await;
         }
         socket.end_request();
         Ok(next)

@@ -5,7 +5,7 @@ use std::os::fd::AsRawFd;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tracing::{debug, warn};
 
-/// Most files that are kept back from clients, for the journal, other nodes and operators.
+/// Most files that are kept back from clients, for the journal, other nodes, operators and webhooks.
 const KEPT_BACK_MAX: u64 = 1_024;
 
 /// The limit of the process on open files.
@@ -51,6 +51,11 @@ impl OpenFiles {
     /// free, so its number tells how many are open at least, whatever for.
     pub(crate) fn has_room_for(self, connection: &impl AsRawFd) -> bool {
         u64::try_from(connection.as_raw_fd()).is_ok_and(|number| number < self.for_clients())
+    }
+
+    /// Returns how many requests to webhooks may be in flight, out of the files that are kept back.
+    pub(crate) fn for_webhooks(self) -> u16 {
+        u16::try_from(self.kept_back() / 4).map_or(1, |files| files.max(1))
     }
 
     /// Returns how many connections operators may have out of those that are kept back.

@@ -10,7 +10,7 @@ use ::cluster::Cluster;
 use admin_api::{AdminApi, Directory, Gate, SecretBox};
 use auth::{Mode, Verifier};
 use broker::{Broker, BudgetLimits, Clock, HeldLimits, InboxLimits, JournalOpener, OsRandom};
-use config::{Options, QueueOptions};
+use config::Options;
 use journal::{Disk, Fsync, Journal, JournalError, LocalJournal, LocalOptions, Lock, TornTail};
 use socket2::SockRef;
 use sqs_api::{Api, ApiOptions};
@@ -43,6 +43,7 @@ use crate::redis;
 use crate::refused::Refused;
 use crate::service::{self, State};
 use crate::tls::Tls;
+use crate::webhook_sender;
 
 /// Longest that accepted work may take to be answered once the server stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(25);
@@ -121,9 +122,9 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
         leadership: Leadership::followed(link_runtime, &broker),
         drain: Drain::default(),
         gate: Gate::new(options.admin.token.clone(), options.auth.dev),
-        queues: AreTried::new(&options.queues),
+        queues: AreTried::new(&options.queues, &options.declared_topics),
     };
-    let api = api(options, &broker, verifier);
+    let api = api(options, &broker, verifier.clone());
     let host = sqs.local_addr()?.to_string();
     let control_plane = control_plane(options, &api, directory, host, health.clone(), metrics.clone());
     let control_runtime = control_runtime(control, control_plane, tls.clone(), open_files)?;
@@ -133,7 +134,8 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
         traces: traces.clone(),
         ..data_plane(options, api, health, metrics, actions, open_files, tls)
     });
-    let served = data_runtime.block_on(run(plane, &options.queues, sqs, is_open));
+    control_runtime.spawn(webhook_sender::task(options, &plane, verifier, open_files));
+    let served = data_runtime.block_on(run(plane, options, sqs, is_open));
     traces.inspect(|traces| traces.end());
     stop(&broker, commit_thread, &deployment, link_runtime)?;
     node_runtime.into_iter().for_each(Runtime::shutdown_background);
@@ -320,7 +322,7 @@ fn fit_to_disk(journal: &mut LocalOptions, reserve_bytes: Option<u64>, disk: &dy
 /// Serves until a signal, then ends polls, answers what was accepted, and closes.
 async fn run(
     plane: Arc<DataPlane>,
-    queues: &[QueueOptions],
+    options: &Options,
     listener: TcpListener,
     is_open: oneshot::Receiver<Result<(), JournalError>>,
 ) -> Result<(), ServeError> {
@@ -337,7 +339,7 @@ async fn run(
         _ = terminate.recv() => return Ok(()),
         _ = interrupt.recv() => return Ok(()),
     }
-    declared_queues::make(&plane.api, queues, &plane.health.queues).await;
+    declared_queues::make(&plane.api, &broker, options, &plane.health.queues).await;
     info!("ready");
     service::notify(State::Ready);
     tokio::select! {
@@ -346,6 +348,7 @@ async fn run(
         () = broker.ended() => return Err(ServeError::CommitThread),
     }
     service::notify(State::Stopping);
+    plane.health.drain.stop_webhooks().await;
     plane.health.deployment.stop_leading().await;
     if let Err(error) = broker.end_polls().await {
         warn!(%error, "cannot end long polls");
@@ -448,6 +451,10 @@ fn api(options: &Options, broker: &Broker, verifier: Arc<Verifier>) -> Api {
         requests_per_tenant_max: options.server.requests_per_tenant_max,
         requests_max: options.server.requests_max,
         is_dev: options.auth.dev,
+        topics: topics::TopicOptions {
+            signs_all: options.delivery.signs_all,
+            vault: Arc::new(SecretBox::new(options.auth.seal_key.as_ref())),
+        },
     };
     Api::new(broker.clone(), verifier, api_options)
 }
@@ -471,6 +478,7 @@ fn data_plane(
     DataPlane {
         accounts: Default::default(),
         known: tls.as_ref().map(Tls::known).unwrap_or_default(),
+        sns: sns_api::SnsApi::new(api.clone()),
         api,
         health,
         labels: Labels::new(&metrics, actions),

@@ -77,11 +77,14 @@ fn plane(broker: &Broker) -> DataPlane {
         is_https: false,
         requests_per_tenant_max: None,
         requests_max: None,
+        topics: Default::default(),
         is_dev: true,
     };
     let verifier = Verifier::new(Mode::Dev, options.region.clone(), []);
+    let api = Api::new(broker.clone(), Arc::new(verifier), options);
     DataPlane {
-        api: Api::new(broker.clone(), Arc::new(verifier), options),
+        sns: sns_api::SnsApi::new(api.clone()),
+        api,
         health: Health {
             broker: broker.clone(),
             endpoints: Endpoints::new(address, address, false),
@@ -90,7 +93,7 @@ fn plane(broker: &Broker) -> DataPlane {
             leadership: Leadership::default(),
             drain: Drain::default(),
             gate: Gate::new(None, true),
-            queues: crate::declared_queues::AreTried::new(&[]),
+            queues: crate::declared_queues::AreTried::new(&[], &[]),
         },
         labels: Labels::new(&metrics, &[]),
         admission: Admission::new(1, None, OpenFiles::raise(0), metrics.clone()),

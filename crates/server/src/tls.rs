@@ -15,7 +15,6 @@ use std::time::Duration;
 use certificates::{CertificateError, unusable};
 use config::TlsOptions;
 use http::StatusCode;
-use sqs_api::{Turns, aside};
 use telemetry::Metrics;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -26,6 +25,7 @@ use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::{Error as RustlsError, ServerConfig, version};
 use tokio_rustls::server::TlsStream;
 use tracing::{info, warn};
+use turns::{Turns, aside};
 use types::TenantId;
 
 use crate::admission::counted_as;

@@ -7,12 +7,13 @@ use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use auth::{Circumstances, Decision, Policy, Principal, Verifier};
-use broker::{BrokerError, ReceiveOptions, Received, Right};
-use queue_core::AttributeChange;
-use types::{QueueKey, TenantId};
+use broker::{BrokerError, ReceiveOptions, Received, ReceivedMessage, Right};
+use queue_core::{AttributeChange, Via};
+use topics::Recipient;
+use types::{QueueKey, TenantId, TopicKey};
+use wire::{Protocol, Text};
 
 use crate::actions::ACTIONS;
-use crate::wire::Text;
 use crate::{ApiError, Context, queue_url};
 
 /// Who may call an action for a queue.
@@ -65,8 +66,76 @@ impl Context<'_> {
         self.check(&self.principal, &key).map(|()| key)
     }
 
-    /// Takes messages of a queue while the caller may have them: its right can end while it waits.
+    /// Checks that the caller may also use a second action on a queue.
+    pub(crate) fn authorise_for(&self, action: &'static str, key: &QueueKey) -> Result<(), ApiError> {
+        let context = Self {
+            access: Access::Policy(action),
+            principal: self.principal.clone(),
+            ..*self
+        };
+        context.check(&self.principal, key)
+    }
+
+    /// Returns the topic and the number of the subscription, if a queue is that of a consumer group.
+    pub(crate) fn group_of(&self, queue: &QueueKey) -> Option<(TopicKey, u32)> {
+        let (name, suffix) = (
+            queue.name.as_str(),
+            if queue.name.is_fifo() { ".fifo" } else { "" },
+        );
+        (1..name.len())
+            .filter(|at| name[*at..].starts_with("--"))
+            .find_map(|at| {
+                let key = TopicKey {
+                    tenant: queue.tenant,
+                    name: [&name[..at], suffix].concat().parse().ok()?,
+                };
+                let topic = self.broker.topics().get(&key)?;
+                let (number, _) = topic
+                    .subscriptions
+                    .iter()
+                    .find(|(_, one)| one.is_raw && one.queue.as_ref() == Some(&queue.name))?;
+                Some((key, *number))
+            })
+    }
+
+    /// Takes messages of a queue, with the envelopes of those that were published.
     pub(crate) async fn receive(
+        &self,
+        key: &QueueKey,
+        options: ReceiveOptions,
+    ) -> Result<Result<Received, BrokerError>, ApiError> {
+        let mut received = self.receive_stored(key, options).await?;
+        if let Ok(Received { messages, .. }) = &mut received
+            && messages.iter().any(|message| message.delivery.via != Via::DIRECT)
+        {
+            let (base, bytes) = (
+                self.options.base_url(self.host),
+                messages.iter().map(|message| message.content.len()).sum(),
+            );
+            let show = || {
+                for ReceivedMessage { delivery, content } in messages {
+                    let is_raw = delivery.claim.as_ref().is_some_and(|claim| claim.job.is_some());
+                    *content = topics::shown(
+                        content,
+                        delivery.via,
+                        delivery.payload,
+                        Recipient {
+                            queue: &key.name,
+                            base: &base,
+                            is_raw,
+                        },
+                    );
+                }
+            };
+            self.long_work
+                .run(|| Some(self.principal.tenant), bytes, show)
+                .await;
+        }
+        Ok(received)
+    }
+
+    /// Takes messages of a queue while the caller may have them: its right can end while it waits.
+    pub(crate) async fn receive_stored(
         &self,
         key: &QueueKey,
         options: ReceiveOptions,
@@ -111,7 +180,13 @@ impl Context<'_> {
         // Before anything else, so that a narrow key learns nothing of other queues.
         let queue = || queue_url::arn(&self.options.region, key);
         let action = self.access.policy_action();
-        if !principal.may(action, key.name.as_str()) {
+        let covers_group = || {
+            self.protocol == Protocol::Rest
+                && self
+                    .group_of(key)
+                    .is_some_and(|(topic, _)| principal.may(action, topic.name.as_str()))
+        };
+        if !principal.may(action, key.name.as_str()) && !covers_group() {
             return Err(no_right(
                 principal.tenant,
                 action.unwrap_or(self.action),
@@ -161,8 +236,8 @@ impl Context<'_> {
     }
 }
 
-/// Whether the log has room for another line about policies: one in ten seconds, however many are set.
-fn may_tell() -> bool {
+/// Whether the log has room for another warning about what a client has set: one in ten seconds, however many are set.
+pub fn may_tell() -> bool {
     static TOLD: Mutex<Option<Instant>> = Mutex::new(None);
     let mut told = TOLD.lock().unwrap_or_else(PoisonError::into_inner);
     let may_tell = told.is_none_or(|told| told.elapsed() >= Duration::from_secs(10));

@@ -4,8 +4,9 @@ use broker::Take;
 use bytes::Bytes;
 use http::StatusCode;
 use types::TenantId;
+use wire::RequestId;
 
-use crate::request_id::RequestId;
+use crate::sequel::Sequel;
 
 /// The code of a request that succeeded.
 pub(crate) const OK: &str = "ok";
@@ -23,6 +24,8 @@ pub struct Answer {
     pub body: Bytes,
     /// The messages in the answer. Dropped before the answer is delivered, it gives them back.
     pub take: Option<Take>,
+    /// What is left to do once it is written.
+    pub sequel: Option<Box<Sequel>>,
     /// The action's name, or `unknown`: a bounded label.
     pub action: &'static str,
     /// How long the body of the request was.
@@ -34,6 +37,30 @@ pub struct Answer {
 }
 
 impl Answer {
+    /// Makes a successful answer without messages.
+    pub fn new(action: &'static str, request_id: RequestId, content_type: &'static str, body: Bytes) -> Self {
+        Self {
+            status: StatusCode::OK,
+            content_type,
+            request_id,
+            more_headers: Vec::new(),
+            body,
+            take: None,
+            sequel: None,
+            action,
+            request_bytes: 0,
+            tenant: None,
+            code: OK,
+        }
+    }
+
+    /// Adds a header, whose name is in lower case.
+    #[must_use]
+    pub fn with_header(mut self, name: &'static str, value: &str) -> Self {
+        self.more_headers.push((name, value.to_owned()));
+        self
+    }
+
     /// Returns the id that the client can name when it asks about the request.
     pub fn request_id(&self) -> &str {
         self.request_id.as_str()

@@ -6,16 +6,17 @@ use auth::{AuthError, Principal, SignedRequest, Verifier};
 use broker::{Broker, Take};
 use bytes::Bytes;
 use http::StatusCode;
+use topics::Publisher;
+use turns::LongWork;
 use types::TenantId;
+use wire::{Dialect, Family, Input, Protocol, RequestId};
 
 use crate::access::{self, Entrance};
 use crate::actions;
 use crate::answer::OK;
-use crate::long_work::LongWork;
 use crate::pictures::Pictures;
-use crate::request_id::RequestId;
-use crate::tenant_requests::TenantRequests;
-use crate::wire::{self, Input, Protocol};
+use crate::sequel::{EventStream, Sequel};
+use crate::tenant_requests::{AtWork, TenantRequests};
 use crate::{Access, Answer, ApiError, ApiOptions, Code, Context, Reply, Request, rest};
 
 const QUERY_ERROR: &str = "x-amzn-query-error";
@@ -35,6 +36,7 @@ pub struct Api {
     tenant_requests: Arc<TenantRequests>,
     long_work: Arc<LongWork>,
     pictures: Arc<Pictures>,
+    publisher: Publisher,
 }
 
 /// Why a server refuses a request without calling the API.
@@ -65,10 +67,41 @@ pub struct OperatorRefusal {
     pub message: String,
 }
 
+impl From<Refusal> for ApiError {
+    fn from(kind: Refusal) -> Self {
+        match kind {
+            Refusal::BodyTooLarge => Self::RequestTooLarge,
+            Refusal::BodyIncomplete => Self::RequestTimeout,
+            Refusal::Overloaded => Self::Overloaded,
+            Refusal::Stopping => Self::Stopping,
+            Refusal::CrossOrigin => Self::CrossOrigin,
+            Refusal::Internal => Self::Internal,
+        }
+    }
+}
+
+impl From<&ApiError> for OperatorRefusal {
+    fn from(error: &ApiError) -> Self {
+        let wire = error.code().wire();
+        Self {
+            status: wire.status,
+            code: wire.query,
+            message: error.to_string(),
+        }
+    }
+}
+
 impl Api {
     /// Makes the API over a broker.
     pub fn new(broker: Broker, verifier: Arc<Verifier>, options: ApiOptions) -> Self {
+        let long_work = Arc::new(LongWork::default());
         Self {
+            publisher: Publisher::new(
+                broker.clone(),
+                long_work.clone(),
+                options.region.clone(),
+                options.topics.clone(),
+            ),
             broker,
             verifier,
             tenant_requests: Arc::new(TenantRequests::new(
@@ -76,9 +109,29 @@ impl Api {
                 options.requests_max,
             )),
             options: Arc::new(options),
-            long_work: Arc::new(LongWork::new()),
+            long_work,
             pictures: Arc::new(Pictures::new()),
         }
+    }
+
+    /// Returns what publishes to topics.
+    pub fn publisher(&self) -> &Publisher {
+        &self.publisher
+    }
+
+    /// Returns the broker behind it.
+    pub fn broker(&self) -> &Broker {
+        &self.broker
+    }
+
+    /// Returns what schedules the work on long requests.
+    pub fn long_work(&self) -> &LongWork {
+        &self.long_work
+    }
+
+    /// Returns its options.
+    pub fn options(&self) -> &ApiOptions {
+        &self.options
     }
 
     /// Answers a request. A long poll answers when it is over; dropping the future ends it.
@@ -97,6 +150,12 @@ impl Api {
         }
     }
 
+    /// Waits for the next event of a streamed answer; `None` if the stream has ended.
+    pub async fn next_event(&self, stream: &EventStream) -> Option<String> {
+        let context = self.operator_context(stream.topic.tenant, "", Protocol::Rest, UNKNOWN_ACTION);
+        rest::next_event(context, &self.verifier, stream).await
+    }
+
     /// Whether a request names a key of this server. Nothing is verified, so it can be asked before the body has come.
     pub fn knows_key_of(&self, request: &Request<'_>) -> bool {
         self.claimed_account(request).is_some()
@@ -113,6 +172,7 @@ impl Api {
     pub fn for_operators(&self) -> Self {
         Self {
             broker: self.broker.for_operators(),
+            publisher: self.publisher.for_operators(),
             ..self.clone()
         }
     }
@@ -126,14 +186,7 @@ impl Api {
         action: &str,
         input: &[u8],
     ) -> Result<Bytes, OperatorRefusal> {
-        let refuse = |error: &ApiError| {
-            let wire = error.code().wire();
-            OperatorRefusal {
-                status: wire.status,
-                code: wire.query,
-                message: error.to_string(),
-            }
-        };
+        let refuse = |error: &ApiError| OperatorRefusal::from(error);
         let entry = actions::find(action);
         let entry = entry.ok_or_else(|| refuse(&ApiError::InvalidAction(action.to_owned())))?;
         let context = self.operator_context(tenant, host, Protocol::Json, entry.name);
@@ -162,7 +215,10 @@ impl Api {
                 reply.take.into_iter().for_each(Take::delivered);
                 (reply.status, reply.body)
             }
-            Err(error) => (rest::status_of(error.code()), rest::error_body(&error)),
+            Err(error) => (
+                rest::status_of(error.code()),
+                rest::error_body(rest::family_of(path), &error),
+            ),
         }
     }
 
@@ -177,6 +233,7 @@ impl Api {
             broker: &self.broker,
             long_work: &self.long_work,
             pictures: &self.pictures,
+            publisher: &self.publisher,
             options: &self.options,
             principal: Principal {
                 tenant,
@@ -210,35 +267,16 @@ impl Api {
         if exchange.protocol == Protocol::Json && wire::is_other_json(request.headers) {
             return Err(ApiError::UnknownOperation);
         }
-        let signed = SignedRequest {
-            method: request.method,
-            path: request.path,
-            query: request.query,
-            headers: request.headers,
-            body,
-        };
         let entrance = Entrance {
             verifier: &self.verifier,
             rights_seen: self.broker.rights_seen(),
         };
-        let verify = || self.verify(exchange, request, &signed);
-        let claimed = || self.claimed_account(request);
-        let verified = self.long_work.run(claimed, body.len(), verify).await;
-        asked.tenant = match &verified {
-            Ok(principal) => Some(principal.tenant),
-            Err(AuthError::Throttled(tenant)) => Some(*tenant),
-            Err(_) => None,
-        };
-        if matches!(verified, Err(AuthError::InvalidClientTokenId)) {
-            // It may have been created while this node was away.
-            self.broker.knows_keys()?;
-        }
-        let principal = verified?;
-        let at_work = self.tenant_requests.begin(principal.tenant);
-        let _at_work = at_work.ok_or(ApiError::TenantBusy)?;
+        let admitted = self.admit(Dialect::Sqs, exchange.protocol, request, body, &mut asked.tenant);
+        let (principal, _at_work) = admitted.await?;
         let caller = (principal, entrance);
         if is_rest {
-            let (route, place) = rest::find(request.method, request.path, request.query)?;
+            let (route, mut place) = rest::find(request.method, request.path, request.query)?;
+            place.headers = request.headers;
             asked.action = route.name;
             if body.len() > route.body_bytes_max {
                 return Err(ApiError::RequestTooLarge);
@@ -259,17 +297,53 @@ impl Api {
         self.long_work.begin(account, body.len(), call).await
     }
 
+    /// Authenticates a request to any service, and counts it against its account's limits until the guard is dropped.
+    ///
+    /// Sets `tenant` as soon as the account is known, even if the request is then refused.
+    pub async fn admit(
+        &self,
+        dialect: Dialect,
+        protocol: Protocol,
+        request: &Request<'_>,
+        body: &[u8],
+        tenant: &mut Option<TenantId>,
+    ) -> Result<(Principal, AtWork<'_>), ApiError> {
+        let signed = SignedRequest {
+            method: request.method,
+            path: request.path,
+            query: request.query,
+            headers: request.headers,
+            body,
+        };
+        let verify = || self.verify(dialect, protocol, request, &signed);
+        let claimed = || self.claimed_account(request);
+        let verified = self.long_work.run(claimed, body.len(), verify).await;
+        *tenant = match &verified {
+            Ok(principal) => Some(principal.tenant),
+            Err(AuthError::Throttled(tenant)) => Some(*tenant),
+            Err(_) => None,
+        };
+        if matches!(verified, Err(AuthError::InvalidClientTokenId)) {
+            // It may have been created while this node was away.
+            self.broker.knows_keys()?;
+        }
+        let principal = verified?;
+        let at_work = self.tenant_requests.begin(principal.tenant);
+        Ok((principal, at_work.ok_or(ApiError::TenantBusy)?))
+    }
+
     /// Returns who sends a request. Outside SQS a key may come as user name and password, where nobody listens.
     fn verify(
         &self,
-        exchange: &Exchange,
+        dialect: Dialect,
+        protocol: Protocol,
         request: &Request<'_>,
         signed: &SignedRequest<'_>,
     ) -> Result<Principal, AuthError> {
         let now = self.broker.wall_now();
         let is_private =
             self.options.is_secure() || request.client.is_some_and(|client| client.is_loopback());
-        let password = match exchange.protocol {
+        let password = match protocol {
             Protocol::Rest => self.verifier.verify_password(request.headers, now),
             Protocol::Json | Protocol::QueryXml | Protocol::QueryJson => None,
         };
@@ -280,7 +354,7 @@ impl Api {
                 Err(AuthError::IncompleteSignature(text.to_owned()))
             }
             Some(verified) => verified,
-            None => self.verifier.verify(signed, now),
+            None => self.verifier.verify_for(dialect.service(), signed, now),
         }
     }
 
@@ -300,6 +374,7 @@ impl Api {
             broker: &self.broker,
             long_work: &self.long_work,
             pictures: &self.pictures,
+            publisher: &self.publisher,
             options: &self.options,
             principal,
             entrance: Some(entrance),
@@ -317,14 +392,7 @@ impl Api {
 
 /// Returns the answer to a request that the server refuses by itself, in the protocol of the request.
 pub fn refusal(request: &Request<'_>, kind: Refusal) -> Answer {
-    let error = match kind {
-        Refusal::BodyTooLarge => ApiError::RequestTooLarge,
-        Refusal::BodyIncomplete => ApiError::RequestTimeout,
-        Refusal::Overloaded => ApiError::Overloaded,
-        Refusal::Stopping => ApiError::Stopping,
-        Refusal::CrossOrigin => ApiError::CrossOrigin,
-        Refusal::Internal => ApiError::Internal,
-    };
+    let error = ApiError::from(kind);
     let asked = Asked {
         action: UNKNOWN_ACTION,
         bytes: 0,
@@ -370,6 +438,8 @@ struct Asked {
 #[derive(Debug, Clone, Copy)]
 struct Exchange {
     protocol: Protocol,
+    /// Decides the hints of a REST error.
+    family: Family,
     request_id: RequestId,
 }
 
@@ -377,6 +447,7 @@ impl Exchange {
     fn of(request: &Request<'_>) -> Self {
         Self {
             protocol: Protocol::of(request),
+            family: rest::family_of(request.path),
             request_id: RequestId::fresh(),
         }
     }
@@ -390,11 +461,15 @@ impl Exchange {
         tracing::debug!(request_id = self.request_id.as_str(), action, "request answered");
         Answer {
             status: reply.status,
-            content_type: self.protocol.content_type(),
+            content_type: match reply.sequel.as_deref() {
+                Some(Sequel::Stream(_)) => EventStream::CONTENT_TYPE,
+                Some(Sequel::Settle(_)) | None => self.protocol.content_type(),
+            },
             request_id: self.request_id,
             more_headers: Vec::new(),
             body: reply.body,
             take: reply.take,
+            sequel: reply.sequel,
             action,
             request_bytes: bytes,
             tenant,
@@ -421,13 +496,14 @@ impl Exchange {
         } else {
             let text = self.error_text(error);
             let body = if self.protocol == Protocol::Rest {
-                rest::error_body(error)
+                rest::error_body(self.family, error)
             } else if *error == ApiError::NoTarget {
                 wire::bare_error_body(wire.json_type, None)
             } else if self.protocol == Protocol::Json && matches!(error, ApiError::Serialization(_)) {
                 wire::bare_error_body(wire.json_type, Some(&text))
             } else {
                 wire::error_body(
+                    Dialect::Sqs,
                     self.protocol,
                     wire.json_type,
                     wire.fault(),
@@ -445,6 +521,7 @@ impl Exchange {
             more_headers: self.error_headers(error),
             body,
             take: None,
+            sequel: None,
             action,
             request_bytes: bytes,
             tenant,

@@ -6,8 +6,8 @@ use queue_core::attributes::{
     AttributeChange, AttributeName, DeduplicationScope, FifoAttributes, FifoThroughputLimit, QueueAttributes,
 };
 use types::{QueueKey, limits};
+use wire::{Pairs, Text};
 
-use crate::wire::{Pairs, Text};
 use crate::{ApiError, ApiOptions, policy_text, redrive};
 
 /// The attribute that a queue is created with and that no change can have.
@@ -287,6 +287,7 @@ mod tests {
             is_https: false,
             requests_per_tenant_max: None,
             requests_max: None,
+            topics: Default::default(),
             is_dev: false,
         };
         let key = queue_url::resolve(queue, TenantId::DEV).unwrap();

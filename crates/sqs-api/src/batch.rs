@@ -7,8 +7,8 @@ use queue_core::QueueError;
 use serde::de::{IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use types::{QueueKey, limits};
+use wire::Text;
 
-use crate::wire::Text;
 use crate::{ApiError, Context, Subject};
 
 /// The entries of a request. As many as a batch may have are kept, and all are counted: a body has room for a million.

@@ -7,13 +7,14 @@ use broker::{Broker, BrokerError, Take};
 use bytes::Bytes;
 use http::StatusCode;
 use serde::Serialize;
+use topics::Publisher;
+use turns::LongWork;
 use types::QueueKey;
+use wire::{Dialect, Protocol, RequestId};
 
 use crate::access::Entrance;
-use crate::long_work::LongWork;
 use crate::pictures::Pictures;
-use crate::request_id::RequestId;
-use crate::wire::{self, Protocol};
+use crate::sequel::Sequel;
 use crate::{Access, ApiOptions, queue_url};
 
 /// What an action knows of its request.
@@ -22,6 +23,7 @@ pub(crate) struct Context<'a> {
     pub(crate) broker: &'a Broker,
     pub(crate) long_work: &'a LongWork,
     pub(crate) pictures: &'a Pictures,
+    pub(crate) publisher: &'a Publisher,
     pub(crate) options: &'a ApiOptions,
     pub(crate) principal: Principal,
     /// None if an operator asks.
@@ -43,18 +45,21 @@ pub(crate) struct Context<'a> {
 impl Context<'_> {
     /// Returns the URL at which this client reaches a queue.
     pub(crate) fn queue_url(&self, key: &QueueKey) -> String {
-        let scheme = if self.options.is_https { "https" } else { "http" };
-        match &self.options.public_url {
-            Some(base) => queue_url::of(base, key),
-            None => queue_url::of(&format!("{scheme}://{}", self.host), key),
-        }
+        queue_url::of(&self.options.base_url(self.host), key)
     }
 
     /// Writes the answer. It takes any type, so that an answer can borrow from what the action holds.
     pub(crate) fn reply(&self, answer: &impl Serialize) -> Reply {
         Reply {
-            body: wire::result_body(self.protocol, self.action, self.request_id.as_str(), answer),
+            body: wire::result_body(
+                Dialect::Sqs,
+                self.protocol,
+                self.action,
+                self.request_id.as_str(),
+                answer,
+            ),
             take: None,
+            sequel: None,
             status: StatusCode::OK,
         }
     }
@@ -65,6 +70,7 @@ impl Context<'_> {
 pub(crate) struct Reply {
     pub(crate) body: Bytes,
     pub(crate) take: Option<Take>,
+    pub(crate) sequel: Option<Box<Sequel>>,
     pub(crate) status: StatusCode,
 }
 

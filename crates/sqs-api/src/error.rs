@@ -5,14 +5,13 @@
 use auth::AuthError;
 use broker::BrokerError;
 use job_core::State;
-use queue_core::{AttributeName, QueueError, Quota};
+use queue_core::{AttributeName, QueueError, Quota, TopicError};
 use types::limits;
-
-use crate::wire::QueryError;
+use wire::{InputError, QueryError};
 
 /// Why a request was refused. `Display` is what the client reads.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum ApiError {
+pub enum ApiError {
     /// A parameter has a value that it cannot have; the whole text.
     #[error("{0}")]
     InvalidParameterValue(String),
@@ -163,6 +162,15 @@ pub(crate) enum ApiError {
     /// What is asked of a job cannot be done as it stands.
     #[error("{0}")]
     Job(JobRefusal, Option<State>),
+    /// A topic, a group or a webhook is missing; the whole text.
+    #[error("{0}")]
+    NotFound(String),
+    /// A call about topics does not fit what exists; the whole text.
+    #[error("{0}")]
+    Conflict(String),
+    /// A consumer is too late.
+    #[error("The lease of this message is over.")]
+    LeaseOver,
     /// A path that takes other methods than this one; names them.
     #[error("The path takes {0}.")]
     OtherMethod(String),
@@ -176,7 +184,7 @@ pub(crate) enum ApiError {
 
 /// Why something cannot be done with a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum JobRefusal {
+pub enum JobRefusal {
     /// Its id belongs to another one.
     #[error("A different job with this id already exists.")]
     Conflict,
@@ -310,9 +318,10 @@ impl ApiError {
                     .to_owned(),
             ),
             QueueError::NoSuchTask => Self::TaskDoesNotExist,
-            // The action tries again; this is for one that lost every time.
-            QueueError::PolicyChanged => Self::Overloaded,
+            // An action that lost the race for a policy every time, or a cluster whose last node is not upgraded yet.
+            QueueError::PolicyChanged | QueueError::LevelTooLow => Self::Overloaded,
             QueueError::OverLimit => Self::OverLimit,
+            QueueError::Topic(error) => Self::of_topic(error),
             QueueError::QuotaExceeded(quota) => Self::of_quota(quota),
             QueueError::JobConflict => Self::InvalidParameterValue(ANOTHER_JOB.to_owned()),
             // No action of SQS makes a command that is refused so.
@@ -324,8 +333,17 @@ impl ApiError {
             | QueueError::KeyExists
             | QueueError::NoSuchKey
             | QueueError::TooManyKeys => Self::Internal,
-            // Until the last node of the cluster is upgraded.
-            QueueError::LevelTooLow => Self::Overloaded,
+            }
+    }
+
+    fn of_topic(error: TopicError) -> Self {
+        let text = format!("The request failed because {error}.");
+        match error {
+            TopicError::NoSuchTopic | TopicError::NoSuchSubscription => Self::NotFound(text),
+            TopicError::Changed => Self::Overloaded,
+            TopicError::TooManySubscriptions | TopicError::TooManyTags | TopicError::TooLarge => {
+                Self::PolicyOverLimit(text)
+            }
         }
     }
 
@@ -370,7 +388,9 @@ impl ApiError {
             Self::PolicyOverLimit(_) => Code::OverLimit,
             Self::AccessDenied(_) | Self::CrossOrigin => Code::AccessDenied,
             Self::Throttled(_) => Code::RequestThrottled,
-            Self::ResourceNotFound(_) | Self::TaskDoesNotExist => Code::ResourceNotFound,
+            Self::ResourceNotFound(_) | Self::NotFound(_) | Self::TaskDoesNotExist => Code::ResourceNotFound,
+            Self::Conflict(_) => Code::Conflict,
+            Self::LeaseOver => Code::LeaseLost,
             Self::InvalidAction(_) => Code::InvalidAction,
             Self::MissingAction => Code::MissingAction,
             Self::UnknownOperation => Code::UnknownOperation,
@@ -447,6 +467,16 @@ impl From<serde_json::Error> for ApiError {
     }
 }
 
+impl From<InputError> for ApiError {
+    fn from(error: InputError) -> Self {
+        match error {
+            InputError::NotUtf8 => Self::Serialization(error.to_string()),
+            InputError::Json(error) => error.into(),
+            InputError::Query(error) => error.into(),
+        }
+    }
+}
+
 impl From<QueryError> for ApiError {
     fn from(error: QueryError) -> Self {
         match error {
@@ -472,6 +502,7 @@ pub(crate) enum Code {
     AccessDenied,
     BatchEntryIdsNotDistinct,
     BatchRequestTooLong,
+    Conflict,
     EmptyBatchRequest,
     EmptyValue,
     IncompleteSignature,
@@ -580,6 +611,7 @@ impl Code {
             Self::AccessDenied => generic!(403, "AccessDenied", "AccessDeniedException"),
             Self::BatchEntryIdsNotDistinct => legacy!(400, "BatchEntryIdsNotDistinct"),
             Self::BatchRequestTooLong => legacy!(400, "BatchRequestTooLong"),
+            Self::Conflict => generic!(409, "Conflict"),
             Self::EmptyBatchRequest => legacy!(400, "EmptyBatchRequest"),
             Self::EmptyValue => generic!(400, "EmptyValue"),
             Self::IncompleteSignature => generic!(400, "IncompleteSignature", "IncompleteSignatureException"),

@@ -5,12 +5,12 @@
 
 use queue_core::RedrivePolicy;
 use types::{QueueKey, Region};
+use wire::{Input, Parameters};
 
 use crate::ApiOptions;
 use crate::actions::Action;
 use crate::actions::testing::READERS;
 use crate::redrive;
-use crate::wire::{Input, Parameters};
 
 /// How the request of one action is read.
 pub(crate) struct Reader {
@@ -81,6 +81,7 @@ fn options(region: &Region) -> ApiOptions {
         is_https: false,
         requests_per_tenant_max: None,
         requests_max: None,
+        topics: Default::default(),
         is_dev: false,
     }
 }

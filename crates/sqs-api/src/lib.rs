@@ -16,10 +16,11 @@ mod attribute_values;
 mod batch;
 mod context;
 mod declared_queue;
+#[cfg(test)]
+mod equivalence_tests;
 mod error;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
-mod long_work;
 mod message;
 mod move_tasks;
 mod options;
@@ -30,13 +31,12 @@ mod policy_text;
 mod queue_url;
 mod redrive;
 mod reference;
-mod request;
-mod request_id;
 mod rest;
+mod sequel;
+pub mod shared;
 mod tags;
 mod tenant_requests;
-mod turns;
-mod wire;
+pub mod topic_policy;
 
 pub use actions::ACTIONS;
 pub use answer::Answer;
@@ -46,10 +46,9 @@ pub use error::THROTTLED;
 pub use options::ApiOptions;
 pub use queue_url::queue_named;
 pub use reference::reference;
-pub use request::Request;
-pub use rest::{CALLS, job_calls, reference as jobs_reference};
-pub use turns::{Turns, TurnsHeld, aside};
-pub use wire::PARAMETERS_MAX;
+pub use rest::{CALLS, job_calls, reference as jobs_reference, topics_reference as rest_reference};
+pub use sequel::{Consumed, EventStream, Sequel};
+pub use wire::{PARAMETERS_MAX, Request};
 
 pub(crate) use access::Access;
 pub(crate) use context::{Context, Reply};

@@ -6,8 +6,8 @@ use broker::BrokerError;
 use queue_core::{QueueError, TaskId};
 use serde::{Deserialize, Serialize};
 use types::QueueKey;
+use wire::Text;
 
-use crate::wire::Text;
 use crate::{ApiError, Context, Subject, queue_url};
 
 /// The parameter that names the dead-letter queue of a task.

@@ -1,5 +1,6 @@
 //! What the API has to know of its server.
 
+use topics::TopicOptions;
 use types::Region;
 
 /// What the API has to know of its server.
@@ -17,11 +18,13 @@ pub struct ApiOptions {
     pub requests_max: Option<u32>,
     /// Whether this is a development server, which takes ARNs of any region.
     pub is_dev: bool,
+    /// How topics are treated.
+    pub topics: TopicOptions,
 }
 
 impl ApiOptions {
     /// Whether queues of a region are those of this server. A development server has those of all.
-    pub(crate) fn is_here(&self, region: &Region) -> bool {
+    pub fn is_here(&self, region: &Region) -> bool {
         self.is_dev || *region == self.region
     }
 
@@ -29,6 +32,14 @@ impl ApiOptions {
     pub(crate) fn is_secure(&self) -> bool {
         let is_https = |url: &str| url.starts_with("https:");
         self.is_https || self.is_dev || self.public_url.as_deref().is_some_and(is_https)
+    }
+
+    /// Returns the URL of this server for a client that has used this host.
+    pub fn base_url(&self, host: &str) -> String {
+        match &self.public_url {
+            Some(url) => url.trim_end_matches('/').to_owned(),
+            None => format!("{}://{host}", if self.is_https { "https" } else { "http" }),
+        }
     }
 
     /// Returns a path without that of the public URL, under which the server may be reached at a prefix. A proxy can

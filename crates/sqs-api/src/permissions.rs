@@ -23,10 +23,10 @@ const SID: &str = "Sid";
 
 /// A permission about to be added.
 #[derive(Debug)]
-pub(crate) struct Permission<'a> {
-    pub(crate) label: &'a str,
-    pub(crate) accounts: Vec<TenantId>,
-    pub(crate) actions: Vec<&'a str>,
+pub struct Permission<'a> {
+    pub label: &'a str,
+    pub accounts: Vec<TenantId>,
+    pub actions: Vec<&'a str>,
 }
 
 /// One value stands alone, several in a list.
@@ -79,7 +79,12 @@ struct Document<'a> {
 impl Permission<'_> {
     fn statement<'a>(&'a self, arn: &'a str) -> Statement<'a> {
         let root = |account: &TenantId| format!("arn:aws:iam::{account}:root");
-        let action = |action: &&str| format!("SQS:{action}");
+        let service = if arn.starts_with("arn:aws:sns:") {
+            "SNS"
+        } else {
+            "SQS"
+        };
+        let action = |action: &&str| format!("{service}:{action}");
         Statement {
             sid: self.label,
             effect: "Allow",
@@ -93,7 +98,7 @@ impl Permission<'_> {
 }
 
 /// Checks a label.
-pub(crate) fn check_label(label: &str) -> Result<(), ApiError> {
+pub fn check_label(label: &str) -> Result<(), ApiError> {
     let is_word = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';
     if (1..=LABEL_BYTES_MAX).contains(&label.len()) && label.bytes().all(is_word) {
         return Ok(());
@@ -115,7 +120,7 @@ pub(crate) fn check_action_count(count: usize) -> Result<(), ApiError> {
 }
 
 /// Returns the policy with the permission in it.
-pub(crate) fn with(policy: Option<&str>, permission: &Permission<'_>, arn: &str) -> Result<String, ApiError> {
+pub fn with(policy: Option<&str>, permission: &Permission<'_>, arn: &str) -> Result<String, ApiError> {
     let Some(policy) = policy else {
         let document = Document {
             version: "2008-10-17",
@@ -147,7 +152,7 @@ pub(crate) fn with(policy: Option<&str>, permission: &Permission<'_>, arn: &str)
 }
 
 /// Returns the policy without the statement of this label; `None` if it was the last.
-pub(crate) fn without(policy: Option<&str>, label: &str) -> Result<Option<String>, ApiError> {
+pub fn without(policy: Option<&str>, label: &str) -> Result<Option<String>, ApiError> {
     let not_found = |reason| ApiError::invalid_value(label, "Label", reason);
     let policy = policy.ok_or_else(|| not_found("can't find label."))?;
     let (mut document, mut statements) = read(policy)?;
@@ -161,6 +166,11 @@ pub(crate) fn without(policy: Option<&str>, label: &str) -> Result<Option<String
     }
     document.insert(STATEMENT.to_owned(), statements.into());
     Ok(Some(Value::Object(document).to_string()))
+}
+
+/// Whether a policy has a statement of this label.
+pub fn has_label(policy: &str, label: &str) -> Result<bool, ApiError> {
+    Ok(read(policy)?.1.iter().any(|statement| statement[SID] == label))
 }
 
 /// Reads a policy: the document, and its statements taken out.

@@ -6,9 +6,8 @@ use std::time::Duration;
 use broker::{Broker, BrokerError};
 use job_core::Picture;
 use tokio::time::{Instant, sleep_until};
+use turns::{Turns, aside};
 use types::TenantId;
-
-use crate::turns::{Turns, aside};
 
 /// How long a picture is shared.
 const SHARED_FOR: Duration = Duration::from_secs(1);

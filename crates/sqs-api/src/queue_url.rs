@@ -2,8 +2,8 @@
 
 use serde::Deserialize;
 use types::{QueueArn, QueueKey, QueueName, Region, TenantId};
+use wire::{Input, Protocol, Text};
 
-use crate::wire::{Input, Protocol, Text};
 use crate::{ApiError, ApiOptions, Request};
 
 /// The path segment before the name in addresses of older servers, `http://host/queue/NAME`.

@@ -183,6 +183,7 @@ mod tests {
             is_https: false,
             requests_per_tenant_max: None,
             requests_max: None,
+            topics: Default::default(),
             is_dev,
         }
     }

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use types::QueueName;
+use wire::{Pairs, Text};
 
 use crate::ApiError;
-use crate::wire::{Pairs, Text};
 
 /// Most tags of a queue.
 pub(crate) const TAGS_MAX: usize = 50;
@@ -32,12 +32,7 @@ pub(crate) fn parse_keys(keys: &[Text<'_>], queue: &QueueName) -> Result<Vec<Box
 pub(crate) fn parse(tags: &Pairs<'_, Text<'_>>, queue: &QueueName) -> Result<Tags, ApiError> {
     let mut parsed = BTreeMap::new();
     for (key, value) in &tags.0 {
-        check_key(key)?;
-        if value.chars().count() > VALUE_CHARACTERS_MAX {
-            return Err(ApiError::InvalidParameterValue(
-                "Tag values must be between 0 and 256 characters in length.".to_owned(),
-            ));
-        }
+        check_tag(key, value)?;
         parsed.insert(Box::from(&**key), Box::from(&**value));
         check_count(parsed.len(), queue)?;
     }
@@ -48,6 +43,17 @@ pub(crate) fn parse(tags: &Pairs<'_, Text<'_>>, queue: &QueueName) -> Result<Tag
 pub(crate) fn check_together(present: &Tags, added: &Tags, queue: &QueueName) -> Result<(), ApiError> {
     let keys: BTreeSet<&str> = present.iter().chain(added).map(|(key, _)| &**key).collect();
     check_count(keys.len(), queue)
+}
+
+/// Checks one tag.
+pub fn check_tag(key: &str, value: &str) -> Result<(), ApiError> {
+    check_key(key)?;
+    if value.chars().count() > VALUE_CHARACTERS_MAX {
+        return Err(ApiError::InvalidParameterValue(
+            "Tag values must be between 0 and 256 characters in length.".to_owned(),
+        ));
+    }
+    Ok(())
 }
 
 fn check_key(key: &str) -> Result<(), ApiError> {

@@ -27,7 +27,7 @@ struct Counts {
 
 /// A request that is worked on until this is dropped.
 #[derive(Debug)]
-pub(crate) struct AtWork<'a> {
+pub struct AtWork<'a> {
     requests: &'a TenantRequests,
     tenant: TenantId,
 }

@@ -17,6 +17,7 @@ mod queues;
 mod reference;
 mod requests;
 mod table;
+mod topics;
 mod traces;
 mod value;
 
@@ -28,5 +29,6 @@ pub use queues::{QUEUES_MAX, QueueSample, render_cloudwatch, render_queues};
 pub use reference::render_reference;
 pub use requests::{ActionLabel, OK, Requests};
 pub use table::{METRICS, Metrics};
+pub use topics::{TopicSample, render_topics};
 pub use traces::{TracedRequest, Traces, TracesError};
 pub use value::{Counter, Counters, Gauge, Info, Reading, RefusalReason, Refusals};

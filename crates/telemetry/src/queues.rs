@@ -193,7 +193,7 @@ fn states(queue: &QueueSample) -> [(&'static str, u64); 3] {
 
 /// Returns the part of the page about queues, of which the first `queues_max` have series of their own.
 pub fn render_queues(queues: &[QueueSample], queues_max: usize) -> String {
-    let shown = shown(queues, queues_max);
+    let shown = shown(queues, queues_max, |queue| &queue.tenant);
     let dropped = queues.len() - shown.len();
     let mut page = Page::default();
     page.head(&MESSAGES);
@@ -242,22 +242,22 @@ fn by_state(page: &mut Page, metric: &Declared, queue: &QueueSample, counts: &[(
     }
 }
 
-/// Returns so many queues: of each account as many as of the others, if it has them, so that none takes the place of another's.
-fn shown(queues: &[QueueSample], queues_max: usize) -> Vec<&QueueSample> {
+/// Returns `max` samples: of each account as many as of the others, if it has them, so that none takes the place of another's.
+pub(crate) fn shown<T>(samples: &[T], max: usize, tenant: fn(&T) -> &str) -> Vec<&T> {
     let mut of_tenant = BTreeMap::<&str, usize>::new();
-    let mut in_turn: Vec<_> = queues
+    let mut in_turn: Vec<_> = samples
         .iter()
         .enumerate()
-        .map(|(at, queue)| {
-            let before = of_tenant.entry(&queue.tenant).or_default();
+        .map(|(at, sample)| {
+            let before = of_tenant.entry(tenant(sample)).or_default();
             *before += 1;
             (*before, at)
         })
         .collect();
     in_turn.sort_unstable();
-    in_turn.truncate(queues_max);
+    in_turn.truncate(max);
     in_turn.sort_unstable_by_key(|(_, at)| *at);
-    in_turn.into_iter().map(|(_, at)| &queues[at]).collect()
+    in_turn.into_iter().map(|(_, at)| &samples[at]).collect()
 }
 
 /// Returns the same under the names that YACE gives to those of CloudWatch, so that dashboards and alerts made for SQS go on

@@ -1,7 +1,7 @@
 //! The reference page of metrics, made from the table.
 
-use crate::queues;
 use crate::table::METRICS;
+use crate::{queues, topics};
 
 const INTRODUCTION: &str = "\
 # Metrics
@@ -10,7 +10,7 @@ const INTRODUCTION: &str = "\
 
 `GET /metrics` on the control port answers in the text format of Prometheus. Counters start at 0 with the process.
 Labels have few values, whatever clients send: an action that is not known is `unknown`, and a pair of action and code
-that has not come yet has no sample. Of queues the first 2,000 have series of their own; `/metrics?queues=N` asks for another
+that has not come yet has no sample. Up to 2,000 queues and 2,000 topics have series of their own; `/metrics?queues=N` asks for another
 number. Of accounts, 200 of those that ask most have series of requests of their own; the rest share those of `other`.
 `GET /metrics/cloudwatch` has the names under which YACE exports those of CloudWatch.
 
@@ -20,7 +20,8 @@ number. Of accounts, 200 of those that ask most have series of requests of their
 
 /// Returns the reference page, in Markdown.
 pub fn render_reference() -> String {
-    let rows = METRICS.iter().copied().chain(queues::declared()).map(|metric| {
+    let metrics = METRICS.iter().copied().chain(queues::declared());
+    let rows = metrics.chain(&topics::DECLARED).map(|metric| {
         let labels: Vec<String> = metric.labels.iter().map(|label| format!("`{label}`")).collect();
         format!(
             "| `{}` | {} | {} | {} | {} | {} |\n",

@@ -154,6 +154,13 @@ metrics! {
         "Memory used by jobs, including those that have ended.";
     jobs_remembered: Reading as Gauge, "holdfast_jobs_remembered_seconds", "seconds", [],
         "How long after its end a job is still recognised: 14 days, or less if `jobs.memory_bytes` is short.";
+    webhook_requests: Counters(&["delivered", "rejected", "timeout", "failed", "blocked"]) as Counter,
+        "holdfast_webhook_requests_total", "requests", ["result"],
+        "Requests to webhooks, by result: delivered (2xx), rejected (another status), timeout, failed (DNS, connection, TLS or HTTP), blocked (address not allowed).";
+    webhook_request: Histogram(&WAIT_MILLIS) as Histogram, "holdfast_webhook_request_seconds", "seconds", [],
+        "Time that a request to a webhook took, including the name lookup.";
+    webhook_undelivered: Counters(&["dropped", "kept"]) as Counter, "holdfast_webhook_undelivered_total", "messages", ["result"],
+        "Messages that reached neither their webhook nor a dead-letter queue: dropped, or kept for later (counted at each attempt).";
     backpressure_refusals: Refusals as Counter, "holdfast_backpressure_refusals_total", "requests", ["reason"],
         "Requests or connections refused because a limit was reached, by the limit.";
     inbox_commands: Gauge as Gauge, "holdfast_inbox_commands", "commands", [],

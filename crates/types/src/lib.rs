@@ -11,6 +11,7 @@ mod ids;
 pub mod limits;
 mod queue_name;
 mod time;
+mod topic_name;
 mod utc;
 
 pub use account::TenantId;
@@ -18,6 +19,7 @@ pub use arn::{QueueArn, Region};
 pub use ids::{LeaseToken, LogIndex, MessageId, NodeId, PartitionId, QueueId, Sequence, Slot, Term};
 pub use queue_name::{QueueKey, QueueName};
 pub use time::{Timestamp, WallTime};
+pub use topic_name::{TopicKey, TopicName};
 
 /// Text that is not a valid value of the type it was parsed for.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

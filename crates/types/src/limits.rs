@@ -51,3 +51,14 @@ pub const MESSAGE_BYTES: RangeInclusive<u32> = 1_024..=1_048_576;
 pub const MAX_RECEIVE_COUNT: RangeInclusive<u32> = 1..=1_000;
 /// Allowed KmsDataKeyReusePeriodSeconds of a queue.
 pub const KMS_REUSE_SECONDS: RangeInclusive<u32> = 60..=86_400;
+
+/// Longest name of a topic.
+pub const TOPIC_NAME_BYTES_MAX: usize = 256;
+/// Longest published message with its attributes, and longest batch of them.
+pub const PUBLISHED_BYTES_MAX: usize = 262_144;
+/// Most subscriptions of a topic, and most copies that one command makes.
+pub const SUBSCRIPTIONS_MAX: usize = 1_000;
+/// Most tags of a topic.
+pub const TOPIC_TAGS_MAX: usize = 50;
+/// Most bytes of a topic's attributes, tags and subscriptions together.
+pub const TOPIC_TEXT_BYTES_MAX: u64 = 4 << 20;

@@ -31,14 +31,19 @@ impl FromStr for QueueName {
     type Err = ParseError;
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        let stem = text.strip_suffix(Self::FIFO_SUFFIX).unwrap_or(text);
-        let is_word = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
-        if !stem.is_empty() && text.len() <= limits::QUEUE_NAME_BYTES_MAX && stem.bytes().all(is_word) {
+        if is_name(text, limits::QUEUE_NAME_BYTES_MAX) {
             Ok(Self(text.into()))
         } else {
             Err(ParseError::new("queue name", text))
         }
     }
+}
+
+/// Whether a text can name a queue or a topic.
+pub(crate) fn is_name(text: &str, bytes_max: usize) -> bool {
+    let stem = text.strip_suffix(QueueName::FIFO_SUFFIX).unwrap_or(text);
+    let is_word = |b: u8| b.is_ascii_alphanumeric() || b == b'-' || b == b'_';
+    !stem.is_empty() && text.len() <= bytes_max && stem.bytes().all(is_word)
 }
 
 impl TryFrom<String> for QueueName {

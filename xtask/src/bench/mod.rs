@@ -41,6 +41,7 @@ mod server;
 mod signing;
 mod snapshots;
 mod start;
+mod topics;
 
 use std::fs;
 use std::path::PathBuf;
@@ -70,7 +71,7 @@ struct Binaries {
 
 type Section = fn(&Bench, &mut Report) -> Result<()>;
 
-const SECTIONS: [(&str, Section); 26] = [
+const SECTIONS: [(&str, Section); 27] = [
     ("micro-benchmarks", micro_benchmarks),
     ("start and idle", start::run),
     ("sends, 1 connection", |bench, report| {
@@ -95,6 +96,7 @@ const SECTIONS: [(&str, Section); 26] = [
     ("snapshots", snapshots::run),
     ("jobs, rate", jobs::rate),
     ("jobs, lists", jobs::lists),
+    ("topics", topics::run),
     ("cluster", cluster::run),
     ("joining", cluster::join),
     ("redis, take-over", instances::take_over),

@@ -14,9 +14,9 @@ pub(crate) struct CallSqs;
 #[derive(Debug, Deserialize, JsonSchema)]
 pub(crate) struct ActionPath {
     /// Account number (12 digits) or name
-    tenant: String,
-    /// Name of the action, such as SendMessage
-    action: String,
+    pub(super) tenant: String,
+    /// Name of the action, such as SendMessage (SQS) or Publish (SNS)
+    pub(super) action: String,
 }
 
 impl Endpoint for CallSqs {

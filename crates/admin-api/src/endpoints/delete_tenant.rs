@@ -18,7 +18,8 @@ pub(crate) struct DeletedAccount {
 impl Endpoint for DeleteTenant {
     const METHOD: Method = Method::DELETE;
     const PATH: &'static str = "/api/v1/tenants/{tenant}";
-    const SUMMARY: &'static str = "Stops managing an account that has no queues, and deletes its keys";
+    const SUMMARY: &'static str =
+        "Stops managing an account that has no queues or topics, and deletes its keys";
     type Path = AccountPath;
     type Query = Nothing;
     type Body = Nothing;

@@ -9,7 +9,7 @@ impl Endpoint for ExportDefinitions {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/definitions";
     const SUMMARY: &'static str =
-        "Exports accounts, limits and queues with their settings, without messages and keys";
+        "Exports accounts, limits, queues and topics with their settings, without messages and keys";
     type Path = Nothing;
     type Query = Nothing;
     type Body = Nothing;

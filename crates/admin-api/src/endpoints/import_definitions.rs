@@ -4,6 +4,7 @@ use queue_core::{OperatorChange, Quotas};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use types::TopicKey;
 
 use crate::accounts::account_number;
 use crate::definitions::{DefinedQueue, Definitions, SCHEMA};
@@ -33,7 +34,7 @@ pub(crate) struct Differences {
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 struct Difference {
     action: &'static str,
-    /// The account, or ACCOUNT/QUEUE
+    /// The account, ACCOUNT/QUEUE or ACCOUNT/TOPIC
     target: String,
     /// New values by name
     #[serde(skip_serializing_if = "Map::is_empty")]
@@ -68,6 +69,7 @@ impl Endpoint for ImportDefinitions {
         };
         import.tenants(&wanted, &there).await?;
         import.queues(&wanted, &there).await?;
+        import.topics(&wanted).await?;
         let differences = import.differences;
         if !dry_run && !differences.is_empty() {
             let said = Said {
@@ -125,6 +127,33 @@ impl Import<'_> {
                 if !self.is_dry {
                     self.api.limit(self.actor, id, quotas).await?;
                 }
+            }
+        }
+        Ok(())
+    }
+
+    async fn topics(&mut self, wanted: &Definitions) -> Result<(), AdminAnswer> {
+        for topic in &wanted.topics {
+            let name = topic.name.parse().map_err(|_| {
+                let cause = "a name has 1 to 256 letters, digits, hyphens and underscores";
+                invalid(
+                    format!("{:?} is not a topic name", topic.name),
+                    cause,
+                    "correct the name",
+                )
+            })?;
+            let key = TopicKey {
+                tenant: account_number(&topic.account)?,
+                name,
+            };
+            let old = self.api.broker.topics().get(&key);
+            let arn = key.arn(&self.api.sqs.options().region);
+            for step in topic.steps(&arn, old.as_deref().map(|known| &**known)) {
+                if !self.is_dry {
+                    self.api.call_sns(key.tenant, step.action, &step.input).await?;
+                }
+                let changes = step.changes.into_iter().map(|(name, value)| (name, value.into()));
+                self.differs(step.difference, &key.to_string(), changes.collect());
             }
         }
         Ok(())

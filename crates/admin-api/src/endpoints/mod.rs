@@ -2,6 +2,7 @@
 
 mod accept_loss;
 mod add_node;
+mod call_sns;
 mod call_sqs;
 mod cancel_operation;
 mod change_key;
@@ -19,7 +20,10 @@ mod list_nodes;
 mod list_notes;
 mod list_operations;
 mod list_queues;
+mod list_subscriptions;
 mod list_tenants;
+mod list_topics;
+mod match_message;
 mod pause_queue;
 mod peek_messages;
 mod remove_node;
@@ -60,6 +64,7 @@ macro_rules! endpoints {
 endpoints! {
     accept_loss::AcceptLoss,
     add_node::AddNode,
+    call_sns::CallSns,
     call_sqs::CallSqs,
     cancel_operation::CancelOperation,
     change_key::ChangeKey,
@@ -77,7 +82,10 @@ endpoints! {
     list_notes::ListNotes,
     list_operations::ListOperations,
     list_queues::ListQueues,
+    list_subscriptions::ListSubscriptions,
     list_tenants::ListTenants,
+    list_topics::ListTopics,
+    match_message::MatchMessage,
     pause_queue::PauseQueue,
     peek_messages::PeekMessages,
     remove_node::RemoveNode,
@@ -153,7 +161,7 @@ The `holdfast` command line uses this API on the control port, and your programs
 field; a server sends its own at `/api/v1/openapi.json`. Send `Authorization: Bearer` with `admin.token`, and `X-Holdfast-Actor` with a
 name for the audit log. With `--dev`, no token is needed.
 
-The [calls about jobs](jobs.md) are served here too, below `/api/v1/tenants/{tenant}`.
+The [calls about jobs](jobs.md) and [`/api/groups`](rest.md) are served here too, below `/api/v1/tenants/{tenant}`.
 
 | request | what it does |
 |---|---|

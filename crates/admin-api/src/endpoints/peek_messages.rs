@@ -8,6 +8,7 @@ use queue_core::content::{Attribute, AttributeValue, Content};
 use queue_core::{MessageState, Page};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use topics::Recipient;
 use types::{Sequence, WallTime};
 
 use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Said};
@@ -103,7 +104,7 @@ impl Endpoint for PeekMessages {
             max: wanted.max.unwrap_or(PAGE).clamp(1, PAGE_MAX),
         };
         let target = format!("{}/{}", key.tenant, key.name);
-        let peeked = api.broker.peek(key, options).await;
+        let peeked = api.broker.peek(key.clone(), options).await;
         let peeked = peeked.map_err(|error| refused(&error))?;
         if wanted.reveal && !peeked.is_empty() {
             let said = Said {
@@ -115,8 +116,16 @@ impl Endpoint for PeekMessages {
         }
         let has_more = peeked.len() == options.max && !wanted.newest;
         let last = peeked.last().filter(|_| has_more);
+        let receiver = Recipient {
+            queue: &key.name,
+            base: &api.sqs.options().base_url(&api.host),
+            is_raw: false,
+        };
         Ok(MessageList {
-            messages: peeked.iter().map(|peeked| shown(peeked, wanted.reveal)).collect(),
+            messages: peeked
+                .iter()
+                .map(|peeked| shown(peeked, receiver, wanted.reveal))
+                .collect(),
             next: last.map(|last| last.message.sequence.0),
         })
     }
@@ -136,10 +145,13 @@ fn state(named: Option<&str>) -> Result<Option<MessageState>, AdminAnswer> {
     }
 }
 
-fn shown(peeked: &Peeked, reveals: bool) -> Message {
+fn shown(peeked: &Peeked, receiver: Recipient<'_>, reveals: bool) -> Message {
     let message = &peeked.message;
-    let bytes = peeked.content.as_deref();
-    let content = bytes.and_then(|bytes| Content::decode(bytes).ok());
+    let bytes = peeked
+        .content
+        .as_ref()
+        .map(|stored| topics::shown(stored, message.via, message.payload, receiver));
+    let content = bytes.as_deref().and_then(|bytes| Content::decode(bytes).ok());
     let id = message
         .message_id
         .or(content.as_ref().map(|content| content.message_id));

@@ -35,6 +35,7 @@ pub(super) fn put_error(out: &mut Vec<u8>, error: &QueueError) {
         | QueueError::JobConflict
         | QueueError::NoSuchJob => {}
         QueueError::NotReplayed(refused) => put_postcard(out, refused),
+        QueueError::Topic(error) => put_postcard(out, error),
         QueueError::QuotaExceeded(quota) => out.push(match quota {
             Quota::Queues => 0,
             Quota::Messages => 1,
@@ -76,6 +77,7 @@ const fn code_of(error: &QueueError) -> u8 {
         QueueError::JobConflict => 28,
         QueueError::NoSuchJob => 29,
         QueueError::NotReplayed(_) => 30,
+        QueueError::Topic(_) => 31,
     }
 }
 
@@ -121,6 +123,7 @@ pub(super) fn error(decoder: &mut Decoder<'_>) -> Result<QueueError, DecodeError
         28 => QueueError::JobConflict,
         29 => QueueError::NoSuchJob,
         30 => QueueError::NotReplayed(postcard(decoder)?),
+        31 => QueueError::Topic(postcard(decoder)?),
         _ => return Err(DecodeError::Invalid("refusal")),
     })
 }

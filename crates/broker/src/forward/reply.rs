@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use queue_core::codec::{
-    DecodeError, Decoder, handle, postcard, put_block, put_handle, put_length, put_optional_u32,
-    put_postcard, put_u32, put_u64, repeat,
+    DecodeError, Decoder, postcard, put_block, put_length, put_optional_u32, put_postcard, put_u32, put_u64,
+    repeat,
 };
-use queue_core::{CONTENT_BYTES_MAX, Counters, Delivery, Enqueued, PayloadId, QueueError};
+use queue_core::entry::{handle, put_handle};
+use queue_core::{CONTENT_BYTES_MAX, Counters, Delivery, Enqueued, PayloadId, QueueError, Via};
 use types::{LogIndex, MessageId, QueueName, Sequence, Slot, WallTime, limits};
 
 use crate::contents::Held;
@@ -38,6 +39,8 @@ mod kind {
     pub(super) const JOB: u8 = 18;
     pub(super) const SUBMITTED: u8 = 19;
     pub(super) const JOBS: u8 = 20;
+    /// From [`TOPICS_LEVEL`](queue_core::TOPICS_LEVEL) on.
+    pub(super) const PUBLISHED: u8 = 21;
     /// Never decoded: what a node shows of itself.
     pub(super) const NONE: u8 = 0;
 }
@@ -45,12 +48,17 @@ mod kind {
 /// The feature level from which on a node hears with what it received which entry its client's right depends on.
 pub(crate) const RIGHTS_LEVEL: u32 = 4;
 
+/// What follows the fixed fields of a delivery.
+const HAS_MESSAGE_ID: u8 = 1;
+const HAS_VIA: u8 = 2;
+
 fn kind_of(reply: &Reply) -> u8 {
     match reply {
         Reply::ReceivedAfter { taken, .. } if are_claimed(taken) => kind::CLAIMED,
         Reply::Job(_) => kind::JOB,
         Reply::Submitted(_) => kind::SUBMITTED,
         Reply::Jobs(_) => kind::JOBS,
+        Reply::Published(_) => kind::PUBLISHED,
         Reply::Done => kind::DONE,
         Reply::Enqueued(_) => kind::ENQUEUED,
         Reply::Received(_) => kind::RECEIVED,
@@ -108,6 +116,7 @@ pub fn encode_reply(reply: &Reply) -> Vec<u8> {
         Reply::Moved(moved) => put_u64(out, *moved),
         Reply::Job(answer) => put_postcard(out, answer),
         Reply::Jobs(summary) => put_postcard(out, summary),
+        Reply::Published(results) => put_postcard(out, results),
         Reply::Submitted(all) => {
             let (results, jobs): (Vec<_>, Vec<_>) =
                 all.iter().map(|one| (one.result.clone(), &one.job)).unzip();
@@ -155,6 +164,7 @@ pub fn decode_reply(bytes: &[u8]) -> Result<Reply, DecodeError> {
         },
         kind::JOB => Reply::Job(postcard(&mut decoder)?),
         kind::JOBS => Reply::Jobs(postcard(&mut decoder)?),
+        kind::PUBLISHED => Reply::Published(postcard(&mut decoder)?),
         kind::SUBMITTED => {
             let results = results(&mut decoder, enqueued)?;
             let jobs: Vec<_> = postcard(&mut decoder)?;
@@ -279,13 +289,16 @@ fn put_delivery(out: &mut Vec<u8>, delivery: &Delivery) {
     put_u64(out, delivery.payload.index.0);
     put_u32(out, delivery.payload.ordinal);
     put_u32(out, delivery.content_bytes);
-    put_optional(out, delivery.message_id.as_ref(), |out, id| {
-        out.extend_from_slice(id.as_bytes());
-    });
+    let has_via = delivery.via != Via::DIRECT;
+    out.push(u8::from(delivery.message_id.is_some()) | if has_via { HAS_VIA } else { 0 });
+    out.extend(delivery.message_id.iter().flat_map(MessageId::as_bytes));
+    if has_via {
+        put_u32(out, delivery.via.0);
+    }
 }
 
 fn delivery(decoder: &mut Decoder<'_>) -> Result<Delivery, DecodeError> {
-    Ok(Delivery {
+    let mut delivery = Delivery {
         handle: handle(decoder)?,
         receive_count: decoder.u32()?,
         sent: WallTime::from_millis(decoder.u64()?),
@@ -296,9 +309,21 @@ fn delivery(decoder: &mut Decoder<'_>) -> Result<Delivery, DecodeError> {
             ordinal: decoder.u32()?,
         },
         content_bytes: decoder.u32()?,
-        message_id: optional(decoder, |decoder| decoder.array().map(MessageId::from_bytes))?,
+        message_id: None,
+        via: Via::DIRECT,
         claim: None,
-    })
+    };
+    let flags = decoder.u8()?;
+    if flags > HAS_MESSAGE_ID | HAS_VIA {
+        return Err(DecodeError::Invalid("flags of a delivery"));
+    }
+    if flags & HAS_MESSAGE_ID != 0 {
+        delivery.message_id = Some(MessageId::from_bytes(decoder.array()?));
+    }
+    if flags & HAS_VIA != 0 {
+        delivery.via = Via(decoder.u32()?);
+    }
+    Ok(delivery)
 }
 
 fn are_claimed(taken: &[Taken]) -> bool {

@@ -2,9 +2,10 @@
 
 use queue_core::Command;
 use queue_core::codec::{
-    DecodeError, Decoder, command, kind as stored, kind_of as kind_of_command, postcard, put_block,
-    put_command, put_length, put_optional_u32, put_postcard, put_u32, put_u64, repeat,
+    DecodeError, Decoder, postcard, put_block, put_length, put_optional_u32, put_postcard, put_u32, put_u64,
+    repeat,
 };
+use queue_core::entry::{command, kind as stored, kind_of as kind_of_command, put_command};
 
 use crate::forward::{
     VERSION, duration, kind as read_kind, most, optional, put_duration, put_most, put_optional, unknown,
@@ -184,8 +185,9 @@ fn change(kind: u8, decoder: &mut Decoder<'_>) -> Result<Request, DecodeError> {
     if is_release {
         return Ok(Request::Release(command));
     }
-    let is_of_clients =
-        command.queue_mut().is_some() || matches!(command, Command::CreateQueue { .. } | Command::Operate(_));
+    let is_of_clients = command.queue_mut().is_some()
+        || command.topic().is_some()
+        || matches!(command, Command::CreateQueue { .. } | Command::Operate(_));
     match is_of_clients {
         true => Ok(Request::Write(Write { key, command })),
         false => Err(unknown(kind)),

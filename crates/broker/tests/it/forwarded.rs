@@ -287,6 +287,7 @@ fn taken() -> impl Strategy<Value = Taken> {
                     },
                     content_bytes,
                     message_id,
+                    via: queue_core::Via::DIRECT,
                     claim: None,
                 },
                 content: Held::Memory(content),
@@ -642,6 +643,7 @@ fn replies() -> Vec<(&'static str, Reply)> {
             },
             content_bytes: 7,
             message_id: Some(MessageId::from_random([4; 16])),
+            via: queue_core::Via::DIRECT,
             claim: None,
         },
         content: Held::Memory(b"content"[..].into()),
@@ -758,7 +760,7 @@ fn every_kind_keeps_its_bytes() {
 }
 
 /// Reads a stored file. `UPDATE_FIXTURES=1` writes one that is missing.
-fn fixture(name: &str, written: &str) -> String {
+pub(crate) fn fixture(name: &str, written: &str) -> String {
     let path = Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("tests/fixtures")
         .join(name);

@@ -82,6 +82,7 @@ fn the_longest_job_fits_into_an_answer() {
             },
             content_bytes: CONTENT_BYTES_MAX as u32,
             message_id: Some(MessageId::from_random([4; 16])),
+            via: queue_core::Via::DIRECT,
             claim: Some(Box::new(claim)),
         },
         content: Held::Memory(vec![0; CONTENT_BYTES_MAX].into()),

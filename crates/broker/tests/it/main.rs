@@ -69,4 +69,8 @@ mod three_nodes;
 #[cfg(test)]
 mod timers;
 #[cfg(test)]
+mod topic_model;
+#[cfg(test)]
+mod topics;
+#[cfg(test)]
 mod wakes;

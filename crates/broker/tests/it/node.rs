@@ -254,6 +254,7 @@ pub(crate) fn received(reply: Reply) -> Vec<Taken> {
         | Reply::Enqueued(_)
         | Reply::Entries(_)
         | Reply::Moved(_)
+        | Reply::Published(_)
         | Reply::Job(_)
         | Reply::Submitted(_)
         | Reply::Jobs(_)

@@ -33,7 +33,7 @@ const SEGMENT_BYTES: u64 = 32 << 10;
 const SNAPSHOT_LOG_BYTES: u64 = 64 << 10;
 
 /// Small files, and nothing in memory that lies on the disk.
-fn small(driver: Driver) -> Settings {
+pub(crate) fn small(driver: Driver) -> Settings {
     Settings {
         segment_bytes: SEGMENT_BYTES,
         snapshot_log_bytes: SNAPSHOT_LOG_BYTES,
@@ -63,7 +63,7 @@ async fn taken(served: &Served, queue: &str, max: u32) -> Vec<(String, u32)> {
 }
 
 /// Receives and deletes; returns the texts.
-async fn consume(served: &Served, queue: &str, max: u32) -> Vec<String> {
+pub(crate) async fn consume(served: &Served, queue: &str, max: u32) -> Vec<String> {
     let Received { messages, take } = take(served, queue, max).await;
     take.into_iter().for_each(broker::Take::delivered);
     let handles: Vec<_> = messages.iter().map(|message| message.delivery.handle).collect();
@@ -80,7 +80,7 @@ async fn enqueue(served: &Served, queue: &str, entry: EnqueueEntry) -> Result<()
     Ok(())
 }
 
-async fn create(served: &Served, queue: &str) {
+pub(crate) async fn create(served: &Served, queue: &str) {
     served
         .broker
         .create_queue(key(queue), Vec::new(), Vec::new())
@@ -295,7 +295,7 @@ async fn queues_with_tags_leave_room_for_the_neighbours(driver: Driver) {
     served.stop();
 }
 
-fn job_entry(number: usize) -> queue_core::EnqueueEntry {
+pub(crate) fn job_entry(number: usize) -> queue_core::EnqueueEntry {
     let mut entry = entry("work");
     let spec = Spec {
         id: format!("job-{number}").parse().unwrap(),
@@ -340,7 +340,17 @@ async fn unfinished_jobs_count_with_the_room_that_they_can_grow_to(driver: Drive
     assert!(jobs > 800, "refused after {jobs}");
     served.send("of the neighbour").await.unwrap();
     served.broker.purge_queue(queue.clone()).await.unwrap();
-    submit(0).await.unwrap();
+    // Messages of others leave that room too.
+    for number in 0..300 {
+        submit(number).await.unwrap();
+    }
+    let body = "x".repeat(20_000);
+    while served.send(&body).await.is_ok() {}
+    assert!(
+        served.disk.bytes_used() < 11 << 20,
+        "{}",
+        served.disk.bytes_used()
+    );
     served.stop();
 }
 

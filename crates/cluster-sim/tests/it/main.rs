@@ -49,7 +49,8 @@ fn seeds_81_to_120_keep_every_promise() {
 
 #[test]
 fn forty_seeds_with_jobs_keep_every_promise() {
-    let output = keep_their_promises(1_000_000);
+    // The second half has a topic too.
+    let output = keep_their_promises(1_999_980);
     // One seed may be too short for these.
     for name in [
         coverage::JOB_RESUBMITTED,
@@ -81,7 +82,7 @@ fn seeds_that_found_something_find_nothing_any_more() {
 
 #[test]
 fn the_same_seed_twice_is_the_same_run() {
-    for seed in ["1", "2", "3", "5", "1000000"] {
+    for seed in ["1", "2", "3", "5", "2000000"] {
         let (first, second) = (play(&[seed]), play(&[seed]));
         assert_eq!(first.output, second.output, "seed {seed}");
         assert!(first.output.contains(" hash "), "{}", first.output);

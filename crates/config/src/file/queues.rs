@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use super::{FileValue, Reader, type_of};
+use super::{Fields, FileValue, Reader, type_of};
+use crate::declared::Declared;
 use crate::error::{ConfigError, did_you_mean};
 use crate::origin::Origin;
 use crate::table::queue as declared;
@@ -13,7 +14,7 @@ use crate::table::queue as declared;
 /// The fields of one queue.
 pub(crate) struct QueueTable {
     /// Fields by their declared name.
-    pub(crate) fields: BTreeMap<&'static str, FileValue>,
+    pub(crate) fields: Fields,
     /// Tags in the order of their keys.
     pub(crate) tags: BTreeMap<String, String>,
     pub(crate) origin: Origin,
@@ -57,9 +58,11 @@ impl Reader<'_> {
         for (key, value) in table {
             let name = format!("{place}.{}", key.get_ref());
             let origin = self.origin(key.span().start);
-            let is_table = name == declared::TAGS || name == declared::DLQ;
-            if !is_table {
-                self.queue_field(place, &name, value, origin, queue)?;
+            let tables = [declared::DLQ, declared::TAGS];
+            if !tables.contains(&name.as_str()) {
+                let option = known(place, key.get_ref(), &declared::FIELDS, &tables, &origin)?;
+                let text = self.text_of(option, value)?;
+                insert(&mut queue.fields, option, FileValue { text, origin })?;
                 continue;
             }
             let DeValue::Table(table) = value.get_ref() else {
@@ -76,32 +79,6 @@ impl Reader<'_> {
                 self.queue_fields(&name, table, queue)?;
             }
         }
-        Ok(())
-    }
-
-    fn queue_field(
-        &self,
-        place: &str,
-        name: &str,
-        value: &Spanned<DeValue<'_>>,
-        origin: Origin,
-        queue: &mut QueueTable,
-    ) -> Result<(), ConfigError> {
-        let name = if name == declared::TENANT {
-            declared::ACCOUNT.name
-        } else {
-            name
-        };
-        let option = declared::FIELDS.into_iter().find(|option| option.name == name);
-        let option = option.ok_or_else(|| unknown(place, name, origin.clone()))?;
-        let text = self.text_of(option, value)?;
-        if let Some(other) = queue.fields.get(option.name) {
-            let what = format!("{} is set twice", option.name);
-            let cause = "tenant is another name for account";
-            let error = ConfigError::new(what, cause, "remove one of the two");
-            return Err(error.at(other.origin.clone()).at(origin));
-        }
-        queue.fields.insert(option.name, FileValue { text, origin });
         Ok(())
     }
 
@@ -123,19 +100,44 @@ impl Reader<'_> {
     }
 }
 
-fn unknown(place: &str, name: &str, origin: Origin) -> ConfigError {
-    let key = name.rsplit('.').next().unwrap_or(name);
-    let known = || {
-        let names = declared::FIELDS.into_iter().map(|option| option.name);
-        let names = names.chain([declared::DLQ, declared::TAGS]);
-        names.filter_map(|name| name.strip_prefix(place)?.strip_prefix('.'))
-    };
-    let fields: Vec<&str> = known().filter(|name| !name.contains('.')).collect();
-    let hint = did_you_mean(key, fields.iter().copied());
-    ConfigError::new(
-        format!("unknown key \"{name}\""),
-        format!("it has {}", fields.join(", ")),
+/// Finds a key of the table `place` among the declared fields. The names of inner tables are only used for hints.
+pub(super) fn known(
+    place: &str,
+    key: &str,
+    fields: &[&'static Declared],
+    tables: &[&str],
+    origin: &Origin,
+) -> Result<&'static Declared, ConfigError> {
+    let name = format!("{place}.{}", if key == "tenant" { "account" } else { key });
+    if let Some(option) = fields.iter().find(|option| option.name == name) {
+        return Ok(option);
+    }
+    let names = fields
+        .iter()
+        .map(|option| option.name)
+        .chain(tables.iter().copied());
+    let names = names.filter_map(|name| name.strip_prefix(place)?.strip_prefix('.'));
+    let names: Vec<&str> = names.filter(|name| !name.contains('.')).collect();
+    let hint = did_you_mean(key, names.iter().copied());
+    Err(ConfigError::new(
+        format!("unknown key \"{place}.{key}\""),
+        format!("it has {}", names.join(", ")),
         hint.unwrap_or_else(|| "remove it".to_owned()),
     )
-    .at(origin)
+    .at(origin.clone()))
+}
+
+/// Adds a field, unless the table already has it under its other name.
+pub(super) fn insert(fields: &mut Fields, option: &Declared, value: FileValue) -> Result<(), ConfigError> {
+    if let Some(other) = fields.get(option.name) {
+        let what = format!("{} is set twice", option.name);
+        let error = ConfigError::new(
+            what,
+            "tenant is another name for account",
+            "remove one of the two",
+        );
+        return Err(error.at(other.origin.clone()).at(value.origin));
+    }
+    fields.insert(option.name, value);
+    Ok(())
 }

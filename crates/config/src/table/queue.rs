@@ -90,8 +90,6 @@ pub(crate) static DLQ_MAX_RECEIVES: Declared = Declared {
 pub(crate) const DLQ: &str = "queue.dlq";
 /// The table in a `[[queue]]` of its tags.
 pub(crate) const TAGS: &str = "queue.tags";
-/// Another name of [`ACCOUNT`].
-pub(crate) const TENANT: &str = "queue.tenant";
 
 /// Every field, but for the tags.
 pub(crate) static FIELDS: [&Declared; 10] = [

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a helper of a test is part of the test")]
 
 mod cluster;
+mod declared_topics;
 mod foreign;
 mod precedence;
 mod process;

@@ -84,10 +84,14 @@ fn every_option_of_the_file_is_read() {
         [admin]
         token = 'open sesame'
         [auth]
+        api_key = 'a token'
         seal_key = 'a long text'
         [log]
         level = 'warn, broker=debug,journal::segment=trace'
         format = 'json'
+        [topics]
+        sign = 'webhooks'
+        webhook_allow = ['10.1.0.0/16', '::1']
         [traces]
         collector = 'http://c:4318/'
     ";
@@ -129,6 +133,11 @@ fn every_option_of_the_file_is_read() {
     assert_eq!(options.broker.tenant_bytes_in_flight_max, 1 << 30);
     assert_eq!(options.log.level, "warn, broker=debug,journal::segment=trace");
     assert_eq!(options.log.format, LogFormat::Json);
+    assert!(!options.delivery.signs_all);
+    assert_eq!(
+        format!("{:?}", options.delivery.webhook_allow),
+        "[(10.1.0.0, 16), (::1, 128)]"
+    );
     assert_eq!(options.traces.collector.as_deref(), Some("http://c:4318"));
     assert!(options.auth.dev);
     assert!(
@@ -183,6 +192,8 @@ fn every_variable_and_flag_is_read() {
             | "server.request_bytes_in_flight_max" => "4MiB",
             "log.level" => "trace",
             "log.format" => "json",
+            "topics.sign" => "all",
+            "topics.webhook_allow" => "10.1.0.0/16",
             "traces.collector" => "http://c:4318",
             _ => "77",
         };

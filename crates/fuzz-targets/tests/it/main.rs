@@ -108,6 +108,11 @@ fn content() {
 }
 
 #[test]
+fn filter_policy() {
+    run("filter_policy");
+}
+
+#[test]
 fn forwarded() {
     run("forwarded");
 }

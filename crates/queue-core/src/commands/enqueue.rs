@@ -8,10 +8,10 @@ use crate::deduplication::{self, Accepted, Key};
 use crate::header::{Delivery, Header};
 use crate::history::NO_HISTORY;
 use crate::queue::Queue;
-use crate::{Context, Enqueued, Outcome, Partition, QueueError, Quota};
+use crate::{Context, Enqueued, Outcome, Partition, QueueError, Quota, Via};
 
 /// Deduplication ids that one send frees at most.
-const FORGET_MAX: u32 = 64;
+pub(super) const FORGET_MAX: u32 = 64;
 
 pub(super) fn apply(
     partition: &mut Partition,
@@ -50,7 +50,14 @@ pub(super) fn apply(
     check_quotas(partition, id, entries, keys.clone())?;
     let mut results = Vec::with_capacity(entries.len());
     for (ordinal, (entry, key)) in (context.ordinal..).zip(entries.iter().zip(keys)) {
-        results.push(add(partition, Context { ordinal, ..context }, id, entry, key));
+        results.push(add(
+            partition,
+            Context { ordinal, ..context },
+            id,
+            entry,
+            key,
+            Via::DIRECT,
+        ));
     }
     if is_fifo && let Some(queue) = partition.queues.get_mut(&id) {
         partition.accounts.recount_ids(queue);
@@ -123,12 +130,13 @@ fn check(queue: &Queue, entry: &EnqueueEntry) -> Result<Option<Key>, QueueError>
     .ok_or(QueueError::MissingDeduplicationId)
 }
 
-fn add(
+pub(super) fn add(
     partition: &mut Partition,
     context: Context,
     id: QueueId,
     entry: &EnqueueEntry,
     key: Option<Key>,
+    via: Via,
 ) -> Result<Enqueued, QueueError> {
     let clock = partition.clock;
     let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
@@ -180,6 +188,7 @@ fn add(
         },
         marks: 0,
         is_job: false,
+        via,
     };
     let slot = partition.insert(header, partition.ends_after(delay_seconds));
     entry.job.iter().for_each(|job| partition.submit(slot, job));

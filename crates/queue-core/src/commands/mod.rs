@@ -10,11 +10,13 @@ mod give_back;
 mod job;
 mod move_task;
 mod operate;
+mod publish;
 mod purge_queue;
 mod receive;
 mod replay_jobs;
 mod set_queue_attributes;
 mod tags;
+mod topic;
 
 use types::{LeaseToken, Slot};
 
@@ -82,6 +84,8 @@ pub(crate) fn apply(
         Command::Job { queue, call } => job::apply(partition, context, *queue, call),
         Command::ReplayJobs { queue, plan } => replay_jobs::apply(partition, *queue, plan.as_deref()),
         Command::ForgetJobs { before } => Ok(job::forget(partition, *before)),
+        Command::Topic(change) => topic::apply(partition, context, change),
+        Command::Publish(messages) => publish::apply(partition, context, messages),
         // For the second the owner takes the state at this entry.
         Command::Tick | Command::Compare => Ok(Outcome::Done),
     }

@@ -87,7 +87,7 @@ fn create(partition: &mut Partition, context: Context, id: TenantId, name: &str)
 
 fn delete(partition: &mut Partition, id: TenantId) -> Result<(), QueueError> {
     managed(partition, id)?;
-    if partition.accounts.usage(id).queues > 0 {
+    if partition.accounts.usage(id).queues + partition.accounts.topics(id) > 0 {
         return Err(QueueError::TenantHasQueues);
     }
     partition.accounts.set_quotas(id, Quotas::default());

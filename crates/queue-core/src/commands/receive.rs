@@ -374,6 +374,7 @@ impl Partition {
             payload: header.payload(),
             content_bytes: header.content_bytes,
             message_id: history.message_id,
+            via: header.via,
             claim: None,
         }
     }

@@ -123,6 +123,8 @@ impl<S: Subject> Run<S> {
                 Effect::Available(_)
                 | Effect::DeadLettered { .. }
                 | Effect::QueueDeleted(_)
+                | Effect::Stored { .. }
+                | Effect::Shared { .. }
                 | Effect::Job { .. } => {}
             }
         }

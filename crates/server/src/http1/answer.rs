@@ -48,6 +48,54 @@ pub(crate) fn encode<'a, 'h>(
         _ => (&[] as &[u8], sent),
     };
     let mut start = Vec::with_capacity(HEAD_BYTES + copied.len());
+    push_head(&mut start, asked, status, headers, next);
+    if status != StatusCode::NO_CONTENT {
+        push_header(&mut start, "content-length", body.len().to_string().as_bytes());
+    }
+    push_header(&mut start, "date", &date::now());
+    start.extend_from_slice(b"\r\n");
+    start.extend_from_slice(copied);
+    Encoded { start, rest }
+}
+
+/// Writes the head of an answer whose length is not known. The connection ends with it.
+pub(crate) fn encode_stream_head<'h>(
+    asked: Asked,
+    status: StatusCode,
+    headers: impl Iterator<Item = (&'static str, &'h str)>,
+) -> Encoded<'static> {
+    let mut start = Vec::with_capacity(HEAD_BYTES);
+    // Without the second, nginx would hold events back.
+    let own = [("cache-control", "no-store"), ("x-accel-buffering", "no")];
+    let chunked = (!asked.is_http_10).then_some(("transfer-encoding", "chunked"));
+    push_head(
+        &mut start,
+        asked,
+        status,
+        headers.chain(own).chain(chunked),
+        Next::Close,
+    );
+    push_header(&mut start, "date", &date::now());
+    start.extend_from_slice(b"\r\n");
+    Encoded { start, rest: &[] }
+}
+
+/// Writes a part of such an answer. An empty one ends it.
+pub(crate) fn encode_part(asked: Asked, part: &[u8]) -> Encoded<'static> {
+    let start = match asked.is_http_10 {
+        true => part.to_vec(),
+        false => [format!("{:x}\r\n", part.len()).as_bytes(), part, b"\r\n"].concat(),
+    };
+    Encoded { start, rest: &[] }
+}
+
+fn push_head<'h>(
+    start: &mut Vec<u8>,
+    asked: Asked,
+    status: StatusCode,
+    headers: impl Iterator<Item = (&'static str, &'h str)>,
+    next: Next,
+) {
     start.extend_from_slice(if asked.is_http_10 {
         b"HTTP/1.0 "
     } else {
@@ -58,19 +106,14 @@ pub(crate) fn encode<'a, 'h>(
     start.extend_from_slice(status.canonical_reason().unwrap_or_default().as_bytes());
     start.extend_from_slice(b"\r\n");
     for (name, value) in headers {
-        push_header(&mut start, name, value.as_bytes());
+        push_header(start, name, value.as_bytes());
     }
     match (next, asked.is_http_10) {
-        (Next::Close, false) => push_header(&mut start, "connection", b"close"),
-        (Next::KeepAlive, true) => push_header(&mut start, "connection", b"keep-alive"),
+        (Next::Close, false) => push_header(start, "connection", b"close"),
+        (Next::KeepAlive, true) => push_header(start, "connection", b"keep-alive"),
         // What the version means by itself.
         (Next::Close, true) | (Next::KeepAlive, false) => {}
     }
-    push_header(&mut start, "content-length", body.len().to_string().as_bytes());
-    push_header(&mut start, "date", &date::now());
-    start.extend_from_slice(b"\r\n");
-    start.extend_from_slice(copied);
-    Encoded { start, rest }
 }
 
 /// Returns the answer to what is not a request: a status, and the end of the connection.

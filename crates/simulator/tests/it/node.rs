@@ -60,6 +60,8 @@ impl Node {
                 Effect::Available(_)
                 | Effect::DeadLettered { .. }
                 | Effect::QueueDeleted(_)
+                | Effect::Stored { .. }
+                | Effect::Shared { .. }
                 | Effect::Job { .. } => {}
             }
         }

@@ -2,10 +2,10 @@
 
 use serde::Deserialize;
 use types::TenantId;
+use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL, TABLE, required};
 use crate::permissions::{self, Permission};
-use crate::wire::Text;
 use crate::{ApiError, Code, Context, Reply, policy_text};
 
 pub(crate) struct AddPermission;

@@ -1,10 +1,10 @@
 //! CancelMessageMoveTask: stops a move task that runs.
 
 use serde::{Deserialize, Serialize};
+use wire::Text;
 
 use super::{Action, Doc, required};
 use crate::move_tasks::{self, SOURCE_ARN, TaskHandle};
-use crate::wire::Text;
 use crate::{ApiError, Code, Context, Reply};
 
 pub(crate) struct CancelMessageMoveTask;

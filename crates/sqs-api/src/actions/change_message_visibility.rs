@@ -2,9 +2,9 @@
 
 use serde::Deserialize;
 use types::limits;
+use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL, required};
-use crate::wire::Text;
 use crate::{Access, ApiError, Code, Context, Reply, Subject};
 
 pub(crate) struct ChangeMessageVisibility;

@@ -1,11 +1,11 @@
 //! ChangeMessageVisibilityBatch: says how long up to ten received messages stay invisible, from now on.
 
 use serde::Deserialize;
+use wire::Text;
 
 use super::change_message_visibility::visibility_seconds;
 use super::{Action, Doc, QUEUE_URL, required};
 use crate::batch::{self, BatchResponse, Entries};
-use crate::wire::Text;
 use crate::{Access, ApiError, Code, Context, Reply, Subject};
 
 const ENTRY_NAME: &str = "ChangeMessageVisibilityBatchRequestEntry";

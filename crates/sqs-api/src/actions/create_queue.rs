@@ -4,11 +4,11 @@ use broker::{BrokerError, QueueDescription};
 use queue_core::{AttributeChange, AttributeName, QueueAttributes, QueueError};
 use serde::{Deserialize, Serialize};
 use types::{QueueKey, QueueName};
+use wire::{Pairs, Text};
 
 use super::{Action, Doc, optional, required};
 use crate::attribute_values::{self, FIFO_QUEUE, Passed};
 use crate::tags::{self, Tags};
-use crate::wire::{Pairs, Text};
 use crate::{ApiError, Code, Context, Reply, policy_text, queue_url};
 
 pub(crate) struct CreateQueue;

@@ -1,9 +1,9 @@
 //! DeleteMessage: takes a received message out of its queue.
 
 use serde::Deserialize;
+use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL, required};
-use crate::wire::Text;
 use crate::{Access, ApiError, Code, Context, Reply, Subject};
 
 pub(crate) struct DeleteMessage;

@@ -1,10 +1,10 @@
 //! DeleteMessageBatch: takes up to ten received messages out of their queue.
 
 use serde::Deserialize;
+use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL, required};
 use crate::batch::{self, BatchResponse, Entries};
-use crate::wire::Text;
 use crate::{Access, ApiError, Code, Context, Reply, Subject};
 
 const ENTRY_NAME: &str = "DeleteMessageBatchRequestEntry";

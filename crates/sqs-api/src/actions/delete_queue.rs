@@ -1,9 +1,9 @@
 //! DeleteQueue: deletes a queue with all that is in it.
 
 use serde::Deserialize;
+use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL};
-use crate::wire::Text;
 use crate::{ApiError, Code, Context, Reply};
 
 pub(crate) struct DeleteQueue;

@@ -2,9 +2,9 @@
 
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
+use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL, optional};
-use crate::wire::Text;
 use crate::{Access, ApiError, Code, Context, Reply, attribute_values, queue_url};
 
 const ALL: &str = "All";

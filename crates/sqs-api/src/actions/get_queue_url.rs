@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 use types::QueueKey;
+use wire::Text;
 
 use super::{Action, Doc, optional, required};
-use crate::wire::Text;
 use crate::{Access, ApiError, Code, Context, Reply};
 
 pub(crate) struct GetQueueUrl;

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 use types::{QueueKey, limits};
+use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL, optional};
-use crate::wire::Text;
 use crate::{ApiError, Code, Context, Reply, pages};
 
 pub(crate) struct ListDeadLetterSourceQueues;

@@ -3,10 +3,10 @@
 use queue_core::{MoveTask, TaskFailure, TaskStatus};
 use serde::{Deserialize, Serialize};
 use types::QueueKey;
+use wire::Text;
 
 use super::{Action, Doc, optional, required};
 use crate::move_tasks::{self, TaskHandle};
-use crate::wire::Text;
 use crate::{ApiError, Code, Context, Reply, queue_url};
 
 /// Most tasks of an answer.

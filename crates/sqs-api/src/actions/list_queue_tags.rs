@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
+use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL};
-use crate::wire::Text;
 use crate::{ApiError, Code, Context, Reply};
 
 pub(crate) struct ListQueueTags;

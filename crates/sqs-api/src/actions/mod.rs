@@ -30,8 +30,8 @@ mod untag_queue;
 use std::pin::Pin;
 
 use serde::Deserialize;
+use wire::Input;
 
-use crate::wire::Input;
 use crate::{Access, ApiError, Code, Context, Reply};
 
 /// One operation of the SQS API.
@@ -71,13 +71,14 @@ pub(crate) struct Doc {
 
 /// A parameter of an action.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Parameter {
-    pub(crate) name: &'static str,
-    pub(crate) is_required: bool,
-    pub(crate) meaning: &'static str,
+pub struct Parameter {
+    pub name: &'static str,
+    pub is_required: bool,
+    pub meaning: &'static str,
 }
 
-const fn required(name: &'static str, meaning: &'static str) -> Parameter {
+/// Describes a parameter that must be given.
+pub const fn required(name: &'static str, meaning: &'static str) -> Parameter {
     Parameter {
         name,
         is_required: true,
@@ -85,7 +86,8 @@ const fn required(name: &'static str, meaning: &'static str) -> Parameter {
     }
 }
 
-const fn optional(name: &'static str, meaning: &'static str) -> Parameter {
+/// Describes a parameter that can be left out.
+pub const fn optional(name: &'static str, meaning: &'static str) -> Parameter {
     Parameter {
         name,
         is_required: false,

@@ -1,9 +1,9 @@
 //! PurgeQueue: removes every message of a queue.
 
 use serde::Deserialize;
+use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL};
-use crate::wire::Text;
 use crate::{Access, ApiError, Code, Context, Reply, Subject};
 
 pub(crate) struct PurgeQueue;

@@ -5,11 +5,11 @@ use queue_core::Content;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use types::{QueueKey, limits};
+use wire::Text;
 
 use super::change_message_visibility::check_visibility;
 use super::{Action, Doc, QUEUE_URL, optional};
 use crate::message::{Message, Wanted, check_id};
-use crate::wire::Text;
 use crate::{Access, ApiError, Code, Context, Reply, Subject};
 
 /// Most names in each list of attribute names. A message has at most ten attributes.

@@ -1,9 +1,9 @@
 //! RemovePermission: takes a statement out of a queue's policy.
 
 use serde::Deserialize;
+use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL, required};
-use crate::wire::Text;
 use crate::{ApiError, Code, Context, Reply, permissions};
 
 pub(crate) struct RemovePermission;

@@ -1,10 +1,10 @@
 //! SendMessage: puts one message into a queue.
 
 use serde::Deserialize;
+use wire::{Pairs, Text};
 
 use super::{Action, Doc, Parameter, QUEUE_URL, optional, required};
 use crate::message::{AttributeInput, Draft};
-use crate::wire::{Pairs, Text};
 use crate::{Access, ApiError, Code, Context, Reply};
 
 pub(crate) struct SendMessage;

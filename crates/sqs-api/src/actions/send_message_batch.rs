@@ -3,11 +3,11 @@
 use queue_core::QueueError;
 use serde::Deserialize;
 use types::{QueueKey, limits};
+use wire::{Pairs, Text};
 
 use super::{Action, Doc, QUEUE_URL, required};
 use crate::batch::{self, BatchResponse, Entries, Failed};
 use crate::message::{AttributeInput, Draft, Sent};
-use crate::wire::{Pairs, Text};
 use crate::{Access, ApiError, Code, Context, Reply};
 
 const ENTRY_NAME: &str = "SendMessageBatchRequestEntry";

@@ -2,11 +2,11 @@
 
 use queue_core::{AttributeChange, AttributeName};
 use serde::Deserialize;
+use wire::{Pairs, Text};
 
 use super::create_queue::check_redrive;
 use super::{Action, Doc, QUEUE_URL, required};
 use crate::attribute_values::{self, FIFO_QUEUE, Passed};
-use crate::wire::{Pairs, Text};
 use crate::{ApiError, Code, Context, Reply};
 
 pub(crate) struct SetQueueAttributes;

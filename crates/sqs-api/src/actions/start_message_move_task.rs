@@ -1,10 +1,10 @@
 //! StartMessageMoveTask: begins to move what a dead-letter queue holds.
 
 use serde::{Deserialize, Serialize};
+use wire::Text;
 
 use super::{Action, Doc, optional, required};
 use crate::move_tasks::{self, TaskHandle};
-use crate::wire::Text;
 use crate::{ApiError, Code, Context, Reply, queue_url};
 
 /// Most messages a second that a client can ask for.

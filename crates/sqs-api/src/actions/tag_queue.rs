@@ -1,9 +1,9 @@
 //! TagQueue: sets tags of a queue.
 
 use serde::Deserialize;
+use wire::{Pairs, Text};
 
 use super::{Action, Doc, QUEUE_URL, required};
-use crate::wire::{Pairs, Text};
 use crate::{ApiError, Code, Context, Reply, tags};
 
 pub(crate) struct TagQueue;

@@ -1,9 +1,9 @@
 //! UntagQueue: takes tags off a queue.
 
 use serde::Deserialize;
+use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL, required};
-use crate::wire::Text;
 use crate::{ApiError, Code, Context, Reply, tags};
 
 pub(crate) struct UntagQueue;

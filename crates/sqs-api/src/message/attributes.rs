@@ -7,10 +7,10 @@ use md5::{Digest, Md5};
 use queue_core::content::{Attribute, AttributeValue};
 use serde::Deserialize;
 use types::limits;
+use wire::{Pairs, Text};
 
 use super::characters;
 use crate::ApiError;
-use crate::wire::{Pairs, Text};
 
 /// Some clients leave the padding out.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
@@ -29,18 +29,18 @@ const NUMBER_DIGITS_MAX: usize = 38;
 /// An attribute's value as a client sends it.
 #[derive(Debug, Clone, PartialEq, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub(crate) struct AttributeInput<'a> {
+pub struct AttributeInput<'a> {
     #[serde(borrow)]
-    pub(crate) data_type: Option<Text<'a>>,
+    pub data_type: Option<Text<'a>>,
     #[serde(borrow)]
-    pub(crate) string_value: Option<Text<'a>>,
+    pub string_value: Option<Text<'a>>,
     #[serde(borrow)]
-    pub(crate) binary_value: Option<Text<'a>>,
+    pub binary_value: Option<Text<'a>>,
 }
 
 /// An attribute that has been checked.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Checked<'a> {
+pub struct Checked<'a> {
     pub(super) name: Text<'a>,
     data_type: Text<'a>,
     value: Value<'a>,
@@ -76,7 +76,7 @@ impl Checked<'_> {
     }
 
     /// Returns the attribute as it was given.
-    pub(super) fn as_attribute(&self) -> Attribute<'_> {
+    pub fn as_attribute(&self) -> Attribute<'_> {
         Attribute {
             name: &self.name,
             data_type: &self.data_type,
@@ -96,7 +96,7 @@ impl Checked<'_> {
     }
 
     /// Returns what the attribute adds to a message's size.
-    pub(super) fn size(&self) -> usize {
+    pub fn size(&self) -> usize {
         let value = match &self.value {
             Value::Text(text) => text.len(),
             Value::Binary(bytes) => bytes.len(),
@@ -217,7 +217,7 @@ fn has_prefix(name: &str, prefix: &str) -> bool {
 }
 
 /// Checks an attribute; `owner` is what its refusals call it.
-fn check<'a>(name: Text<'a>, input: AttributeInput<'a>, owner: &str) -> Result<Checked<'a>, ApiError> {
+pub fn check<'a>(name: Text<'a>, input: AttributeInput<'a>, owner: &str) -> Result<Checked<'a>, ApiError> {
     let data_type = input.data_type.filter(|data_type| !data_type.is_empty());
     let data_type = data_type.ok_or_else(|| {
         invalid(format!(

@@ -19,7 +19,7 @@ pub(crate) fn are_allowed(text: &str) -> bool {
 }
 
 /// Returns the first character that is not allowed.
-pub(crate) fn first_refused(text: &str) -> Option<char> {
+pub fn first_refused(text: &str) -> Option<char> {
     if are_allowed(text) {
         return None;
     }

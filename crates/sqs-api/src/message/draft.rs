@@ -7,12 +7,12 @@ use queue_core::{Content, Deduplication, EnqueueEntry, Enqueued};
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 use types::{QueueKey, QueueName, Sequence, limits};
+use wire::{Pairs, Text};
 
 use super::attributes::{self, Checked};
 use super::job;
 use super::{AttributeInput, HexDigest, UuidText, attributes_md5, check_id, digest};
 use crate::message::characters;
-use crate::wire::{Pairs, Text};
 use crate::{ApiError, Context};
 
 /// Recorded, with its grammar.
@@ -116,7 +116,7 @@ impl<'a> Draft<'a> {
 }
 
 /// Whether a text is a trace header; AWS drops what is none. It names its root by the time and 96 random bits.
-fn is_trace_header(text: &&str) -> bool {
+pub fn is_trace_header(text: &&str) -> bool {
     let is_hex =
         |part: &str, length| part.len() == length && part.bytes().all(|byte| byte.is_ascii_hexdigit());
     let is_root = |part: &str| {
@@ -176,6 +176,19 @@ impl Outgoing<'_> {
     /// Returns body and user attributes in bytes, as SQS counts them.
     fn size(&self) -> u64 {
         (self.body.len() + self.attributes.iter().map(Checked::size).sum::<usize>()) as u64
+    }
+
+    /// Returns it as a message for a topic, without deduplication id and job.
+    pub(crate) fn as_published<'a>(&'a self, context: &'a Context<'_>) -> topics::Message<'a> {
+        topics::Message {
+            body: &self.body,
+            attributes: self.attributes.iter().map(Checked::as_stored).collect(),
+            group: self.group.as_deref(),
+            delay_seconds: self.delay_seconds,
+            trace_header: context.trace_header.filter(is_trace_header),
+            sender: &context.principal.access_key_id,
+            ..topics::Message::default()
+        }
     }
 
     /// Returns the entry to store, and what the client is told once it is.

@@ -13,7 +13,7 @@ pub(crate) const JOB_KIND: &str = "Holdfast.JobKind";
 pub(crate) const PAYLOAD_VERSION: &str = "Holdfast.PayloadVersion";
 
 /// Returns the job that the attributes of a message name, if they name one.
-pub(super) fn named(attributes: &[Checked<'_>], body: &str) -> Result<Option<Box<NewJob>>, ApiError> {
+pub fn named(attributes: &[Checked<'_>], body: &str) -> Result<Option<Box<NewJob>>, ApiError> {
     let Some(id) = value(attributes, JOB_ID)? else {
         return Ok(None);
     };

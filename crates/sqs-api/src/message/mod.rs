@@ -1,11 +1,11 @@
 //! Messages: what clients may put into one, its digests, its stored form, and how it is shown.
 
-mod attributes;
-mod characters;
+pub(crate) mod attributes;
+pub(crate) mod characters;
 mod digest;
-mod draft;
-mod group_id;
-mod job;
+pub(crate) mod draft;
+pub(crate) mod group_id;
+pub(crate) mod job;
 mod received;
 
 pub(crate) use attributes::{AttributeInput, attributes_md5};

@@ -7,10 +7,10 @@ use queue_core::{Content, Delivery};
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use types::Region;
+use wire::Text;
 
 use super::{HexDigest, UuidText, attributes_md5, sequence_text};
 use crate::queue_url;
-use crate::wire::Text;
 
 /// A system attribute of a received message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

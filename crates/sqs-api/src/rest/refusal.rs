@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use http::StatusCode;
 use serde::Serialize;
+use wire::Family;
 
 use crate::{ApiError, Code};
 
@@ -19,8 +20,11 @@ pub(super) struct ErrorView {
 }
 
 impl ErrorView {
-    pub(super) fn new(error: &ApiError) -> Self {
-        let Words(code, cause, hint) = words(error.code());
+    pub(super) fn new(family: Family, error: &ApiError) -> Self {
+        let Words(code, cause, hint) = match family {
+            Family::Jobs => words(error.code()),
+            Family::Topics => topic_words(error),
+        };
         let state = if let ApiError::Job(_, state) = error {
             *state
         } else {
@@ -31,15 +35,15 @@ impl ErrorView {
             message: error.to_string(),
             cause,
             hint,
-            retryable: matches!(code, "unavailable" | "quota_exceeded"),
+            retryable: matches!(code, "unavailable" | "quota_exceeded" | "unknown_outcome"),
             state: state.map(job_core::State::name),
         }
     }
 }
 
 /// Returns the body of a refusal.
-pub(crate) fn error_body(error: &ApiError) -> Bytes {
-    let error = serde_json::to_vec(&ErrorView::new(error)).expect("texts always encode");
+pub(crate) fn error_body(family: Family, error: &ApiError) -> Bytes {
+    let error = serde_json::to_vec(&ErrorView::new(family, error)).expect("texts always encode");
     [b"{\"error\":", &error[..], b"}"].concat().into()
 }
 
@@ -49,6 +53,7 @@ pub(crate) fn status_of(code: Code) -> StatusCode {
         "not_found" => StatusCode::NOT_FOUND,
         "quota_exceeded" => StatusCode::TOO_MANY_REQUESTS,
         "too_large" => StatusCode::PAYLOAD_TOO_LARGE,
+        _ if code == Code::QueueDeletedRecently => StatusCode::SERVICE_UNAVAILABLE,
         _ => StatusCode::from_u16(code.wire().status).expect("the table holds valid statuses"),
     }
 }
@@ -124,7 +129,11 @@ static WORDS: &[(&[Code], Words)] = &[
         ),
     ),
     (
-        &[Code::RequestThrottled, Code::OverLimit],
+        &[
+            Code::RequestThrottled,
+            Code::OverLimit,
+            Code::PurgeQueueInProgress,
+        ],
         Words(
             "quota_exceeded",
             "the account is at one of its limits",
@@ -132,6 +141,50 @@ static WORDS: &[(&[Code], Words)] = &[
         ),
     ),
 ];
+
+/// Returns the words for a call about topics: those for jobs, where they fit.
+fn topic_words(error: &ApiError) -> Words {
+    let general @ Words(code, cause, _) = words(error.code());
+    let repeat = "repeat the call; give a publish the same Idempotency-Key each time";
+    match (code, error.code()) {
+        _ if *error == ApiError::OutcomeUnknown => {
+            Words("unknown_outcome", "the change was not confirmed in time", repeat)
+        }
+        (_, Code::Conflict) => Words(
+            "conflict",
+            "the request does not fit what exists",
+            "see docs/reference/rest.md",
+        ),
+        (_, Code::QueueDeletedRecently) => Words(
+            "unavailable",
+            "the default queue or the group's queue was deleted a moment ago",
+            "wait a minute; to do without a default queue, POST /api/topics with \"default_queue\":false",
+        ),
+        ("unavailable", _) => Words(code, cause, repeat),
+        ("lease_lost", _) => Words(
+            code,
+            "the lease has expired, or the message was already acknowledged or returned",
+            "consume with a longer visibility, or extend the lease in time",
+        ),
+        ("not_found", _) => Words(
+            code,
+            cause,
+            "check the name; POST /api/topics or ?create=true creates a topic",
+        ),
+        ("too_large", _) => Words(
+            code,
+            "a message can have 256 KiB with its headers, or 192 KiB if it is binary",
+            general.2,
+        ),
+        ("access_denied", _) => Words(
+            code,
+            cause,
+            "check the credentials; creating and deleting need a key without scopes",
+        ),
+        ("invalid" | "method_not_allowed", _) => Words(code, cause, "see docs/reference/rest.md"),
+        _ => general,
+    }
+}
 
 fn words(code: Code) -> Words {
     let own = WORDS.iter().find(|(codes, _)| codes.contains(&code));

@@ -3,26 +3,34 @@
 use std::fmt::Write;
 use std::pin::Pin;
 
+use auth::Headers;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use wire::{Family, rest_path};
 
-use super::calls;
-use crate::wire::job_path;
+use super::{calls, openapi, topics};
 use crate::{Access, ApiError, Context, Reply};
 
-/// One thing that can be asked about jobs.
+/// One thing that can be asked about jobs or topics.
 pub(crate) trait Call {
     const METHOD: &'static str;
-    /// Its path, with `{queue}` and `{id}` where they stand.
+    /// Its path, with `{queue}` or `{topic}`, and `{id}` where they stand.
     const PATH: &'static str;
     /// What it does, subject and verb first.
     const SUMMARY: &'static str;
-    /// The fields of its body, for people.
+    /// The fields of its body or, after a leading `?`, of its query. OpenAPI gets the names in backticks outside parentheses.
     const TAKES: &'static str;
     const ACCESS: Access;
     /// Longest body. It is held while the call waits, and thousands of calls may wait.
     const BODY_BYTES_MAX: usize = 16 * 1024;
+    /// Whether its body is any bytes, and not JSON.
+    const TAKES_BYTES: bool = false;
+    const ANSWER_TYPE: &'static str = "application/json";
     type Body<'a>: Deserialize<'a> + Send;
+
+    fn read(body: &[u8]) -> Result<Self::Body<'_>, ApiError> {
+        read(body)
+    }
 
     fn run<'a>(
         context: &'a Context<'a>,
@@ -32,15 +40,31 @@ pub(crate) trait Call {
 }
 
 /// What a path names.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct Place<'a> {
+    /// The queue or topic.
     pub(crate) queue: &'a str,
-    /// Empty if the path names no job.
+    /// Empty if the path names no job or message.
     pub(crate) id: &'a str,
+    /// The headers of the request; none if an operator asks.
+    pub(crate) headers: Headers<'a>,
     query: &'a str,
 }
 
 impl Place<'_> {
+    /// Reads the query string, in which a parameter without a value counts as not given.
+    pub(super) fn options<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
+        let given = self
+            .query
+            .split('&')
+            .filter(|pair| !matches!(pair.split_once('='), Some((_, ""))));
+        Place {
+            query: &Vec::from_iter(given).join("&"),
+            ..*self
+        }
+        .query()
+    }
+
     /// Reads the query string, without the parameters of a presigned URL.
     pub(super) fn query<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
         let own: Vec<_> = self
@@ -56,10 +80,12 @@ impl Place<'_> {
 #[derive(Debug)]
 pub(crate) struct Route {
     pub(crate) name: &'static str,
-    method: &'static str,
-    path: &'static str,
-    summary: &'static str,
-    takes: &'static str,
+    pub(super) method: &'static str,
+    pub(super) path: &'static str,
+    pub(super) summary: &'static str,
+    pub(super) takes: &'static str,
+    pub(super) answer_type: &'static str,
+    pub(super) takes_bytes: bool,
     pub(crate) access: Access,
     pub(crate) body_bytes_max: usize,
     pub(crate) run: for<'a> fn(&'a Context<'a>, Place<'a>, &'a [u8]) -> Running<'a>,
@@ -75,9 +101,11 @@ impl Route {
             path: C::PATH,
             summary: C::SUMMARY,
             takes: C::TAKES,
+            answer_type: C::ANSWER_TYPE,
+            takes_bytes: C::TAKES_BYTES,
             access: C::ACCESS,
             body_bytes_max: C::BODY_BYTES_MAX,
-            run: |context, path, body| Box::pin(async move { C::run(context, path, read(body)?).await }),
+            run: |context, path, body| Box::pin(async move { C::run(context, path, C::read(body)?).await }),
         }
     }
 
@@ -86,8 +114,19 @@ impl Route {
         let mut place = Place {
             queue: "",
             id: "",
+            headers: Headers::default(),
             query,
         };
+        // The name of a topic can have slashes.
+        if let Some((before, after)) = self.path.split_once("{topic}") {
+            let rest = path.strip_prefix(before)?;
+            (place.queue, place.id) = if after.is_empty() {
+                (rest, "")
+            } else {
+                rest.rsplit_once('/')?
+            };
+            return Some(place);
+        }
         let (mut own, mut given) = (self.path.split('/'), path.split('/'));
         loop {
             match (own.next(), given.next()) {
@@ -119,8 +158,8 @@ fn unreadable(part: &str, reason: &impl ToString) -> ApiError {
 
 /// Makes the table, and the list of names that metrics show.
 macro_rules! routes {
-    ($($file:ident::$call:ident,)+) => {
-        static TABLE: &[Route] = &[$(Route::of::<calls::$file::$call>(stringify!($call)),)+];
+    ($($($module:ident)::+ => $call:ident,)+) => {
+        pub(super) static TABLE: &[Route] = &[$(Route::of::<$($module::)+$call>(stringify!($call)),)+];
 
         /// The names of the calls, as metrics and other lists label them.
         pub static CALLS: &[&str] = &[$(stringify!($call),)+];
@@ -128,30 +167,61 @@ macro_rules! routes {
 }
 
 routes! {
-    submit_job::SubmitJob,
-    submit_jobs::SubmitJobs,
-    claim_jobs::ClaimJobs,
-    heartbeat_job::HeartbeatJob,
-    set_job_result::SetJobResult,
-    succeed_job::SucceedJob,
-    fail_job::FailJob,
-    snooze_job::SnoozeJob,
-    cancel_job::CancelJob,
-    replay_job::ReplayJob,
-    discard_job::DiscardJob,
-    show_job::ShowJob,
-    list_jobs::ListJobs,
-    show_quarantine::ShowQuarantine,
-    start_replay::StartReplay,
-    show_replay::ShowReplay,
-    stop_replay::StopReplay,
+    calls::submit_job => SubmitJob,
+    calls::submit_jobs => SubmitJobs,
+    calls::claim_jobs => ClaimJobs,
+    calls::heartbeat_job => HeartbeatJob,
+    calls::set_job_result => SetJobResult,
+    calls::succeed_job => SucceedJob,
+    calls::fail_job => FailJob,
+    calls::snooze_job => SnoozeJob,
+    calls::cancel_job => CancelJob,
+    calls::replay_job => ReplayJob,
+    calls::discard_job => DiscardJob,
+    calls::show_job => ShowJob,
+    calls::list_jobs => ListJobs,
+    calls::show_quarantine => ShowQuarantine,
+    calls::start_replay => StartReplay,
+    calls::show_replay => ShowReplay,
+    calls::stop_replay => StopReplay,
+    topics::publish => PublishMessage,
+    topics::consume => ConsumeMessages,
+    topics::lease => AckMessage,
+    topics::lease => NackMessage,
+    topics::lease => ExtendLease,
+    topics::requeue => RequeueMessage,
+    topics::stream => StreamTopic,
+    topics::topic => AddTopic,
+    topics::topic => ShowTopics,
+    topics::group => AddGroup,
+    topics::group => ShowGroups,
+    topics::group => RemoveGroup,
+    topics::webhook => AddWebhook,
+    topics::webhook => RemoveWebhook,
+    topics::webhook => ShowWebhooks,
+    topics::queue => AddQueue,
+    topics::queue => ShowQueues,
+    topics::publish => PublishText,
+    topics::consume => ConsumeOne,
+    topics::consume => PeekQueue,
+    topics::queue => EmptyQueue,
+    topics::queue => RemoveQueue,
+    topics::queue => RedriveQueue,
+    openapi => ShowOpenApi,
 }
 
-/// Returns the name, method, path and summary of each call.
+/// Returns what a path is about.
+pub(crate) fn family_of(path: &str) -> Family {
+    rest_path(path).map_or(Family::Jobs, |(family, _)| family)
+}
+
+fn routes_of(family: Family) -> impl Iterator<Item = &'static Route> {
+    TABLE.iter().filter(move |route| family_of(route.path) == family)
+}
+
+/// Returns the name, method, path and summary of each call about jobs.
 pub fn job_calls() -> impl Iterator<Item = [&'static str; 4]> {
-    TABLE
-        .iter()
-        .map(|route| [route.name, route.method, route.path, route.summary])
+    routes_of(Family::Jobs).map(|route| [route.name, route.method, route.path, route.summary])
 }
 
 /// Finds the call of a method and path.
@@ -160,7 +230,7 @@ pub(crate) fn find<'a>(
     path: &'a str,
     query: Option<&'a str>,
 ) -> Result<(&'static Route, Place<'a>), ApiError> {
-    let own = job_path(path).unwrap_or_default();
+    let own = rest_path(path).map_or("", |(_, own)| own);
     let at = |route: &'static Route| Some((route, route.place(own, query.unwrap_or_default())?));
     let found = TABLE.iter().filter(|route| route.method == method).find_map(at);
     found.ok_or_else(|| {
@@ -220,11 +290,21 @@ A refusal has an `error` with `code`, `message`, `cause`, `hint` and `retryable`
 | 503 | `unavailable` | try again after the seconds in `Retry-After` |
 ";
 
-/// Returns the reference page as Markdown.
+/// Returns the reference page about jobs as Markdown.
 #[must_use]
 pub fn reference() -> String {
-    let mut page = HEAD.to_owned();
-    for route in TABLE {
+    [HEAD, &rows(Family::Jobs), TAIL].concat()
+}
+
+/// Returns the reference page about topics as Markdown.
+#[must_use]
+pub fn topics_reference() -> String {
+    include_str!("topics/page.md").replace("{calls}", &rows(Family::Topics))
+}
+
+fn rows(family: Family) -> String {
+    let mut page = String::new();
+    for route in routes_of(family) {
         let Route {
             method,
             path,
@@ -234,7 +314,7 @@ pub fn reference() -> String {
         } = route;
         writeln!(page, "| `{method} {path}` | {takes} | {summary} |").expect("a String takes everything");
     }
-    page + TAIL
+    page
 }
 
 #[cfg(test)]
@@ -252,25 +332,12 @@ mod tests {
             found("GET", "/behind/a/proxy/jobs/q/a-1"),
             Ok(("ShowJob", "q", "a-1"))
         );
-        assert_eq!(job_path("/000000000000/jobs"), None);
+        assert_eq!(rest_path("/000000000000/jobs"), None);
         assert_eq!(found("POST", "/jobs/q/a-1/fail"), Ok(("FailJob", "q", "a-1")));
         assert_eq!(found("POST", "/jobs/q/a-1/fall"), Err(ApiError::NoSuchPath));
         assert_eq!(
             found("PUT", "/claims/q"),
             Err(ApiError::OtherMethod("POST".to_owned()))
-        );
-    }
-
-    #[test]
-    fn the_page_is_up_to_date() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/jobs.md");
-        if std::env::var_os("UPDATE_REFERENCE").is_some() {
-            std::fs::write(path, reference()).unwrap();
-        }
-        let written = std::fs::read_to_string(path).unwrap_or_default();
-        assert!(
-            written == reference(),
-            "run with UPDATE_REFERENCE=1 to write {path}"
         );
     }
 }

@@ -16,4 +16,5 @@ mod limits;
 mod long_polls;
 mod neighbours;
 mod policies;
+mod rest_pages;
 mod world;

@@ -312,6 +312,7 @@ fn api(broker: &Broker, mode: Mode, public_url: Option<&str>, requests_per_tenan
         is_https: false,
         requests_per_tenant_max,
         requests_max: None,
+        topics: Default::default(),
         is_dev: mode == Mode::Dev,
     };
     Api::new(broker.clone(), verifier, options)

@@ -37,7 +37,7 @@ fn run(arguments: &[&str]) -> Result<(String, String, i32)> {
 }
 
 /// Takes a backup, and returns what the verb says of it.
-fn back_up(url: &str, directory: &Path) -> Result<Value> {
+pub(crate) fn back_up(url: &str, directory: &Path) -> Result<Value> {
     let to = directory.display().to_string();
     let (output, said, code) = run(&["backup", "create", url, "--to", &to, "--json"])?;
     ensure!(code == 0, "{code}: {output}{said}");
@@ -50,7 +50,7 @@ fn id_of(created: &Value) -> Result<&str> {
 }
 
 /// Starts a server on what a backup is restored to.
-fn restored(directory: &Path, backup: Option<&str>) -> Result<Server> {
+pub(crate) fn restored(directory: &Path, backup: Option<&str>) -> Result<Server> {
     let mut server = Server::start_prepared(Launch::dev(), |new| restore(directory, backup, new))?;
     server.wait_until_ready().with_context(|| server.log_tail())?;
     Ok(server)

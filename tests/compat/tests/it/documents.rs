@@ -163,6 +163,19 @@ fn the_guide_to_workers_works_as_written() -> Result<()> {
 }
 
 #[test]
+fn the_guide_to_topics_works_as_written() -> Result<()> {
+    let expected = [
+        r#""payload_text":"Ada signed up""#,
+        "crm     signups--crm     1\nemails  signups--emails  0",
+        "Ada signed up\n",
+        "billing     delivered  -\nreview      filtered   no match for total",
+        r#"{"total": 25}"#,
+        r#"New order {"total": 2500}"#,
+    ];
+    follow("docs/guides/topics.md", None, &expected)
+}
+
+#[test]
 fn the_way_to_production_works_as_written() -> Result<()> {
     follow("docs/production.md", None, &["secret", "orders-dlq", "ok: "])
 }

@@ -24,6 +24,7 @@ mod doctor;
 mod documents;
 #[cfg(test)]
 mod durability;
+mod fan_out;
 mod faults;
 mod front_door;
 mod full_disk;
@@ -43,13 +44,16 @@ mod outbox;
 mod queue_metrics;
 mod queue_urls;
 mod redis;
+mod rest;
 mod rights;
 mod rust_sdk;
 mod security;
 mod signatures;
+mod sns;
 mod strangers;
 mod stress;
 mod tls;
+mod topic_operations;
 #[cfg(test)]
 mod traces;
 mod transfer;
@@ -57,4 +61,5 @@ mod unread_answers;
 mod upgrade;
 #[cfg(test)]
 mod verbs;
+mod webhooks;
 mod workers;

@@ -117,7 +117,7 @@ fn an_account_and_its_keys_live_and_end_as_operators_say() -> Result<()> {
 
     let (status, refused) = call(&server, "DELETE", "/tenants/acme", &Value::Null)?;
     ensure!(
-        status == 409 && refused["error"]["hint"] == "delete its queues first",
+        status == 409 && refused["error"]["hint"] == "delete its queues and topics first",
         "{refused}"
     );
     done(

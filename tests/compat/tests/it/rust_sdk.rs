@@ -24,7 +24,7 @@ use tokio::task::spawn_blocking;
 
 /// Carries the SDK's requests over the harness's own connections: the SDK's usual HTTP client would bring TLS.
 #[derive(Clone, Debug)]
-struct PlainHttp;
+pub(crate) struct PlainHttp;
 
 impl HttpClient for PlainHttp {
     fn http_connector(&self, _: &HttpConnectorSettings, _: &RuntimeComponents) -> SharedHttpConnector {

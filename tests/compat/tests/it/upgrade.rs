@@ -10,10 +10,11 @@ use compat::{Launch, Scratch, Server, wait_for};
 use serde_json::json;
 
 use crate::cluster::{LIMIT, QUEUE, Trio, create_queue, drain, patiently};
+use crate::fan_out::{Publisher, create_topic};
 
 /// What the log says when the rules of this version count, and when an old one comes across them.
-const RAISED: &str = "the feature level of the cluster level=6";
-const REFUSED: &str = "feature level 6: this version understands 5 at most";
+const RAISED: &str = "the feature level of the cluster level=7";
+const REFUSED: &str = "feature level 7: this version understands 6 at most";
 
 /// Says for each of three nodes whether it is old.
 struct Versions(Scratch);
@@ -30,7 +31,7 @@ impl Versions {
     }
 
     fn make_old(&self, node: usize) -> Result<()> {
-        Ok(fs::write(self.file(node), "feature_level = 5\n")?)
+        Ok(fs::write(self.file(node), "feature_level = 6\n")?)
     }
 
     fn make_new(&self, node: usize) -> Result<()> {
@@ -66,6 +67,12 @@ fn upgrade(trio: &mut Trio, versions: &Versions) -> Result<()> {
     for number in 0..3 {
         let is_raised = trio.nodes.iter().any(|node| node.logged(RAISED));
         ensure!(!is_raised, "an old node would have to understand it");
+        for node in &trio.nodes {
+            ensure!(
+                Publisher::new(node, "t")?.try_call("CreateTopic")?.is_none(),
+                "or a topic"
+            );
+        }
         trio.nodes[number].stop()?;
         versions.make_new(number)?;
         trio.nodes[number].restart()?;
@@ -75,6 +82,7 @@ fn upgrade(trio: &mut Trio, versions: &Versions) -> Result<()> {
         let is_raised = trio.nodes.iter().all(|node| node.logged(RAISED));
         Ok(is_raised.then_some(()))
     })?;
+    create_topic(&trio.nodes[0], 1)?;
     let mut found = drain(&mut trio.nodes[1].sqs())?;
     found.sort();
     sent.sort();

@@ -131,6 +131,7 @@ impl Queue {
                 NewId::Known(id) => Some(id),
                 NewId::None | NewId::Unknown => None,
             },
+            via: queue_core::Via::DIRECT,
             claim: None,
         };
         self.order_groups();

@@ -166,8 +166,10 @@ impl Model {
             Command::Operate(_)
             | Command::Job { .. }
             | Command::ReplayJobs { .. }
+            | Command::Topic(_)
+            | Command::Publish(_)
             | Command::ForgetJobs { .. } => {
-                return Err("neither operators nor workers take part".to_owned());
+                return Err("operators, workers and topics take no part".to_owned());
             }
         }
         Ok(News::new())

@@ -5,13 +5,13 @@ use job_core::Word;
 use queue_core::Content;
 use serde::{Deserialize, Serialize};
 use types::{QueueKey, limits};
+use wire::Text;
 
 use super::{
     Access, ApiError, Call, Context, JobView, MessageView, Place, Reply, Time, check_seconds, invalid, queue,
     word,
 };
 use crate::rest::view::ClaimView;
-use crate::wire::Text;
 
 /// Gives jobs to a worker.
 pub(in crate::rest) struct ClaimJobs;

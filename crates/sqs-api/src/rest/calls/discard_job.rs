@@ -2,9 +2,9 @@
 
 use queue_core::JobStep;
 use serde::Deserialize;
+use wire::Text;
 
 use super::{Access, ApiError, Call, Context, Place, Reply, decide, queue, show, word};
-use crate::wire::Text;
 
 /// Gives a job up.
 pub(in crate::rest) struct DiscardJob;

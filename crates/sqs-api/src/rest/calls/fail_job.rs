@@ -3,9 +3,9 @@
 use job_core::{Failure, FailureClass};
 use queue_core::WorkStep;
 use serde::Deserialize;
+use wire::Text;
 
 use super::{Access, ApiError, Call, Context, Place, Reply, WORKER, check_seconds, word, work};
-use crate::wire::Text;
 
 /// Says why an attempt failed.
 pub(in crate::rest) struct FailJob;

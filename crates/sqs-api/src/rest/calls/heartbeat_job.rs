@@ -3,11 +3,11 @@
 use job_core::Checkpoint;
 use queue_core::WorkStep;
 use serde::Deserialize;
+use wire::Text;
 
 use super::{
     Access, ApiError, Call, Context, Kept, Place, Reply, Time, WORKER, check_seconds, invalid, tell,
 };
-use crate::wire::Text;
 
 /// Keeps a job for its worker.
 pub(in crate::rest) struct HeartbeatJob;

@@ -58,7 +58,7 @@ fn filter(code: Option<&str>, kind: Option<&str>, payload_version: Option<u32>) 
     })
 }
 
-fn invalid(reason: &str) -> ApiError {
+pub(super) fn invalid(reason: &str) -> ApiError {
     ApiError::InvalidParameterValue(reason.to_owned())
 }
 

@@ -4,10 +4,10 @@ use job_core::Via;
 use queue_core::{Content, JobStep};
 use serde::Deserialize;
 use serde_json::value::RawValue;
+use wire::Text;
 
 use super::submit_job::Submission;
 use super::{Access, ApiError, Call, Context, Place, Reply, decide, invalid, queue, refused, show, word};
-use crate::wire::Text;
 
 pub(in crate::rest) struct ReplayJob;
 

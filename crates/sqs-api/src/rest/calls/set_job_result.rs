@@ -2,9 +2,9 @@
 
 use queue_core::WorkStep;
 use serde::Deserialize;
+use wire::Text;
 
 use super::{Access, ApiError, Call, Context, Place, Reply, ResultInput, WORKER, work};
-use crate::wire::Text;
 
 /// Says where the result of a job will be, or is.
 pub(in crate::rest) struct SetJobResult;

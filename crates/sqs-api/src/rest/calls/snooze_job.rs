@@ -2,9 +2,9 @@
 
 use queue_core::WorkStep;
 use serde::Deserialize;
+use wire::Text;
 
 use super::{Access, ApiError, Call, Context, Place, Reply, WORKER, check_seconds, work};
-use crate::wire::Text;
 
 /// Puts a job off.
 pub(in crate::rest) struct SnoozeJob;

@@ -7,12 +7,12 @@ use queue_core::{EnqueueEntry, QueueError};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use types::{QueueKey, WallTime, limits};
+use wire::{Pairs, Text};
 
 use super::{
     Access, ApiError, Call, Context, JobRefusal, JobView, Place, Reply, invalid, queue, refusal_of, word,
 };
 use crate::message::{AttributeInput, Draft, JOB_ID, JOB_KIND, PAYLOAD_VERSION};
-use crate::wire::{Pairs, Text};
 
 /// Submits one job.
 pub(in crate::rest) struct SubmitJob;

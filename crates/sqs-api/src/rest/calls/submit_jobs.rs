@@ -47,7 +47,11 @@ impl<'a> OneResult<'a> {
     fn new(queue: &'a str, outcome: &'a Result<(StatusCode, Job), ApiError>) -> Self {
         let (status, job, error) = match outcome {
             Ok((status, job)) => (*status, Some(JobView::new(queue, job)), None),
-            Err(error) => (status_of(error.code()), None, Some(ErrorView::new(error))),
+            Err(error) => (
+                status_of(error.code()),
+                None,
+                Some(ErrorView::new(wire::Family::Jobs, error)),
+            ),
         };
         Self {
             status: status.as_u16(),
@@ -61,7 +65,7 @@ impl Call for SubmitJobs {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/jobs/{queue}";
     const SUMMARY: &'static str = "Submits up to 100 jobs with 1 MiB in all. `results` has the `status` of each, with its `job` or `error`.";
-    const TAKES: &'static str = "`jobs`, each with its `id` and the fields above";
+    const TAKES: &'static str = "`jobs` (each with its `id` and the fields above)";
     const ACCESS: Access = Access::Policy("SendMessage");
     const BODY_BYTES_MAX: usize = usize::MAX;
     type Body<'a> = Body<'a>;

@@ -2,9 +2,9 @@
 
 use queue_core::WorkStep;
 use serde::Deserialize;
+use wire::Text;
 
 use super::{Access, ApiError, Call, Context, Place, Reply, ResultInput, work};
-use crate::wire::Text;
 
 /// Ends a job well.
 pub(in crate::rest) struct SucceedJob;
@@ -22,7 +22,7 @@ impl Call for SucceedJob {
     const PATH: &'static str = "/jobs/{queue}/{id}/succeed";
     const SUMMARY: &'static str =
         "Ends the job, keeps the name of its result and deletes its message, all in one step.";
-    const TAKES: &'static str = "`lease`, `result` with `key`, `sha256` and `size`";
+    const TAKES: &'static str = "`lease`, `result` (with `key`, `sha256` and `size`)";
     const ACCESS: Access = Access::Policy("DeleteMessage");
     type Body<'a> = Body<'a>;
 

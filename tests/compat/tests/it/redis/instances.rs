@@ -9,8 +9,9 @@ use serde_json::{Value, json};
 use super::fleet::{
     Fleet, drain, eventually, get, in_parallel, launch, launch_with_snapshots, list, redis_verb, sqs,
 };
-use crate::backup::{restore, run_with};
+use crate::backup::{back_up, restore, run_with};
 use crate::cluster::{LIMIT, QUEUE, patiently};
+use crate::fan_out::{create_topic, numbers, subscribe_then_publish};
 use crate::operators::{TOKEN, done, make_key};
 
 #[derive(Debug)]
@@ -207,6 +208,31 @@ fn a_backup_from_any_instance_can_be_restored_to_a_directory_and_into_redis() ->
         }
         let restored = Fleet::start(launch(&empty.url()), 1)?;
         ensure!(drain(&restored.instances[0])? == fleet.acknowledged);
+    }
+    Ok(())
+}
+
+#[test]
+fn topics_work_through_any_instance_and_shared_contents_are_restored_into_redis() -> Result<()> {
+    let start = |redis: &Redis| Server::start(Launch::dev().variable("HOLDFAST_REDIS_URL", &redis.url()));
+    let (redis, empty, backups) = (Redis::start(&[])?, Redis::start(&[])?, Scratch::new("backups")?);
+    let instances = [start(&redis)?, start(&redis)?, start(&redis)?];
+    subscribe_then_publish(&instances, 12)?;
+    create_topic(&instances[1], 3)?.call("Publish&Message=7")?;
+    back_up(&instances[2].control_url(), backups.path())?;
+    let (output, errors, code) = run_with(
+        None,
+        &[
+            "restore",
+            &backups.path().display().to_string(),
+            "--redis",
+            &empty.url(),
+        ],
+    )?;
+    ensure!(code == 0, "{output}{errors}");
+    let restored = start(&empty)?;
+    for queue in ["q0", "q1", "q2"] {
+        ensure!(numbers(&restored, queue)? == [7].into());
     }
     Ok(())
 }

@@ -1,0 +1,156 @@
+//! `POST /api/v1/topics/{tenant}/{topic}/match`: what a publish would do. Nothing is published or counted.
+
+use std::collections::BTreeMap;
+
+use broker::BrokerError;
+use queue_core::content::{Attribute, AttributeValue};
+use queue_core::{QueueView, Subscription, Topic};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use tokio::task::spawn_blocking;
+use topics::{Candidate, Filter, Message, TooExpensive};
+use types::{QueueName, limits};
+
+use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::refusals::{invalid, refused};
+use crate::subscriptions::{Subscriber, TopicPath, find_queue};
+
+/// Most attributes of a message that a queue gets without an envelope.
+const RAW_ATTRIBUTES_MAX: usize = 10;
+
+pub(crate) struct MatchMessage;
+
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct TestMessage {
+    body: String,
+    attributes: BTreeMap<String, TestAttribute>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct TestAttribute {
+    /// String, Number or String.Array
+    #[serde(rename = "type")]
+    kind: String,
+    value: String,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct Matches {
+    subscriptions: Vec<Match>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct Match {
+    #[serde(flatten)]
+    subscriber: Subscriber,
+    /// delivered, filtered, dead_lettered, dropped or skipped
+    result: &'static str,
+    /// Why it would not be delivered
+    reason: Option<String>,
+}
+
+impl Endpoint for MatchMessage {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/topics/{tenant}/{topic}/match";
+    const SUMMARY: &'static str =
+        "Shows which subscriptions would get a message, and why the others would not";
+    type Path = TopicPath;
+    type Query = Nothing;
+    type Body = TestMessage;
+    type Reply = Matches;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<Matches, AdminAnswer> {
+        let (topic, queues) = api.topic(&call.path).await?;
+        // Compiling a thousand filters would hold up the control port.
+        let matched = spawn_blocking(move || matches(&topic, &queues, &call.body)).await;
+        matched.map_err(|_| refused(&BrokerError::Stopping))?
+    }
+}
+
+fn matches(topic: &Topic, queues: &[QueueView], test: &TestMessage) -> Result<Matches, AdminAnswer> {
+    let refuse = |cause: String| invalid("the message cannot be tested", cause, "use a smaller message");
+    let attributes = test.attributes.iter().map(|(name, typed)| Attribute {
+        name,
+        data_type: &typed.kind,
+        value: AttributeValue::Text(&typed.value),
+    });
+    let message = Message {
+        body: &test.body,
+        attributes: attributes.collect(),
+        ..Message::default()
+    };
+    if message.bytes() > limits::PUBLISHED_BYTES_MAX {
+        return Err(refuse(format!(
+            "a topic takes at most {} bytes",
+            limits::PUBLISHED_BYTES_MAX
+        )));
+    }
+    let trial = Trial {
+        topic,
+        queues,
+        message: &message,
+        candidate: Candidate::new(message.body, &message.attributes),
+    };
+    let mut subscriptions = Vec::new();
+    for subscription in topic.subscriptions.values() {
+        let (result, reason) = trial
+            .result(subscription)
+            .map_err(|error| refuse(error.to_string()))?;
+        subscriptions.push(Match {
+            subscriber: Subscriber::of(subscription),
+            result,
+            reason,
+        });
+    }
+    Ok(Matches { subscriptions })
+}
+
+struct Trial<'a> {
+    topic: &'a Topic,
+    queues: &'a [QueueView],
+    message: &'a Message<'a>,
+    candidate: Candidate<'a>,
+}
+
+impl Trial<'_> {
+    fn result(&self, subscription: &Subscription) -> Result<(&'static str, Option<String>), TooExpensive> {
+        let Some(queue) = &subscription.queue else {
+            return Ok(("skipped", Some("this protocol gets no messages".to_owned())));
+        };
+        if subscription.is_pending {
+            return Ok(("skipped", Some("it is not confirmed yet".to_owned())));
+        }
+        // As in a publish, a filter that this version cannot read lets everything pass.
+        if let Ok(Some(filter)) = Filter::of(&subscription.attributes)
+            && let Some(reason) = filter.refusal(&self.candidate)?
+        {
+            return Ok(("filtered", Some(reason)));
+        }
+        let has_too_many = subscription.is_raw
+            && !subscription.owns_queue
+            && self.message.attributes.len() > RAW_ATTRIBUTES_MAX;
+        let too_many =
+            has_too_many.then(|| format!("raw delivery allows at most {RAW_ATTRIBUTES_MAX} attributes"));
+        let reason = self.obstacle(queue).or(too_many);
+        let result = match &subscription.dead_letter_queue {
+            _ if reason.is_none() => "delivered",
+            Some(dead) if self.obstacle(dead).is_none() => "dead_lettered",
+            Some(_) | None => "dropped",
+        };
+        Ok((result, reason))
+    }
+
+    /// Says why a queue cannot take the message.
+    fn obstacle(&self, name: &QueueName) -> Option<String> {
+        let Some(queue) = find_queue(self.queues, &self.topic.key.queue(name)) else {
+            return Some("the queue does not exist".to_owned());
+        };
+        if name.is_fifo() && !self.topic.key.name.is_fifo() {
+            return Some("a FIFO queue needs a FIFO topic".to_owned());
+        }
+        let max = queue.attributes().maximum_message_bytes;
+        (self.message.bytes() > max as usize).then(|| format!("the queue takes at most {max} bytes"))
+    }
+}

@@ -1,0 +1,129 @@
+//! The topics, where reactors can read them without asking the owner. The commit thread enters a change before it answers it.
+
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::ops::{Bound, Deref};
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+
+use auth::Policy;
+use queue_core::{Partition, Topic};
+use tokio::sync::watch;
+use types::{TenantId, TopicKey, TopicName};
+
+/// A topic at one revision, with what this node has made of it.
+#[derive(Debug)]
+pub struct KnownTopic {
+    topic: Arc<Topic>,
+    /// What was published to it through this node.
+    pub counts: Arc<TopicCounts>,
+    /// Its access policy, once somebody has read it.
+    pub policy: OnceLock<Policy>,
+    /// Its filters, once a publish has compiled them.
+    pub filters: OnceLock<Box<dyn Any + Send + Sync>>,
+}
+
+/// Messages published, and what became of their copies.
+#[derive(Debug, Default)]
+#[allow(missing_docs)]
+pub struct TopicCounts {
+    pub published: AtomicU64,
+    pub delivered: AtomicU64,
+    pub filtered: AtomicU64,
+    pub dead_lettered: AtomicU64,
+    pub dropped: AtomicU64,
+}
+
+impl Deref for KnownTopic {
+    type Target = Topic;
+
+    fn deref(&self) -> &Topic {
+        &self.topic
+    }
+}
+
+/// The topics as this node has applied them. A follower may be behind: see [`Broker::current_topics`](crate::Broker::current_topics).
+#[derive(Debug, Default)]
+pub struct TopicTable {
+    by_key: RwLock<BTreeMap<TopicKey, Arc<KnownTopic>>>,
+    signing_keys: RwLock<Arc<[Box<[u8]>]>>,
+    changes: watch::Sender<()>,
+}
+
+impl TopicTable {
+    /// Returns a topic.
+    pub fn get(&self, key: &TopicKey) -> Option<Arc<KnownTopic>> {
+        self.by_key
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(key)
+            .cloned()
+    }
+
+    /// Returns at most so many topics of an account that follow a name, in order.
+    pub fn page(&self, tenant: TenantId, after: Option<&TopicName>, max: usize) -> Vec<Arc<KnownTopic>> {
+        let from = match after.cloned() {
+            Some(name) => Bound::Excluded(TopicKey { tenant, name }),
+            None => Bound::Included(TopicKey {
+                tenant,
+                name: "-".parse().expect("a hyphen is the first name"),
+            }),
+        };
+        let topics = self.by_key.read().unwrap_or_else(PoisonError::into_inner);
+        let own = topics
+            .range((from, Bound::Unbounded))
+            .take_while(|(key, _)| key.tenant == tenant);
+        own.take(max).map(|(_, topic)| topic.clone()).collect()
+    }
+
+    /// Returns the topics of all accounts, in order.
+    pub fn all(&self) -> Vec<Arc<KnownTopic>> {
+        self.by_key
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .values()
+            .cloned()
+            .collect()
+    }
+
+    /// Returns the sealed keys that sign messages, the newest last.
+    pub fn signing_keys(&self) -> Arc<[Box<[u8]>]> {
+        self.signing_keys
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    /// Returns what tells of each change.
+    pub fn changes(&self) -> watch::Receiver<()> {
+        self.changes.subscribe()
+    }
+
+    /// Enters a topic as a state has it, or removes it.
+    pub(crate) fn follow(&self, partition: &Partition, key: &TopicKey) {
+        if *self.signing_keys() != *partition.signing_keys() {
+            *self.signing_keys.write().unwrap_or_else(PoisonError::into_inner) =
+                partition.signing_keys().into();
+        }
+        let (before, now) = (self.get(key), partition.topic(key));
+        if before.as_ref().map(|known| Arc::as_ptr(&known.topic)) == now.map(Arc::as_ptr) {
+            return;
+        }
+        let known = now.map(|topic| KnownTopic {
+            topic: topic.clone(),
+            counts: before
+                .as_ref()
+                .map(|known| known.counts.clone())
+                .unwrap_or_default(),
+            policy: OnceLock::new(),
+            filters: OnceLock::new(),
+        });
+        let mut topics = self.by_key.write().unwrap_or_else(PoisonError::into_inner);
+        match known {
+            Some(known) => topics.insert(key.clone(), Arc::new(known)),
+            None => topics.remove(key),
+        };
+        drop(topics);
+        self.changes.send_replace(());
+    }
+}

@@ -1,0 +1,111 @@
+//! What the APIs ask about topics. Filters and envelopes are not known here, but in the crate `topics`.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use queue_core::{
+    Command, Page, Publish, Published, QueueError, TOPICS_LEVEL, TopicChange, TopicError, TopicStep,
+};
+use tokio::time::timeout;
+use types::{TopicKey, limits};
+
+use crate::error::{BrokerError, refusal};
+use crate::handle::Broker;
+use crate::request::{Answer, Reply, Request, Write};
+use crate::share::Pool;
+use crate::taps::Tap;
+use crate::topic_table::{KnownTopic, TopicTable};
+
+/// How long a follower may take to apply what the leader has.
+const CATCH_UP: Duration = Duration::from_secs(5);
+/// Messages of a backfill that one search of the state finds.
+const BACKFILL_PAGE: usize = 100_000;
+
+impl Broker {
+    /// Returns the topics as this node has applied them.
+    pub fn topics(&self) -> &TopicTable {
+        &self.shared.topics
+    }
+
+    /// Returns the topics with every change that any node has answered before this call.
+    pub async fn current_topics(&self) -> Result<&TopicTable, BrokerError> {
+        timeout(CATCH_UP, self.has_caught_up())
+            .await
+            .map_err(|_| BrokerError::NoLeader)??;
+        Ok(self.topics())
+    }
+
+    /// Returns one of those.
+    pub async fn current_topic(&self, key: &TopicKey) -> Result<Arc<KnownTopic>, BrokerError> {
+        Ok(self
+            .current_topics()
+            .await?
+            .get(key)
+            .ok_or(TopicError::NoSuchTopic)?)
+    }
+
+    /// Changes a topic.
+    pub async fn change_topic(&self, key: &TopicKey, step: TopicStep) -> Result<(), BrokerError> {
+        self.ask_about_topic(Command::Topic(Box::new(TopicChange {
+            key: key.clone(),
+            step,
+        })))
+        .await
+    }
+
+    /// Adds messages to the queues of the subscriptions that were chosen for them.
+    pub async fn publish(&self, publish: Publish) -> Result<Vec<Published>, BrokerError> {
+        self.ask_about_topic(Command::Publish(Box::new(publish))).await
+    }
+
+    /// Gives a subscription the older messages that it has still to get. A repeated call goes on where the last one ended.
+    pub async fn backfill(&self, key: &TopicKey, number: u32) -> Result<(), BrokerError> {
+        loop {
+            let topic = self.current_topic(key).await?;
+            let subscription = topic
+                .subscriptions
+                .get(&number)
+                .ok_or(TopicError::NoSuchSubscription)?;
+            let Some(backfill) = subscription.backfill else {
+                return Ok(());
+            };
+            let page = Page::After(backfill.after);
+            let found = self
+                .search(key.tenant, move |state| {
+                    state.messages(backfill.source, None, page, BACKFILL_PAGE)
+                })
+                .await?;
+            let older = found
+                .into_iter()
+                .filter(|message| message.sequence < backfill.before);
+            let older = Vec::from_iter(older.map(|message| (message.sequence, message.slot)));
+            let end = (older.len() < BACKFILL_PAGE).then(Vec::new);
+            for messages in Vec::from_iter(older.chunks(limits::SUBSCRIPTIONS_MAX).map(Vec::from).chain(end))
+            {
+                self.change_topic(key, TopicStep::Backfill { number, messages })
+                    .await?;
+            }
+        }
+    }
+
+    /// Begins to watch what the subscriptions of a topic get.
+    pub fn tap(&self, key: TopicKey) -> Result<Arc<Tap>, BrokerError> {
+        self.shared
+            .taps
+            .open(key)
+            .map_err(|shortage| refusal(Reply::of_shortage(shortage, Pool::Polls)))
+    }
+
+    async fn ask_about_topic<A: Answer>(&self, command: Command) -> Result<A, BrokerError> {
+        // A leader of an earlier version could not read it.
+        let is_too_low = || !self.leads() && self.shared.level.load(Ordering::Relaxed) < TOPICS_LEVEL;
+        if self.shared.options.leader.is_some() && is_too_low() {
+            self.current_topics().await?;
+            if is_too_low() {
+                return Err(QueueError::LevelTooLow.into());
+            }
+        }
+        self.ask(Request::Write(Write { key: None, command })).await
+    }
+}

@@ -1,0 +1,128 @@
+//! REST calls with TinyMQ's token, or else with an access key.
+
+use std::error::Error;
+use std::ops::ControlFlow;
+use std::process::ExitCode;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use client::{Client, Endpoint, Stream, full_text};
+use http::header::AUTHORIZATION;
+use http::{HeaderValue, Method, Request};
+use http_body_util::{BodyExt, Full};
+use hyper::body::Incoming;
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use serde_json::Value;
+use tokio::time::timeout;
+
+use crate::access::{Access, Target};
+use crate::control;
+use crate::failure::{Failure, Kind};
+
+/// Longer than a consume waits, and than a stream stays quiet.
+const PATIENCE: Duration = Duration::from_secs(40);
+
+pub(super) struct Server {
+    endpoint: Arc<Endpoint>,
+    client: Client,
+    token: Option<HeaderValue>,
+}
+
+impl Server {
+    /// Reads the environment. Must be called inside a runtime.
+    pub(super) fn find() -> Result<Self, Failure> {
+        let access = Access::find(&Target::default())?;
+        let token = std::env::var("TINYMQ_API_KEY")
+            .ok()
+            .filter(|token| !token.is_empty());
+        let token = token
+            .map(|token| HeaderValue::try_from(format!("Bearer {}", token.trim())))
+            .transpose();
+        let token = token.map_err(|error| {
+            Failure::new(
+                Kind::Usage,
+                "TINYMQ_API_KEY cannot be sent",
+                error.to_string(),
+                "remove line breaks from it",
+            )
+        })?;
+        let endpoint = Arc::new(access.endpoint);
+        Ok(Self {
+            client: Client::new(endpoint.clone(), access.credentials),
+            endpoint,
+            token,
+        })
+    }
+
+    /// Makes a call and returns its answer; null if that is empty.
+    pub(super) async fn call(&mut self, method: Method, path: &str, body: String) -> Result<Value, Failure> {
+        let answer = self.begin(method, path, body).await?;
+        let body = self.wait(answer.collect()).await?.to_bytes();
+        control::document(&self.endpoint, http::StatusCode::OK, &body)
+    }
+
+    /// Hands the data of each server-sent event to `show`, until that breaks.
+    pub(super) async fn follow(
+        &mut self,
+        path: &str,
+        show: impl Fn(&Value) -> ControlFlow<ExitCode>,
+    ) -> Result<ExitCode, Failure> {
+        let (mut body, mut pending) = (self.begin(Method::GET, path, String::new()).await?, Vec::new());
+        while let Some(frame) = self.wait(async { body.frame().await.transpose() }).await? {
+            pending.extend(frame.into_data().unwrap_or_default());
+            while let Some(end) = pending.iter().position(|byte| *byte == b'\n') {
+                let line = Vec::from_iter(pending.drain(..=end));
+                if let Some(Ok(event)) = line.strip_prefix(b"data: ").map(serde_json::from_slice)
+                    && let ControlFlow::Break(code) = show(&event)
+                {
+                    return Ok(code);
+                }
+            }
+        }
+        let cause = "the server is stopping, the topic was deleted, or the key has lost access";
+        Err(Failure::new(
+            Kind::Unavailable,
+            "the stream has ended",
+            cause,
+            "run the command again",
+        ))
+    }
+
+    /// Sends a request, and returns the unread body of an answer that is no refusal.
+    async fn begin(&mut self, method: Method, path: &str, body: String) -> Result<Incoming, Failure> {
+        let mut request: Request<Full<Bytes>> = self
+            .client
+            .rest_request(method, path, body.into())
+            .map_err(|error| self.unavailable(&error))?;
+        request
+            .headers_mut()
+            .extend(self.token.clone().map(|token| (Some(AUTHORIZATION), token)));
+        let stream = self.wait(Stream::open(&self.endpoint)).await?;
+        let (mut sender, connection) = self.wait(http1::handshake(TokioIo::new(stream))).await?;
+        // Its errors also reach the request.
+        tokio::spawn(connection);
+        let (head, body) = self.wait(sender.send_request(request)).await?.into_parts();
+        if head.status.is_success() {
+            return Ok(body);
+        }
+        let body = self.wait(body.collect()).await?.to_bytes();
+        Err(control::refusal(
+            &self.endpoint,
+            head.status,
+            &serde_json::from_slice(&body).unwrap_or_default(),
+        ))
+    }
+
+    async fn wait<T>(&self, step: impl Future<Output = Result<T, impl Error>>) -> Result<T, Failure> {
+        let done = timeout(PATIENCE, step)
+            .await
+            .map_err(|error| self.unavailable(&error))?;
+        done.map_err(|error| self.unavailable(&error))
+    }
+
+    fn unavailable(&self, error: &dyn Error) -> Failure {
+        control::unavailable(&self.endpoint, full_text(error))
+    }
+}

@@ -1,0 +1,148 @@
+//! The topics that the file names, checked. Only the server knows what a valid filter policy is.
+
+use types::{QueueName, TenantId, TopicKey, TopicName};
+
+use crate::error::ConfigError;
+use crate::file::TopicTable;
+use crate::origin::Origin;
+use crate::queues::{QueueOptions, parse};
+use crate::table::topic as table;
+
+/// A topic that is created at startup if it is missing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeclaredTopic {
+    /// The topic with its account.
+    pub key: TopicKey,
+    /// Whether a FIFO topic deduplicates by body.
+    pub content_based_deduplication: Option<bool>,
+    /// Subscriptions that are created if they are missing.
+    pub subscriptions: Vec<DeclaredSubscription>,
+    /// Its table.
+    pub origin: Origin,
+}
+
+/// A subscription of such a topic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DeclaredSubscription {
+    /// The queue that gets the messages.
+    pub queue: QueueName,
+    /// Whether they arrive without an envelope.
+    pub is_raw: bool,
+    /// The filter policy.
+    pub filter: Option<String>,
+    /// Whether the filter looks at the body instead of the attributes.
+    pub filters_body: bool,
+    /// Its table.
+    pub origin: Origin,
+}
+
+/// Checks the tables, and adds the subscribed queues that have no table of their own.
+pub(crate) fn check(
+    tables: &[TopicTable],
+    queues: &mut Vec<QueueOptions>,
+) -> Result<Vec<DeclaredTopic>, ConfigError> {
+    let mut topics: Vec<DeclaredTopic> = Vec::new();
+    for table in tables {
+        let topic = check_topic(table)?;
+        if let Some(other) = topics.iter().find(|other| other.key == topic.key) {
+            let what = format!("the topic \"{}\" is declared twice", topic.key.name);
+            let error = ConfigError::new(
+                what,
+                "topic names are unique within an account",
+                "merge the two tables",
+            );
+            return Err(error.at(other.origin.clone()).at(topic.origin));
+        }
+        for subscription in &topic.subscriptions {
+            let key = topic.key.queue(&subscription.queue);
+            if queues.iter().all(|queue| queue.key != key) {
+                queues.push(QueueOptions::plain(key, subscription.origin.clone()));
+            }
+        }
+        topics.push(topic);
+    }
+    Ok(topics)
+}
+
+fn check_topic(
+    TopicTable {
+        fields,
+        subscriptions,
+        origin,
+    }: &TopicTable,
+) -> Result<DeclaredTopic, ConfigError> {
+    let refuse = |what: &str, cause, hint| Err(ConfigError::new(what, cause, hint).at(origin.clone()));
+    let Some(name) = parse(fields, &table::NAME, |text| text.parse::<TopicName>().ok())? else {
+        return refuse(
+            "a [[topic]] has no name",
+            "every topic needs one",
+            "add name = \"orders\"",
+        );
+    };
+    let tenant = parse(fields, &table::ACCOUNT, |text| text.parse().ok())?.unwrap_or(TenantId::DEV);
+    let content_based_deduplication = parse(fields, &table::CONTENT_BASED_DEDUPLICATION, |text| {
+        text.parse().ok()
+    })?;
+    if content_based_deduplication.is_some() && !name.is_fifo() {
+        let what = format!("the topic \"{name}\" cannot deduplicate messages");
+        return refuse(
+            &what,
+            "only a FIFO topic can",
+            "end its name with .fifo, or leave out content_based_deduplication",
+        );
+    }
+    let mut topic = DeclaredTopic {
+        key: TopicKey { tenant, name },
+        content_based_deduplication,
+        subscriptions: Vec::new(),
+        origin: origin.clone(),
+    };
+    for table in subscriptions {
+        topic.subscriptions.push(check_subscription(table, &topic)?);
+    }
+    Ok(topic)
+}
+
+fn check_subscription(
+    TopicTable { fields, origin, .. }: &TopicTable,
+    topic: &DeclaredTopic,
+) -> Result<DeclaredSubscription, ConfigError> {
+    let refuse = |cause: &str, hint| {
+        let what = format!("a subscription of the topic \"{}\" is invalid", topic.key.name);
+        Err(ConfigError::new(what, cause, hint).at(origin.clone()))
+    };
+    let Some(queue) = parse(fields, &table::QUEUE, |text| text.parse::<QueueName>().ok())? else {
+        return refuse("it has no queue", "add queue = \"emails\"");
+    };
+    if queue.is_fifo() && !topic.key.name.is_fifo() {
+        return refuse(
+            "a FIFO queue cannot subscribe to a standard topic",
+            "end the topic's name with .fifo, or use a standard queue",
+        );
+    }
+    if topic.subscriptions.iter().any(|other| other.queue == queue) {
+        return refuse(
+            &format!("the queue \"{queue}\" is subscribed twice"),
+            "remove one of the two",
+        );
+    }
+    let filter = fields.get(table::FILTER.name).map(|value| value.text.clone());
+    let filters_body = parse(fields, &table::SCOPE, |text| match text {
+        "attributes" | "MessageAttributes" => Some(false),
+        "body" | "MessageBody" => Some(true),
+        _ => None,
+    })?;
+    if filters_body.is_some() && filter.is_none() {
+        return refuse(
+            "it has a scope but no filter",
+            "add a filter, or leave out the scope",
+        );
+    }
+    Ok(DeclaredSubscription {
+        queue,
+        is_raw: parse(fields, &table::RAW, |text| text.parse().ok())?.unwrap_or(false),
+        filter,
+        filters_body: filters_body.unwrap_or(false),
+        origin: origin.clone(),
+    })
+}

@@ -1,0 +1,324 @@
+//! Topic: creates, changes and deletes a topic and its subscriptions.
+
+use std::sync::Arc;
+
+use types::{QueueName, Sequence, Slot, TopicKey, limits};
+
+use super::{create_queue, delete_queue};
+use crate::deduplication::Memory;
+use crate::header::{Delivery, Header, NO_GROUP};
+use crate::history::NO_HISTORY;
+use crate::topic::{SUBSCRIPTION_BYTES, TEXT_COPIES, TOPIC_BYTES, text_bytes};
+use crate::usage::QUEUE_BYTES;
+use crate::{
+    Backfill, Context, Effect, Held, Outcome, Partition, QueueError, Quota, Subscription, Topic, TopicChange,
+    TopicError, TopicStep, Via,
+};
+
+pub(super) fn apply(
+    partition: &mut Partition,
+    context: Context,
+    change: &TopicChange,
+) -> Result<Outcome, QueueError> {
+    let TopicChange { key, step } = change;
+    let Some(known) = partition.topic(key).cloned() else {
+        return create(partition, context, change);
+    };
+    let mut topic = Topic {
+        revision: partition.topics.root.last_revision + 1,
+        ..Topic::clone(&known)
+    };
+    match step {
+        TopicStep::Create { .. } => return Ok(Outcome::Done),
+        TopicStep::Delete => return delete(partition, &known),
+        TopicStep::SetAttribute {
+            revision: Some(revision),
+            ..
+        } if *revision != known.revision => {
+            return Err(TopicError::Changed.into());
+        }
+        TopicStep::SetAttribute { name, value, .. } => {
+            topic.attributes.remove(name);
+            topic
+                .attributes
+                .extend(value.clone().map(|value| (name.clone(), value)));
+        }
+        TopicStep::Tag { set, remove } => {
+            topic.tags.retain(|key, _| !remove.contains(key));
+            topic.tags.extend(set.clone());
+        }
+        TopicStep::Subscribe { subscription, .. } if known.find(subscription).is_some() => {
+            return Ok(Outcome::Done);
+        }
+        TopicStep::Subscribe {
+            subscription,
+            backfill_from,
+        } => {
+            subscribe(
+                partition,
+                context,
+                &mut topic,
+                subscription,
+                backfill_from.as_ref(),
+            )?;
+        }
+        TopicStep::Update { number, subscription } => update(&mut topic, *number, subscription)?,
+        TopicStep::Unsubscribe { number } => match topic.subscriptions.remove(number) {
+            Some(subscription) => delete_own_queue(partition, key, &subscription)?,
+            None => return Ok(Outcome::Done),
+        },
+        TopicStep::Backfill { number, messages } => backfill(partition, &mut topic, *number, messages)?,
+        TopicStep::AddSigningKey { known, key } => {
+            let keys = &mut partition.topics.root.signing_keys;
+            keys.extend((keys.len() == *known as usize).then(|| key.clone()));
+        }
+    }
+    store(partition, topic)
+}
+
+fn create(partition: &mut Partition, context: Context, change: &TopicChange) -> Result<Outcome, QueueError> {
+    let TopicStep::Create {
+        seed,
+        attributes,
+        tags,
+    } = change.step.clone()
+    else {
+        return Err(TopicError::NoSuchTopic.into());
+    };
+    partition.accounts.check(change.key.tenant, Quota::Queues, 1)?;
+    let topic = Topic {
+        key: change.key.clone(),
+        created: context.wall,
+        seed,
+        revision: partition.topics.root.last_revision + 1,
+        attributes,
+        tags,
+        subscriptions: Default::default(),
+    };
+    store(partition, topic)
+}
+
+fn store(partition: &mut Partition, topic: Topic) -> Result<Outcome, QueueError> {
+    if topic.tags.len() > limits::TOPIC_TAGS_MAX {
+        return Err(TopicError::TooManyTags.into());
+    }
+    if topic.text_bytes() > limits::TOPIC_TEXT_BYTES_MAX {
+        return Err(TopicError::TooLarge.into());
+    }
+    let (before, ids) = partition.topics.by_key.remove(&topic.key).unzip();
+    let held = |topic: &Topic| Held::of_memory(topic.held_bytes());
+    partition
+        .accounts
+        .recount_topic(topic.key.tenant, before.as_deref().map(held), Some(held(&topic)));
+    partition.topics.root.last_revision = topic.revision;
+    partition
+        .topics
+        .by_key
+        .insert(topic.key.clone(), (Arc::new(topic), ids.unwrap_or_default()));
+    Ok(Outcome::Done)
+}
+
+fn delete(partition: &mut Partition, topic: &Topic) -> Result<Outcome, QueueError> {
+    for subscription in topic.subscriptions.values() {
+        delete_own_queue(partition, &topic.key, subscription)?;
+    }
+    partition.change_topic_ids(&topic.key, |ids| *ids = Memory::default());
+    partition.topics.by_key.remove(&topic.key);
+    partition
+        .accounts
+        .recount_topic(topic.key.tenant, Some(Held::of_memory(topic.held_bytes())), None);
+    Ok(Outcome::Done)
+}
+
+fn subscribe(
+    partition: &mut Partition,
+    context: Context,
+    topic: &mut Topic,
+    new: &Subscription,
+    backfill_from: Option<&QueueName>,
+) -> Result<(), QueueError> {
+    let last = partition.topics.root.last_subscription;
+    if topic.subscriptions.len() >= limits::SUBSCRIPTIONS_MAX || last >= Via::NUMBER_MAX {
+        return Err(TopicError::TooManySubscriptions.into());
+    }
+    // Checked before its queue is created.
+    if topic.text_bytes() + new.text_bytes() > limits::TOPIC_TEXT_BYTES_MAX {
+        return Err(TopicError::TooLarge.into());
+    }
+    let source = partition.queue_of(&topic.key, backfill_from);
+    let backfill = source.map(|source| Backfill {
+        source: source.id(),
+        after: Sequence(0),
+        before: source.record.next_sequence,
+    });
+    let mut subscription = Subscription {
+        backfill,
+        revision: topic.revision,
+        ..new.clone()
+    };
+    if new.owns_queue {
+        let name = format!("sns-hook-{}", topic.subscription_id(last + 1))
+            .parse()
+            .expect("that is a queue name");
+        create_queue::apply(partition, context, &topic.key.queue(&name), &[], &[], 0)?;
+        subscription.queue = Some(name);
+    }
+    partition.topics.root.last_subscription += 1;
+    topic.subscriptions.insert(last + 1, Arc::new(subscription));
+    Ok(())
+}
+
+fn update(topic: &mut Topic, number: u32, new: &Subscription) -> Result<(), TopicError> {
+    let known = topic
+        .subscriptions
+        .get_mut(&number)
+        .ok_or(TopicError::NoSuchSubscription)?;
+    if known.revision != new.revision {
+        return Err(TopicError::Changed);
+    }
+    *known = Arc::new(Subscription {
+        protocol: known.protocol.clone(),
+        endpoint: known.endpoint.clone(),
+        queue: known.queue.clone(),
+        owns_queue: known.owns_queue,
+        backfill: known.backfill,
+        revision: topic.revision,
+        ..new.clone()
+    });
+    Ok(())
+}
+
+fn delete_own_queue(
+    partition: &mut Partition,
+    key: &TopicKey,
+    subscription: &Subscription,
+) -> Result<(), QueueError> {
+    match partition.queue_of(
+        key,
+        subscription.queue.as_ref().filter(|_| subscription.owns_queue),
+    ) {
+        Some(queue) => delete_queue::apply(partition, queue.id()).map(drop),
+        None => Ok(()),
+    }
+}
+
+fn backfill(
+    partition: &mut Partition,
+    topic: &mut Topic,
+    number: u32,
+    messages: &[(Sequence, Slot)],
+) -> Result<(), QueueError> {
+    let subscription = topic
+        .subscriptions
+        .get_mut(&number)
+        .ok_or(TopicError::NoSuchSubscription)?;
+    let Some(mut backfill) = subscription.backfill else {
+        return Ok(());
+    };
+    let target = partition
+        .queue_of(&topic.key, subscription.queue.as_ref())
+        .ok_or(QueueError::NoSuchQueue)?;
+    // Older messages would stand behind newer ones of their group.
+    if target.is_fifo() {
+        return Err(QueueError::WrongQueueType);
+    }
+    let (queue, via) = (target.id(), Via::new(number, subscription.is_raw));
+    let originals = partition.originals(&mut backfill, messages);
+    partition
+        .accounts
+        .check(topic.key.tenant, Quota::Messages, originals.len() as u64)?;
+    for (from, original) in originals {
+        let name = (original.group != NO_GROUP).then(|| partition.groups.get(original.group).name.clone());
+        let header = Header {
+            queue,
+            sequence: partition
+                .queues
+                .get_mut(&queue)
+                .expect("it was found above")
+                .take_sequence(),
+            group: partition.group_for(queue, name.as_deref()),
+            age_from: partition.clock,
+            history: NO_HISTORY,
+            delivery: match original.delivery {
+                Delivery::Delayed => Delivery::Delayed,
+                Delivery::Available | Delivery::InFlight => Delivery::Available,
+            },
+            marks: 0,
+            is_job: false,
+            via,
+            ..original
+        };
+        let slot = partition.insert(header, partition.hidden_until(from));
+        partition.effects.push(Effect::Shared { slot, from });
+    }
+    Arc::make_mut(subscription).backfill = (!messages.is_empty()).then_some(backfill);
+    Ok(())
+}
+
+impl Partition {
+    /// Returns a topic.
+    pub fn topic(&self, key: &TopicKey) -> Option<&Arc<Topic>> {
+        self.topics.by_key.get(key).map(|(topic, _)| topic)
+    }
+
+    /// Returns all topics in the order of tenant and name.
+    pub fn topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
+        self.topics.by_key.values().map(|(topic, _)| topic)
+    }
+
+    /// Whether several messages may have the same content.
+    pub const fn may_share_contents(&self) -> bool {
+        self.topics.root.is_used()
+    }
+
+    /// Returns the sealed keys that sign messages of topics, the newest last.
+    pub fn signing_keys(&self) -> &[Box<[u8]>] {
+        &self.topics.root.signing_keys
+    }
+
+    /// Returns those of these messages that a backfill still needs, and moves it past them.
+    fn originals(&self, backfill: &mut Backfill, messages: &[(Sequence, Slot)]) -> Vec<(Slot, Header)> {
+        let mut originals = Vec::new();
+        for &(sequence, slot) in messages {
+            if backfill.after < sequence && sequence < backfill.before {
+                backfill.after = sequence;
+                let header = self
+                    .slab
+                    .find(backfill.source, sequence, slot)
+                    .filter(|_| self.is_live(slot));
+                originals.extend(header.map(|header| (slot, *header)));
+            }
+        }
+        originals
+    }
+
+    /// Returns what a change would add to its account at most.
+    pub(crate) fn added_by_change(&self, TopicChange { key, step }: &TopicChange) -> Option<Held> {
+        let (topic, texts) = (self.topic(key), TEXT_COPIES * step.text_bytes());
+        let bytes = match step {
+            TopicStep::Create { .. } => topic.is_none().then_some(TOPIC_BYTES + texts)?,
+            TopicStep::SetAttribute { .. } => texts,
+            TopicStep::Tag { set, .. } => TEXT_COPIES * text_bytes(set),
+            TopicStep::Subscribe { subscription, .. } => {
+                let queue = QUEUE_BYTES * u64::from(subscription.owns_queue);
+                topic?
+                    .find(subscription)
+                    .is_none()
+                    .then_some(SUBSCRIPTION_BYTES + queue + texts)?
+            }
+            TopicStep::Update { number, .. } => {
+                texts.saturating_sub(TEXT_COPIES * topic?.subscriptions.get(number)?.text_bytes())
+            }
+            TopicStep::Backfill { number, messages } => {
+                let (subscription, mut held) = (topic?.subscriptions.get(number)?, Held::default());
+                let queue = self.queue_of(key, subscription.queue.as_ref())?;
+                for (_, original) in self.originals(&mut subscription.backfill?, messages) {
+                    held += Held::of_message(queue, true, original.content_bytes.into());
+                }
+                return (held.bytes > 0).then_some(held);
+            }
+            TopicStep::Delete | TopicStep::Unsubscribe { .. } | TopicStep::AddSigningKey { .. } => 0,
+        };
+        (bytes > 0).then_some(Held::of_memory(bytes))
+    }
+}

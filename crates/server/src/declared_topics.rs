@@ -1,0 +1,121 @@
+//! The topics and subscriptions of the configuration file: created at startup if they are missing, and never changed.
+
+use broker::{Broker, BrokerError};
+use config::{ConfigError, DeclaredSubscription, DeclaredTopic, Options};
+use queue_core::{Subscription, Texts};
+use serde_json::Value;
+use sqs_api::Api;
+use topics::{FILTER_POLICY, FILTER_POLICY_SCOPE, Filter};
+use tracing::{info, warn};
+use types::{QueueArn, TopicKey};
+
+const DEDUPLICATION: &str = "ContentBasedDeduplication";
+
+/// Returns the options if all their filter policies are valid.
+pub fn check_filters(options: Options) -> Result<Options, ConfigError> {
+    for topic in &options.declared_topics {
+        for subscription in &topic.subscriptions {
+            Filter::of(&filter_attributes(subscription)).map_err(|error| ConfigError {
+                what: format!(
+                    "the filter for \"{}\" in the topic \"{}\" is invalid",
+                    subscription.queue, topic.key.name
+                ),
+                cause: error.to_string(),
+                origins: vec![subscription.origin.clone()],
+                hint: r#"write an SNS filter policy, such as filter = '{"kind": ["paid"]}'"#.to_owned(),
+            })?;
+        }
+    }
+    Ok(options)
+}
+
+/// Creates what is missing of a topic, and logs what differs. A repeated call completes an interrupted one.
+pub(crate) async fn declare(api: &Api, broker: &Broker, declared: &DeclaredTopic) -> Result<(), BrokerError> {
+    let key = &declared.key;
+    let deduplicates = declared
+        .content_based_deduplication
+        .map(|it_does| it_does.to_string());
+    let topic = match broker.current_topics().await?.get(key) {
+        Some(topic) => topic,
+        None => {
+            let mut attributes =
+                Texts::from_iter(key.name.is_fifo().then(|| ("FifoTopic".into(), "true".into())));
+            attributes.extend(
+                deduplicates
+                    .as_deref()
+                    .map(|value| (DEDUPLICATION.into(), value.into())),
+            );
+            let topic = api.publisher().create(key, attributes, Texts::new()).await?;
+            info!(topic = %key, "created a topic from the configuration file");
+            topic
+        }
+    };
+    if let Some(file) = &deduplicates {
+        compare(
+            key,
+            None,
+            DEDUPLICATION,
+            [value_or(&topic.attributes, DEDUPLICATION, "false"), file],
+        );
+    }
+    for subscription in &declared.subscriptions {
+        let queue = &subscription.queue;
+        let arn = QueueArn {
+            region: api.options().region.clone(),
+            key: key.queue(queue),
+        };
+        let wanted = Subscription {
+            protocol: "sqs".into(),
+            endpoint: arn.to_string().into(),
+            queue: Some(queue.clone()),
+            is_raw: subscription.is_raw,
+            attributes: filter_attributes(subscription),
+            principal: key.tenant.to_string().into(),
+            ..Subscription::default()
+        };
+        let Some(number) = topic.find(&wanted) else {
+            api.publisher().subscribe(key, &wanted, None).await?;
+            info!(topic = %key, %queue, "created a subscription from the configuration file");
+            continue;
+        };
+        let (both, queue) = ([&*topic.subscriptions[&number], &wanted], Some(queue.as_str()));
+        let raw = both.map(|one| if one.is_raw { "true" } else { "false" });
+        compare(key, queue, "RawMessageDelivery", raw);
+        for (name, default) in [(FILTER_POLICY, "{}"), (FILTER_POLICY_SCOPE, "MessageAttributes")] {
+            compare(
+                key,
+                queue,
+                name,
+                both.map(|one| value_or(&one.attributes, name, default)),
+            );
+        }
+    }
+    Ok(())
+}
+
+fn filter_attributes(subscription: &DeclaredSubscription) -> Texts {
+    let policy = subscription
+        .filter
+        .as_deref()
+        .map(|policy| (FILTER_POLICY, policy));
+    let scope = subscription
+        .filters_body
+        .then_some((FILTER_POLICY_SCOPE, "MessageBody"));
+    policy
+        .into_iter()
+        .chain(scope)
+        .map(|(name, value)| (name.into(), value.into()))
+        .collect()
+}
+
+fn value_or<'a>(attributes: &'a Texts, name: &str, default: &'a str) -> &'a str {
+    attributes.get(name).map_or(default, |value| value)
+}
+
+fn compare(topic: &TopicKey, queue: Option<&str>, attribute: &str, [stored, file]: [&str; 2]) {
+    // The layout of a JSON text makes no difference.
+    let meaning = |text: &str| serde_json::from_str::<Value>(text).unwrap_or_else(|_| text.into());
+    if meaning(stored) != meaning(file) {
+        warn!(%topic, queue, attribute, stored, file, "a topic differs from the configuration file and stays as it is: change one of the two");
+    }
+}

@@ -1,0 +1,139 @@
+//! Who may do what with a topic. An account without the right is told that the topic does not exist, so it learns no names.
+
+use std::sync::Arc;
+
+use auth::Decision;
+use broker::KnownTopic;
+use queue_core::TopicError;
+use sqs_api::topic_policy;
+use types::{MessageId, QueueKey, TopicKey};
+
+use crate::arn;
+use crate::context::{Access, Caller, Context};
+use crate::error::{Code, SnsError};
+
+const NO_SCOPE: &str = "because no identity-based policy allows it";
+
+impl Context<'_> {
+    /// Refuses a caller that cannot use the action on any topic.
+    pub(crate) fn check_caller(&self) -> Result<(), SnsError> {
+        let account = self.account()?;
+        if self.access == Access::Owner {
+            self.check_scope(None, "", || {
+                format!("arn:aws:sns:{}:{account}:*", self.api.options().region)
+            })?;
+        }
+        Ok(())
+    }
+
+    /// Returns the topic that a parameter names. If the action is open to policies, [`Self::is_allowed`] must be asked too.
+    pub(crate) fn topic_key(&self, parameter: &str) -> Result<TopicKey, SnsError> {
+        let key = arn::topic(self.required(parameter)?, parameter, self.api.options())?;
+        match self.policy_action() {
+            Some(action) => self.check_scope(Some(action), key.name.as_str(), || self.arn(&key))?,
+            None if !self.owns(&key) => return Err(TopicError::NoSuchTopic.into()),
+            None => {}
+        }
+        Ok(key)
+    }
+
+    /// Returns the topic and the id of the subscription that the request names, if it is in the caller's account.
+    pub(crate) fn own_subscription(&self) -> Result<(TopicKey, Option<MessageId>), SnsError> {
+        let (key, id) = arn::subscription(self.required("SubscriptionArn")?, self.api.options())?;
+        if !self.owns(&key) {
+            return Err(TopicError::NoSuchSubscription.into());
+        }
+        Ok((key, id))
+    }
+
+    /// Returns the current state of a topic, if the caller may use the action on it.
+    pub(crate) async fn topic(&self, key: &TopicKey) -> Result<Arc<KnownTopic>, SnsError> {
+        let topic = self.broker().current_topic(key).await?;
+        if self.is_allowed(&topic) {
+            Ok(topic)
+        } else {
+            Err(self.not_allowed(key))
+        }
+    }
+
+    /// Whether the caller's account may use the action on a topic.
+    pub(crate) fn is_allowed(&self, topic: &KnownTopic) -> bool {
+        let is_owner = self.owns(&topic.key);
+        let (Caller::Key(principal), Some(action)) = (&self.caller, self.policy_action()) else {
+            return is_owner;
+        };
+        let (client, now) = (
+            self.request.and_then(|request| request.client),
+            self.broker().wall_now(),
+        );
+        match topic_policy::decide(topic, principal.tenant, action, self.api.options(), client, now) {
+            Decision::Allowed => true,
+            Decision::Silent => is_owner,
+            Decision::Denied => is_owner && matches!(self.access, Access::OwnerOrAllowed(_)),
+        }
+    }
+
+    /// Returns the refusal for a topic of which [`Self::is_allowed`] said no.
+    pub(crate) fn not_allowed(&self, key: &TopicKey) -> SnsError {
+        match self.owns(key) {
+            true => self.denied(&self.arn(key), "with an explicit deny in a resource-based policy"),
+            false => TopicError::NoSuchTopic.into(),
+        }
+    }
+
+    /// Checks that the caller may direct a topic's messages into a queue.
+    ///
+    /// A subscription writes to the queue, and its ARN can cut the queue off, so a key with scopes needs both of them.
+    pub(crate) fn check_queue(&self, topic: &TopicKey, queue: &QueueKey, arn: &str) -> Result<(), SnsError> {
+        if queue.tenant != topic.tenant {
+            return Err(self.denied(
+                arn,
+                "because the queue and the topic belong to different accounts",
+            ));
+        }
+        let check = |action| self.check_scope(Some(action), queue.name.as_str(), || arn.to_owned());
+        check("SendMessage").and_then(|()| check("ReceiveMessage"))
+    }
+
+    /// Checks that the caller is the owner, with a key without scopes.
+    pub(crate) fn check_owner(&self, key: &TopicKey) -> Result<(), SnsError> {
+        if !self.owns(key) {
+            return Err(self.denied(&self.arn(key), "because only its owner may do this"));
+        }
+        self.check_scope(None, "", || self.arn(key))
+    }
+
+    pub(crate) fn owns(&self, key: &TopicKey) -> bool {
+        self.account() == Ok(key.tenant)
+    }
+
+    fn check_scope(
+        &self,
+        action: Option<&str>,
+        name: &str,
+        resource: impl FnOnce() -> String,
+    ) -> Result<(), SnsError> {
+        match &self.caller {
+            Caller::Key(principal) if principal.may(action, name) => Ok(()),
+            Caller::Operator(_) => Ok(()),
+            Caller::Key(_) | Caller::Anonymous => Err(self.denied(&resource(), NO_SCOPE)),
+        }
+    }
+
+    fn policy_action(&self) -> Option<&'static str> {
+        match self.access {
+            Access::OwnerOrAllowed(action) | Access::Policy(action) => Some(action),
+            Access::Owner | Access::AnyKey | Access::Bearer => None,
+        }
+    }
+
+    fn denied(&self, resource: &str, why: &str) -> SnsError {
+        let user = self
+            .account()
+            .map_or_else(|_| self.user().to_owned(), auth::root_of);
+        Code::AuthorizationError.with(format!(
+            "User: {user} is not authorized to perform: SNS:{} on resource: {resource} {why}",
+            self.action
+        ))
+    }
+}

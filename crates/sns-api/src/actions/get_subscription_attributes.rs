@@ -1,0 +1,38 @@
+//! GetSubscriptionAttributes: returns the attributes of a subscription.
+
+use queue_core::{Texts, TopicError};
+use serde::Serialize;
+
+use super::{Action, Doc, SUBSCRIPTION_ARN};
+use crate::context::{Context, Reply};
+use crate::error::Code;
+use crate::subscription;
+
+pub(crate) struct GetSubscriptionAttributes;
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Response {
+    attributes: Texts,
+}
+
+impl Action for GetSubscriptionAttributes {
+    const DOC: Doc = Doc {
+        summary: "Returns the attributes of a subscription.",
+        parameters: &[SUBSCRIPTION_ARN],
+        errors: &[Code::NotFound],
+        notes: &[
+            "Always shown: `ConfirmationWasAuthenticated`, `Endpoint`, `Owner`, `PendingConfirmation`, `Protocol`, \
+             `RawMessageDelivery`, `SubscriptionArn`, `SubscriptionPrincipal`, `TopicArn`. Others are shown if set, \
+             `FilterPolicyScope` only with a policy.",
+        ],
+    };
+
+    async fn run<'a>(context: &'a Context<'a>) -> Reply {
+        let (key, id) = context.own_subscription()?;
+        let topic = context.find(&key).await?.ok_or(TopicError::NoSuchSubscription)?;
+        context.reply(&Response {
+            attributes: subscription::shown(context, &topic, subscription::number(&topic, id)?),
+        })
+    }
+}

@@ -1,0 +1,40 @@
+//! ListSubscriptions: lists the account's subscriptions, up to 100 a page.
+
+use types::TopicKey;
+
+use super::{Action, Doc, NEXT_TOKEN};
+use crate::context::{Context, Reply};
+use crate::pages;
+
+pub(crate) struct ListSubscriptions;
+
+/// Most topics that are searched for one page.
+const TOPICS_MAX: usize = 5_000;
+
+impl Action for ListSubscriptions {
+    const DOC: Doc = Doc {
+        summary: "Lists the account's subscriptions, up to 100 a page.",
+        parameters: &[NEXT_TOKEN],
+        errors: &[],
+        notes: &["A subscription that is not confirmed shows `PendingConfirmation` as its ARN."],
+    };
+
+    async fn run<'a>(context: &'a Context<'a>) -> Reply {
+        let (tenant, after) = (context.account()?, pages::Place::of(context)?);
+        let table = context.broker().current_topics().await?;
+        let last = after.as_ref().map(|place| &place.topic);
+        let following = table.page(tenant, last, TOPICS_MAX);
+        let beyond = following
+            .get(TOPICS_MAX - 1)
+            .map(|topic| pages::token_after(topic));
+        let begun = last
+            .cloned()
+            .and_then(|name| table.get(&TopicKey { tenant, name }));
+        pages::subscriptions(
+            context,
+            &Vec::from_iter(begun.into_iter().chain(following)),
+            after.as_ref(),
+            beyond,
+        )
+    }
+}

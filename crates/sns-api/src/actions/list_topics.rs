@@ -1,0 +1,45 @@
+//! ListTopics: lists the account's topics by name, up to 100 a page.
+
+use serde::Serialize;
+
+use super::{Action, Doc, NEXT_TOKEN};
+use crate::context::{Context, Reply};
+use crate::pages;
+
+pub(crate) struct ListTopics;
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Response {
+    topics: Vec<Listed>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_token: Option<String>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Listed {
+    topic_arn: String,
+}
+
+impl Action for ListTopics {
+    const DOC: Doc = Doc {
+        summary: "Lists the account's topics by name, up to 100 a page.",
+        parameters: &[NEXT_TOKEN],
+        errors: &[],
+        notes: &[],
+    };
+
+    async fn run<'a>(context: &'a Context<'a>) -> Reply {
+        let after = pages::Place::of(context)?.map(|place| place.topic);
+        let table = context.broker().current_topics().await?;
+        let found = table.page(context.account()?, after.as_ref(), pages::PAGE + 1);
+        let topics = found.iter().take(pages::PAGE).map(|topic| Listed {
+            topic_arn: context.arn(&topic.key),
+        });
+        context.reply(&Response {
+            topics: topics.collect(),
+            next_token: (found.len() > pages::PAGE).then(|| pages::token_after(&found[pages::PAGE - 1])),
+        })
+    }
+}

@@ -1,0 +1,124 @@
+//! The actions, one file each, and their table. Metric labels and the reference page come from the table.
+
+mod add_permission;
+mod confirm_subscription;
+mod create_topic;
+mod delete_topic;
+mod get_caller_identity;
+mod get_data_protection_policy;
+mod get_subscription_attributes;
+mod get_topic_attributes;
+mod list_subscriptions;
+mod list_subscriptions_by_topic;
+mod list_tags_for_resource;
+mod list_topics;
+mod publish;
+mod publish_batch;
+mod put_data_protection_policy;
+mod remove_permission;
+mod set_subscription_attributes;
+mod set_topic_attributes;
+mod subscribe;
+mod tag_resource;
+mod unsubscribe;
+mod untag_resource;
+
+use std::pin::Pin;
+
+use sqs_api::shared::{Parameter, optional, required};
+use wire::Dialect;
+
+use crate::context::{Access, Context, Reply};
+use crate::error::Code;
+
+/// One operation of the API. Its type has its name on the wire.
+trait Action {
+    /// The service that it belongs to.
+    const DIALECT: Dialect = Dialect::Sns;
+    const ACCESS: Access = Access::Owner;
+    const DOC: Doc;
+
+    fn run<'a>(context: &'a Context<'a>) -> impl Future<Output = Reply> + Send + 'a;
+}
+
+/// What the reference page says of an action.
+pub(crate) struct Doc {
+    pub(crate) summary: &'static str,
+    pub(crate) parameters: &'static [Parameter],
+    /// Its errors, without those that every action has.
+    pub(crate) errors: &'static [Code],
+    pub(crate) notes: &'static [&'static str],
+}
+
+const TOPIC_ARN: Parameter = required("TopicArn", "The topic.");
+const RESOURCE_ARN: Parameter = required("ResourceArn", "The topic.");
+const SUBSCRIPTION_ARN: Parameter = required("SubscriptionArn", "The subscription.");
+const NEXT_TOKEN: Parameter = optional("NextToken", "The token of the previous page.");
+
+/// The label of a request for a signing certificate.
+pub(crate) const GET_CERTIFICATE: &str = "sns:GetCertificate";
+
+/// A line of the table.
+pub(crate) struct Entry {
+    pub(crate) name: &'static str,
+    /// The name with its service, since SQS has some of the same names.
+    pub(crate) label: &'static str,
+    pub(crate) dialect: Dialect,
+    pub(crate) access: Access,
+    pub(crate) doc: Doc,
+    pub(crate) call: for<'a> fn(&'a Context<'a>) -> Pending<'a>,
+}
+
+type Pending<'a> = Pin<Box<dyn Future<Output = Reply> + Send + 'a>>;
+
+impl Entry {
+    const fn of<A: Action>(name: &'static str, label: &'static str) -> Self {
+        Self {
+            name,
+            label,
+            dialect: A::DIALECT,
+            access: A::ACCESS,
+            doc: A::DOC,
+            call: |context| Box::pin(A::run(context)),
+        }
+    }
+}
+
+macro_rules! actions {
+    ($($service:literal $file:ident::$action:ident,)+) => {
+        pub(crate) static TABLE: &[Entry] =
+            &[$(Entry::of::<$file::$action>(stringify!($action), concat!($service, ":", stringify!($action))),)+];
+
+        /// Everything that can be asked of this API, as metrics label it.
+        pub static ACTIONS: &[&str] = &[$(concat!($service, ":", stringify!($action)),)+ GET_CERTIFICATE];
+    };
+}
+
+actions! {
+    "sns" add_permission::AddPermission,
+    "sns" confirm_subscription::ConfirmSubscription,
+    "sns" create_topic::CreateTopic,
+    "sns" delete_topic::DeleteTopic,
+    "sts" get_caller_identity::GetCallerIdentity,
+    "sns" get_data_protection_policy::GetDataProtectionPolicy,
+    "sns" get_subscription_attributes::GetSubscriptionAttributes,
+    "sns" get_topic_attributes::GetTopicAttributes,
+    "sns" list_subscriptions::ListSubscriptions,
+    "sns" list_subscriptions_by_topic::ListSubscriptionsByTopic,
+    "sns" list_tags_for_resource::ListTagsForResource,
+    "sns" list_topics::ListTopics,
+    "sns" publish::Publish,
+    "sns" publish_batch::PublishBatch,
+    "sns" put_data_protection_policy::PutDataProtectionPolicy,
+    "sns" remove_permission::RemovePermission,
+    "sns" set_subscription_attributes::SetSubscriptionAttributes,
+    "sns" set_topic_attributes::SetTopicAttributes,
+    "sns" subscribe::Subscribe,
+    "sns" tag_resource::TagResource,
+    "sns" unsubscribe::Unsubscribe,
+    "sns" untag_resource::UntagResource,
+}
+
+pub(crate) fn find(name: &str) -> Option<&'static Entry> {
+    TABLE.iter().find(|entry| entry.name == name)
+}

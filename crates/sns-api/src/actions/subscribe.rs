@@ -1,0 +1,205 @@
+//! Subscribe: subscribes a queue or an HTTP endpoint to a topic.
+
+use http::Uri;
+use queue_core::{Subscription, TopicStep};
+use serde::{Deserialize, Serialize};
+use sqs_api::shared;
+use sqs_api::topic_policy::SUBSCRIBE;
+use topics::Filter;
+use types::TopicKey;
+use wire::Pairs;
+
+use super::{Action, Doc, TOPIC_ARN, optional, required};
+use crate::context::{Access, Context, Reply};
+use crate::error::{Code, SnsError, invalid};
+use crate::{subscription, topic_attributes};
+
+/// More attributes than there are names for.
+const ATTRIBUTES_MAX: usize = 10;
+
+pub(crate) struct Subscribe;
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Request<'a> {
+    protocol: &'a str,
+    endpoint: &'a str,
+    attributes: Pairs<'a, &'a str>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Response {
+    subscription_arn: String,
+}
+
+impl Action for Subscribe {
+    const ACCESS: Access = Access::Policy(SUBSCRIBE);
+    const DOC: Doc = Doc {
+        summary: "Subscribes a queue or an HTTP endpoint to a topic.",
+        parameters: &[
+            TOPIC_ARN,
+            required(
+                "Protocol",
+                "`sqs`, `http` or `https`. `email`, `email-json`, `sms`, `lambda`, `application` and `firehose` are \
+                 stored and get no messages. A FIFO topic takes only `sqs`.",
+            ),
+            required(
+                "Endpoint",
+                "The ARN of a queue of the topic's account, or a URL of at most 2,048 bytes.",
+            ),
+            optional("Attributes", "Those of SetSubscriptionAttributes."),
+            optional(
+                "ReturnSubscriptionArn",
+                "`true` returns the ARN instead of `pending confirmation`.",
+            ),
+        ],
+        errors: &[
+            Code::NotFound,
+            Code::SubscriptionLimitExceeded,
+            Code::TopicLimitExceeded,
+        ],
+        notes: &[
+            "A queue is subscribed at once. It needs no queue policy, and need not exist yet.",
+            "An HTTP endpoint gets nothing until it confirms; subscribing again resends the token. Its messages wait \
+             in a queue of their own, which counts for the account's `queues_max`.",
+            "If the subscription exists, it must have the attributes that are given.",
+            "A topic has at most 1,000 subscriptions.",
+        ],
+    };
+
+    async fn run<'a>(context: &'a Context<'a>) -> Reply {
+        let key = context.topic_key("TopicArn")?;
+        let request: Request<'_> = context.decode()?;
+        let wanted = request.with_attributes(context, &key, request.subscription(context, &key)?)?;
+        Filter::of(&wanted.attributes).map_err(|error| invalid(error).in_attributes())?;
+        let before = context.topic(&key).await?;
+        // Scopes can cover a queue, but no other endpoint.
+        if wanted.queue.is_none() || !context.owns(&key) {
+            context.check_owner(&key)?;
+        }
+        let existing = before.find(&wanted);
+        let (topic, number) = match existing {
+            Some(number) => (before, number),
+            None => context.api.publisher().subscribe(&key, &wanted, None).await?,
+        };
+        let known = &*topic.subscriptions[&number];
+        if subscription::settings(&request.with_attributes(context, &key, known.clone())?)
+            != subscription::settings(known)
+        {
+            return Err(invalid(
+                "Attributes Reason: Subscription already exists with different attributes",
+            ));
+        }
+        if known.is_pending && existing.is_some() {
+            resend_token(context, &key, number, &wanted.address).await?;
+        }
+        if known.queue.is_none() && shared::may_tell() {
+            tracing::warn!(topic = %key, protocol = request.protocol, "this protocol is not delivered: the subscription gets no messages");
+        }
+        let subscription_arn = match known.is_pending && !context.is_set("ReturnSubscriptionArn") {
+            true => "pending confirmation".to_owned(),
+            false => subscription::arn(context, &topic, number),
+        };
+        context.reply(&Response { subscription_arn })
+    }
+}
+
+impl Request<'_> {
+    /// Checks protocol and endpoint, and returns their subscription.
+    fn subscription(&self, context: &Context<'_>, topic: &TopicKey) -> Result<Subscription, SnsError> {
+        let Self {
+            protocol, endpoint, ..
+        } = *self;
+        let mut new = Subscription {
+            protocol: protocol.into(),
+            endpoint: endpoint.into(),
+            principal: context.user().into(),
+            address: context.api.options().base_url(context.host).into(),
+            ..Subscription::default()
+        };
+        match protocol {
+            "sqs" => {
+                let queue =
+                    subscription::queue_of(context, endpoint).ok_or_else(|| invalid("SQS endpoint ARN"))?;
+                if queue.name.is_fifo() && !topic.name.is_fifo() {
+                    // AWS repeats the prefix here.
+                    return Err(invalid(
+                        "Invalid parameter: Endpoint Reason: FIFO SQS Queues can not be subscribed to standard SNS topics",
+                    ));
+                }
+                context.check_queue(topic, &queue, endpoint)?;
+                new.queue = Some(queue.name);
+            }
+            "http" | "https" if is_url(protocol, endpoint) => {
+                (new.owns_queue, new.is_pending) = (true, true);
+                new.secret = subscription::new_token(context, &topic.name).as_bytes().into();
+            }
+            "http" | "https" => return Err(invalid("Endpoint must match the specified protocol")),
+            "sms" if !is_phone_number(endpoint) => {
+                return Err(Code::InvalidParameter.with(format!("Invalid SMS endpoint: {endpoint}")));
+            }
+            "sms" | "email" | "email-json" | "lambda" | "application" | "firehose" => {}
+            _ => {
+                return Err(invalid(format!(
+                    "Amazon SNS does not support this protocol string: {protocol}"
+                )));
+            }
+        }
+        if !(1..=topic_attributes::TEXT_BYTES_MAX).contains(&endpoint.len()) {
+            return Err(invalid("Endpoint"));
+        }
+        if topic.name.is_fifo() && new.queue.is_none() {
+            return Err(invalid(format!("Invalid protocol type: {protocol}")));
+        }
+        Ok(new)
+    }
+
+    fn with_attributes(
+        &self,
+        context: &Context<'_>,
+        topic: &TopicKey,
+        mut base: Subscription,
+    ) -> Result<Subscription, SnsError> {
+        if self.attributes.0.len() > ATTRIBUTES_MAX {
+            return Err(invalid("Attributes"));
+        }
+        for (name, value) in &self.attributes.0 {
+            subscription::set(context, topic, &mut base, name, value).map_err(SnsError::in_attributes)?;
+        }
+        Ok(base)
+    }
+}
+
+/// Gives a pending subscription a new revision, for which its token is sent again.
+async fn resend_token(
+    context: &Context<'_>,
+    key: &TopicKey,
+    number: u32,
+    address: &str,
+) -> Result<(), SnsError> {
+    let changed = context.change(key, |topic| {
+        let pending = topic.subscriptions.get(&number).filter(|known| known.is_pending);
+        Ok(pending.map(|known| TopicStep::Update {
+            number,
+            subscription: Subscription {
+                address: address.into(),
+                ..Subscription::clone(known)
+            },
+        }))
+    });
+    changed.await
+}
+
+fn is_url(scheme: &str, text: &str) -> bool {
+    text.parse().is_ok_and(|url: Uri| {
+        url.scheme_str() == Some(scheme) && url.host().is_some_and(|host| !host.is_empty())
+    })
+}
+
+/// Whether a text is an E.164 number, with single separators between its digits.
+fn is_phone_number(text: &str) -> bool {
+    let mut groups = text.strip_prefix('+').unwrap_or(text).split(['-', '.', '/']);
+    (2..=15).contains(&text.bytes().filter(u8::is_ascii_digit).count())
+        && groups.all(|group| !group.is_empty() && group.bytes().all(|byte| byte.is_ascii_digit()))
+}

@@ -1,0 +1,142 @@
+//! What an action knows of its request, and how it answers.
+
+use std::sync::Arc;
+
+use auth::{AuthError, Principal};
+use broker::{Broker, KnownTopic};
+use bytes::Bytes;
+use queue_core::{TopicError, TopicStep};
+use serde::{Deserialize, Serialize};
+use sqs_api::Api;
+use sqs_api::shared::ApiError;
+use types::{TenantId, TopicKey};
+use wire::{Dialect, Parameters, Protocol, Request, RequestId};
+
+use crate::error::{SnsError, missing};
+
+/// How often a change is tried while other changes get in first.
+const TRIES: usize = 100;
+
+/// The body of an answer, or the refusal.
+pub(crate) type Reply = Result<Bytes, SnsError>;
+
+/// What an action knows of its request.
+pub(crate) struct Context<'a> {
+    pub(crate) api: &'a Api,
+    pub(crate) caller: Caller,
+    pub(crate) action: &'static str,
+    pub(crate) access: Access,
+    pub(crate) parameters: Parameters<'a>,
+    pub(crate) dialect: Dialect,
+    pub(crate) protocol: Protocol,
+    pub(crate) request_id: RequestId,
+    /// The address that the client used.
+    pub(crate) host: &'a str,
+    /// `None` if an operator asks.
+    pub(crate) request: Option<&'a Request<'a>>,
+}
+
+/// Who asks.
+pub(crate) enum Caller {
+    Key(Principal),
+    Operator(TenantId),
+    Anonymous,
+}
+
+/// Who may call an action.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Access {
+    /// The owner, with a key without scopes. No policy changes that.
+    Owner,
+    /// The owner, and other accounts that the policy allows this action.
+    OwnerOrAllowed(&'static str),
+    /// The same, but the policy can also deny it to the owner.
+    Policy(&'static str),
+    /// Any valid key.
+    AnyKey,
+    /// Whoever knows the token or the ARN, even without a signature.
+    Bearer,
+}
+
+impl Context<'_> {
+    pub(crate) fn broker(&self) -> &Broker {
+        self.api.broker()
+    }
+
+    /// Returns the caller's account.
+    pub(crate) fn account(&self) -> Result<TenantId, SnsError> {
+        match &self.caller {
+            Caller::Key(principal) => Ok(principal.tenant),
+            Caller::Operator(tenant) => Ok(*tenant),
+            Caller::Anonymous => Err(ApiError::from(AuthError::MissingAuthenticationToken).into()),
+        }
+    }
+
+    /// Returns the caller's name within its account: the id of its key.
+    pub(crate) fn user(&self) -> &str {
+        match &self.caller {
+            Caller::Key(principal) => &principal.access_key_id,
+            Caller::Operator(_) => "operator",
+            Caller::Anonymous => "anonymous",
+        }
+    }
+
+    /// Returns a plain parameter that must be there.
+    pub(crate) fn required(&self, name: &str) -> Result<&str, SnsError> {
+        self.parameters.get(name).ok_or_else(|| missing(name))
+    }
+
+    /// Whether a parameter is given as `true`.
+    pub(crate) fn is_set(&self, name: &str) -> bool {
+        self.parameters
+            .get(name)
+            .is_some_and(|value| value.eq_ignore_ascii_case("true"))
+    }
+
+    /// Reads a request that has lists or maps.
+    pub(crate) fn decode<'de, T: Deserialize<'de>>(&'de self) -> Result<T, SnsError> {
+        Ok(self.parameters.to_request(self.dialect)?)
+    }
+
+    pub(crate) fn arn(&self, key: &TopicKey) -> String {
+        key.arn(&self.api.options().region)
+    }
+
+    /// Returns the current state of a topic, if it exists. Checks no rights.
+    pub(crate) async fn find(&self, key: &TopicKey) -> Result<Option<Arc<KnownTopic>>, SnsError> {
+        Ok(self.broker().current_topics().await?.get(key))
+    }
+
+    /// Makes the change that `plan` derives from the current topic, if any, and starts again if another change gets in first.
+    pub(crate) async fn change(
+        &self,
+        key: &TopicKey,
+        plan: impl Fn(&KnownTopic) -> Result<Option<TopicStep>, SnsError>,
+    ) -> Result<(), SnsError> {
+        for _ in 0..TRIES {
+            let topic = self.broker().current_topic(key).await?;
+            // Even a short request may have a long policy parsed.
+            let planned = self
+                .api
+                .long_work()
+                .run(|| Some(key.tenant), usize::MAX, || plan(&topic));
+            let Some(step) = planned.await? else { return Ok(()) };
+            let result = self.broker().change_topic(key, step).await;
+            if result != Err(TopicError::Changed.into()) {
+                return Ok(result?);
+            }
+        }
+        Err(TopicError::Changed.into())
+    }
+
+    /// Writes the answer; `()` is that of an action without a result.
+    pub(crate) fn reply(&self, answer: &impl Serialize) -> Reply {
+        Ok(wire::result_body(
+            self.dialect,
+            self.protocol,
+            self.action,
+            self.request_id.as_str(),
+            answer,
+        ))
+    }
+}

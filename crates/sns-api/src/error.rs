@@ -1,0 +1,173 @@
+//! Refusals and their wire codes. The texts are those of AWS where they are known, since clients compare them.
+
+use std::fmt::Display;
+
+use broker::BrokerError;
+use queue_core::{QueueError, Quota, TopicError};
+use sqs_api::OperatorRefusal;
+use sqs_api::shared::ApiError;
+use types::limits;
+use wire::QueryError;
+
+const INVALID: &str = "Invalid parameter: ";
+
+/// Why a request was refused.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct SnsError {
+    pub(crate) status: u16,
+    pub(crate) code: &'static str,
+    pub(crate) message: String,
+}
+
+/// The codes that are specific to SNS.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Code {
+    AuthorizationError,
+    BatchEntryIdsNotDistinct,
+    BatchRequestTooLong,
+    EmptyBatchRequest,
+    InternalError,
+    InvalidBatchEntryId,
+    InvalidParameter,
+    NotFound,
+    ParameterValueInvalid,
+    ResourceNotFound,
+    SubscriptionLimitExceeded,
+    TagLimitExceeded,
+    Throttled,
+    TooManyEntriesInBatchRequest,
+    TopicLimitExceeded,
+    ValidationError,
+}
+
+impl Code {
+    /// Returns the HTTP status and the name.
+    pub(crate) const fn wire(self) -> (u16, &'static str) {
+        match self {
+            Self::AuthorizationError => (403, "AuthorizationError"),
+            Self::BatchEntryIdsNotDistinct => (400, "BatchEntryIdsNotDistinct"),
+            Self::BatchRequestTooLong => (400, "BatchRequestTooLong"),
+            Self::EmptyBatchRequest => (400, "EmptyBatchRequest"),
+            Self::InternalError => (500, "InternalError"),
+            Self::InvalidBatchEntryId => (400, "InvalidBatchEntryId"),
+            Self::InvalidParameter => (400, "InvalidParameter"),
+            Self::NotFound => (404, "NotFound"),
+            Self::ParameterValueInvalid => (400, "ParameterValueInvalid"),
+            Self::ResourceNotFound => (404, "ResourceNotFound"),
+            Self::SubscriptionLimitExceeded => (403, "SubscriptionLimitExceeded"),
+            Self::TagLimitExceeded => (400, "TagLimitExceeded"),
+            Self::Throttled => (429, "Throttled"),
+            Self::TooManyEntriesInBatchRequest => (400, "TooManyEntriesInBatchRequest"),
+            Self::TopicLimitExceeded => (403, "TopicLimitExceeded"),
+            Self::ValidationError => (400, "ValidationError"),
+        }
+    }
+
+    pub(crate) fn with(self, message: impl Into<String>) -> SnsError {
+        let (status, code) = self.wire();
+        SnsError {
+            status,
+            code,
+            message: message.into(),
+        }
+    }
+}
+
+/// Returns the error for a bad parameter.
+pub(crate) fn invalid(what: impl Display) -> SnsError {
+    Code::InvalidParameter.with(format!("{INVALID}{what}"))
+}
+
+/// Returns the error for a missing parameter.
+pub(crate) fn missing(parameter: &str) -> SnsError {
+    invalid(format!("{parameter} Reason: no value for required parameter"))
+}
+
+impl SnsError {
+    pub(crate) fn is(&self, code: Code) -> bool {
+        self.code == code.wire().1
+    }
+
+    /// Rewords the error of one attribute for a request that has a map of them.
+    pub(crate) fn in_attributes(self) -> Self {
+        match self.message.strip_prefix(INVALID) {
+            Some(reason) => invalid(format!("Attributes Reason: {reason}")),
+            None => self,
+        }
+    }
+
+    /// Rewords a missing topic for the actions about tags.
+    pub(crate) fn of_resource(self) -> Self {
+        if self.is(Code::NotFound) {
+            Code::ResourceNotFound.with("Resource does not exist")
+        } else {
+            self
+        }
+    }
+}
+
+impl From<TopicError> for SnsError {
+    fn from(error: TopicError) -> Self {
+        match error {
+            TopicError::NoSuchTopic => Code::NotFound.with("Topic does not exist"),
+            TopicError::NoSuchSubscription => Code::NotFound.with("Subscription does not exist"),
+            TopicError::Changed => {
+                Code::Throttled.with("The topic is being changed by too many requests at once. Try again.")
+            }
+            TopicError::TooManySubscriptions => Code::SubscriptionLimitExceeded.with(format!(
+                "A topic can have at most {} subscriptions.",
+                limits::SUBSCRIPTIONS_MAX
+            )),
+            TopicError::TooManyTags => {
+                Code::TagLimitExceeded.with("Could not complete request: tag quota of per resource exceeded")
+            }
+            TopicError::TooLarge => invalid(error),
+        }
+    }
+}
+
+impl From<BrokerError> for SnsError {
+    fn from(error: BrokerError) -> Self {
+        if let BrokerError::Queue(QueueError::Topic(error)) = error {
+            error.into()
+        } else if error == QueueError::MissingDeduplicationId.into() {
+            invalid(
+                "The topic should either have ContentBasedDeduplication enabled or MessageDeduplicationId provided explicitly",
+            )
+        } else if error == QueueError::QuotaExceeded(Quota::Queues).into() {
+            Code::TopicLimitExceeded.with("The account has reached its limit of queues and topics.")
+        } else {
+            ApiError::from(error).into()
+        }
+    }
+}
+
+/// Codes that all AWS services have, such as those of signatures, stay as they are.
+impl From<ApiError> for SnsError {
+    fn from(error: ApiError) -> Self {
+        let OperatorRefusal {
+            status,
+            code,
+            message,
+        } = OperatorRefusal::from(&error);
+        match code {
+            "AccessDenied" => Code::AuthorizationError.with(message),
+            "InternalFailure" => Code::InternalError.with(message),
+            "InvalidParameterValue" | "InvalidMessageContents" | "MissingParameter" | "OverLimit" => {
+                invalid(message.trim_end())
+            }
+            sqs_api::THROTTLED => Code::Throttled.with(message),
+            _ => Self {
+                status,
+                code,
+                message,
+            },
+        }
+    }
+}
+
+impl From<QueryError> for SnsError {
+    fn from(error: QueryError) -> Self {
+        ApiError::from(error).into()
+    }
+}

@@ -1,0 +1,104 @@
+//! Listings in pages. A token names the last topic and subscription shown, so changes between pages repeat and skip nothing.
+
+use std::sync::Arc;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use broker::KnownTopic;
+use serde::Serialize;
+use types::TopicName;
+
+use crate::context::{Context, Reply};
+use crate::error::{SnsError, invalid};
+use crate::subscription;
+
+/// Most items of a page.
+pub(crate) const PAGE: usize = 100;
+
+/// Where the page before ended.
+pub(crate) struct Place {
+    pub(crate) topic: TopicName,
+    number: u32,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Subscriptions<'a> {
+    subscriptions: Vec<Listed<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    next_token: Option<String>,
+}
+
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Listed<'a> {
+    subscription_arn: String,
+    owner: String,
+    protocol: &'a str,
+    endpoint: &'a str,
+    topic_arn: String,
+}
+
+impl Place {
+    /// Reads the NextToken of a request.
+    pub(crate) fn of(context: &Context<'_>) -> Result<Option<Self>, SnsError> {
+        let token = context
+            .parameters
+            .get("NextToken")
+            .filter(|token| !token.is_empty());
+        token
+            .map(|token| Self::parse(token).ok_or_else(|| invalid("NextToken")))
+            .transpose()
+    }
+
+    fn parse(token: &str) -> Option<Self> {
+        let bytes = BASE64_STANDARD.decode(token).ok()?;
+        let (topic, number) = str::from_utf8(&bytes).ok()?.split_once(':')?;
+        Some(Self {
+            topic: topic.parse().ok()?,
+            number: number.parse().ok()?,
+        })
+    }
+}
+
+/// Returns the token of the page after a topic and all its subscriptions.
+pub(crate) fn token_after(topic: &KnownTopic) -> String {
+    token(topic, u32::MAX)
+}
+
+fn token(topic: &KnownTopic, number: u32) -> String {
+    BASE64_STANDARD.encode(format!("{}:{number}", topic.key.name))
+}
+
+/// Answers with a page of the subscriptions of these topics. `beyond` is the token to give if the page reaches their end.
+pub(crate) fn subscriptions(
+    context: &Context<'_>,
+    topics: &[Arc<KnownTopic>],
+    after: Option<&Place>,
+    beyond: Option<String>,
+) -> Reply {
+    let mut all = topics.iter().flat_map(|topic| {
+        let shown = after
+            .filter(|place| place.topic == topic.key.name)
+            .map_or(0, |place| place.number);
+        topic
+            .subscriptions
+            .range(shown.saturating_add(1)..)
+            .map(move |(number, one)| (topic, *number, one))
+    });
+    let page = Vec::from_iter(all.by_ref().take(PAGE));
+    let last = all.next().and(page.last());
+    let listed = page.iter().map(|(topic, number, one)| Listed {
+        subscription_arn: match one.is_pending {
+            true => "PendingConfirmation".to_owned(),
+            false => subscription::arn(context, topic, *number),
+        },
+        owner: topic.key.tenant.to_string(),
+        protocol: &one.protocol,
+        endpoint: &one.endpoint,
+        topic_arn: context.arn(&topic.key),
+    });
+    context.reply(&Subscriptions {
+        subscriptions: listed.collect(),
+        next_token: last.map(|(topic, number, _)| token(topic, *number)).or(beyond),
+    })
+}

@@ -1,0 +1,107 @@
+//! The page `docs/reference/sns.md`, generated from the table of actions.
+
+use sqs_api::topic_policy::SUBSCRIBE;
+
+use crate::actions::{Entry, TABLE};
+use crate::context::Access;
+
+const HEAD: &str = "# SNS actions
+
+<!-- Generated from crates/sns-api. Run its tests with UPDATE_REFERENCE=1 to update this page. -->
+
+SNS is served on the same port as SQS, with the same keys. For an introduction, see the guides to [topics](../guides/topics.md) and
+[webhooks](../guides/webhooks.md).
+
+Requests use the Query protocol: lists are `Name.member.N` and maps `Name.entry.N`. Answers are XML. With `Accept: application/json`
+the result comes as plain JSON instead. The service in the signature's credential scope selects SNS; without one, the action's name
+does. Metrics label the actions with their service, as in `sns:Publish`.
+
+`GET /SimpleNotificationService-<id>.pem`, the `SigningCertURL` of a signed message, needs no credentials.
+";
+
+const TAIL: &str = "
+## Access
+
+- A key with the scope `send:NAME` can publish to the topic of that name. With `send:NAME` or `recv:NAME` it can read its attributes.
+  A scope names at most 80 characters; for a longer name use a prefix with `*`.
+- A key with `recv:NAME` can subscribe a queue to the topic if it has both `send:` and `recv:` for that queue, and for the dead-letter
+  queue if there is one. It cannot subscribe other endpoints.
+- A topic's policy can allow `sns:Publish` and `sns:GetTopicAttributes` to other accounts, and deny `sns:Publish` and `sns:Subscribe`
+  to the owner. It is evaluated like a [queue's policy](actions.md#access). It can never stop the owner from changing it.
+- **The ARN of a subscription is enough to delete it.** Only the owner's keys without scopes can list subscriptions. But every
+  envelope has the ARN in its `UnsubscribeURL`: use raw delivery for receivers that must not be able to unsubscribe.
+
+## Known differences from AWS
+
+- Only queues and HTTP endpoints get messages. The actions for SMS and mobile push are answered with `InvalidAction`.
+- Subscriptions across accounts are refused with `AuthorizationError`. Queue policies are not consulted for deliveries.
+- Another account's topic is `NotFound` unless its policy allows the action. AWS answers `AuthorizationError`.
+- A message with a character that SQS does not allow, such as NUL, is refused with `InvalidParameter`. Encode binary data.
+- Changes, including those of filter policies, apply to every message that is published after their answer.
+- A message that would take too long to match against all filter policies of its topic is refused with `InvalidParameter`.
+- Envelopes in queues may have an empty `Signature` unless `topics.sign` is `all`. The certificate is self-signed and served by this
+  server, so a validator that accepts only AWS hosts must be configured for it.
+- No UnsubscribeConfirmation is sent, and pending subscriptions do not expire.
+- There is no encryption by KMS, no data protection, no archive or replay, and no delivery status log.
+
+## Errors of every action
+
+| Status | Code | When |
+|---|---|---|
+| 400 | `InvalidParameter` | A parameter is missing or invalid. |
+| 403 | `AuthorizationError` | A scope or a policy forbids it, or the account is suspended. |
+| 429 | `Throttled` | The account has reached a limit. Metrics count it as `RequestThrottled`, like that of SQS. |
+| 500 | `InternalError` | The server made a mistake. |
+| 503 | `ServiceUnavailable` | Try again. A publish may have been stored; a FIFO topic recognises the repeat. |
+
+Bad signatures and unreadable requests have [the same codes as in SQS](actions.md#errors-of-every-action).
+";
+
+/// Returns the page as Markdown.
+pub fn reference() -> String {
+    format!("{HEAD}{}{TAIL}", String::from_iter(TABLE.iter().map(section)))
+}
+
+fn section(
+    Entry {
+        name, doc, access, ..
+    }: &Entry,
+) -> String {
+    let mut lines = vec![format!("\n## {name}\n\n{}", doc.summary)];
+    if !doc.parameters.is_empty() {
+        lines.push("\n| Parameter | | Meaning |\n|---|---|---|".to_owned());
+    }
+    for parameter in doc.parameters {
+        let necessity = if parameter.is_required { "required" } else { "" };
+        lines.push(format!(
+            "| `{}` | {necessity} | {} |",
+            parameter.name, parameter.meaning
+        ));
+    }
+    lines.push(format!("\n- Access: {}.", who(*access)));
+    if !doc.errors.is_empty() {
+        let errors = doc
+            .errors
+            .iter()
+            .map(|code| code.wire())
+            .map(|(status, name)| format!("`{name}` ({status})"));
+        lines.push(format!("- Errors: {}.", Vec::from_iter(errors).join(", ")));
+    }
+    lines.extend(doc.notes.iter().map(|note| format!("- {note}")));
+    lines.join("\n") + "\n"
+}
+
+fn who(access: Access) -> String {
+    match access {
+        Access::Owner => "the owner, with a key without scopes".to_owned(),
+        Access::OwnerOrAllowed(action) => {
+            format!("the owner, and accounts that the policy allows `{action}`")
+        }
+        Access::Policy(SUBSCRIBE) => format!("the owner, unless the policy denies `{SUBSCRIBE}`"),
+        Access::Policy(action) => {
+            format!("the owner unless the policy denies `{action}`, and accounts that it allows")
+        }
+        Access::AnyKey => "any key".to_owned(),
+        Access::Bearer => "anybody who knows the parameters; no signature is needed".to_owned(),
+    }
+}

@@ -1,0 +1,154 @@
+//! Subscriptions as SNS sees them: their ARNs, attributes and confirmation tokens.
+
+use queue_core::{Subscription, Texts, Topic, TopicError};
+use serde_json::Value;
+use topics::{FILTER_POLICY, FILTER_POLICY_SCOPE, Scope};
+use types::{MessageId, QueueArn, QueueKey, QueueName, TopicKey, TopicName};
+
+use crate::arn;
+use crate::context::Context;
+use crate::error::{SnsError, invalid};
+use crate::topic_attributes::{DELIVERY_POLICY, boolean, document, text};
+
+/// Stored, as `true`, if the subscription was confirmed with AuthenticateOnUnsubscribe.
+pub(crate) const AUTHENTICATED: &str = "ConfirmationWasAuthenticated";
+const RAW: &str = "RawMessageDelivery";
+/// The length of the random start of a token.
+const TOKEN_RANDOM_DIGITS: usize = 64;
+
+/// Returns the number of the subscription whose ARN ends in this id.
+pub(crate) fn number(topic: &Topic, id: Option<MessageId>) -> Result<u32, TopicError> {
+    let mut numbers = topic.subscriptions.keys().copied();
+    numbers
+        .find(|number| Some(topic.subscription_id(*number)) == id)
+        .ok_or(TopicError::NoSuchSubscription)
+}
+
+pub(crate) fn arn(context: &Context<'_>, topic: &Topic, number: u32) -> String {
+    format!("{}:{}", context.arn(&topic.key), topic.subscription_id(number))
+}
+
+/// Returns a new confirmation token. It ends with the topic's name, because a confirmation need not name the right topic.
+pub(crate) fn new_token(context: &Context<'_>, topic: &TopicName) -> String {
+    let random = [(); 2].map(|()| *context.broker().new_message_id().as_bytes());
+    let bytes = random.into_iter().flatten().chain(topic.as_str().bytes());
+    bytes.map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Returns the topic that a token names.
+pub(crate) fn topic_of_token(token: &str) -> Option<TopicName> {
+    let byte = |at| {
+        u8::from_str_radix(token.get(at..at + 2)?, 16)
+            .ok()
+            .map(char::from)
+    };
+    let name: Option<String> = (TOKEN_RANDOM_DIGITS..token.len()).step_by(2).map(byte).collect();
+    name?.parse().ok()
+}
+
+/// Returns the queue of this server that an ARN names.
+pub(crate) fn queue_of(context: &Context<'_>, arn: &str) -> Option<QueueKey> {
+    let QueueArn { region, key } = arn.parse().ok()?;
+    context.api.options().is_here(&region).then_some(key)
+}
+
+/// Sets an attribute; an empty value removes it. The caller checks the filter, once both its policy and its scope are set.
+pub(crate) fn set(
+    context: &Context<'_>,
+    topic: &TopicKey,
+    subscription: &mut Subscription,
+    name: &str,
+    value: &str,
+) -> Result<(), SnsError> {
+    let stored = match name {
+        RAW => {
+            subscription.is_raw = boolean(name, value)?;
+            None
+        }
+        FILTER_POLICY => (!["", "{}"].contains(&value.trim())).then(|| value.into()),
+        FILTER_POLICY_SCOPE if value.is_empty() => None,
+        FILTER_POLICY_SCOPE => value
+            .parse::<Scope>()
+            .map(|_| Some(value.into()))
+            .map_err(invalid)?,
+        "RedrivePolicy" => {
+            let policy = document(name, value)?;
+            let queue = policy
+                .as_ref()
+                .map(|policy| dead_letter_queue(context, topic, subscription, policy));
+            subscription.dead_letter_queue = queue.transpose()?;
+            policy
+        }
+        DELIVERY_POLICY => document(name, value)?,
+        "SubscriptionRoleArn" => text(name, value)?,
+        _ => return Err(invalid("AttributeName")),
+    };
+    subscription.attributes.remove(name);
+    subscription
+        .attributes
+        .extend(stored.map(|value| (name.into(), value)));
+    Ok(())
+}
+
+fn dead_letter_queue(
+    context: &Context<'_>,
+    topic: &TopicKey,
+    subscription: &Subscription,
+    policy: &str,
+) -> Result<QueueName, SnsError> {
+    let policy: Value = serde_json::from_str(policy).map_err(invalid)?;
+    let arn = policy["deadLetterTargetArn"].as_str().unwrap_or_default();
+    let queue = queue_of(context, arn)
+        .ok_or_else(|| invalid("RedrivePolicy: deadLetterTargetArn is an invalid arn"))?;
+    if subscription.queue.as_ref().is_some_and(QueueName::is_fifo) && !queue.name.is_fifo() {
+        return Err(invalid(
+            "RedrivePolicy: must use a FIFO queue as DLQ for a FIFO Subscription to a FIFO Topic.",
+        ));
+    }
+    if queue.name.is_fifo() && !topic.name.is_fifo() {
+        return Err(invalid(
+            "RedrivePolicy: must use a standard queue as DLQ for a standard Topic.",
+        ));
+    }
+    context.check_queue(topic, &queue, arn)?;
+    Ok(queue.name)
+}
+
+/// Returns the attributes that a client can set, with their defaults.
+pub(crate) fn settings(subscription: &Subscription) -> Texts {
+    let mut all = subscription.attributes.clone();
+    all.insert(RAW.into(), subscription.is_raw.to_string().into());
+    all.entry(FILTER_POLICY_SCOPE.into())
+        .or_insert_with(|| "MessageAttributes".into());
+    all
+}
+
+/// Returns all attributes of a subscription.
+pub(crate) fn shown(context: &Context<'_>, topic: &Topic, number: u32) -> Texts {
+    let subscription = &topic.subscriptions[&number];
+    let mut all = settings(subscription);
+    if !all.contains_key(FILTER_POLICY) {
+        all.remove(FILTER_POLICY_SCOPE);
+    }
+    let is_authenticated = all.contains_key(AUTHENTICATED) || !is_http(&subscription.protocol);
+    let derived = [
+        (AUTHENTICATED, is_authenticated.to_string()),
+        ("Endpoint", subscription.endpoint.to_string()),
+        ("Owner", topic.key.tenant.to_string()),
+        ("PendingConfirmation", subscription.is_pending.to_string()),
+        ("Protocol", subscription.protocol.to_string()),
+        ("SubscriptionArn", arn(context, topic, number)),
+        (
+            "SubscriptionPrincipal",
+            arn::user(topic.key.tenant, &subscription.principal),
+        ),
+        ("TopicArn", context.arn(&topic.key)),
+    ];
+    all.extend(derived.map(|(name, value)| (name.into(), value.into())));
+    all
+}
+
+/// Whether a protocol is one whose endpoint has to confirm.
+pub(crate) fn is_http(protocol: &str) -> bool {
+    matches!(protocol, "http" | "https")
+}

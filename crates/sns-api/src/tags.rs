@@ -1,0 +1,55 @@
+//! The tags of a topic. Keys and values have the same bounds as those of a queue.
+
+use queue_core::{Texts, TopicError};
+use serde::{Deserialize, Serialize};
+use sqs_api::shared::check_tag;
+use types::limits;
+
+use crate::error::{SnsError, invalid};
+
+/// The member `Tags` of a request or an answer.
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub(crate) struct Tags<'a> {
+    #[serde(borrow)]
+    tags: Vec<Tag<'a>>,
+}
+
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Tag<'a> {
+    key: &'a str,
+    value: &'a str,
+}
+
+/// The result of a change of tags, which is present and empty.
+#[derive(Serialize)]
+pub(crate) struct Changed {}
+
+impl<'a> Tags<'a> {
+    pub(crate) fn of(stored: &'a Texts) -> Self {
+        Self {
+            tags: stored.iter().map(|(key, value)| Tag { key, value }).collect(),
+        }
+    }
+
+    /// Checks the tags and returns them as they are stored.
+    pub(crate) fn parse(self) -> Result<Texts, SnsError> {
+        check_count(self.tags.len())?;
+        let mut stored = Texts::new();
+        for Tag { key, value } in self.tags {
+            check_tag(key, value)?;
+            if stored.insert(key.into(), value.into()).is_some() {
+                return Err(invalid("Duplicated keys are not allowed."));
+            }
+        }
+        Ok(stored)
+    }
+}
+
+pub(crate) fn check_count(count: usize) -> Result<(), TopicError> {
+    if count > limits::TOPIC_TAGS_MAX {
+        return Err(TopicError::TooManyTags);
+    }
+    Ok(())
+}

@@ -1,0 +1,9 @@
+//! The SNS API over a real broker, without sockets.
+
+#![cfg(test)]
+
+mod cases;
+mod isolation;
+mod limits;
+mod protocol;
+mod world;

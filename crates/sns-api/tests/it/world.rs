@@ -1,0 +1,232 @@
+//! A server without sockets, on a simulated disk, and a client that writes JSON values as forms.
+
+use std::sync::Arc;
+
+use auth::{Header, Headers, Key, ManagedKey, Mode, Secret, Verifier};
+use broker::{Broker, BrokerOptions, Commit, HeldLimits, Limits, ManualClock, Observer, SeededRandom};
+use journal::{LocalJournal, LocalOptions};
+use serde_json::{Value, json};
+use simulator::SimDisk;
+use sns_api::SnsApi;
+use sqs_api::{Answer, Api, ApiOptions, Request};
+use types::{TenantId, TopicKey, WallTime};
+
+pub(crate) const OWNER: &str = "000000000000";
+pub(crate) const TOPICS: &str = "arn:aws:sns:us-east-1:000000000000:";
+pub(crate) const QUEUES: &str = "arn:aws:sqs:us-east-1:000000000000:";
+/// The owner's keys that have scopes.
+const KEYS: [(&str, &str); 4] = [
+    ("sender", "send:t"),
+    ("reader", "recv:t recv:q"),
+    ("subscriber", "recv:t recv:q send:q send:other"),
+    ("elsewhere", "send:q recv:q"),
+];
+
+/// The result, or status, code and text of the refusal.
+pub(crate) type Outcome = Result<Value, String>;
+
+pub(crate) struct World {
+    pub(crate) api: SnsApi,
+    pub(crate) broker: Broker,
+}
+
+#[derive(Debug)]
+struct Unobserved;
+
+impl Observer for Unobserved {
+    fn committed(&self, _: &Commit) {}
+}
+
+impl World {
+    /// Starts a server with the topics `t` and `t.fifo`, and the queues `q` and `q.fifo`.
+    pub(crate) async fn new() -> Self {
+        let broker = start();
+        let world = Self {
+            api: api(&broker, Mode::Dev, None),
+            broker,
+        };
+        world.ok("CreateTopic", json!({"Name": "t"})).await;
+        world
+            .ok(
+                "CreateTopic",
+                json!({"Name": "t.fifo", "Attributes": {"FifoTopic": "true"}}),
+            )
+            .await;
+        world.ok("sqs:CreateQueue", json!({"QueueName": "q"})).await;
+        world
+            .ok(
+                "sqs:CreateQueue",
+                json!({"QueueName": "q.fifo", "Attributes": {"FifoQueue": "true"}}),
+            )
+            .await;
+        world
+    }
+
+    pub(crate) async fn ok(&self, action: &str, input: Value) -> Value {
+        self.call(OWNER, action, &input).await.unwrap()
+    }
+
+    /// Calls `Action` or `service:Action` with a key. `nobody` sends no signature to a server that requires one.
+    pub(crate) async fn call(&self, key: &str, action: &str, input: &Value) -> Outcome {
+        let (service, action) = action.split_once(':').unwrap_or(("sns", action));
+        let (credential, target) = (credential(key, service), format!("AmazonSQS.{action}"));
+        let (signed, accept) = (("authorization", &*credential), ("accept", "application/json"));
+        let answer = match (key, service) {
+            (_, "sqs") => {
+                post(
+                    &self.api,
+                    &[signed, ("x-amz-target", &target)],
+                    &input.to_string(),
+                )
+                .await
+            }
+            ("nobody", _) => {
+                post(
+                    &api(&self.broker, Mode::Keys, None),
+                    &[accept],
+                    &form(action, input),
+                )
+                .await
+            }
+            _ => post(&self.api, &[signed, accept], &form(action, input)).await,
+        };
+        answer.take.into_iter().for_each(broker::Take::delivered);
+        let body: Value = serde_json::from_slice(&answer.body).unwrap();
+        if answer.status.is_success() {
+            return Ok(body);
+        }
+        let [code, message] =
+            ["Code", "Message"].map(|name| body["Error"][name].as_str().unwrap_or(answer.code));
+        Err(format!("{} {code} {message}", answer.status.as_u16()))
+    }
+
+    /// Returns the confirmation token of the newest subscription of `t`.
+    pub(crate) fn token(&self) -> String {
+        let topic = self
+            .broker
+            .topics()
+            .get(&TopicKey {
+                tenant: TenantId::DEV,
+                name: "t".parse().unwrap(),
+            })
+            .unwrap();
+        String::from_utf8(topic.subscriptions.values().next_back().unwrap().secret.to_vec()).unwrap()
+    }
+}
+
+impl Drop for World {
+    fn drop(&mut self) {
+        self.broker.stop();
+    }
+}
+
+pub(crate) fn credential(key: &str, service: &str) -> String {
+    format!("AWS4-HMAC-SHA256 Credential={key}/20231114/us-east-1/{service}/aws4_request")
+}
+
+pub(crate) async fn post(api: &SnsApi, headers: &[(&str, &str)], body: &str) -> Answer {
+    let headers = Vec::from_iter(headers.iter().map(|(name, value)| Header {
+        name,
+        value: value.as_bytes(),
+    }));
+    api.call(&head(&headers), body.as_bytes()).await
+}
+
+pub(crate) fn head<'a>(headers: &'a [Header<'a>]) -> Request<'a> {
+    Request {
+        method: "POST",
+        path: "/",
+        query: None,
+        authority: None,
+        headers: Headers(headers),
+        client: None,
+    }
+}
+
+pub(crate) fn form(action: &str, input: &Value) -> String {
+    let mut pairs = vec![("Action".to_owned(), action.to_owned())];
+    flatten("", input, &mut pairs);
+    form_urlencoded::Serializer::new(String::new())
+        .extend_pairs(pairs)
+        .finish()
+}
+
+fn flatten(path: &str, value: &Value, pairs: &mut Vec<(String, String)>) {
+    if let Some(items) = value.as_array() {
+        for (number, item) in (1..).zip(items) {
+            flatten(&format!("{path}.member.{number}"), item, pairs);
+        }
+    } else if let Some(members) = value.as_object() {
+        for (number, (name, value)) in (1..).zip(members) {
+            let entry = format!("{path}.entry.{number}");
+            match path.rsplit('.').next() {
+                Some("Attributes") => flatten(&entry, &json!({"key": name, "value": value}), pairs),
+                Some("MessageAttributes") => flatten(&entry, &json!({"Name": name, "Value": value}), pairs),
+                _ => flatten(&format!("{path}.{name}"), value, pairs),
+            }
+        }
+    } else if let Some(text) = value.as_str() {
+        pairs.push((path[1..].to_owned(), text.to_owned()));
+    }
+}
+
+pub(crate) fn api(broker: &Broker, mode: Mode, requests_per_tenant_max: Option<u32>) -> SnsApi {
+    let options = ApiOptions {
+        region: "us-east-1".parse().unwrap(),
+        public_url: None,
+        is_https: false,
+        requests_per_tenant_max,
+        requests_max: None,
+        topics: Default::default(),
+        is_dev: false,
+    };
+    let verifier = Verifier::new(mode, options.region.clone(), []);
+    let keys = KEYS.map(|(id, scopes)| ManagedKey {
+        key: Key {
+            tenant: TenantId::DEV,
+            access_key_id: id.to_owned(),
+            secret: Secret::new("secret"),
+        },
+        scopes: scopes.split(' ').map(|scope| scope.parse().unwrap()).collect(),
+        expires: None,
+    });
+    verifier.direct([], keys);
+    SnsApi::new(Api::new(broker.clone(), Arc::new(verifier), options))
+}
+
+fn start() -> Broker {
+    let options = BrokerOptions {
+        limits: Limits::STRICT,
+        inbox: Default::default(),
+        budget: Default::default(),
+        held: HeldLimits::NONE,
+        in_flight_max: types::limits::IN_FLIGHT_MAX,
+        kick_on_push: true,
+        inline: false,
+        snapshot_log_bytes: 64 << 20,
+        cache_bytes: 1 << 20,
+        reserve_bytes: None,
+        clock: Arc::new(ManualClock::new(WallTime::from_millis(1_700_000_000_000))),
+        random: Arc::new(SeededRandom::new(1)),
+        process: Arc::new(broker::OsProcess),
+        observer: Arc::new(Unobserved),
+        leader: None,
+    };
+    let local = LocalOptions {
+        first_segment_bytes: 256 << 10,
+        segment_bytes: 8 << 20,
+        ..LocalOptions::default()
+    };
+    let (opened, is_open) = std::sync::mpsc::channel();
+    let started = Broker::start(
+        options,
+        Box::new(move |recovered| {
+            Ok(Box::new(
+                LocalJournal::open(Arc::new(SimDisk::new(1)), local, recovered)?.0,
+            ))
+        }),
+        move |result| opened.send(result).unwrap(),
+    );
+    is_open.recv().unwrap().unwrap();
+    started.unwrap().0
+}

@@ -1,0 +1,99 @@
+//! The description of all calls in OpenAPI, made from their table.
+
+use std::sync::LazyLock;
+
+use bytes::Bytes;
+use serde_json::{Map, Value, json};
+
+use super::calls::Nothing;
+use super::routes::{Call, Place, Route, TABLE};
+use crate::{Access, ApiError, Context, Reply};
+
+pub(super) struct ShowOpenApi;
+
+impl Call for ShowOpenApi {
+    const METHOD: &'static str = "GET";
+    const PATH: &'static str = "/openapi.json";
+    const SUMMARY: &'static str = "Describes the calls about topics and jobs in OpenAPI 3.";
+    const TAKES: &'static str = "";
+    const ACCESS: Access = Access::OwnerOrAllowed("GetQueueUrl");
+    type Body<'a> = Nothing;
+
+    async fn run<'a>(context: &'a Context<'a>, _: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
+        static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| document().to_string().into());
+        Ok(Reply {
+            body: DOCUMENT.clone(),
+            ..context.reply(&())
+        })
+    }
+}
+
+fn document() -> Value {
+    let mut paths = json!({});
+    for route in TABLE {
+        paths[route.path][route.method.to_lowercase()] = operation(route);
+    }
+    let text = json!({ "type": "string" });
+    let error = json!({ "code": text, "message": text, "cause": text, "hint": text, "retryable": { "type": "boolean" } });
+    let refusal =
+        json!({ "type": "object", "properties": { "error": { "type": "object", "properties": error } } });
+    json!({
+        "openapi": "3.0.3",
+        "info": { "title": "Holdfast topics and jobs", "version": "1" },
+        "paths": paths,
+        "components": {
+            "securitySchemes": {
+                "accessKey": { "type": "http", "scheme": "basic" },
+                "apiKey": { "type": "http", "scheme": "bearer" },
+            },
+            "responses": {
+                "Refusal": { "description": "Why the request failed", "content": { "application/json": { "schema": refusal } } },
+            },
+        },
+        "security": [{ "accessKey": [] }, { "apiKey": [] }],
+    })
+}
+
+fn operation(route: &Route) -> Value {
+    let parameter = |place: &str, name: &str| json!({ "name": name, "in": place, "required": place == "path", "schema": { "type": "string" } });
+    let in_path = route
+        .path
+        .split('/')
+        .filter_map(|part| part.strip_prefix('{')?.strip_suffix('}'));
+    let mut parameters = Vec::from_iter(in_path.map(|name| parameter("path", name)));
+    let mut fields = Map::new();
+    for name in names(route.takes) {
+        if name.starts_with(char::is_uppercase) {
+            parameters.extend((!name.ends_with('*')).then(|| parameter("header", name)));
+        } else if route.takes.starts_with("`?") {
+            parameters.push(parameter("query", name));
+        } else {
+            fields.insert(name.to_owned(), json!({}));
+        }
+    }
+    let mut operation = json!({
+        "operationId": route.name[..1].to_lowercase() + &route.name[1..],
+        "summary": route.summary,
+        "description": route.takes,
+        "parameters": parameters,
+        "responses": {
+            "2XX": { "description": "Success", "content": { route.answer_type: {} } },
+            "default": { "$ref": "#/components/responses/Refusal" },
+        },
+    });
+    if route.takes_bytes {
+        operation["requestBody"]["content"]["application/octet-stream"]["schema"] =
+            json!({ "type": "string", "format": "binary" });
+    } else if !fields.is_empty() {
+        operation["requestBody"]["content"]["application/json"]["schema"] =
+            json!({ "type": "object", "properties": fields });
+    }
+    operation
+}
+
+/// Returns the names in [`Call::TAKES`].
+fn names(takes: &str) -> impl Iterator<Item = &str> {
+    let outside_parentheses = takes.split(['(', ')']).step_by(2);
+    let quoted = outside_parentheses.flat_map(|text| text.split('`').skip(1).step_by(2));
+    quoted.filter_map(|name| name.trim_start_matches('?').split('=').next())
+}

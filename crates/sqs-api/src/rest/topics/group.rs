@@ -1,0 +1,250 @@
+//! Consumer groups: each is a queue named `TOPIC--GROUP` with a raw subscription.
+
+use broker::BrokerError;
+use http::StatusCode;
+use queue_core::{QueueError, Subscription, Texts, TopicStep};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use topics::{FILTER_POLICY, FILTER_POLICY_SCOPE, Filter};
+use types::QueueKey;
+
+use super::name::{Name, check_spelling, groups, tagged_name};
+use super::parameters::reply;
+use super::queue::delete_if_present;
+use super::topic::{self, check_may_create, claim_queue, number_of};
+use crate::rest::calls::{Nothing, invalid};
+use crate::rest::routes::{Call, Place};
+use crate::{Access, ApiError, Context, Reply};
+
+/// Longest key and value of a filter together.
+const FILTER_BYTES_MAX: usize = 1_024;
+
+/// Where a new group begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Start {
+    Earliest,
+    Latest,
+}
+
+/// A group as a client asks for it.
+pub(super) struct Group<'a> {
+    topic: &'a Name,
+    given: &'a str,
+    pub(super) queue: QueueKey,
+    is_from_earliest: bool,
+    /// The attributes of its subscription.
+    filter: Texts,
+}
+
+impl<'a> Group<'a> {
+    pub(super) fn new(
+        topic: &'a Name,
+        given: &'a str,
+        from: Option<Start>,
+        filter: [Option<&str>; 2],
+    ) -> Result<Self, ApiError> {
+        let (is_from_earliest, filter) = (from == Some(Start::Earliest), filter_attributes(filter)?);
+        if is_from_earliest && (!filter.is_empty() || topic.topic.name.is_fifo()) {
+            return Err(invalid(
+                "from=earliest cannot be used with a filter or a FIFO topic.",
+            ));
+        }
+        Ok(Self {
+            topic,
+            given,
+            queue: topic.group_queue(given)?,
+            is_from_earliest,
+            filter,
+        })
+    }
+
+    /// Checks that the caller may read from the group, and creates it if it is missing.
+    pub(super) async fn join(&self, context: &Context<'_>, may_create_topic: bool) -> Result<(), ApiError> {
+        let find = || {
+            let topic = context.broker.topics().get(&self.topic.topic)?;
+            Some((number_of(&topic, &self.queue)?, topic))
+        };
+        if find().is_none() {
+            context.broker.current_topics().await?;
+        }
+        context.authorise(self.queue.clone())?;
+        let Some((number, topic)) = find() else {
+            return Box::pin(self.create(context, may_create_topic)).await;
+        };
+        self.topic.check(&topic)?;
+        check_spelling(self.given, &spelling(context, &self.queue, self.given).await?)?;
+        self.finish(context, number, &topic.subscriptions[&number]).await
+    }
+
+    /// Creates what is missing of topic, queue and subscription.
+    async fn create(&self, context: &Context<'_>, may_create_topic: bool) -> Result<(), ApiError> {
+        check_may_create(context, "group")?;
+        let name = self.topic;
+        let topic = topic::open(context, name, may_create_topic).await?;
+        if self.is_from_earliest
+            && number_of(&topic, &name.queue)
+                .or(number_of(&topic, &self.queue))
+                .is_none()
+        {
+            return Err(invalid(
+                "from=earliest copies from the default queue, and this topic has none.",
+            ));
+        }
+        claim_queue(context, &self.queue, &format!("{} {}", name.given, self.given)).await?;
+        let wanted = Subscription {
+            attributes: self.filter.clone(),
+            ..topic::subscription(context, &self.queue)
+        };
+        let source = self.is_from_earliest.then(|| name.queue.name.clone());
+        let (topic, number) = context.publisher.subscribe(&name.topic, &wanted, source).await?;
+        self.finish(context, number, &topic.subscriptions[&number]).await
+    }
+
+    /// Compares the group with what was asked for, and copies the older messages that it still lacks.
+    async fn finish(&self, context: &Context<'_>, number: u32, known: &Subscription) -> Result<(), ApiError> {
+        if self
+            .filter
+            .iter()
+            .any(|(name, value)| known.attributes.get(name) != Some(value))
+        {
+            return Err(ApiError::Conflict(
+                "The group exists, and does not have this filter.".to_owned(),
+            ));
+        }
+        if self.is_from_earliest && known.backfill.is_some() {
+            Box::pin(context.broker.backfill(&self.topic.topic, number)).await?;
+        }
+        Ok(())
+    }
+}
+
+fn filter_attributes(filter: [Option<&str>; 2]) -> Result<Texts, ApiError> {
+    let (key, value) = match filter {
+        [None, None] => return Ok(Texts::new()),
+        [Some(key), Some(value)] if key.len() + value.len() <= FILTER_BYTES_MAX => (key, value),
+        _ => {
+            return Err(invalid(
+                "A filter needs both filter_key and filter_val, with at most 1,024 bytes together.",
+            ));
+        }
+    };
+    // A query string has no types: 7 matches both the number and the text.
+    let typed = value
+        .parse::<Value>()
+        .ok()
+        .filter(|value| value.is_number() || value.is_boolean());
+    let values = Vec::from_iter([json!(value)].into_iter().chain(typed));
+    let attributes = Texts::from([
+        (FILTER_POLICY.into(), json!({ key: values }).to_string().into()),
+        (FILTER_POLICY_SCOPE.into(), "MessageBody".into()),
+    ]);
+    Filter::of(&attributes).map_err(|error| invalid(&error.to_string()))?;
+    Ok(attributes)
+}
+
+/// Returns the name that a group was created with. `name` is any spelling of it.
+async fn spelling(context: &Context<'_>, queue: &QueueKey, name: &str) -> Result<String, ApiError> {
+    if !name.contains(['-', '.', ':', '/']) {
+        return Ok(name.to_owned());
+    }
+    let tags = match context.broker.describe_queue(queue.clone()).await {
+        Err(BrokerError::Queue(QueueError::NoSuchQueue)) => Vec::new(),
+        found => found?.tags,
+    };
+    let tagged = tagged_name(&tags).and_then(|names| names.split_once(' '));
+    Ok(tagged.map_or(name, |(_, group)| group).to_owned())
+}
+
+pub(in crate::rest) struct AddGroup;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(in crate::rest) struct Body {
+    topic: String,
+    group: String,
+    from: Option<Start>,
+    filter_key: Option<String>,
+    filter_val: Option<String>,
+}
+
+impl Call for AddGroup {
+    const METHOD: &'static str = "POST";
+    const PATH: &'static str = "/api/groups";
+    const SUMMARY: &'static str = "Creates a group, and its topic if that is missing: 201. `virtual_topic` is the name of the group's queue.";
+    const TAKES: &'static str =
+        "`topic`, `group`, `from` (`latest` or `earliest`), `filter_key`, `filter_val`";
+    const ACCESS: Access = Access::Owner;
+    type Body<'a> = Body;
+
+    async fn run<'a>(context: &'a Context<'a>, _: Place<'a>, body: Body) -> Result<Reply, ApiError> {
+        let name = Name::new(context, &body.topic)?;
+        let group = Group::new(
+            &name,
+            &body.group,
+            body.from,
+            [body.filter_key.as_deref(), body.filter_val.as_deref()],
+        )?;
+        group.create(context, true).await?;
+        let answer = json!({ "status": "created", "virtual_topic": group.queue.name.as_str() });
+        Ok(reply(context, StatusCode::CREATED, &answer))
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Query {
+    topic: String,
+    #[serde(default)]
+    group: String,
+}
+
+pub(in crate::rest) struct ShowGroups;
+
+impl Call for ShowGroups {
+    const METHOD: &'static str = "GET";
+    const PATH: &'static str = "/api/groups";
+    const SUMMARY: &'static str = "Lists the names of a topic's `groups`.";
+    const TAKES: &'static str = "`?topic`";
+    const ACCESS: Access = Access::OwnerOrAllowed("GetQueueAttributes");
+    type Body<'a> = Nothing;
+
+    async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
+        let name = Name::new(context, &place.options::<Query>()?.topic)?;
+        context.authorise(name.queue.clone())?;
+        let (topic, mut names) = (topic::find(context, &name).await?, Vec::new());
+        for (group, queue) in Vec::from_iter(groups(&topic)) {
+            names.push(spelling(context, &name.topic.queue(queue), group).await?);
+        }
+        names.sort();
+        Ok(context.reply(&json!({ "topic": name.given, "groups": names })))
+    }
+}
+
+pub(in crate::rest) struct RemoveGroup;
+
+impl Call for RemoveGroup {
+    const METHOD: &'static str = "DELETE";
+    const PATH: &'static str = "/api/groups";
+    const SUMMARY: &'static str = "Deletes a group with its queue and messages.";
+    const TAKES: &'static str = "`?topic`, `group`";
+    const ACCESS: Access = Access::Owner;
+    type Body<'a> = Nothing;
+
+    async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
+        let Query { topic, group } = place.options()?;
+        let name = Name::new(context, &topic)?;
+        let queue = name.group_queue(&group)?;
+        let topic = topic::find(context, &name).await?;
+        let number = number_of(&topic, &queue)
+            .ok_or_else(|| ApiError::NotFound(format!("The group {group} does not exist.")))?;
+        check_spelling(&group, &spelling(context, &queue, &group).await?)?;
+        // The subscription goes last, so that a repeated call still finds the group.
+        delete_if_present(context, queue).await?;
+        context
+            .broker
+            .change_topic(&name.topic, TopicStep::Unsubscribe { number })
+            .await?;
+        Ok(context.reply(&json!({ "status": "deleted" })))
+    }
+}

@@ -1,0 +1,16 @@
+//! Topics and consumer groups over plain HTTP, with the paths and fields of TinyMQ.
+//!
+//! A group is a queue with a raw subscription. Start reading at `name.rs`, then `topic.rs` and `publish.rs`.
+
+pub(super) mod consume;
+pub(super) mod group;
+pub(super) mod lease;
+mod message;
+mod name;
+mod parameters;
+pub(super) mod publish;
+pub(super) mod queue;
+pub(super) mod requeue;
+pub(super) mod stream;
+pub(super) mod topic;
+pub(super) mod webhook;

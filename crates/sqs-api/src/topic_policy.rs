@@ -1,0 +1,49 @@
+//! What the policy of a topic says. SNS and REST share its compiled form, so both ask here.
+
+use std::net::IpAddr;
+
+use auth::{Circumstances, Decision, Policy};
+use broker::KnownTopic;
+use types::{TenantId, WallTime};
+
+use crate::ApiOptions;
+
+/// The attribute that holds the policy.
+pub const POLICY: &str = "Policy";
+/// Reading a topic's attributes, as policies and scopes name it.
+pub const GET_ATTRIBUTES: &str = "sns:GetTopicAttributes";
+/// Publishing.
+pub const PUBLISH: &str = "sns:Publish";
+/// Subscribing.
+pub const SUBSCRIBE: &str = "sns:Subscribe";
+
+/// Decides one of the actions above for an account.
+pub fn decide(
+    topic: &KnownTopic,
+    account: TenantId,
+    action: &str,
+    options: &ApiOptions,
+    client: Option<IpAddr>,
+    now: WallTime,
+) -> Decision {
+    let Some(text) = topic.attributes.get(POLICY) else {
+        return Decision::Silent;
+    };
+    let read = || {
+        Policy::read(
+            text,
+            &topic.key.arn(&options.region),
+            &[GET_ATTRIBUTES, PUBLISH, SUBSCRIBE],
+        )
+        .unwrap_or_default()
+    };
+    let circumstances = Circumstances {
+        is_secure: options.is_secure(),
+        client,
+        now,
+    };
+    topic
+        .policy
+        .get_or_init(read)
+        .decide(account, action, &circumstances)
+}

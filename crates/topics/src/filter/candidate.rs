@@ -1,0 +1,199 @@
+//! A message as filters see it. Its body is parsed once for all filters, and only as deep as they look.
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeMap;
+
+use queue_core::content::{Attribute, AttributeValue};
+use serde_json::Deserializer;
+use serde_json::value::RawValue;
+
+/// Comparisons that all filters together may make for one message: some tens of milliseconds.
+const STEPS_MAX: usize = 4_000_000;
+
+/// The filters would take too long for a message with so many values.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the filter policies of the topic need more than {STEPS_MAX} comparisons for this message")]
+pub struct TooExpensive;
+
+/// A message that filters are applied to.
+#[derive(Debug)]
+pub struct Candidate<'a> {
+    body: &'a str,
+    attributes: &'a [Attribute<'a>],
+    body_fields: OnceCell<Option<Fields<'a>>>,
+    attribute_fields: OnceCell<Fields<'a>>,
+    steps_left: Cell<usize>,
+}
+
+/// A value that is neither an object nor an array.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) enum Scalar {
+    Null,
+    Bool(bool),
+    Number(f64),
+    Text(Box<str>),
+}
+
+/// The fields of an object, sorted by key. A body can have 200,000 objects, and a map would take over a kilobyte for each.
+#[derive(Debug, Default)]
+pub(super) struct Fields<'a>(Box<[(String, Field<'a>)]>);
+
+/// What stands under one key.
+#[derive(Debug, Default)]
+pub(super) struct Field<'a> {
+    /// Valid JSON, or nothing.
+    text: &'a str,
+    /// Members of keys like `this.rest`, until the values are read.
+    dotted: RefCell<Vec<(String, &'a str)>>,
+    values: OnceCell<Values<'a>>,
+}
+
+/// The value of a field, or the elements of its arrays at any depth.
+#[derive(Debug, Default)]
+pub(super) struct Values<'a> {
+    pub(super) scalars: Vec<Scalar>,
+    pub(super) objects: Vec<Fields<'a>>,
+}
+
+impl<'a> Candidate<'a> {
+    /// Takes a message.
+    pub fn new(body: &'a str, attributes: &'a [Attribute<'a>]) -> Self {
+        Self {
+            body,
+            attributes,
+            body_fields: OnceCell::new(),
+            attribute_fields: OnceCell::new(),
+            steps_left: Cell::new(STEPS_MAX),
+        }
+    }
+
+    /// Returns the fields of the body; `None` if that is no JSON object.
+    pub(super) fn body(&self) -> Option<&Fields<'a>> {
+        self.body_fields
+            .get_or_init(|| members(self.body).map(fields))
+            .as_ref()
+    }
+
+    pub(super) fn attributes(&self) -> &Fields<'a> {
+        let named =
+            |attribute: &Attribute<'a>| Some((attribute.name.to_owned(), Field::of_attribute(attribute)?));
+        self.attribute_fields
+            .get_or_init(|| Fields::new(self.attributes.iter().filter_map(named).collect()))
+    }
+
+    pub(super) fn spend(&self, steps: usize) -> Result<(), TooExpensive> {
+        self.steps_left
+            .set(self.steps_left.get().checked_sub(steps).ok_or(TooExpensive)?);
+        Ok(())
+    }
+}
+
+impl<'a> Fields<'a> {
+    fn new(fields: BTreeMap<String, Field<'a>>) -> Self {
+        let mut sorted = Vec::with_capacity(fields.len());
+        sorted.extend(fields);
+        Self(sorted.into())
+    }
+
+    pub(super) fn get(&self, key: &str) -> Option<&Field<'a>> {
+        let at = self.0.binary_search_by_key(&key, |(key, _)| key).ok()?;
+        Some(&self.0[at].1)
+    }
+}
+
+impl<'a> Field<'a> {
+    /// Filters do not see binary attributes.
+    fn of_attribute(attribute: &Attribute<'a>) -> Option<Self> {
+        let AttributeValue::Text(text) = attribute.value else {
+            return None;
+        };
+        if attribute.data_type == "String.Array" {
+            let text = serde_json::from_str::<&RawValue>(text).ok()?.get();
+            return Some(Self {
+                text,
+                ..Self::default()
+            });
+        }
+        let scalar = match attribute.data_type.starts_with("Number") {
+            true => Scalar::Number(text.parse().ok()?),
+            false => Scalar::Text(text.into()),
+        };
+        Some(Self {
+            values: Values {
+                scalars: vec![scalar],
+                objects: Vec::new(),
+            }
+            .into(),
+            ..Self::default()
+        })
+    }
+
+    pub(super) fn values(&self) -> &Values<'a> {
+        self.values.get_or_init(|| {
+            let (mut values, mut own) = (Values::default(), self.dotted.take());
+            for element in elements(self.text) {
+                if self.text.starts_with('{') {
+                    own.extend(members(element).into_iter().flatten());
+                } else if element.starts_with('{') {
+                    values.objects.extend(members(element).map(fields));
+                } else {
+                    values.scalars.extend(Scalar::parse(element));
+                }
+            }
+            values.objects.extend((!own.is_empty()).then(|| fields(own)));
+            values
+        })
+    }
+}
+
+impl Scalar {
+    /// Reads valid JSON; `None` if it is no scalar.
+    pub(super) fn parse(json: &str) -> Option<Self> {
+        match json {
+            "null" => Some(Self::Null),
+            "true" | "false" => Some(Self::Bool(json == "true")),
+            _ if json.starts_with('"') => serde_json::from_str(json).ok().map(Self::Text),
+            _ => serde_json::from_str(json).ok().map(Self::Number),
+        }
+    }
+}
+
+/// Returns the elements of valid JSON without the arrays around them, in one pass however deep those are.
+fn elements(mut rest: &str) -> impl Iterator<Item = &str> {
+    std::iter::from_fn(move || {
+        rest = rest.trim_start_matches(['[', ']', ',', ' ', '\t', '\r', '\n']);
+        let element = Deserializer::from_str(rest)
+            .into_iter::<&RawValue>()
+            .next()?
+            .ok()?
+            .get();
+        rest = &rest[element.len()..];
+        Some(element)
+    })
+}
+
+fn members(object: &str) -> Option<Vec<(String, &str)>> {
+    let members: BTreeMap<String, &RawValue> = serde_json::from_str(object).ok()?;
+    Some(
+        members
+            .into_iter()
+            .map(|(key, value)| (key, value.get()))
+            .collect(),
+    )
+}
+
+fn fields(members: Vec<(String, &str)>) -> Fields<'_> {
+    let mut fields = BTreeMap::<_, Field<'_>>::new();
+    for (key, text) in members {
+        match key.split_once('.') {
+            Some((first, rest)) => fields
+                .entry(first.to_owned())
+                .or_default()
+                .dotted
+                .get_mut()
+                .push((rest.to_owned(), text)),
+            None => fields.entry(key).or_default().text = text,
+        }
+    }
+    Fields::new(fields)
+}

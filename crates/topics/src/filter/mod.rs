@@ -1,0 +1,8 @@
+//! Filter policies of SNS. Pure: a policy and a message go in, a verdict comes out.
+
+mod candidate;
+mod operator;
+mod policy;
+
+pub use candidate::{Candidate, TooExpensive};
+pub use policy::{FILTER_POLICY, FILTER_POLICY_SCOPE, Filter, FilterError, Scope};

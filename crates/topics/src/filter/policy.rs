@@ -1,0 +1,289 @@
+//! A filter policy: alternatives, each a set of rules that must all hold.
+
+use std::str::FromStr;
+use std::sync::Arc;
+
+use queue_core::Texts;
+use serde_json::{Map, Value};
+
+use super::candidate::{Candidate, Fields, TooExpensive, Values};
+use super::operator::Operator;
+
+/// The attribute of a subscription that holds its policy.
+pub const FILTER_POLICY: &str = "FilterPolicy";
+/// The attribute that holds its scope.
+pub const FILTER_POLICY_SCOPE: &str = "FilterPolicyScope";
+
+const POLICY_BYTES_MAX: usize = 256 << 10;
+const KEYS_MAX: usize = 5;
+const COMBINATIONS_MAX: usize = 150;
+const PATH_PARTS_MAX: usize = 32;
+/// So many bytes of a key or a rule count as one comparison.
+const STEP_BYTES: usize = 4;
+
+/// What a policy looks at.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum Scope {
+    MessageAttributes,
+    MessageBody,
+}
+
+/// Why a policy is refused, as SNS says it behind `Invalid parameter: `.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct FilterError(String);
+
+/// A compiled policy.
+#[derive(Debug)]
+pub struct Filter {
+    scope: Scope,
+    rules: Vec<Rule>,
+    alternatives: Alternatives,
+}
+
+/// One list of rules for each way to choose the branches of `$or`, sorted by path.
+type Alternatives = Vec<Vec<u8>>;
+
+/// A key with its operators, of which one must match.
+#[derive(Debug)]
+struct Rule {
+    path: Vec<Arc<str>>,
+    operators: Vec<Operator>,
+    /// What it costs for each value.
+    steps: usize,
+}
+
+impl FromStr for Scope {
+    type Err = FilterError;
+
+    fn from_str(text: &str) -> Result<Self, FilterError> {
+        match text {
+            "MessageAttributes" => Ok(Self::MessageAttributes),
+            "MessageBody" => Ok(Self::MessageBody),
+            _ => Err(FilterError(format!(
+                "FilterPolicyScope: Invalid value [{text}]. Please use either MessageBody or MessageAttributes"
+            ))),
+        }
+    }
+}
+
+impl Filter {
+    /// Compiles the policy among the attributes of a subscription, if it has one.
+    pub fn of(attributes: &Texts) -> Result<Option<Self>, FilterError> {
+        let scope = attributes
+            .get(FILTER_POLICY_SCOPE)
+            .map_or(Ok(Scope::MessageAttributes), |scope| scope.parse())?;
+        let policy = attributes.get(FILTER_POLICY).filter(|text| !text.is_empty());
+        policy.map(|text| Self::parse(text, scope)).transpose()
+    }
+
+    /// Compiles a policy. `{}` matches every message.
+    pub fn parse(text: &str, scope: Scope) -> Result<Self, FilterError> {
+        if text.len() > POLICY_BYTES_MAX {
+            return Err(invalid("Filter policy can not be larger than 256 KB"));
+        }
+        let policy: Map<_, _> =
+            serde_json::from_str(text).map_err(|error| invalid(format!("failed to parse JSON. {error}")))?;
+        if policy.len() > KEYS_MAX {
+            return Err(invalid("Filter policy can not have more than 5 keys"));
+        }
+        let mut filter = Self {
+            scope,
+            rules: Vec::new(),
+            alternatives: Vec::new(),
+        };
+        (filter.alternatives, _) = filter.add_object(&policy, &[], 1)?;
+        for alternative in &mut filter.alternatives {
+            alternative.sort_by_key(|rule| &filter.rules[usize::from(*rule)].path);
+        }
+        Ok(filter)
+    }
+
+    /// Whether a message passes.
+    pub fn matches(&self, message: &Candidate<'_>) -> Result<bool, TooExpensive> {
+        let Some(fields) = self.fields(message) else {
+            return Ok(self.rules.is_empty());
+        };
+        any(&self.alternatives, |rules| self.hold(rules, 0, fields, message))
+    }
+
+    /// Says why a message does not pass; `None` if it does.
+    pub fn refusal(&self, message: &Candidate<'_>) -> Result<Option<String>, TooExpensive> {
+        if self.matches(message)? {
+            return Ok(None);
+        }
+        let Some(fields) = self.fields(message) else {
+            return Ok(Some("the body is not a JSON object".to_owned()));
+        };
+        let mut failed = Vec::new();
+        for (number, rule) in (0..=u8::MAX).zip(&self.rules) {
+            if !self.hold(&[number], 0, fields, message)? {
+                failed.push(Vec::from_iter(rule.path.iter().map(|part| format!("{part:.64}"))).join("."));
+            }
+        }
+        failed.dedup();
+        Ok(Some(match failed.is_empty() {
+            true => "no single element of an array matches all keys".to_owned(),
+            false => format!("no match for {}", failed.join(", ")),
+        }))
+    }
+
+    fn fields<'m, 'a>(&self, message: &'m Candidate<'a>) -> Option<&'m Fields<'a>> {
+        match self.scope {
+            Scope::MessageAttributes => Some(message.attributes()),
+            Scope::MessageBody => message.body(),
+        }
+    }
+
+    /// Whether all these rules hold in an object that the first `depth` parts of their paths lead to.
+    fn hold(
+        &self,
+        rules: &[u8],
+        depth: usize,
+        fields: &Fields<'_>,
+        message: &Candidate<'_>,
+    ) -> Result<bool, TooExpensive> {
+        let rule = |number: &u8| &self.rules[usize::from(*number)];
+        let (nothing, empty) = (Values::default(), [Fields::default()]);
+        for group in rules.chunk_by(|one, next| rule(one).path[depth] == rule(next).path[depth]) {
+            let key = &*rule(&group[0]).path[depth];
+            message.spend(group.len() * (1 + key.len() / STEP_BYTES))?;
+            let Values { scalars, objects } = fields.get(key).map_or(&nothing, |field| field.values());
+            let (here, below) =
+                group.split_at(group.partition_point(|number| rule(number).path.len() == depth + 1));
+            for Rule { operators, steps, .. } in here.iter().map(rule) {
+                message.spend(operators.len() + steps * scalars.len())?;
+                if !operators.iter().any(|operator| operator.matches(scalars)) {
+                    return Ok(false);
+                }
+            }
+            // One element of an array has to satisfy all rules below it.
+            let objects = if objects.is_empty() { &empty } else { &objects[..] };
+            if !any(objects, |object| self.hold(below, depth + 1, object, message))? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Adds the rules of an object. Returns its alternatives, and its combinations as SNS counts them.
+    fn add_object(
+        &mut self,
+        object: &Map<String, Value>,
+        path: &[Arc<str>],
+        depth: usize,
+    ) -> Result<(Alternatives, usize), FilterError> {
+        let (mut all, mut combinations) = (vec![Vec::new()], 1);
+        for (key, value) in object {
+            let (own, count) = match branches(key, value) {
+                Some(branches) => self.add_branches(&branches, path, depth)?,
+                None => self.add_key(key, value, path, depth)?,
+            };
+            combinations = bounded(combinations * count)?;
+            all = all
+                .iter()
+                .flat_map(|before| own.iter().map(move |more| [&before[..], more].concat()))
+                .collect();
+        }
+        Ok((all, combinations))
+    }
+
+    fn add_branches(
+        &mut self,
+        branches: &[&Map<String, Value>],
+        path: &[Arc<str>],
+        depth: usize,
+    ) -> Result<(Alternatives, usize), FilterError> {
+        let (mut all, mut combinations) = (Vec::new(), 0);
+        for branch in branches {
+            let (own, count) = self.add_object(branch, path, depth)?;
+            combinations = bounded(combinations + count)?;
+            all.extend(own);
+        }
+        Ok((all, combinations))
+    }
+
+    fn add_key(
+        &mut self,
+        key: &str,
+        value: &Value,
+        path: &[Arc<str>],
+        depth: usize,
+    ) -> Result<(Alternatives, usize), FilterError> {
+        let is_body = self.scope == Scope::MessageBody;
+        let parts = key.split(|character| is_body && character == '.').map(Arc::from);
+        let path = Vec::from_iter(path.iter().cloned().chain(parts));
+        if path.len() > PATH_PARTS_MAX {
+            return Err(too_complex());
+        }
+        match value {
+            Value::Object(_) if !is_body => Err(FilterError(
+                "Filter policy scope MessageAttributes does not support nested filter policy".to_owned(),
+            )),
+            Value::Object(object) if object.is_empty() => Err(invalid("Empty objects are not allowed")),
+            Value::Object(object) => self.add_object(object, &path, depth + 1),
+            Value::Array(list) if list.is_empty() => Err(invalid("Empty arrays are not allowed")),
+            Value::Array(list) => {
+                let combinations = bounded(list.len() * depth)?;
+                let operators = list
+                    .iter()
+                    .map(Operator::parse)
+                    .collect::<Result<_, _>>()
+                    .map_err(invalid)?;
+                let number = u8::try_from(self.rules.len()).map_err(|_| too_complex())?;
+                self.rules.push(Rule {
+                    path,
+                    operators,
+                    steps: value.to_string().len().div_ceil(STEP_BYTES),
+                });
+                Ok((vec![vec![number]], combinations))
+            }
+            Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {
+                Err(invalid(format!("\"{key}\" must be an object or an array")))
+            }
+        }
+    }
+}
+
+/// Returns the branches of an `$or`: two or more objects without the name of an operator. Any other `$or` is a plain key.
+fn branches<'a>(key: &str, value: &'a Value) -> Option<Vec<&'a Map<String, Value>>> {
+    const OPERATORS: [&str; 7] = [
+        "prefix",
+        "suffix",
+        "equals-ignore-case",
+        "anything-but",
+        "numeric",
+        "exists",
+        "cidr",
+    ];
+    let list = value.as_array().filter(|list| key == "$or" && list.len() > 1)?;
+    let is_branch = |object: &&Map<String, Value>| {
+        !object.is_empty() && !OPERATORS.iter().any(|name| object.contains_key(*name))
+    };
+    list.iter()
+        .map(|branch| branch.as_object().filter(is_branch))
+        .collect()
+}
+
+fn any<T>(items: &[T], holds: impl Fn(&T) -> Result<bool, TooExpensive>) -> Result<bool, TooExpensive> {
+    items
+        .iter()
+        .map(holds)
+        .find(|verdict| *verdict != Ok(false))
+        .unwrap_or(Ok(false))
+}
+
+fn bounded(combinations: usize) -> Result<usize, FilterError> {
+    (combinations <= COMBINATIONS_MAX)
+        .then_some(combinations)
+        .ok_or_else(too_complex)
+}
+
+fn too_complex() -> FilterError {
+    invalid("Filter policy is too complex")
+}
+
+fn invalid(reason: impl std::fmt::Display) -> FilterError {
+    FilterError(format!("FilterPolicy: {reason}"))
+}

@@ -1,0 +1,89 @@
+//! A message to publish, as an API has checked it.
+
+use std::borrow::Cow;
+
+use job_core::NewJob;
+use queue_core::content::{Attribute, AttributeValue};
+use queue_core::{QueueError, Topic};
+use sha2::{Digest, Sha256};
+
+use crate::signer::hex;
+
+/// A message to publish. Its texts are valid in SQS, and it is within [`PUBLISHED_BYTES_MAX`](types::limits::PUBLISHED_BYTES_MAX).
+#[derive(Debug, Clone, Default)]
+pub struct Message<'a> {
+    /// The body.
+    pub body: &'a str,
+    /// Protocols that get another body, each with its own.
+    pub bodies: Vec<(&'a str, &'a str)>,
+    /// The subject.
+    pub subject: Option<&'a str>,
+    /// The attributes.
+    pub attributes: Vec<Attribute<'a>>,
+    /// The message group; a FIFO topic needs one.
+    pub group: Option<&'a str>,
+    /// A deduplication id, or the idempotency key of a publish to a standard topic.
+    pub deduplication_id: Option<&'a str>,
+    /// Seconds before it can be received from standard queues.
+    pub delay_seconds: Option<u32>,
+    /// What AWSTraceHeader shows.
+    pub trace_header: Option<&'a str>,
+    /// What SenderId shows.
+    pub sender: &'a str,
+    /// The job that each queue gets with it.
+    pub job: Option<Box<NewJob>>,
+}
+
+impl<'a> Message<'a> {
+    /// Returns what its attributes count as.
+    pub fn attribute_bytes(&self) -> usize {
+        let value_bytes = |value| match value {
+            AttributeValue::Text(text) => text.len(),
+            AttributeValue::Binary(bytes) => bytes.len(),
+        };
+        self.attributes
+            .iter()
+            .map(|one| one.name.len() + one.data_type.len() + value_bytes(one.value))
+            .sum()
+    }
+
+    /// Returns what it counts as.
+    pub fn bytes(&self) -> usize {
+        self.all_bodies().map(str::len).sum::<usize>() + self.attribute_bytes()
+    }
+
+    /// Returns the body, and then those for single protocols.
+    pub(crate) fn all_bodies(&self) -> impl Iterator<Item = &'a str> {
+        std::iter::once(self.body).chain(self.bodies.iter().map(|(_, body)| *body))
+    }
+
+    /// Returns the deduplication id that is passed on, and what the topic remembers of it.
+    pub(crate) fn deduplication(
+        &self,
+        topic: &Topic,
+    ) -> Result<(Option<Cow<'a, str>>, Option<Key>), QueueError> {
+        let is = |name: &str, wanted: &str| {
+            topic
+                .attributes
+                .get(name)
+                .is_some_and(|value| value.eq_ignore_ascii_case(wanted))
+        };
+        let id: Cow<'_, str> = match (topic.key.name.is_fifo(), self.deduplication_id) {
+            (true, _) if self.group.is_none() => return Err(QueueError::WrongQueueType),
+            (_, Some(id)) => id.into(),
+            (false, None) => return Ok((None, None)),
+            (true, None) if is("ContentBasedDeduplication", "true") => {
+                hex(&Sha256::digest(String::from_iter(self.all_bodies()))).into()
+            }
+            (true, None) => return Err(QueueError::MissingDeduplicationId),
+        };
+        let scope = self
+            .group
+            .filter(|_| is("FifoThroughputScope", "MessageGroup"))
+            .unwrap_or_default();
+        let key = Sha256::digest(format!("{scope}\n{id}")).first_chunk().copied();
+        Ok((Some(id), key))
+    }
+}
+
+type Key = [u8; 16];

@@ -1,0 +1,384 @@
+//! A publish, step by step: choose the subscriptions, write and sign each content once, and propose one command.
+//!
+//! The first try uses the topic as this node knows it, and is refused if that is out of date. The second reads the topic as the leader has
+//! it, so it knows every subscription that was answered before the publish began. It is not refused for a later change: a topic that
+//! changes all the time would never get a message.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use broker::{Broker, BrokerError, KnownTopic};
+use md5::{Digest, Md5};
+use queue_core::{
+    Content, Publication, Publish, PublishEntry, Published, QueueError, SharedContent, Subscription, Texts,
+    Topic, TopicError, TopicStep,
+};
+use turns::LongWork;
+use types::{QueueName, Region, TopicKey, limits};
+
+use crate::envelope::timestamp;
+use crate::filter::{Candidate, FILTER_POLICY, Filter, TooExpensive};
+use crate::message::Message;
+use crate::signer::{Signer, SigningKey, Vault, signature_version};
+
+/// Most attributes that a receive shows.
+const RAW_ATTRIBUTES_MAX: usize = 10;
+
+/// How a server treats topics.
+#[derive(Debug, Clone)]
+pub struct TopicOptions {
+    /// Whether envelopes in queues are signed too, not only those for webhooks.
+    pub signs_all: bool,
+    /// Seals the signing key and the secrets of webhooks.
+    pub vault: Arc<dyn Vault>,
+}
+
+impl Default for TopicOptions {
+    fn default() -> Self {
+        Self {
+            signs_all: false,
+            vault: Arc::new(Unsealed),
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Unsealed;
+
+impl Vault for Unsealed {
+    fn seal(&self, _: &str, secret: &str) -> Box<[u8]> {
+        secret.as_bytes().into()
+    }
+
+    fn open(&self, _: &str, stored: &[u8]) -> Option<String> {
+        String::from_utf8(stored.into()).ok()
+    }
+}
+
+/// Why no message was published, or it is not known whether any was.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum PublishError {
+    /// A FIFO topic refuses a message without a group as [`QueueError::WrongQueueType`].
+    #[error(transparent)]
+    Broker(#[from] BrokerError),
+    /// See there.
+    #[error(transparent)]
+    TooExpensive(#[from] TooExpensive),
+    /// The caller may not publish to the topic.
+    #[error("the caller may not publish to the topic")]
+    Denied,
+}
+
+/// Publishes to the topics of one server, and creates topics and subscriptions.
+#[derive(Debug, Clone)]
+pub struct Publisher {
+    broker: Broker,
+    long_work: Arc<LongWork>,
+    region: Region,
+    options: TopicOptions,
+    signer: Arc<Signer>,
+}
+
+impl Publisher {
+    /// Makes the publisher of a server.
+    pub fn new(broker: Broker, long_work: Arc<LongWork>, region: Region, options: TopicOptions) -> Self {
+        Self {
+            signer: Arc::new(Signer::new(&broker, options.vault.clone())),
+            broker,
+            long_work,
+            region,
+            options,
+        }
+    }
+
+    /// Returns the same for callers that are not on a reactor.
+    #[must_use]
+    pub fn for_operators(&self) -> Self {
+        Self {
+            broker: self.broker.for_operators(),
+            ..self.clone()
+        }
+    }
+
+    /// Returns what signs messages.
+    pub fn signer(&self) -> &Signer {
+        &self.signer
+    }
+
+    /// Creates a topic unless it exists, and returns it as it is.
+    pub async fn create(
+        &self,
+        key: &TopicKey,
+        attributes: Texts,
+        tags: Texts,
+    ) -> Result<Arc<KnownTopic>, BrokerError> {
+        let seed = *self.broker.new_message_id().as_bytes();
+        self.broker
+            .change_topic(
+                key,
+                TopicStep::Create {
+                    seed,
+                    attributes,
+                    tags,
+                },
+            )
+            .await?;
+        self.broker.current_topic(key).await
+    }
+
+    /// Adds a subscription unless its endpoint has one. Returns the topic as it is, and the number of the subscription in it.
+    pub async fn subscribe(
+        &self,
+        key: &TopicKey,
+        wanted: &Subscription,
+        backfill_from: Option<QueueName>,
+    ) -> Result<(Arc<KnownTopic>, u32), BrokerError> {
+        self.broker
+            .change_topic(
+                key,
+                TopicStep::Subscribe {
+                    subscription: wanted.clone(),
+                    backfill_from,
+                },
+            )
+            .await?;
+        let topic = self.broker.current_topic(key).await?;
+        let number = topic.find(wanted).ok_or(TopicError::NoSuchSubscription)?;
+        Ok((topic, number))
+    }
+
+    /// Publishes messages in order, if `is_allowed` says so of the topic. Each is in all its queues or in none.
+    ///
+    /// Messages with more than 1,000 copies together take several commands. If a later one fails, so do all behind it.
+    pub async fn publish(
+        &self,
+        key: &TopicKey,
+        messages: &[Message<'_>],
+        is_allowed: impl Fn(&KnownTopic) -> bool,
+    ) -> Result<Vec<Result<Published, BrokerError>>, PublishError> {
+        if let Some(topic) = self.broker.topics().get(key).filter(|topic| is_allowed(topic)) {
+            match self.publish_to(&topic, Some(topic.revision), messages).await {
+                Err(PublishError::Broker(BrokerError::Queue(
+                    QueueError::Topic(TopicError::Changed) | QueueError::MissingDeduplicationId,
+                ))) => {}
+                done => return done,
+            }
+        }
+        let topic = self.broker.current_topic(key).await?;
+        if !is_allowed(&topic) {
+            return Err(PublishError::Denied);
+        }
+        self.publish_to(&topic, None, messages).await
+    }
+
+    async fn publish_to(
+        &self,
+        topic: &KnownTopic,
+        mut revision: Option<u64>,
+        messages: &[Message<'_>],
+    ) -> Result<Vec<Result<Published, BrokerError>>, PublishError> {
+        let mut entries = self.entries(topic, messages).await?.into_iter().peekable();
+        let mut results = Vec::with_capacity(messages.len());
+        while entries.peek().is_some() {
+            let mut publish = Publish {
+                key: topic.key.clone(),
+                revision: revision.take(),
+                messages: Vec::new(),
+            };
+            while let Some(entry) =
+                entries.next_if(|entry| publish.copies() + entry.copies() <= limits::SUBSCRIPTIONS_MAX)
+            {
+                publish.messages.push(entry);
+            }
+            match self.broker.publish(publish).await {
+                Ok(published) => {
+                    results.extend(published.into_iter().inspect(|one| count(topic, one)).map(Ok))
+                }
+                Err(error) if results.is_empty() => return Err(error.into()),
+                Err(error) => {
+                    results.resize(messages.len(), Err(error));
+                    break;
+                }
+            }
+        }
+        Ok(results)
+    }
+
+    async fn entries(
+        &self,
+        topic: &KnownTopic,
+        messages: &[Message<'_>],
+    ) -> Result<Vec<PublishEntry>, PublishError> {
+        let key = match !topic.key.name.is_fifo() && receivers(topic).any(|(_, one)| self.signs_for(one)) {
+            true => Some(Box::pin(self.signer.key(&topic.key)).await?),
+            false => None,
+        };
+        let filter_bytes: usize = receivers(topic)
+            .filter_map(|(_, one)| one.attributes.get(FILTER_POLICY))
+            .map(|text| text.len())
+            .sum();
+        let mut entries = Vec::with_capacity(messages.len());
+        for message in messages {
+            // In the worst case each value of a filter is compared with each value of the message.
+            let bytes = if key.is_some() {
+                usize::MAX
+            } else {
+                message.bytes() + filter_bytes * (1 + message.bytes() / 256)
+            };
+            let work = || self.entry(topic, message, key.as_deref());
+            entries.push(self.long_work.run(|| Some(topic.key.tenant), bytes, work).await?);
+        }
+        Ok(entries)
+    }
+
+    fn entry(
+        &self,
+        topic: &KnownTopic,
+        message: &Message<'_>,
+        key: Option<&SigningKey>,
+    ) -> Result<PublishEntry, PublishError> {
+        let (deduplication_id, deduplication) = message.deduplication(topic).map_err(BrokerError::from)?;
+        let (message_id, mut contents) = (self.broker.new_message_id(), Vec::new());
+        for (body, subscriptions) in message.all_bodies().zip(choose(topic, message)?) {
+            if subscriptions.is_empty() {
+                continue;
+            }
+            let content = Content {
+                message_id,
+                body_md5: Md5::digest(body).into(),
+                sender: message.sender,
+                group: message.group,
+                deduplication_id: deduplication_id.as_deref(),
+                trace_header: message.trace_header,
+                attributes: message.attributes.clone(),
+                body,
+            };
+            let key = key.filter(|_| {
+                subscriptions
+                    .iter()
+                    .any(|number| self.signs_for(&topic.subscriptions[number]))
+            });
+            contents.push(SharedContent {
+                bytes: self.stored(topic, message.subject, &content, key).into(),
+                size_bytes: u32::try_from(body.len() + message.attribute_bytes()).unwrap_or(u32::MAX),
+                subscriptions,
+            });
+        }
+        // Its sequence number comes from its first content.
+        contents.resize_with(contents.len().max(1), SharedContent::default);
+        Ok(PublishEntry {
+            message_id,
+            group: message.group.map(Box::from),
+            deduplication,
+            delay_seconds: message.delay_seconds,
+            needs_envelope: message.attributes.len() > RAW_ATTRIBUTES_MAX,
+            job: message.job.clone(),
+            contents,
+        })
+    }
+
+    fn stored(
+        &self,
+        topic: &Topic,
+        subject: Option<&str>,
+        content: &Content<'_>,
+        key: Option<&SigningKey>,
+    ) -> Vec<u8> {
+        let (topic_arn, time, signature_version) = (
+            &*topic.key.arn(&self.region),
+            self.broker.wall_now(),
+            signature_version(topic),
+        );
+        let signature = key.map(|key| {
+            let (id, time) = (content.message_id.to_string(), timestamp(time));
+            let mut fields = vec![("Message", content.body), ("MessageId", &id)];
+            fields.extend(subject.map(|subject| ("Subject", subject)));
+            fields.extend([
+                ("Timestamp", &*time),
+                ("TopicArn", topic_arn),
+                ("Type", "Notification"),
+            ]);
+            key.sign(signature_version, fields)
+        });
+        let publication = Publication {
+            topic_arn,
+            seed: topic.seed,
+            time,
+            subject,
+            signature_version,
+            signature: signature.as_deref().unwrap_or_default(),
+            certificate: key.map_or("", |key| &key.certificate),
+        };
+        publication.encode(content)
+    }
+
+    fn signs_for(&self, subscription: &Subscription) -> bool {
+        !subscription.is_raw && (subscription.owns_queue || self.options.signs_all)
+    }
+}
+
+/// Returns the subscriptions that get messages at all.
+fn receivers(topic: &Topic) -> impl Iterator<Item = (&u32, &Arc<Subscription>)> {
+    topic
+        .subscriptions
+        .iter()
+        .filter(|(_, one)| one.queue.is_some() && !one.is_pending)
+}
+
+/// Returns, for each body of a message, the subscriptions that get it.
+fn choose(topic: &KnownTopic, message: &Message<'_>) -> Result<Vec<Vec<u32>>, TooExpensive> {
+    let filters = topic.filters.get_or_init(|| Box::new(compile(topic)));
+    let filters: &HashMap<u32, Filter> = filters.downcast_ref().expect("only this function sets them");
+    let candidates = Vec::from_iter(
+        message
+            .all_bodies()
+            .map(|body| Candidate::new(body, &message.attributes)),
+    );
+    let mut chosen = vec![Vec::new(); candidates.len()];
+    for (number, subscription) in receivers(topic) {
+        let own = message
+            .bodies
+            .iter()
+            .position(|(protocol, _)| **protocol == *subscription.protocol);
+        let body = own.map_or(0, |at| at + 1);
+        if filters
+            .get(number)
+            .map_or(Ok(true), |filter| filter.matches(&candidates[body]))?
+        {
+            chosen[body].push(*number);
+        }
+    }
+    Ok(chosen)
+}
+
+fn compile(topic: &Topic) -> HashMap<u32, Filter> {
+    let filters = receivers(topic).filter_map(|(number, subscription)| {
+        // A newer version may have stored it. One message too many does less harm than a lost one.
+        let filter = Filter::of(&subscription.attributes).unwrap_or_else(|error| {
+            tracing::error!(topic = %topic.key, number, %error, "cannot read a filter policy: its subscription gets every message");
+            None
+        });
+        Some((*number, filter?))
+    });
+    filters.collect()
+}
+
+fn count(topic: &KnownTopic, published: &Published) {
+    if published.is_repeated {
+        return;
+    }
+    let [delivered, dead_lettered, dropped] =
+        [published.delivered, published.dead_lettered, published.dropped].map(u64::from);
+    let filtered = (receivers(topic).count() as u64).saturating_sub(delivered + dead_lettered + dropped);
+    let counts = &topic.counts;
+    for (counter, more) in [
+        (&counts.published, 1),
+        (&counts.delivered, delivered),
+        (&counts.filtered, filtered),
+        (&counts.dead_lettered, dead_lettered),
+        (&counts.dropped, dropped),
+    ] {
+        counter.fetch_add(more, Ordering::Relaxed);
+    }
+}

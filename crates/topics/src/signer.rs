@@ -1,0 +1,170 @@
+//! The RSA key that signs messages for all topics. It is made when it is first needed, and journaled, so every node has it.
+//!
+//! ```text
+//! stored key   certificate as PEM | 0 | sealed private key (PKCS #8 in base64)
+//! ```
+
+use std::error::Error;
+use std::fmt::{self, Debug};
+use std::sync::Arc;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use broker::{Broker, BrokerError};
+use getrandom::SysRng;
+use queue_core::{Topic, TopicStep};
+use rcgen::{CertificateParams, DnType, KeyPair};
+use rsa::pkcs8::{DecodePrivateKey, EncodePrivateKey};
+use rsa::{Pkcs1v15Sign, PrivateKey};
+use sha1::Sha1;
+use sha2::{Digest, Sha256};
+use tokio::sync::Mutex;
+use types::TopicKey;
+
+const KEY_BITS: usize = 2_048;
+
+/// Seals secrets before they are journaled.
+pub trait Vault: Debug + Send + Sync {
+    /// Returns what is stored of the secret with this name.
+    fn seal(&self, name: &str, secret: &str) -> Box<[u8]>;
+    /// Returns the secret; `None` if it was sealed with another key.
+    fn open(&self, name: &str, stored: &[u8]) -> Option<String>;
+}
+
+/// Finds or makes the key of this server.
+#[derive(Debug)]
+pub struct Signer {
+    broker: Broker,
+    vault: Arc<dyn Vault>,
+    key: Mutex<Option<Arc<SigningKey>>>,
+    /// A key that was made and may not be stored: a caller that hangs up must not cost another one.
+    unstored: std::sync::OnceLock<Box<[u8]>>,
+}
+
+/// A key that can sign.
+pub struct SigningKey {
+    /// The id in the URL of its certificate.
+    pub certificate: String,
+    key: PrivateKey,
+}
+
+impl Debug for SigningKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SigningKey({})", self.certificate)
+    }
+}
+
+impl SigningKey {
+    /// Signs fields, each as `name\nvalue\n`. That takes about a millisecond.
+    pub fn sign<'a>(&self, version: u8, fields: impl IntoIterator<Item = (&'a str, &'a str)>) -> Vec<u8> {
+        let text: String = fields
+            .into_iter()
+            .flat_map(|(name, value)| [name, "\n", value, "\n"])
+            .collect();
+        let (scheme, hash) = match version {
+            2 => (Pkcs1v15Sign::new::<Sha256>(), Sha256::digest(&text).to_vec()),
+            _ => (Pkcs1v15Sign::new::<Sha1>(), Sha1::digest(&text).to_vec()),
+        };
+        self.key
+            .sign_with_rng(&mut SysRng, scheme, &hash)
+            .expect("a hash is shorter than the key")
+    }
+}
+
+impl Signer {
+    pub(crate) fn new(broker: &Broker, vault: Arc<dyn Vault>) -> Self {
+        Self {
+            broker: broker.for_operators(),
+            vault,
+            key: Mutex::default(),
+            unstored: std::sync::OnceLock::new(),
+        }
+    }
+
+    /// Returns the key, for a topic that exists. A new one is stored if this node can open none.
+    pub async fn key(&self, topic: &TopicKey) -> Result<Arc<SigningKey>, BrokerError> {
+        let mut known = self.key.lock().await;
+        loop {
+            if let Some(key) = &*known {
+                return Ok(key.clone());
+            }
+            let stored = self.broker.current_topics().await?.signing_keys();
+            *known = stored
+                .iter()
+                .rev()
+                .find_map(|stored| self.open(stored))
+                .map(Arc::new);
+            if known.is_none() {
+                let generate =
+                    || turns::aside(|| self.generate()).expect("a new RSA key can sign its own certificate");
+                let key = self.unstored.get_or_init(generate).clone();
+                let known = u32::try_from(stored.len()).unwrap_or(u32::MAX);
+                self.broker
+                    .change_topic(topic, TopicStep::AddSigningKey { known, key })
+                    .await?;
+            }
+        }
+    }
+
+    /// Returns the certificate of this id as PEM.
+    pub async fn certificate(&self, id: &str) -> Result<Option<Vec<u8>>, BrokerError> {
+        let find = |keys: &[Box<[u8]>]| {
+            keys.iter()
+                .filter_map(|key| split(key))
+                .map(|(pem, _)| pem)
+                .find(|pem| id_of(pem) == id)
+                .map(Vec::from)
+        };
+        match find(&self.broker.topics().signing_keys()) {
+            Some(pem) => Ok(Some(pem)),
+            None => Ok(find(&self.broker.current_topics().await?.signing_keys())),
+        }
+    }
+
+    fn open(&self, stored: &[u8]) -> Option<SigningKey> {
+        let (pem, sealed) = split(stored)?;
+        let certificate = id_of(pem);
+        let der = BASE64_STANDARD
+            .decode(self.vault.open(&certificate, sealed)?)
+            .ok()?;
+        Some(SigningKey {
+            certificate,
+            key: PrivateKey::from_pkcs8_der(&der).ok()?,
+        })
+    }
+
+    fn generate(&self) -> Result<Box<[u8]>, Box<dyn Error>> {
+        let der = PrivateKey::new(&mut SysRng, KEY_BITS)?.to_pkcs8_der()?;
+        let mut parameters = CertificateParams::default();
+        parameters
+            .distinguished_name
+            .push(DnType::CommonName, "Holdfast topics");
+        let pem = parameters.self_signed(&KeyPair::try_from(der.as_bytes())?)?.pem();
+        let sealed = self
+            .vault
+            .seal(&id_of(pem.as_bytes()), &BASE64_STANDARD.encode(der.as_bytes()));
+        Ok([pem.as_bytes(), &[0], &sealed].concat().into())
+    }
+}
+
+/// Returns the version of a topic's signatures.
+pub fn signature_version(topic: &Topic) -> u8 {
+    1 + u8::from(
+        topic
+            .attributes
+            .get("SignatureVersion")
+            .is_some_and(|version| &**version == "2"),
+    )
+}
+
+fn split(stored: &[u8]) -> Option<(&[u8], &[u8])> {
+    let end = stored.iter().position(|byte| *byte == 0)?;
+    Some((&stored[..end], &stored[end + 1..]))
+}
+
+fn id_of(certificate: &[u8]) -> String {
+    hex(&Sha256::digest(certificate)[..16])
+}
+
+pub(crate) fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}

@@ -1,0 +1,115 @@
+//! The most expensive messages and policies. Times are printed (`--nocapture`); only verdicts decide.
+
+use std::time::Instant;
+
+use serde_json::{Value, json};
+use topics::{Candidate, Filter, Scope, TooExpensive};
+
+const BODY_BYTES: usize = 256_000;
+
+/// Applies a policy as if so many subscriptions had it.
+fn verdict(name: &str, policy: &Value, body: &str, subscriptions: usize) -> Result<bool, TooExpensive> {
+    let filter = Filter::parse(&policy.to_string(), Scope::MessageBody).unwrap();
+    let (began, message) = (Instant::now(), Candidate::new(body, &[]));
+    let verdict = (0..subscriptions).try_fold(false, |_, _| filter.matches(&message));
+    drop(message);
+    println!("{name}: {:?}", began.elapsed());
+    verdict
+}
+
+/// Returns the longest body with an array of this element.
+fn full_of(element: &Value) -> String {
+    json!({ "a": vec![element; BODY_BYTES / (element.to_string().len() + 1)] }).to_string()
+}
+
+#[test]
+fn deep_bodies_are_read_without_recursion() {
+    let policy = json!({ "z": [1], "$or": [{ "a": [1] }, { (["a"; 32].join(".")): [1] }] });
+    for depth in [1_000, 30_000] {
+        for (open, close, passes) in [
+            ("[", "]", true),
+            (r#"{"a":"#, "}", false),
+            (r#"[{"a":"#, "}]", false),
+        ] {
+            let body = format!(r#"{{"a":{}1{},"z":1}}"#, open.repeat(depth), close.repeat(depth));
+            assert_eq!(
+                verdict(&format!("{depth} times {open}"), &policy, &body, 1),
+                Ok(passes)
+            );
+            assert!(crate::filter_examples::passes_as_body(r#"{"z":[1]}"#, &body));
+        }
+    }
+}
+
+#[test]
+fn the_budget_ends_the_worst_cases() {
+    let (long, dots) = ("Ж".repeat(100), ".".repeat(30));
+    for (name, rule, element) in [
+        ("values", json!(vec![1; 150]), json!(0)),
+        (
+            "anything-but",
+            json!([{ "anything-but": Vec::from_iter((0..1_000).rev()) }]),
+            json!(0),
+        ),
+        (
+            "case",
+            json!([{ "equals-ignore-case": format!("{long}x") }]),
+            json!(long.to_lowercase()),
+        ),
+        (
+            "ASCII case",
+            json!([{ "equals-ignore-case": "K".repeat(201) }]),
+            json!("k".repeat(200)),
+        ),
+        (
+            "cidr",
+            json!([{ "cidr": "::/9" }]),
+            json!("ffff:ffff:ffff:ffff:ffff:ffff:255.255.255.255"),
+        ),
+        (
+            "branches",
+            json!({ "$or": vec![json!({ "b": [1] }); 75] }),
+            json!({ "b": 0 }),
+        ),
+        ("empty objects", json!({ &dots: [1] }), json!({})),
+        ("dots", json!({ &dots: [1] }), json!({ &dots: 0 })),
+    ] {
+        assert_eq!(
+            verdict(name, &json!({ "a": rule }), &full_of(&element), 1_000),
+            Err(TooExpensive),
+            "{name}"
+        );
+    }
+}
+
+#[test]
+fn ordinary_extremes_are_within_the_budget() {
+    let names = Vec::from_iter((0..150).map(|number| format!("customer-{number}")));
+    assert_eq!(
+        verdict(
+            "most policies",
+            &json!({ "a": names }),
+            r#"{"a":["x","y","customer-149"]}"#,
+            1_000
+        ),
+        Ok(true)
+    );
+    assert_eq!(
+        verdict(
+            "longest array",
+            &json!({ "a": { "id": [1] } }),
+            &full_of(&json!({ "id": 0 })),
+            10
+        ),
+        Ok(false)
+    );
+    assert_eq!(
+        verdict(
+            "array that is not named",
+            &json!({ "b": [1] }),
+            &full_of(&json!(0)),
+            1_000
+        ),
+        Ok(false)
+    );
+}

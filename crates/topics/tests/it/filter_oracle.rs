@@ -1,0 +1,199 @@
+//! Compares the engine with a slow and obvious matcher, which writes out every way to choose one object from each array.
+
+use std::cell::Cell;
+use std::net::Ipv4Addr;
+
+use proptest::collection::{btree_map, vec};
+use proptest::prelude::*;
+use proptest::sample::select;
+use serde_json::{Value, json};
+use topics::{Filter, Scope};
+
+use crate::filter_examples::{passes_as_attributes, passes_as_body};
+
+/// The values of a body with their paths, after one object has been chosen from each array.
+type Reading = Vec<(String, Value)>;
+
+fn elements(value: &Value) -> Vec<&Value> {
+    value
+        .as_array()
+        .map_or(vec![value], |list| list.iter().flat_map(elements).collect())
+}
+
+fn readings(value: &Value, path: &str) -> Vec<Reading> {
+    let (objects, scalars): (Vec<_>, Vec<_>) = elements(value).into_iter().partition(|one| one.is_object());
+    let own = vec![Reading::from_iter(
+        scalars.into_iter().map(|one| (path.to_owned(), one.clone())),
+    )];
+    let with_member = |all: Vec<Reading>, (key, member): (&String, &Value)| {
+        let more = readings(member, &format!("{path}.{key}"));
+        Vec::from_iter(
+            all.iter()
+                .flat_map(|one| more.iter().map(move |other| [&one[..], other].concat())),
+        )
+    };
+    match objects.is_empty() {
+        true => own,
+        false => objects
+            .iter()
+            .flat_map(|object| object.as_object().unwrap().iter().fold(own.clone(), with_member))
+            .collect(),
+    }
+}
+
+fn holds(policy: &Value, path: &str, reading: &Reading) -> bool {
+    if let Some(keys) = policy.as_object() {
+        return keys.iter().all(|(key, below)| match &**key {
+            "$or" => elements(below).iter().any(|branch| holds(branch, path, reading)),
+            _ => holds(below, &format!("{path}.{key}"), reading),
+        });
+    }
+    let values = Vec::from_iter(reading.iter().filter(|(at, _)| at == path));
+    elements(policy)
+        .iter()
+        .any(|rule| match rule["exists"].as_bool() {
+            Some(true) => !values.is_empty(),
+            Some(false) => values.is_empty(),
+            None => values.iter().any(|(_, value)| accepts(rule, value)),
+        })
+}
+
+fn accepts(rule: &Value, value: &Value) -> bool {
+    let Some((name, argument)) = rule.as_object().and_then(|object| object.iter().next()) else {
+        return rule == value || (rule.is_number() && rule.as_f64() == value.as_f64());
+    };
+    match (&**name, value.as_str().zip(argument.as_str())) {
+        ("anything-but", _) => !elements(argument).iter().any(|one| accepts(one, value)),
+        ("numeric", _) if value.is_number() => elements(argument).chunks(2).all(|term| {
+            let (sign, value, bound) = (term[0].as_str().unwrap(), value.as_f64(), term[1].as_f64());
+            (sign.contains('<') && value < bound)
+                || (sign.contains('>') && value > bound)
+                || (sign.contains('=') && value == bound)
+        }),
+        ("prefix", Some((text, pattern))) => text.starts_with(pattern),
+        ("suffix", Some((text, pattern))) => text.ends_with(pattern),
+        ("equals-ignore-case", Some((text, pattern))) => text.to_lowercase() == pattern.to_lowercase(),
+        ("cidr", Some((text, pattern))) => {
+            let (network, bits) = pattern.split_once('/').unwrap();
+            let start = |text: &str| {
+                text.parse().map(|address: Ipv4Addr| {
+                    format!("{:032b}", address.to_bits())[..bits.parse().unwrap()].to_owned()
+                })
+            };
+            start(text) == start(network)
+        }
+        _ => false,
+    }
+}
+
+/// Writes the members of each object under the key `a` as `a.member`, which means the same.
+fn dotted(value: &Value) -> Value {
+    let Some(object) = value.as_object() else {
+        return value
+            .as_array()
+            .map_or(value.clone(), |list| list.iter().map(dotted).collect());
+    };
+    let member = |(key, value): (&String, &Value)| match dotted(value).as_object() {
+        Some(inner) if key == "a" => Vec::from_iter(
+            inner
+                .iter()
+                .map(|(rest, value)| (format!("a.{rest}"), value.clone())),
+        ),
+        _ => vec![(key.clone(), dotted(value))],
+    };
+    object.iter().flat_map(member).collect()
+}
+
+fn scalar() -> impl Strategy<Value = Value> {
+    select(
+        json!([
+            "", "x", "xé", "XÉ", "1", "],\"{", "10.0.0.1", "10.0.0.6", -1, 0, 1, 1.0, 1.5, true, null
+        ])
+        .as_array()
+        .unwrap()
+        .clone(),
+    )
+}
+
+fn operator() -> impl Strategy<Value = Value> {
+    let text = || select(vec!["", "x", "é", "Xé", "1"]);
+    prop_oneof![
+        scalar(),
+        (select(vec!["prefix", "suffix", "equals-ignore-case"]), text())
+            .prop_map(|(name, text)| json!({ name: text })),
+        prop_oneof![
+            scalar(),
+            vec(scalar(), 1..5).prop_map(Value::from),
+            text().prop_map(|text| json!({ "prefix": text }))
+        ]
+        .prop_map(|but| json!({ "anything-but": but })),
+        (select(vec!["=", "<", "<=", ">", ">="]), -1..2).prop_map(|terms| json!({ "numeric": terms })),
+        (select(vec![">", ">="]), -1..1, select(vec!["<", "<="]), 1..3)
+            .prop_map(|terms| json!({ "numeric": terms })),
+        any::<bool>().prop_map(|exists| json!({ "exists": exists })),
+        (28..33).prop_map(|bits| json!({ "cidr": format!("10.0.0.1/{bits}") })),
+    ]
+}
+
+fn policy(depth: u32, ors: u32) -> BoxedStrategy<Value> {
+    let list = vec(operator(), 1..4).prop_map(Value::from);
+    let keys = match depth {
+        0 => btree_map(select(vec!["a", "b"]), list.boxed(), 1..3),
+        _ => btree_map(
+            select(vec!["a", "b", "a", "b", "a.b"]),
+            prop_oneof![list, policy(depth - 1, ors)].boxed(),
+            1..3,
+        ),
+    };
+    let branches = match ors {
+        0 => Just(None).boxed(),
+        _ => proptest::option::weighted(0.3, vec(policy(depth, ors - 1), 2)).boxed(),
+    };
+    (keys, branches)
+        .prop_map(|(keys, branches)| {
+            keys.into_iter()
+                .chain(branches.map(|list| ("$or", list.into())))
+                .collect()
+        })
+        .boxed()
+}
+
+fn body(depth: u32) -> BoxedStrategy<Value> {
+    let one = if depth == 0 {
+        scalar().boxed()
+    } else {
+        prop_oneof![scalar(), body(depth - 1)].boxed()
+    };
+    let or_list =
+        |one: BoxedStrategy<Value>| prop_oneof![one.clone(), vec(one, 0..4).prop_map(Value::from)].boxed();
+    vec((select(vec!["a", "b"]), or_list(or_list(one))), 0..6)
+        .prop_map(Value::from_iter)
+        .boxed()
+}
+
+#[test]
+fn the_engine_agrees_with_the_obvious_matcher() {
+    for depth in 0..3 {
+        let verdicts = [Cell::new(0), Cell::new(0)];
+        let check = |policy: Value, body: Value| {
+            let text = policy.to_string();
+            if let Err(error) = Filter::parse(&text, Scope::MessageBody) {
+                return assert!(error.to_string().ends_with("too complex"), "{error}");
+            }
+            let expected = readings(&body, "")
+                .iter()
+                .any(|reading| holds(&policy, "", reading));
+            assert_eq!(passes_as_body(&text, &format!("{body:#}")), expected);
+            assert_eq!(passes_as_body(&text, &dotted(&body).to_string()), expected);
+            assert!(depth > 0 || passes_as_attributes(&text, &body) == expected);
+            verdicts[usize::from(expected)].update(|count| count + 1);
+        };
+        let config = ProptestConfig {
+            cases: 5_000,
+            failure_persistence: None,
+            ..ProptestConfig::default()
+        };
+        proptest!(config, |(policy in policy(depth, 2), body in body(depth))| check(policy, body));
+        assert!(verdicts.iter().all(|count| count.get() > 200), "{verdicts:?}");
+    }
+}

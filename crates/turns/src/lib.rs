@@ -1,0 +1,9 @@
+//! Work that takes long is done beside the reactors, and accounts take turns at it, so that none delays the others.
+
+#![forbid(unsafe_code)]
+
+mod long_work;
+mod turns;
+
+pub use long_work::LongWork;
+pub use turns::{Turns, TurnsHeld, aside};

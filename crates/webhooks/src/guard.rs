@@ -1,0 +1,92 @@
+//! Which addresses a webhook may reach. The guard checks addresses, never names, so the spelling of a host does not matter.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+
+/// An address, and the length of its prefix in bits.
+type Network = (IpAddr, u32);
+
+/// Loopback and private networks, which a development server may reach.
+const PRIVATE: [Network; 6] = [
+    v4([10, 0, 0, 0], 8),
+    v4([127, 0, 0, 0], 8),
+    v4([172, 16, 0, 0], 12),
+    v4([192, 168, 0, 0], 16),
+    (IpAddr::V6(Ipv6Addr::LOCALHOST), 128),
+    v6(0xfc00, 0, 7),
+];
+
+/// Networks that only an operator can allow.
+const RESERVED: [Network; 15] = [
+    v4([0, 0, 0, 0], 8),        // This host.
+    v4([100, 64, 0, 0], 10),    // Carrier-grade NAT.
+    v4([168, 63, 129, 16], 32), // The host services of Azure.
+    v4([169, 254, 0, 0], 16),   // Link-local, with the metadata services of clouds.
+    v4([192, 0, 0, 0], 24),     // Protocol assignments.
+    v4([192, 0, 2, 0], 24),     // Documentation.
+    v4([198, 18, 0, 0], 15),    // Benchmarks.
+    v4([198, 51, 100, 0], 24),  // Documentation.
+    v4([203, 0, 113, 0], 24),   // Documentation.
+    v4([224, 0, 0, 0], 3),      // Multicast, future use and broadcast.
+    v6(0x2001, 0, 23),          // Protocol assignments, with Teredo.
+    v6(0x2001, 0xdb8, 32),      // Documentation.
+    v6(0x3fff, 0, 20),          // Documentation.
+    v6(0xfd00, 0xec2, 32),      // The metadata service of EC2.
+    v6(0xfd20, 0xce, 32),       // The metadata service of Google Cloud.
+];
+
+/// All public addresses are in here.
+const GLOBAL: [Network; 2] = [v4([0, 0, 0, 0], 0), v6(0x2000, 0, 3)];
+
+/// Keeps webhooks out of the server's own network. The default allows public addresses only.
+#[derive(Debug, Clone, Default)]
+pub struct Guard {
+    /// Further networks that may be reached, each with the length of its prefix.
+    pub allowed: Vec<Network>,
+    /// Whether loopback and private addresses may be reached.
+    pub allows_private: bool,
+}
+
+impl Guard {
+    /// Whether a webhook may connect to an address.
+    pub fn allows(&self, address: IpAddr) -> bool {
+        if let IpAddr::V6(address) = address {
+            let inner = |high: u16, low: u16| {
+                self.allows(Ipv4Addr::from_bits(u32::from(high) << 16 | u32::from(low)).into())
+            };
+            match address.segments() {
+                // Mapped addresses and NAT64 stand for the IPv4 address.
+                [0, 0, 0, 0, 0, 0xffff, high, low] | [0x64, 0xff9b, 0, 0, 0, 0, high, low] => {
+                    return inner(high, low);
+                }
+                // 6to4 and ISATAP are tunnelled to it.
+                [0x2002, high, low, ..] | [.., 0 | 0x200, 0x5efe, high, low] if !inner(high, low) => {
+                    return false;
+                }
+                _ => {}
+            }
+        }
+        let is_in = |networks: &[Network]| networks.iter().any(|network| contains(*network, address));
+        let is_open = if is_in(&PRIVATE) {
+            self.allows_private
+        } else {
+            is_in(&GLOBAL)
+        };
+        is_in(&self.allowed) || (is_open && !is_in(&RESERVED))
+    }
+}
+
+fn contains((network, bits): Network, address: IpAddr) -> bool {
+    match (network, address) {
+        (IpAddr::V4(one), IpAddr::V4(other)) => (one.to_bits() ^ other.to_bits()).leading_zeros() >= bits,
+        (IpAddr::V6(one), IpAddr::V6(other)) => (one.to_bits() ^ other.to_bits()).leading_zeros() >= bits,
+        _ => false,
+    }
+}
+
+const fn v4(octets: [u8; 4], bits: u32) -> Network {
+    (IpAddr::V4(Ipv4Addr::from_octets(octets)), bits)
+}
+
+const fn v6(first: u16, second: u16, bits: u32) -> Network {
+    (IpAddr::V6(Ipv6Addr::new(first, second, 0, 0, 0, 0, 0, 0)), bits)
+}

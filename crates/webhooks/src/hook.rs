@@ -1,0 +1,186 @@
+//! One webhook: its current settings, and the requests that it gets.
+
+use std::fmt::Display;
+use std::io;
+use std::sync::Arc;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use broker::ReceivedMessage;
+use bytes::Bytes;
+use hmac::{Hmac, KeyInit, Mac};
+use queue_core::content::AttributeValue;
+use queue_core::{Content, Subscription, Via};
+use sha2::Sha256;
+use tokio::time::Instant;
+use topics::Recipient;
+use types::{MessageId, QueueKey, TopicKey};
+
+use crate::account::{Account, Slot};
+use crate::context::{Context, SenderOptions};
+use crate::delivery_policy::DeliveryPolicy;
+use crate::transport::{Failure, Post};
+
+/// The protocol of a webhook that was created over plain HTTP, and the name that its secret is sealed under.
+const PLAIN: &str = "webhook";
+/// The attribute of a message that was published as bytes that are not valid text in SQS.
+const ENCODED: (&str, AttributeValue<'_>) = ("Holdfast.Encoding", AttributeValue::Text("base64"));
+
+/// The parts of a webhook that never change.
+#[derive(Debug)]
+pub(crate) struct Hook {
+    pub(crate) context: Arc<Context>,
+    pub(crate) account: Arc<Account>,
+    pub(crate) topic: TopicKey,
+    pub(crate) number: u32,
+    pub(crate) id: MessageId,
+    pub(crate) queue: QueueKey,
+}
+
+/// The parts that can change. They are read again for each use.
+#[derive(Debug)]
+pub(crate) struct Settings {
+    pub(crate) subscription: Arc<Subscription>,
+    pub(crate) policy: DeliveryPolicy,
+    pub(crate) signature_version: u8,
+}
+
+impl Hook {
+    pub(crate) fn options(&self) -> &SenderOptions {
+        &self.context.options
+    }
+
+    /// Returns its settings; `None` if the subscription is gone.
+    pub(crate) fn settings(&self) -> Option<Settings> {
+        let topic = self.options().broker.topics().get(&self.topic)?;
+        let subscription = topic.subscriptions.get(&self.number)?.clone();
+        Some(Settings {
+            policy: DeliveryPolicy::of(
+                &topic.attributes,
+                &subscription.attributes,
+                self.options().retry_delay,
+            ),
+            signature_version: topics::signature_version(&topic),
+            subscription,
+        })
+    }
+
+    pub(crate) fn is_suspended(&self) -> bool {
+        self.options().verifier.is_suspended(self.topic.tenant)
+    }
+
+    /// Returns the request for a message from its queue.
+    pub(crate) fn notification(&self, settings: &Settings, message: ReceivedMessage) -> io::Result<Post> {
+        let (subscription, via) = (&settings.subscription, message.delivery.via);
+        let content = Content::decode(&message.content).map_err(io::Error::other)?;
+        if &*subscription.protocol == PLAIN {
+            return self.plain(subscription, &content);
+        }
+        let mut headers = self.sns_headers(settings, "Notification", content.message_id);
+        let topic_arn = self.topic.arn(&self.options().region);
+        headers.push(("x-amz-sns-subscription-arn", format!("{topic_arn}:{}", self.id)));
+        if via.is_raw() || via == Via::DIRECT {
+            headers.push(("x-amz-sns-rawdelivery", "true".to_owned()));
+        }
+        let recipient = Recipient {
+            queue: &self.queue.name,
+            base: &subscription.address,
+            is_raw: false,
+        };
+        let shown = topics::shown(&message.content, via, message.delivery.payload, recipient);
+        let body = Content::decode(&shown)
+            .map_err(io::Error::other)?
+            .body
+            .to_owned()
+            .into();
+        Ok(Post { headers, body })
+    }
+
+    fn plain(&self, subscription: &Subscription, content: &Content<'_>) -> io::Result<Post> {
+        let is_encoded = content
+            .attributes
+            .iter()
+            .any(|one| (one.name, one.value) == ENCODED);
+        let decoded = is_encoded
+            .then(|| BASE64_STANDARD.decode(content.body).ok())
+            .flatten();
+        let body = Bytes::from(decoded.unwrap_or_else(|| content.body.into()));
+        let mut headers = vec![
+            ("content-type", "application/json".to_owned()),
+            ("user-agent", "Holdfast".to_owned()),
+            ("x-holdfast-message-id", content.message_id.to_string()),
+        ];
+        if !subscription.secret.is_empty() {
+            let secret = self.options().vault.open(PLAIN, &subscription.secret);
+            let secret =
+                secret.ok_or_else(|| io::Error::other("its secret was sealed with another auth.seal_key"))?;
+            let mac =
+                Hmac::<Sha256>::new_from_slice(secret.as_bytes()).expect("HMAC takes a key of any length");
+            let tag = mac.chain_update(&body).finalize().into_bytes();
+            let hex = String::from_iter(tag.iter().map(|byte| format!("{byte:02x}")));
+            headers.push(("x-tinymq-signature", format!("sha256={hex}")));
+        }
+        Ok(Post { headers, body })
+    }
+
+    pub(crate) fn sns_headers(
+        &self,
+        settings: &Settings,
+        kind: &str,
+        id: MessageId,
+    ) -> Vec<(&'static str, String)> {
+        let content_type = settings
+            .policy
+            .content_type
+            .as_deref()
+            .unwrap_or("text/plain; charset=UTF-8");
+        vec![
+            ("content-type", content_type.to_owned()),
+            (
+                "user-agent",
+                "Amazon Simple Notification Service Agent".to_owned(),
+            ),
+            ("x-amz-sns-message-type", kind.to_owned()),
+            ("x-amz-sns-message-id", id.to_string()),
+            ("x-amz-sns-topic-arn", self.topic.arn(&self.options().region)),
+        ]
+    }
+
+    /// Sends a request to its endpoint, and counts the result.
+    pub(crate) async fn post(
+        &self,
+        settings: &Settings,
+        post: Post,
+        slot: &Arc<Slot>,
+    ) -> Result<(), Failure> {
+        let (
+            SenderOptions {
+                transport, metrics, ..
+            },
+            began,
+        ) = (self.options(), Instant::now());
+        let result = transport.post(&settings.subscription.endpoint, post, slot).await;
+        metrics
+            .webhook_request
+            .observe(u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX));
+        metrics.webhook_requests.increment(match result {
+            Ok(()) => "delivered",
+            Err(Failure::Rejected(_)) => "rejected",
+            Err(Failure::Timeout) => "timeout",
+            Err(Failure::Io(_)) => "failed",
+            Err(Failure::Blocked(_)) => "blocked",
+        });
+        result.inspect_err(|failure| self.warn("a webhook request failed", failure))
+    }
+
+    /// Logs a problem, unless the account has just had one of this kind.
+    pub(crate) fn warn(&self, what: &'static str, reason: &dyn Display) {
+        if self.account.may_log(what) {
+            // An endpoint chooses the names in its certificate, and the whole id is enough to unsubscribe.
+            let (reason, subscription) = (
+                format!("{:.300}", reason.to_string()),
+                format!("{:.8}", self.id.to_string()),
+            );
+            tracing::warn!(topic = %self.topic, subscription, reason, "{what}");
+        }
+    }
+}

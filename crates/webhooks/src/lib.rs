@@ -1,0 +1,23 @@
+//! Sends the messages of topics to HTTP endpoints.
+//!
+//! Each webhook owns a queue, and the leading node consumes it like any other client. So retries, dead letters and recovery after a crash
+//! are those of queues, and nothing is stored here. The APIs create the subscriptions. Start reading at `sender.rs`, then `consumer.rs`.
+
+#![forbid(unsafe_code)]
+
+mod account;
+mod confirmation;
+mod consumer;
+mod context;
+mod delivery_policy;
+mod guard;
+mod hook;
+mod sender;
+mod transport;
+
+pub use account::{Account, Slot};
+pub use context::SenderOptions;
+pub use delivery_policy::DeliveryPolicy;
+pub use guard::Guard;
+pub use sender::run;
+pub use transport::{Failure, Post, Resolver, Transport, system_resolver};

@@ -1,0 +1,201 @@
+//! Keeps one task running for each webhook while this node leads. They share one thread, which starts with the first webhook.
+
+use std::collections::HashMap;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use std::{io, thread};
+
+use queue_core::Topic;
+use tokio::runtime::Builder;
+use tokio::sync::{Notify, Semaphore, watch};
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep_until, timeout};
+use types::{QueueName, TenantId, TopicKey};
+
+use crate::account::Account;
+use crate::confirmation::wait_for_confirmation;
+use crate::consumer::Consumer;
+use crate::context::{Context, SenderOptions};
+use crate::hook::Hook;
+
+/// How often the sender checks whether this node leads.
+const LEADER_CHECK: Duration = Duration::from_millis(200);
+/// How long requests in flight may go on when the server stops. The others are repeated after their lease.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// The wait after the system has refused a thread or a file.
+const START_RETRY: Duration = Duration::from_secs(5);
+
+/// Starts the sender when there is a webhook. It runs until `stop` is true, and drops `stop` when its last request has ended.
+pub async fn run(options: SenderOptions, mut stop: watch::Receiver<bool>) {
+    let (context, for_thread) = (
+        Arc::new(Context {
+            options,
+            signing_key: OnceLock::new(),
+        }),
+        stop.clone(),
+    );
+    let starting = async {
+        first_webhook(&context).await;
+        while let Err(error) = start(context.clone(), for_thread.clone()).await {
+            tracing::error!(%error, "cannot start sending webhooks; trying again");
+            sleep_until(Instant::now() + START_RETRY).await;
+        }
+    };
+    tokio::select! {
+        () = starting => {}
+        _ = stop.wait_for(|stop| *stop) => {}
+    }
+}
+
+async fn first_webhook(context: &Context) {
+    let table = context.options.broker.topics();
+    let mut changes = table.changes();
+    loop {
+        let began = Instant::now();
+        if table.all().iter().any(|topic| webhooks(topic).next().is_some()) {
+            return;
+        }
+        rest(began).await;
+        changes.changed().await.expect("the broker holds the table");
+    }
+}
+
+async fn start(context: Arc<Context>, stop: watch::Receiver<bool>) -> io::Result<()> {
+    let (failed, failure) = tokio::sync::oneshot::channel();
+    thread::Builder::new()
+        .name("webhooks".to_owned())
+        .spawn(move || {
+            match Builder::new_current_thread()
+                .thread_name("webhook-io")
+                .enable_all()
+                .build()
+            {
+                Ok(runtime) => {
+                    drop(failed);
+                    runtime.block_on(Sender::new(context).run(stop));
+                    runtime.shutdown_background();
+                }
+                // Nobody listens if the server is stopping.
+                Err(error) => drop(failed.send(error)),
+            }
+        })?;
+    failure.await.map_or(Ok(()), Err)
+}
+
+/// Pauses after a pass over all topics, so that an account that changes them all the time cannot keep a thread busy.
+async fn rest(began: Instant) {
+    sleep_until(
+        Instant::now() + (10 * began.elapsed()).clamp(Duration::from_millis(10), Duration::from_secs(1)),
+    )
+    .await;
+}
+
+/// Returns the number, the revision and the queue of each webhook.
+fn webhooks(topic: &Topic) -> impl Iterator<Item = (u32, u64, &QueueName)> {
+    let owners = topic.subscriptions.iter().filter(|(_, one)| one.owns_queue);
+    owners.filter_map(|(number, one)| Some((*number, one.revision, one.queue.as_ref()?)))
+}
+
+struct Sender {
+    context: Arc<Context>,
+    pool: Arc<Semaphore>,
+    /// An account stays, so that it cannot get a new share by subscribing again.
+    accounts: HashMap<TenantId, Arc<Account>>,
+    /// The last revision seen of each topic, and its tasks by subscription number.
+    topics: HashMap<TopicKey, (u64, HashMap<u32, Task>)>,
+}
+
+/// The task of a webhook. It ends when this is dropped; deliveries that it has started go on.
+struct Task {
+    handle: JoinHandle<()>,
+    revision: u64,
+    changed: Arc<Notify>,
+}
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.handle.abort();
+    }
+}
+
+impl Sender {
+    fn new(context: Arc<Context>) -> Self {
+        Self {
+            pool: Arc::new(Semaphore::new(context.options.requests_max.into())),
+            context,
+            accounts: HashMap::new(),
+            topics: HashMap::new(),
+        }
+    }
+
+    async fn run(mut self, mut stop: watch::Receiver<bool>) {
+        tokio::select! {
+            () = self.follow() => {}
+            _ = stop.wait_for(|stop| *stop) => {}
+        }
+        self.topics.clear();
+        let all_slots = self.pool.acquire_many(self.context.options.requests_max.into());
+        if timeout(STOP_TIMEOUT, all_slots).await.is_err() {
+            tracing::info!("webhook requests were still in flight at the stop; they will be repeated");
+        }
+    }
+
+    /// Follows the topics and the leadership for ever.
+    async fn follow(&mut self) {
+        let broker = self.context.options.broker.clone();
+        let mut changes = broker.topics().changes();
+        loop {
+            let (began, leads) = (Instant::now(), broker.leads());
+            let mut before = std::mem::take(&mut self.topics);
+            for topic in if leads { broker.topics().all() } else { Vec::new() } {
+                let (revision, mut tasks) = before.remove(&topic.key).unwrap_or_default();
+                if revision != topic.revision {
+                    self.update(&topic, &mut tasks);
+                }
+                self.topics.insert(topic.key.clone(), (topic.revision, tasks));
+            }
+            drop(before);
+            rest(began).await;
+            while broker.leads() == leads && timeout(LEADER_CHECK, changes.changed()).await.is_err() {}
+        }
+    }
+
+    fn update(&mut self, topic: &Topic, tasks: &mut HashMap<u32, Task>) {
+        tasks.retain(|number, _| topic.subscriptions.contains_key(number));
+        for (number, revision, queue) in webhooks(topic) {
+            let task = tasks
+                .entry(number)
+                .or_insert_with(|| self.spawn(topic, number, queue));
+            if std::mem::replace(&mut task.revision, revision) != revision {
+                task.changed.notify_one();
+            }
+        }
+    }
+
+    fn spawn(&mut self, topic: &Topic, number: u32, queue: &QueueName) -> Task {
+        let account = self
+            .accounts
+            .entry(topic.key.tenant)
+            .or_insert_with(|| Arc::new(Account::new(self.pool.clone())));
+        let hook = Arc::new(Hook {
+            context: self.context.clone(),
+            account: account.clone(),
+            topic: topic.key.clone(),
+            number,
+            id: topic.subscription_id(number),
+            queue: topic.key.queue(queue),
+        });
+        let changed = Arc::new(Notify::new());
+        let handle = tokio::spawn(account.clone().pace(Box::pin(serve(hook, changed.clone()))));
+        Task {
+            handle,
+            revision: 0,
+            changed,
+        }
+    }
+}
+
+async fn serve(hook: Arc<Hook>, changed: Arc<Notify>) {
+    wait_for_confirmation(&hook, &changed).await;
+    Consumer::new(hook).run().await;
+}

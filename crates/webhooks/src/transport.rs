@@ -1,0 +1,234 @@
+//! One POST to an untrusted endpoint, over a connection of its own. Redirects and proxies are never used.
+
+use std::net::{IpAddr, ToSocketAddrs};
+use std::pin::pin;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use std::{fmt, io};
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use bytes::Bytes;
+use http::{Request, StatusCode, Uri};
+use http_body_util::{BodyExt, Full};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use percent_encoding::percent_decode_str;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::rustls::ClientConfig;
+use tokio_rustls::rustls::crypto::ring;
+
+use crate::account::Slot;
+use crate::guard::Guard;
+
+/// The time for a whole request, including the name lookup.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
+/// The time to connect to an address if there is another one to try.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long an endpoint may go on reading and writing after its status.
+const LINGER: Duration = Duration::from_millis(500);
+/// Most addresses of a name that are tried.
+const ADDRESSES_MAX: usize = 8;
+/// Most bytes that are read from a connection, including the TLS handshake.
+const READ_BYTES_MAX: u64 = 128 << 10;
+
+/// Looks up the addresses of a name. It may block.
+pub type Resolver = Arc<dyn Fn(&str) -> io::Result<Vec<IpAddr>> + Send + Sync>;
+
+/// Returns the resolver of the operating system.
+pub fn system_resolver() -> Resolver {
+    Arc::new(|host| Ok((host, 0).to_socket_addrs()?.map(|address| address.ip()).collect()))
+}
+
+/// What is sent to an endpoint.
+#[derive(Debug, Clone, Default)]
+pub struct Post {
+    /// The headers, except those that follow from the URL and the body.
+    pub headers: Vec<(&'static str, String)>,
+    /// The body.
+    pub body: Bytes,
+}
+
+/// Why an endpoint has not accepted a request. The texts never contain its URL, which may hold a secret.
+#[derive(Debug, thiserror::Error)]
+pub enum Failure {
+    /// The guard allows no address of the host.
+    #[error("{0} is not a public address; to allow it, add its network to topics.webhook_allow")]
+    Blocked(IpAddr),
+    /// The status was not 2xx.
+    #[error("the endpoint answered {0}")]
+    Rejected(StatusCode),
+    /// The request took too long.
+    #[error("the endpoint did not answer within {REQUEST_TIMEOUT:?}")]
+    Timeout,
+    /// The URL, the name lookup, the connection, TLS or HTTP failed.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+/// Makes requests to the addresses that a guard allows.
+pub struct Transport {
+    guard: Guard,
+    resolver: Resolver,
+    tls: OnceLock<TlsConnector>,
+}
+
+impl fmt::Debug for Transport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Transport")
+            .field(&self.guard)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Transport {
+    /// Makes a transport. Certificate authorities are read when they are first needed.
+    pub fn new(guard: Guard, resolver: Resolver) -> Self {
+        Self {
+            guard,
+            resolver,
+            tls: OnceLock::new(),
+        }
+    }
+
+    /// Sends a request, and succeeds if the endpoint answers 2xx.
+    pub async fn post(&self, url: &str, post: Post, slot: &Arc<Slot>) -> Result<(), Failure> {
+        let answer = timeout(REQUEST_TIMEOUT, Box::pin(self.status(url, post, slot))).await;
+        let status = answer.map_err(|_| Failure::Timeout)??;
+        status.is_success().then_some(()).ok_or(Failure::Rejected(status))
+    }
+
+    async fn status(&self, url: &str, post: Post, slot: &Arc<Slot>) -> Result<StatusCode, Failure> {
+        let url: Uri = url.parse().map_err(io::Error::other)?;
+        let (host, port, request) =
+            prepare(&url, post).ok_or_else(|| io::Error::other("the URL or a header is not valid"))?;
+        let (reader, writer) = connect(&self.resolve(host, slot.clone()).await?, port)
+            .await?
+            .into_split();
+        let stream = tokio::io::join(reader.take(READ_BYTES_MAX), writer);
+        let status = if url.scheme_str() == Some("https") {
+            let name = certificates::name_of(host).map_err(io::Error::other)?;
+            exchange(self.tls()?.connect(name, stream).await?, request).await
+        } else {
+            exchange(stream, request).await
+        };
+        Ok(status.map_err(io::Error::other)?)
+    }
+
+    /// Returns the allowed addresses of a host. This is the only lookup of a request, so the name cannot change after the check.
+    async fn resolve(&self, host: &str, slot: Arc<Slot>) -> Result<Vec<IpAddr>, Failure> {
+        let (resolver, name) = (self.resolver.clone(), host.to_owned());
+        let look_up = move || {
+            // A lookup cannot be cancelled. It keeps the slot beyond a timeout, which bounds the number of threads.
+            let _slot = slot;
+            resolver(&name)
+        };
+        let found = match host.parse() {
+            Ok(address) => vec![address],
+            Err(_) => spawn_blocking(look_up).await.map_err(io::Error::other)??,
+        };
+        let allowed = found
+            .iter()
+            .copied()
+            .filter(|address| self.guard.allows(*address));
+        let allowed = Vec::from_iter(allowed.take(ADDRESSES_MAX));
+        match found.first() {
+            Some(first) if allowed.is_empty() => Err(Failure::Blocked(*first)),
+            _ => Ok(allowed),
+        }
+    }
+
+    fn tls(&self) -> io::Result<&TlsConnector> {
+        if let Some(connector) = self.tls.get() {
+            return Ok(connector);
+        }
+        let mut trusted = client::trusted_roots(None).map_err(io::Error::other)?;
+        if let Some(file) = client::named_authorities() {
+            trusted.extend(
+                client::trusted_roots(Some(&file))
+                    .map_err(io::Error::other)?
+                    .roots,
+            );
+        }
+        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .map_err(io::Error::other)?
+            .with_root_certificates(trusted)
+            .with_no_client_auth();
+        Ok(self.tls.get_or_init(|| Arc::new(config).into()))
+    }
+}
+
+/// Returns the host, the port and the request for a URL.
+fn prepare(url: &Uri, post: Post) -> Option<(&str, u16, Request<Full<Bytes>>)> {
+    let default_port = match url.scheme_str()? {
+        "http" => 80,
+        "https" => 443,
+        _ => return None,
+    };
+    let (host, authority) = (url.host()?, url.authority()?.as_str());
+    let (credentials, address) = authority.rsplit_once('@').unwrap_or(("", authority));
+    let port = if address == host {
+        default_port
+    } else {
+        url.port_u16()?
+    };
+    let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
+    let mut request = Request::post(format!("{}{query}", url.path()))
+        .header("host", address)
+        .header("connection", "close")
+        .header("content-length", post.body.len());
+    if !credentials.is_empty() {
+        let mut pair = Vec::from_iter(percent_decode_str(credentials));
+        pair.extend((!credentials.contains(':')).then_some(b':'));
+        request = request.header("authorization", format!("Basic {}", BASE64_STANDARD.encode(pair)));
+    }
+    for (name, value) in post.headers {
+        request = request.header(name, value);
+    }
+    Some((
+        host.trim_matches(['[', ']']),
+        port,
+        request.body(Full::new(post.body)).ok()?,
+    ))
+}
+
+async fn connect(addresses: &[IpAddr], port: u16) -> io::Result<TcpStream> {
+    let open = |address: IpAddr| async move {
+        let stream = TcpStream::connect((address.to_canonical(), port)).await?;
+        stream.set_nodelay(true).map(|()| stream)
+    };
+    let (last, others) = addresses
+        .split_last()
+        .ok_or_else(|| io::Error::other("the host has no address"))?;
+    for address in others {
+        if let Ok(Ok(stream)) = timeout(CONNECT_TIMEOUT, open(*address)).await {
+            return Ok(stream);
+        }
+    }
+    open(*last).await
+}
+
+async fn exchange(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    request: Request<Full<Bytes>>,
+) -> hyper::Result<StatusCode> {
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+    let (mut answer, mut connection) = (pin!(sender.send_request(request)), Box::pin(connection));
+    let mut answer = tokio::select! {
+        answer = &mut answer => answer?,
+        _ = &mut connection => {
+            // The answer is there, or gets its error when the connection is dropped.
+            drop(connection);
+            return Ok(answer.await?.status());
+        }
+    };
+    // Only the status counts. But closing now would cut off an endpoint that answers before it has read the request.
+    drop(sender);
+    let discard = async { while let Some(Ok(_)) = answer.frame().await {} };
+    drop(timeout(LINGER, async { tokio::join!(connection, discard) }).await);
+    Ok(answer.status())
+}

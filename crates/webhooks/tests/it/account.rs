@@ -1,0 +1,44 @@
+//! How accounts share the sender.
+
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use tokio::sync::Semaphore;
+use tokio::task::{JoinSet, yield_now};
+use webhooks::Account;
+
+#[tokio::test]
+async fn greedy_accounts_leave_slots_for_the_next() {
+    let pool = Arc::new(Semaphore::new(256));
+    let accounts = [(); 6].map(|()| Arc::new(Account::new(pool.clone())));
+    let mut held = accounts
+        .each_ref()
+        .map(|account| Vec::from_iter(std::iter::from_fn(|| account.try_slot())));
+    assert_eq!(held.each_ref().map(Vec::len), [64, 64, 64, 32, 16, 8]);
+    let [.., last] = accounts;
+    let waiting = tokio::spawn(async move { last.slot().await });
+    yield_now().await;
+    assert!(!waiting.is_finished());
+    assert!(Account::new(pool).try_slot().is_some());
+    held[0].clear();
+    tokio::time::timeout(Duration::from_secs(30), waiting)
+        .await
+        .unwrap()
+        .unwrap();
+}
+
+#[tokio::test]
+async fn a_task_overtakes_the_costly_tasks_of_another_account() {
+    let [busy, quiet] = [(); 2].map(|()| Arc::new(Account::new(Arc::new(Semaphore::new(1)))));
+    let (order, mut tasks) = (Arc::new(Mutex::new(Vec::new())), JoinSet::new());
+    for (name, account) in [("busy", &busy); 20].into_iter().chain([("quiet", &quiet)]) {
+        let order = order.clone();
+        tasks.spawn(account.clone().pace(Box::pin(async move {
+            let began = Instant::now();
+            while began.elapsed() < Duration::from_millis(10) {}
+            order.lock().unwrap().push(name);
+        })));
+    }
+    tasks.join_all().await;
+    assert_eq!(order.lock().unwrap().last(), Some(&"busy"));
+}

@@ -1,0 +1,70 @@
+//! The input of an action, in the protocol that the client spoke.
+
+use serde::Deserialize;
+
+use crate::protocol::is_form;
+use crate::{Dialect, Parameters, Protocol, QueryError, Request};
+
+/// The undecoded input of an action.
+#[derive(Debug)]
+pub enum Input<'a> {
+    /// A JSON text.
+    Json(&'a [u8]),
+    /// Parameters.
+    Query(Parameters<'a>),
+}
+
+/// Why an input is not the request of its action.
+#[derive(Debug, thiserror::Error)]
+pub enum InputError {
+    /// A JSON body is not text.
+    #[error("the body of the request is not valid UTF-8")]
+    NotUtf8,
+    /// A JSON body is malformed or has the wrong types.
+    #[error(transparent)]
+    Json(#[from] serde_json::Error),
+    /// Parameters are missing or have the wrong types.
+    #[error(transparent)]
+    Query(#[from] QueryError),
+}
+
+impl<'a> Parameters<'a> {
+    /// Reads the query string of a request, and its body if that is a form.
+    pub fn of(request: &Request<'a>, body: &'a [u8]) -> Result<Self, QueryError> {
+        Self::read(request.query, if is_form(request.headers) { body } else { &[] })
+    }
+}
+
+impl<'a> Input<'a> {
+    /// Takes the parts of a request that hold its input. Parameters are split here, since they name the action; a
+    /// JSON text is read by [`Input::decode`] alone, once.
+    pub fn of(protocol: Protocol, request: &Request<'a>, body: &'a [u8]) -> Result<Self, QueryError> {
+        if !protocol.is_query() {
+            return Ok(Self::Json(body));
+        }
+        Parameters::of(request, body).map(Self::Query)
+    }
+
+    /// Returns the name of the action, if the request names one.
+    pub fn action_name<'s>(&'s self, request: &Request<'s>) -> Option<&'s str> {
+        match self {
+            Self::Json(_) => Protocol::json_action(request.headers),
+            Self::Query(parameters) => parameters.get("Action").filter(|name| !name.is_empty()),
+        }
+    }
+
+    /// Reads the typed request of an SQS action.
+    pub fn decode<'de, T: Deserialize<'de>>(&'de self) -> Result<T, InputError> {
+        match self {
+            // Some clients send no body at all where every member is optional.
+            Self::Json(b"") => Ok(serde_json::from_slice(b"{}")?),
+            Self::Json(text) => {
+                // The parser checks UTF-8 string by string; once for the whole text is quicker for small bodies, and
+                // also refuses what stands between the strings.
+                let text = std::str::from_utf8(text).map_err(|_| InputError::NotUtf8)?;
+                Ok(serde_json::from_str(text)?)
+            }
+            Self::Query(parameters) => Ok(parameters.to_request(Dialect::Sqs)?),
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! Which paths are those of plain HTTP calls. A proxy may have put a prefix before them.
+
+/// What a plain HTTP call is about.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Family {
+    /// Background jobs.
+    Jobs,
+    /// Topics and consumer groups.
+    Topics,
+}
+
+/// Returns the part of a path that names a call, wherever it begins; none if it is the address of a queue.
+pub fn rest_path(path: &str) -> Option<(Family, &str)> {
+    for (at, _) in path.match_indices('/') {
+        let own = &path[at..];
+        match own[1..].split_once('/').unwrap_or((&own[1..], "")) {
+            ("openapi.json" | "requeue", "") => {}
+            (_, "") => return None,
+            // Clients recognize the control port by this path.
+            ("api", "v1/openapi.json") => return None,
+            ("jobs" | "claims" | "quarantine", _) => return Some((Family::Jobs, own)),
+            // These end in two names, and the first may be `queue`.
+            ("ack" | "nack" | "extend", _) => return Some((Family::Topics, own)),
+            ("publish" | "consume" | "stream" | "webhook", _) => {}
+            ("api", rest) if matches!(rest.split('/').next(), Some("topics" | "groups" | "queues")) => {}
+            _ => continue,
+        }
+        return (!is_queue_address(path)).then_some((Family::Topics, own));
+    }
+    None
+}
+
+/// Whether a path ends in `ACCOUNT/NAME` or `queue/NAME`.
+fn is_queue_address(path: &str) -> bool {
+    let owner = path.trim_end_matches('/').rsplit('/').nth(1).unwrap_or_default();
+    owner == "queue" || (owner.len() == 12 && owner.bytes().all(|byte| byte.is_ascii_digit()))
+}

@@ -1,0 +1,8 @@
+//! Topics and groups over plain HTTP, and `tmq`.
+
+mod access;
+mod caller;
+mod messages;
+mod streams;
+mod tmq;
+mod topics;
