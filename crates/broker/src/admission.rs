@@ -13,6 +13,8 @@ const JOBS_CEILING: u64 = 6;
 const JOB_STORAGE_BYTES: u64 = 12 << 10;
 /// An account whose state is smaller than this can create and configure queues however full the disk is.
 const SMALL_STATE_BYTES: u64 = 1 << 20;
+/// The same in deduplication ids: 2,048 receives that can be repeated.
+const FEW_IDS: u64 = 16_384;
 /// From this length on, a change of settings takes disk space as a message does, even if it changes nothing.
 const LONG_CHANGE_BYTES: usize = 1_024;
 
@@ -59,21 +61,7 @@ impl<R> Owner<R> {
         let Some((tenant, added)) = self.partition.addition(command) else {
             return Ok(());
         };
-        if let Command::Enqueue { queue, entries } = command {
-            let has_jobs = entries.iter().any(|entry| entry.job.is_some());
-            let is_too_much =
-                has_jobs && self.has_its_jobs(tenant) && !self.partition.are_repeated(*queue, entries);
-            if self.has_its_disk(tenant) || is_too_much {
-                return Err(Reply::NoRoom);
-            }
-        } else if let Command::Publish(publish) = command {
-            let has_jobs = publish.messages.iter().any(|message| message.job.is_some());
-            if self.has_its_disk(tenant) || (has_jobs && self.has_its_jobs(tenant)) {
-                return Err(Reply::NoRoom);
-            }
-        } else if !matches!(command, Command::Receive { .. })
-            && self.exceeds_disk(self.partition.held(tenant).memory)
-        {
+        if self.lacks_storage(command, tenant) {
             return Err(Reply::NoRoom);
         }
         let (all, own) = (self.partition.held_by_all(), self.partition.held(tenant));
@@ -111,6 +99,26 @@ impl<R> Owner<R> {
             return Ok(());
         }
         admitted
+    }
+
+    /// Whether a command that adds something would take storage that is kept for other accounts, or for the next snapshot.
+    fn lacks_storage(&self, command: &Command, tenant: TenantId) -> bool {
+        let has_its_disk = self.has_its_disk(tenant);
+        if let Command::Enqueue { queue, entries } = command {
+            let has_jobs = entries.iter().any(|entry| entry.job.is_some());
+            return has_its_disk
+                || (has_jobs && self.has_its_jobs(tenant) && !self.partition.are_repeated(*queue, entries));
+        }
+        if let Command::Publish(publish) = command {
+            let has_jobs = publish.messages.iter().any(|message| message.job.is_some());
+            return has_its_disk || (has_jobs && self.has_its_jobs(tenant));
+        }
+        let held = self.partition.held(tenant);
+        if matches!(command, Command::Receive { .. }) {
+            // Only receives bring the room back, so some can always be remembered.
+            return has_its_disk && held.ids > FEW_IDS;
+        }
+        (has_its_disk && held.bytes > SMALL_STATE_BYTES) || self.exceeds_disk(held.memory)
     }
 
     /// Refuses a checkpoint or a result that would take the last disk space of other accounts. The job can still end.

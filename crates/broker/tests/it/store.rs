@@ -21,6 +21,7 @@ by_both_drivers!(
     a_damaged_content_lets_none_of_its_group_pass,
     below_the_reserve_only_sends_are_refused,
     queues_with_tags_leave_room_for_the_neighbours,
+    an_account_that_has_its_disk_grows_the_state_in_no_other_way,
     unfinished_jobs_count_with_the_room_that_they_can_grow_to,
     contents_of_an_earlier_version_are_moved_to_the_disk,
     contents_in_flight_are_bounded_and_a_refused_receive_takes_nothing,
@@ -351,6 +352,75 @@ async fn unfinished_jobs_count_with_the_room_that_they_can_grow_to(driver: Drive
         "{}",
         served.disk.bytes_used()
     );
+    served.stop();
+}
+
+async fn an_account_that_has_its_disk_grows_the_state_in_no_other_way(driver: Driver) {
+    let settings = Settings {
+        reserve_bytes: Some(8 << 20),
+        has_real_time: true,
+        ..Settings::of(driver)
+    };
+    let served = Served::with_queue(&settings).await;
+    let neighbour = QueueKey {
+        tenant: "000000000001".parse().unwrap(),
+        ..key("q")
+    };
+    served
+        .broker
+        .create_queue(neighbour.clone(), Vec::new(), Vec::new())
+        .await
+        .unwrap();
+    create(&served, "q.fifo").await;
+    let messages = (0..3_000).map(|number| fifo_entry(&number.to_string(), &number.to_string()));
+    served
+        .broker
+        .enqueue(key("q.fifo"), messages.collect())
+        .await
+        .unwrap();
+    let body = "x".repeat(100_000);
+    for _ in 0..100 {
+        served.send(&body).await.unwrap();
+    }
+    served
+        .disk
+        .set_capacity(Some(served.disk.bytes_used() + (15 << 20)));
+    while served.send("more").await.is_ok() {}
+    assert_eq!(
+        served
+            .broker
+            .create_queue(key("new"), Vec::new(), Vec::new())
+            .await,
+        Err(BrokerError::NoRoom)
+    );
+    for attempt in 0..u128::MAX {
+        let options = ReceiveOptions {
+            max: 1,
+            visibility_timeout_seconds: None,
+            wait_seconds: Some(0),
+            attempt: Some(attempt.to_le_bytes()),
+            worker: None,
+        };
+        match served.broker.receive(key("q.fifo"), options).await {
+            Ok(received) => received
+                .take
+                .expect("it is refused before the queue is empty")
+                .delivered(),
+            Err(refusal) => {
+                assert!(
+                    refusal == BrokerError::NoRoom && attempt > 1_000,
+                    "{refusal} after {attempt}"
+                );
+                break;
+            }
+        }
+    }
+    assert_eq!(taken(&served, "q.fifo", 1).await.len(), 1);
+    served
+        .broker
+        .enqueue(neighbour, vec![entry("of the neighbour")])
+        .await
+        .unwrap();
     served.stop();
 }
 

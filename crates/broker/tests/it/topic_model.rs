@@ -288,11 +288,6 @@ impl Model {
             }
             assert!(!result.is_repeated && result.sequence > known.last_sequence);
             known.last_sequence = result.sequence;
-            known.ids.extend(
-                message
-                    .deduplication
-                    .map(|id| (id, (real.seconds, result.sequence))),
-            );
             let mut fates = [0; 3];
             for content in &message.contents {
                 for (number, queues) in content
@@ -316,6 +311,13 @@ impl Model {
                 }
             }
             assert_eq!(fates, [result.delivered, result.dead_lettered, result.dropped]);
+            if fates[0] + fates[1] > 0 || fates[2] == 0 {
+                known.ids.extend(
+                    message
+                        .deduplication
+                        .map(|id| (id, (real.seconds, result.sequence))),
+                );
+            }
         }
     }
 }

@@ -77,17 +77,6 @@ fn add(partition: &mut Partition, context: Context, topic: &Topic, message: &Pub
         ordinal: context.ordinal,
     }
     .sequence();
-    if let Some(key) = message.deduplication {
-        partition.change_topic_ids(&topic.key, |ids| {
-            ids.forget(at, FORGET_MAX);
-            ids.remember(Accepted {
-                key,
-                at,
-                message_id,
-                sequence: Sequence(sequence),
-            });
-        });
-    }
     let mut published = Published {
         message_id,
         sequence,
@@ -101,6 +90,19 @@ fn add(partition: &mut Partition, context: Context, topic: &Topic, message: &Pub
             (message, content),
             &mut published,
         );
+    }
+    // What no queue could take may be published again, when its queues are back.
+    let is_lost = published.dropped > 0 && published.delivered + published.dead_lettered == 0;
+    if let Some(key) = message.deduplication.filter(|_| !is_lost) {
+        partition.change_topic_ids(&topic.key, |ids| {
+            ids.forget(at, FORGET_MAX);
+            ids.remember(Accepted {
+                key,
+                at,
+                message_id,
+                sequence: Sequence(sequence),
+            });
+        });
     }
     published
 }

@@ -7,7 +7,7 @@ use queue_core::content::{Attribute, AttributeValue};
 use serde_json::Deserializer;
 use serde_json::value::RawValue;
 
-/// Comparisons that all filters together may make for one message: some tens of milliseconds.
+/// Comparisons that all filters together may make for one message: a few tenths of a second at worst.
 const STEPS_MAX: usize = 4_000_000;
 
 /// The filters would take too long for a message with so many values.

@@ -188,7 +188,7 @@ async fn publish(
     )
     .await?;
     if published.dropped > 0 && published.delivered + published.dead_lettered == 0 {
-        let text = "No queue took the message: those of the topic are missing or too small for it. Fix that, and publish with a new key.";
+        let text = "No queue took the message: those of the topic are missing or too small for it. Fix that, and publish again.";
         return Err(ApiError::Conflict(text.to_owned()));
     }
     let receipt = Receipt {
