@@ -48,6 +48,18 @@ groups:
           description: "About {{ $value | humanize }} deliveries of topic {{ $labels.topic }} (account {{ $labels.tenant }}) were dropped in the last 15 minutes because a subscribed queue was missing or could not take them."
           runbook: docs/operations/runbooks.md#deliveries-dropped
 
+      - alert: HoldfastWebhooksFailing
+        expr: >
+          sum by (job, result) (increase(holdfast_webhook_undelivered_total[15m])) > 0
+          or sum by (job, result) (increase(holdfast_webhook_requests_total{result="blocked"}[15m])) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Messages are not reaching a webhook"
+          description: "About {{ $value | humanize }} webhook deliveries were {{ $labels.result }} in the last 15 minutes. The leader's log names the topic and the reason."
+          runbook: docs/operations/runbooks.md#webhooks-failing
+
       - alert: HoldfastQuarantineGrows
         expr: max by (job, tenant, queue) (holdfast_queue_jobs{state="quarantined"} - min_over_time(holdfast_queue_jobs{state="quarantined"}[15m])) > 0
         for: 5m

@@ -79,6 +79,19 @@ tests:
         exp_samples:
           - {labels: '{alertname="HoldfastDeliveriesDropped", topic="orders"}', value: 1}
 
+  - name: webhook requests are blocked and messages dropped, while others are only retried
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_webhook_requests_total{job="holdfast", instance="a", result="blocked"}', values: '0+4x10'}
+      - {series: 'holdfast_webhook_requests_total{job="holdfast", instance="a", result="rejected"}', values: '0+1x10'}
+      - {series: 'holdfast_webhook_undelivered_total{job="holdfast", instance="a", result="dropped"}', values: '0+1x10'}
+    promql_expr_test:
+      - expr: count by (alertname, result) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="HoldfastWebhooksFailing", result="blocked"}', value: 1}
+          - {labels: '{alertname="HoldfastWebhooksFailing", result="dropped"}', value: 1}
+
   - name: the disk fills up by 1 GB in 5 minutes, and is full
     interval: 1m
     input_series:

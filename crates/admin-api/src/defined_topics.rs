@@ -48,12 +48,24 @@ pub(crate) struct Step {
     pub(crate) input: Strings,
 }
 
+fn is_exported(subscription: &Subscription) -> bool {
+    &*subscription.protocol != "webhook" && masked(&subscription.endpoint).is_none()
+}
+
+/// Says what an export leaves out of a topic, if anything.
+pub(crate) fn export_warning(topic: &Topic) -> Option<String> {
+    let count = topic
+        .subscriptions
+        .values()
+        .filter(|one| !is_exported(one))
+        .count();
+    let (key, why) = (&topic.key, "created over REST, or with credentials in the URL");
+    (count > 0).then(|| format!("left out {count} of the webhooks of topic {key} ({why})"))
+}
+
 impl DefinedTopic {
     pub(crate) fn of(topic: &Topic) -> Self {
-        let exported = topic
-            .subscriptions
-            .values()
-            .filter(|one| &*one.protocol != "webhook" && masked(&one.endpoint).is_none());
+        let exported = topic.subscriptions.values().filter(|one| is_exported(one));
         let subscriptions = exported.map(|one| DefinedSubscription {
             protocol: one.protocol.to_string(),
             endpoint: one.endpoint.to_string(),

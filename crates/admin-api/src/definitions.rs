@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::accounts::AccountQuotas;
 use crate::answer::AdminAnswer;
 use crate::api::AdminApi;
-use crate::defined_topics::DefinedTopic;
+use crate::defined_topics::{DefinedTopic, export_warning};
 use crate::refusals::refused;
 
 /// The form of the document.
@@ -38,6 +38,9 @@ pub(crate) struct Definitions {
     // Left out if there are none, so that versions without topics can read the document.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) topics: Vec<DefinedTopic>,
+    /// What an export leaves out; an import ignores this
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
@@ -101,6 +104,7 @@ impl AdminApi {
             tenants: tenants.collect(),
             queues,
             topics: topics.iter().map(|topic| DefinedTopic::of(topic)).collect(),
+            warnings: topics.iter().filter_map(|topic| export_warning(topic)).collect(),
         })
     }
 }

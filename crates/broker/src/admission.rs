@@ -1,6 +1,6 @@
 //! What the owner checks before it proposes a command: the feature level, disk space, and the account's quota and shares.
 
-use queue_core::{Command, QueueError, Quota};
+use queue_core::{Command, QueueError, Quota, TopicStep};
 use types::{QueueId, TenantId};
 
 use crate::owner::Owner;
@@ -113,9 +113,11 @@ impl<R> Owner<R> {
             let has_jobs = publish.messages.iter().any(|message| message.job.is_some());
             return has_its_disk || (has_jobs && self.has_its_jobs(tenant));
         }
+        if matches!(command, Command::Topic(change) if matches!(change.step, TopicStep::Backfill { .. })) {
+            return has_its_disk || self.has_its_jobs(tenant);
+        }
         let held = self.partition.held(tenant);
         if matches!(command, Command::Receive { .. }) {
-            // Only receives bring the room back, so some can always be remembered.
             return has_its_disk && held.ids > FEW_IDS;
         }
         (has_its_disk && held.bytes > SMALL_STATE_BYTES) || self.exceeds_disk(held.memory)
@@ -152,13 +154,15 @@ impl<R> Owner<R> {
         // Jobs grow as they run, and cannot be refused then.
         let growth = self.partition.open_jobs(tenant) * JOB_STORAGE_BYTES;
         let own = self.partition.held(tenant).bytes + growth;
+        let others = self.partition.held_by_all().bytes + self.job_growth() - own;
         // An account leaves room for the jobs of the others, but a small one need not for a large one.
-        let of_others = own.min(self.partition.open_jobs_of_all() * JOB_STORAGE_BYTES - growth);
-        self.headroom
-            .after(growth + of_others)
-            .last_bytes()
-            .is_some_and(|left| own > left)
-            && self.has_neighbours(tenant)
+        let headroom = self.headroom.after(growth + own.min(self.job_growth() - growth));
+        headroom.is_short_for(own, others) && self.has_neighbours(tenant)
+    }
+
+    /// Returns the storage that the jobs of all accounts can come to take.
+    pub(crate) fn job_growth(&self) -> u64 {
+        self.partition.open_jobs_of_all() * JOB_STORAGE_BYTES
     }
 
     /// Whether an account's part of the next snapshot is more than the disk still takes. Without that snapshot the log is never trimmed.

@@ -7,9 +7,10 @@ use std::time::Duration;
 use queue_core::{MessageState, MessageView, OperatorChange, Page, PartitionSnapshot, QueueError, QueueView};
 use tokio::time::timeout;
 use turns::aside;
-use types::{QueueKey, Sequence, TenantId};
+use types::{QueueId, QueueKey, Sequence, TenantId};
 
-use crate::error::{BrokerError, refusal};
+use crate::budget::Reserved;
+use crate::error::{BrokerError, refusal, refusal_of_contents};
 use crate::fetch::{Fetched, fetch};
 use crate::handle::Broker;
 use crate::request::{Answer, Look, Read, Request, Shown};
@@ -67,16 +68,41 @@ impl Broker {
 
     /// Returns messages of a queue in the order in which they were sent. Nothing is counted, hidden or moved.
     pub async fn peek(&self, key: QueueKey, options: PeekOptions) -> Result<Vec<Peeked>, BrokerError> {
-        self.peek_within(key, options, u64::MAX).await
+        let (queue, messages) = self.find_messages(key, options).await?;
+        self.with_contents(queue, messages, None).await
     }
 
-    /// Does the same, and stops behind the message with which the contents reach `bytes_max`.
+    /// Does the same for a client: it stops behind the message with which the contents reach `bytes_max`, and they count as in flight
+    /// until the guard is dropped.
     pub async fn peek_within(
         &self,
         key: QueueKey,
         options: PeekOptions,
-        mut bytes_max: u64,
-    ) -> Result<Vec<Peeked>, BrokerError> {
+        bytes_max: u64,
+    ) -> Result<(Vec<Peeked>, impl Send + use<>), BrokerError> {
+        let (tenant, mut bytes) = (key.tenant, 0);
+        let (queue, mut messages) = self.find_messages(key, options).await?;
+        messages.retain(|message| {
+            let has_room = bytes < bytes_max;
+            bytes += u64::from(has_room) * u64::from(message.content_bytes);
+            has_room
+        });
+        let mut reserved = self
+            .shared
+            .budget
+            .reserve(tenant, bytes)
+            .map_err(refusal_of_contents)?;
+        Ok((
+            self.with_contents(queue, messages, Some(&mut reserved)).await?,
+            reserved,
+        ))
+    }
+
+    async fn find_messages(
+        &self,
+        key: QueueKey,
+        options: PeekOptions,
+    ) -> Result<(QueueId, Vec<MessageView>), BrokerError> {
         let PeekOptions {
             state: only,
             page,
@@ -87,14 +113,18 @@ impl Broker {
                 .queue_id(&key)
                 .map(|queue| (queue, state.messages(queue, only, page, max)))
         });
-        let (queue, mut messages) = found.await?.ok_or(QueueError::NoSuchQueue)?;
-        messages.retain(|message| {
-            let has_room = bytes_max > 0;
-            bytes_max = bytes_max.saturating_sub(message.content_bytes.into());
-            has_room
-        });
+        Ok(found.await?.ok_or(QueueError::NoSuchQueue)?)
+    }
+
+    async fn with_contents(
+        &self,
+        queue: QueueId,
+        messages: Vec<MessageView>,
+        reserved: Option<&mut Reserved>,
+    ) -> Result<Vec<Peeked>, BrokerError> {
         let asked = messages.iter().map(|message| (queue, message.clone())).collect();
-        let Fetched { messages: found, .. } = fetch(self.look(Look::Contents(asked)).await?, None).await?;
+        let Fetched { messages: found, .. } =
+            fetch(self.look(Look::Contents(asked)).await?, reserved).await?;
         let mut contents: HashMap<Sequence, Arc<[u8]>> = found
             .into_iter()
             .map(|message| (message.delivery.handle.sequence, message.content))

@@ -68,14 +68,16 @@ impl<R> Owner<R> {
             deadline: now.monotonic.saturating_add(wait),
             reply,
         };
-        if let Err(refused) = self.admit_receive(&waiter) {
-            turn.replies.push((waiter.reply, refused));
-            return;
-        }
         let is_full = queue.counters().in_flight >= self.partition.in_flight_max();
         let attempt = waiter.attempt.as_ref();
         let is_known =
             attempt.is_some_and(|attempt| !self.partition.attempted(queue.id(), attempt, at).is_empty());
+        match self.admit_receive(&waiter) {
+            Ok(()) => {}
+            // Only receives bring the room back: it is served, and not remembered.
+            Err(Reply::NoRoom) => waiter.attempt = waiter.attempt.filter(|_| is_known),
+            Err(refused) => return turn.replies.push((waiter.reply, refused)),
+        }
         let is_peeked = self.peeks.contains_key(&waiter.queue);
         if !is_peeked && (self.may_find(waiter.queue, at) || is_known || (is_full && wait.is_zero())) {
             let command = self.receive_command(&waiter, !wait.is_zero());

@@ -99,6 +99,13 @@ impl Headroom {
         (self.left < self.reserve).then_some(self.left)
     }
 
+    /// Whether the rest is kept from an account that holds more than is left. The largest account is refused first. Smaller ones go on for
+    /// longer, down to a quarter of the reserve, so that the log's garbage does not get them refused with it.
+    pub(crate) fn is_short_for(self, own: u64, others: u64) -> bool {
+        let percent = (own.saturating_mul(100) / others.max(1)).clamp(25, 100);
+        own > self.left && self.left < self.reserve / 100 * percent
+    }
+
     /// Returns what it will be after so many more bytes.
     pub(crate) const fn after(self, bytes: u64) -> Self {
         Self {
@@ -189,6 +196,17 @@ mod tests {
     use super::*;
 
     const GIB: u64 = 1 << 30;
+
+    #[test]
+    fn the_largest_account_is_refused_first() {
+        let refused = |left| {
+            [3_000, 1_500, 200].map(|own| Headroom { left, reserve: 1_000 }.is_short_for(own, 4_700 - own))
+        };
+        assert_eq!(refused(1_000), [false; 3]);
+        assert_eq!(refused(500), [true, false, false]);
+        assert_eq!(refused(200), [true, true, false]);
+        assert_eq!(refused(199), [true; 3]);
+    }
 
     #[test]
     fn the_reserve_is_a_part_of_a_small_disk_and_bounded_on_a_large_one() {

@@ -84,10 +84,13 @@ impl Snapshots {
             2 * site.journal.segment_bytes()
         } else {
             // In time, before the log takes the last room for messages.
-            let last_room = site
-                .owner
-                .headroom
+            let headroom = site.owner.headroom;
+            let beside_jobs = headroom
+                .after(site.owner.job_growth())
                 .last_bytes()
+                .filter(|left| *left > 0);
+            let last_room = beside_jobs
+                .or(headroom.last_bytes())
                 .map_or(u64::MAX, |left| (left / 2).max(2 * site.journal.segment_bytes()));
             self.log_bytes_max(site).min(last_room)
         };

@@ -10,7 +10,7 @@ use queue_core::{
 use tokio::time::timeout;
 use types::{TopicKey, limits};
 
-use crate::error::{BrokerError, refusal};
+use crate::error::{BrokerError, refusal, refusal_of_contents};
 use crate::handle::Broker;
 use crate::request::{Answer, Reply, Request, Write};
 use crate::share::Pool;
@@ -70,19 +70,20 @@ impl Broker {
             let Some(backfill) = subscription.backfill else {
                 return Ok(());
             };
-            let page = Page::After(backfill.after);
-            let found = self
-                .search(key.tenant, move |state| {
-                    state.messages(backfill.source, None, page, BACKFILL_PAGE)
-                })
-                .await?;
-            let older = found
-                .into_iter()
-                .filter(|message| message.sequence < backfill.before);
-            let older = Vec::from_iter(older.map(|message| (message.sequence, message.slot)));
-            let end = (older.len() < BACKFILL_PAGE).then(Vec::new);
-            for messages in Vec::from_iter(older.chunks(limits::SUBSCRIPTIONS_MAX).map(Vec::from).chain(end))
-            {
+            let older = self.search(key.tenant, |state| {
+                let found = state.messages(backfill.source, None, Page::After(backfill.after), BACKFILL_PAGE);
+                let older = found.iter().filter(|message| message.sequence < backfill.before);
+                Vec::from_iter(older.map(|message| (message.sequence, message.slot)))
+            });
+            let older = older.await?;
+            let _in_flight = self
+                .shared
+                .budget
+                .reserve(key.tenant, size_of_val(&*older) as u64)
+                .map_err(refusal_of_contents)?;
+            let end = (older.len() < BACKFILL_PAGE).then_some(&[][..]);
+            for messages in older.chunks(limits::SUBSCRIPTIONS_MAX).chain(end) {
+                let messages = messages.to_vec();
                 self.change_topic(key, TopicStep::Backfill { number, messages })
                     .await?;
             }

@@ -155,6 +155,9 @@ fn server(access: &Access, common: &Common, findings: &mut Vec<Finding>) {
     if let Ok(metrics) = crate::check::metrics(endpoint) {
         findings.extend(version(metrics.label("holdfast_build_info")));
         findings.extend(unsealed(metrics.metric("holdfast_access_keys_unsealed")));
+        findings.extend(blocked(
+            metrics.metric(r#"holdfast_webhook_requests_total{result="blocked"}"#),
+        ));
         findings.extend(remembered(metrics.metric("holdfast_jobs_remembered_seconds")));
     }
     findings.extend(credentials(access, &called));
@@ -299,6 +302,19 @@ fn unsealed(keys: Option<f64>) -> Option<Finding> {
             counted(keys, "access key")
         ),
         "start the server with HOLDFAST_SEAL_KEY, the same on all nodes, and rotate the keys",
+    ))
+}
+
+/// Webhook requests to addresses that are not allowed.
+fn blocked(requests: Option<f64>) -> Option<Finding> {
+    let requests = requests.filter(|requests| *requests > 0.0)?;
+    Some(Finding::warning(
+        "webhooks",
+        format!(
+            "{} blocked since this node started: the address is not public",
+            counted(requests, "webhook request")
+        ),
+        "find the webhook in the log; delete it, or add its network to topics.webhook_allow",
     ))
 }
 

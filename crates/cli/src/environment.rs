@@ -23,7 +23,7 @@ Examples:
   holdfast env --shell pwsh | Out-String | Invoke-Expression
   holdfast env --shell dotenv > .env
 
-The output contains the secret of the key. Only SQS clients are redirected. Version 1 of the AWS CLI ignores these variables: use
+The output contains the secret of the key. Only SQS and SNS clients are redirected. Version 1 of the AWS CLI ignores these variables: use
 `holdfast aws`.
 
 Exit codes: 0 done, 2 invalid argument or setting, 4 no such context.";
@@ -33,6 +33,7 @@ Works with every version of the AWS CLI. Version 1 on its own ignores AWS_ENDPOI
 
 Examples:
   holdfast aws -- sqs list-queues
+  holdfast aws -- sns list-topics
   holdfast aws -- sqs send-message --queue-url orders --message-body hello
 
 Exit codes: those of `aws`; 2 invalid argument or setting, 4 `aws` is not installed.";
@@ -164,7 +165,8 @@ fn variables(access: &Access) -> Vec<(&'static str, String)> {
     let authorities = named_authorities().filter(|_| access.endpoint.is_https);
     let mut variables = vec![
         // Not AWS_ENDPOINT_URL: other services are still those of AWS.
-        ("AWS_ENDPOINT_URL_SQS", endpoint),
+        ("AWS_ENDPOINT_URL_SQS", endpoint.clone()),
+        ("AWS_ENDPOINT_URL_SNS", endpoint),
         ("AWS_REGION", credentials.region.clone()),
         ("AWS_DEFAULT_REGION", credentials.region.clone()),
         ("AWS_ACCESS_KEY_ID", credentials.access_key_id.clone()),

@@ -14,6 +14,7 @@ use crate::activity;
 use crate::failure::finish;
 use crate::failure::{Failure, Kind};
 use crate::operator::{Operator, OperatorOptions, age, items, part, text, with_schema};
+use crate::output::complain;
 use crate::progress::Progress;
 use crate::session::Account;
 use crate::table::table;
@@ -332,7 +333,13 @@ struct Compared {
 fn definitions(operator: &Operator, verb: DefinitionsVerb, as_json: bool) -> Result<Compared, Failure> {
     let (file, is_dry) = match verb {
         DefinitionsVerb::Export => {
-            let document = operator.get("/definitions")?;
+            let mut document = operator.get("/definitions")?;
+            for warning in items(&document, "warnings").filter_map(Value::as_str) {
+                complain(format_args!("warning: {warning}"));
+            }
+            if let Some(fields) = document.as_object_mut() {
+                fields.remove("warnings");
+            }
             return Ok(Compared {
                 text: format!("{document:#}\n"),
                 differs: false,

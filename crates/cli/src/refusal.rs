@@ -28,7 +28,7 @@ const ALLOWED: [(&str, &str); 17] = [
     ("maxReceiveCount", "use a maximum of 1 to 1000 receives"),
     (
         "Dead Letter Queue",
-        "use a queue that others have as their DLQ: holdfast queue list",
+        "use a queue that others have as their DLQ; for the DLQ of a subscription: holdfast move DLQ QUEUE",
     ),
     (
         "ReceiptHandle",

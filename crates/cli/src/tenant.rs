@@ -119,7 +119,7 @@ enum KeyVerb {
         /// Account that the key belongs to.
         #[arg(long)]
         tenant: String,
-        /// Permissions: admin, send:QUEUE, recv:QUEUE; a name may end in * [default: everything].
+        /// Permissions: admin (everything), send:NAME, recv:NAME; NAME is a queue or topic, and may end in * [default: admin].
         #[arg(long = "scope", value_delimiter = ',', value_name = "SCOPE")]
         scopes: Vec<String>,
         /// How long the key is valid, such as 90d.

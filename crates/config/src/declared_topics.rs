@@ -32,6 +32,8 @@ pub struct DeclaredSubscription {
     pub filter: Option<String>,
     /// Whether the filter looks at the body instead of the attributes.
     pub filters_body: bool,
+    /// The queue for messages that cannot be delivered.
+    pub dead_letter_queue: Option<QueueName>,
     /// Its table.
     pub origin: Origin,
 }
@@ -54,9 +56,14 @@ pub(crate) fn check(
             return Err(error.at(other.origin.clone()).at(topic.origin));
         }
         for subscription in &topic.subscriptions {
-            let key = topic.key.queue(&subscription.queue);
-            if queues.iter().all(|queue| queue.key != key) {
-                queues.push(QueueOptions::plain(key, subscription.origin.clone()));
+            for name in [&subscription.queue]
+                .into_iter()
+                .chain(&subscription.dead_letter_queue)
+            {
+                let key = topic.key.queue(name);
+                if queues.iter().all(|queue| queue.key != key) {
+                    queues.push(QueueOptions::plain(key, subscription.origin.clone()));
+                }
             }
         }
         topics.push(topic);
@@ -138,11 +145,22 @@ fn check_subscription(
             "add a filter, or leave out the scope",
         );
     }
+    let dead_letter_queue = parse(fields, &table::DLQ, |text| text.parse::<QueueName>().ok())?;
+    if dead_letter_queue
+        .as_ref()
+        .is_some_and(|dead| dead.is_fifo() != queue.is_fifo())
+    {
+        return refuse(
+            "its queue and its dlq are of different types",
+            "end both names with .fifo, or neither",
+        );
+    }
     Ok(DeclaredSubscription {
         queue,
         is_raw: parse(fields, &table::RAW, |text| text.parse().ok())?.unwrap_or(false),
         filter,
         filters_body: filters_body.unwrap_or(false),
+        dead_letter_queue,
         origin: origin.clone(),
     })
 }

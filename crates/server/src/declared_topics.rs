@@ -3,13 +3,14 @@
 use broker::{Broker, BrokerError};
 use config::{ConfigError, DeclaredSubscription, DeclaredTopic, Options};
 use queue_core::{Subscription, Texts};
-use serde_json::Value;
+use serde_json::{Value, json};
 use sqs_api::Api;
 use topics::{FILTER_POLICY, FILTER_POLICY_SCOPE, Filter};
 use tracing::{info, warn};
 use types::{QueueArn, TopicKey};
 
 const DEDUPLICATION: &str = "ContentBasedDeduplication";
+const REDRIVE_POLICY: &str = "RedrivePolicy";
 
 /// Returns the options if all their filter policies are valid.
 pub fn check_filters(options: Options) -> Result<Options, ConfigError> {
@@ -60,19 +61,7 @@ pub(crate) async fn declare(api: &Api, broker: &Broker, declared: &DeclaredTopic
     }
     for subscription in &declared.subscriptions {
         let queue = &subscription.queue;
-        let arn = QueueArn {
-            region: api.options().region.clone(),
-            key: key.queue(queue),
-        };
-        let wanted = Subscription {
-            protocol: "sqs".into(),
-            endpoint: arn.to_string().into(),
-            queue: Some(queue.clone()),
-            is_raw: subscription.is_raw,
-            attributes: filter_attributes(subscription),
-            principal: key.tenant.to_string().into(),
-            ..Subscription::default()
-        };
+        let wanted = subscription_of(api, key, subscription);
         let Some(number) = topic.find(&wanted) else {
             api.publisher().subscribe(key, &wanted, None).await?;
             info!(topic = %key, %queue, "created a subscription from the configuration file");
@@ -81,7 +70,11 @@ pub(crate) async fn declare(api: &Api, broker: &Broker, declared: &DeclaredTopic
         let (both, queue) = ([&*topic.subscriptions[&number], &wanted], Some(queue.as_str()));
         let raw = both.map(|one| if one.is_raw { "true" } else { "false" });
         compare(key, queue, "RawMessageDelivery", raw);
-        for (name, default) in [(FILTER_POLICY, "{}"), (FILTER_POLICY_SCOPE, "MessageAttributes")] {
+        for (name, default) in [
+            (FILTER_POLICY, "{}"),
+            (FILTER_POLICY_SCOPE, "MessageAttributes"),
+            (REDRIVE_POLICY, "{}"),
+        ] {
             compare(
                 key,
                 queue,
@@ -91,6 +84,29 @@ pub(crate) async fn declare(api: &Api, broker: &Broker, declared: &DeclaredTopic
         }
     }
     Ok(())
+}
+
+fn subscription_of(api: &Api, key: &TopicKey, subscription: &DeclaredSubscription) -> Subscription {
+    let queue = &subscription.queue;
+    let arn = |queue| QueueArn {
+        region: api.options().region.clone(),
+        key: key.queue(queue),
+    };
+    let mut attributes = filter_attributes(subscription);
+    if let Some(dead) = &subscription.dead_letter_queue {
+        let policy = json!({ "deadLetterTargetArn": arn(dead).to_string() });
+        attributes.insert(REDRIVE_POLICY.into(), policy.to_string().into());
+    }
+    Subscription {
+        protocol: "sqs".into(),
+        endpoint: arn(queue).to_string().into(),
+        queue: Some(queue.clone()),
+        is_raw: subscription.is_raw,
+        dead_letter_queue: subscription.dead_letter_queue.clone(),
+        attributes,
+        principal: key.tenant.to_string().into(),
+        ..Subscription::default()
+    }
 }
 
 fn filter_attributes(subscription: &DeclaredSubscription) -> Texts {

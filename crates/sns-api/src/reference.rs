@@ -34,6 +34,8 @@ const TAIL: &str = "
 ## Known differences from AWS
 
 - Only queues and HTTP endpoints get messages. The actions for SMS and mobile push are answered with `InvalidAction`.
+- Publish with a `PhoneNumber` instead of a topic is refused with `InvalidParameter`.
+- Filter policies with `wildcard` are refused with `InvalidParameter`. Use `prefix` or `suffix`.
 - Subscriptions across accounts are refused with `AuthorizationError`. Queue policies are not consulted for deliveries.
 - Another account's topic is `NotFound` unless its policy allows the action. AWS answers `AuthorizationError`.
 - A message with a character that SQS does not allow, such as NUL, is refused with `InvalidParameter`. Encode binary data.

@@ -10,7 +10,7 @@ use serde::Serialize;
 use topics::Publisher;
 use turns::LongWork;
 use types::QueueKey;
-use wire::{Dialect, Protocol, RequestId};
+use wire::{Dialect, Family, Protocol, RequestId};
 
 use crate::access::Entrance;
 use crate::pictures::Pictures;
@@ -50,14 +50,23 @@ impl Context<'_> {
 
     /// Writes the answer. It takes any type, so that an answer can borrow from what the action holds.
     pub(crate) fn reply(&self, answer: &impl Serialize) -> Reply {
+        let mut body = wire::result_body(
+            Dialect::Sqs,
+            self.protocol,
+            self.action,
+            self.request_id.as_str(),
+            answer,
+        );
+        // People read these answers in a terminal.
+        if self.protocol == Protocol::Rest && matches!(wire::rest_path(self.path), Some((Family::Topics, _)))
+        {
+            let mut line = Vec::from(body);
+            line.reserve_exact(1);
+            line.push(b'\n');
+            body = line.into();
+        }
         Reply {
-            body: wire::result_body(
-                Dialect::Sqs,
-                self.protocol,
-                self.action,
-                self.request_id.as_str(),
-                answer,
-            ),
+            body,
             take: None,
             sequel: None,
             status: StatusCode::OK,

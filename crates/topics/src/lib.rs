@@ -16,3 +16,6 @@ pub use filter::{Candidate, FILTER_POLICY, FILTER_POLICY_SCOPE, Filter, FilterEr
 pub use message::Message;
 pub use publisher::{PublishError, Publisher, TopicOptions};
 pub use signer::{Signer, SigningKey, Vault, signature_version};
+
+/// The tag of a topic whose default queue REST calls create and subscribe if it is missing.
+pub const DEFAULT_QUEUE_TAG: &str = "holdfast:default-queue";

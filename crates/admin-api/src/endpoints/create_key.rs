@@ -17,7 +17,7 @@ pub(crate) struct CreateKey;
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct KeyWish {
-    /// Permissions: admin, send:QUEUE or recv:QUEUE, where a name may end in *; if empty, everything is allowed
+    /// Permissions: admin, send:NAME or recv:NAME, where NAME is a queue or topic and may end in *; if empty, everything is allowed
     scopes: Vec<String>,
     /// How long the key is valid; by default, it never expires
     expires_in_seconds: Option<u64>,
@@ -48,6 +48,10 @@ impl Endpoint for CreateKey {
         }
         let mut checked = Vec::with_capacity(scopes.len());
         for scope in scopes {
+            if let Some(right) = respelled(&scope) {
+                let cause = "the characters . : and / of a REST name are stored as hyphens";
+                return Err(impossible(cause.to_owned(), &format!("use the scope {right}")));
+            }
             let scope = scope.parse::<Scope>();
             let scope =
                 scope.map_err(|error| impossible(error.to_string(), r#""scopes": ["send:orders"]"#))?;
@@ -62,4 +66,12 @@ impl Endpoint for CreateKey {
         let expires = api.after(expires_in_seconds)?;
         api.make_key(&call.actor, tenant, checked, expires).await
     }
+}
+
+/// Returns the scope that is meant by one with a REST name, such as `send:user.created`, which would match nothing.
+fn respelled(scope: &str) -> Option<Scope> {
+    let (kind, name) = scope.split_once(':')?;
+    let stem = name.trim_end_matches('*').trim_end_matches(".fifo");
+    let stored = stem.replace(['.', ':', '/'], "-") + &name[stem.len()..];
+    format!("{kind}:{stored}").parse().ok().filter(|_| stored != name)
 }

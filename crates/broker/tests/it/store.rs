@@ -393,29 +393,24 @@ async fn an_account_that_has_its_disk_grows_the_state_in_no_other_way(driver: Dr
             .await,
         Err(BrokerError::NoRoom)
     );
-    for attempt in 0..u128::MAX {
+    let receive = async |attempt: u128| {
         let options = ReceiveOptions {
             max: 1,
-            visibility_timeout_seconds: None,
+            visibility_timeout_seconds: Some(600),
             wait_seconds: Some(0),
             attempt: Some(attempt.to_le_bytes()),
             worker: None,
         };
-        match served.broker.receive(key("q.fifo"), options).await {
-            Ok(received) => received
-                .take
-                .expect("it is refused before the queue is empty")
-                .delivered(),
-            Err(refusal) => {
-                assert!(
-                    refusal == BrokerError::NoRoom && attempt > 1_000,
-                    "{refusal} after {attempt}"
-                );
-                break;
-            }
-        }
+        let received = served.broker.receive(key("q.fifo"), options).await.unwrap();
+        received.take.unwrap().delivered();
+        received.messages[0].delivery.handle
+    };
+    let first = receive(0).await;
+    for attempt in 1..2_100 {
+        receive(attempt).await;
     }
-    assert_eq!(taken(&served, "q.fifo", 1).await.len(), 1);
+    assert_eq!(receive(0).await, first);
+    assert_ne!(receive(9_000).await, receive(9_000).await, "it is remembered");
     served
         .broker
         .enqueue(neighbour, vec![entry("of the neighbour")])
@@ -540,6 +535,15 @@ async fn contents_in_flight_are_bounded_and_a_refused_receive_takes_nothing(driv
     assert!(held.iter().all(|received| received.messages.len() == 1));
     let throttled = BrokerError::Throttled(Pool::Contents);
     assert_eq!(served.receive(0).await.err(), Some(throttled.clone()));
+    let first = broker::PeekOptions {
+        state: None,
+        page: queue_core::Page::Newest,
+        max: 1,
+    };
+    assert_eq!(
+        served.broker.peek_within(key("q"), first, 1).await.err(),
+        Some(throttled.clone())
+    );
     assert_eq!(served.send(&"x".repeat(4_000)).await, Err(throttled));
     until("what was refused is back", || served.counts.now().given_back == 1).await;
     for Received { take, .. } in held {

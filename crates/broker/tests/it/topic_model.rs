@@ -409,6 +409,24 @@ fn each_queue_gets_a_job_of_its_own_and_a_conflict_refuses_all() {
     real.publish("t", None, job(1, 2)).unwrap();
     assert_eq!([real.texts("a").len(), real.texts("b").len()], [1, 1]);
     assert_eq!(real.partition.open_jobs(TenantId::DEV), 2);
+    // So does one that gets older messages, unless it has that job by then.
+    for (number, queue, published_to) in [(3, "c", 2), (4, "d", 4)] {
+        real.create_queue(queue);
+        real.subscribe("t", subscription(queue), Some("a")).unwrap();
+        real.publish("t", None, job(1, published_to)).unwrap();
+        real.change(
+            "t",
+            TopicStep::Backfill {
+                number,
+                messages: vec![(types::Sequence(1), Slot(0))],
+            },
+        )
+        .unwrap();
+        assert_eq!(
+            (real.texts(queue).len(), real.partition.open_jobs(TenantId::DEV)),
+            (1, number.into())
+        );
+    }
 }
 
 #[test]

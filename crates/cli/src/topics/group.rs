@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 use client::Method;
 use serde_json::{Value, json};
 
-use super::sns::one_line;
+use super::sns::{one_line, stored_name};
 use crate::failure::{Failure, Kind};
 use crate::operator::{items, part, text};
 use crate::output::counted;
@@ -39,7 +39,7 @@ pub(super) struct Create {
     topic: String,
     /// Name of the group.
     group: String,
-    /// With earliest, the group also gets what waits in the topic's default queue.
+    /// With earliest, a new group also gets what waits in the topic's default queue.
     #[arg(long, value_parser = ["latest", "earliest"])]
     from: Option<String>,
     /// Only messages whose JSON body has this field and value.
@@ -47,7 +47,16 @@ pub(super) struct Create {
     filter: Option<(String, String)>,
 }
 
-pub(super) fn perform(session: &mut Session, verb: Verb) -> Result<(Value, String), Failure> {
+pub(super) fn perform(session: &mut Session, mut verb: Verb) -> Result<(Value, String), Failure> {
+    let (Verb::List { topic } | Verb::Create(Create { topic, .. }) | Verb::Delete { topic, .. }) = &mut verb;
+    // A hyphen may stand for another character of the REST name.
+    if topic.contains('-') {
+        match session.topic_arn(topic).and_then(|arn| session.rest_name(&arn)) {
+            Ok(name) if stored_name(&name) == *topic => *topic = name,
+            Err(failure) if !matches!(failure.kind, Kind::NotFound | Kind::Auth) => return Err(failure),
+            Ok(_) | Err(_) => {}
+        }
+    }
     match verb {
         Verb::List { topic } => list(session, &topic),
         Verb::Create(options) => create(session, options),
@@ -79,14 +88,15 @@ fn create(session: &mut Session, options: Create) -> Result<(Value, String), Fai
         input["filter_key"] = name.into();
         input["filter_val"] = value.into();
     }
-    let queue = text(
-        &session.rest(Method::Post(input), "/api/groups")?,
-        "virtual_topic",
-    );
-    Ok((
-        json!({ "topic": topic, "group": group, "queue": queue }),
-        format!("group {group} of {topic} reads from queue {queue}\n"),
-    ))
+    let answer = session.rest(Method::Post(input), "/api/groups")?;
+    let queue = text(&answer, "virtual_topic");
+    let mut document = json!({ "topic": topic, "group": group, "queue": queue });
+    let mut said = format!("group {group} of {topic} reads from queue {queue}\n");
+    if let Some(note) = answer["note"].as_str() {
+        document["note"] = note.into();
+        said = format!("{said}note: {note}\n");
+    }
+    Ok((document, said))
 }
 
 fn delete(session: &mut Session, topic: &str, group: &str, yes: bool) -> Result<(Value, String), Failure> {

@@ -36,35 +36,55 @@ impl Session {
         Ok(topics.iter().map(|topic| text(topic, "TopicArn")).collect())
     }
 
-    /// Returns the ARN of a topic that is given by name or ARN.
+    /// Returns the ARN of a topic that is given by ARN, by name, or as it was spelled over REST.
     pub(super) fn topic_arn(&mut self, name: &str) -> Result<String, Failure> {
         if name.starts_with("arn:") {
             return Ok(name.to_owned());
         }
         let what = format!("cannot look up topic {name}");
+        let stored = stored_name(name);
         let arns = match self.topic_arns() {
             // A key that may only publish cannot list topics.
             Err(failure) if failure.kind == Kind::Auth && self.tenant().is_none() => {
                 let caller = self.query(&what, "sts", "GetCallerIdentity", &json!({}))?;
                 return Ok(format!(
-                    "arn:aws:sns:{}:{}:{name}",
+                    "arn:aws:sns:{}:{}:{stored}",
                     self.region(),
                     text(&caller, "Account")
                 ));
             }
             listed => listed?,
         };
-        arns.iter()
-            .find(|arn| name_in(arn) == name)
-            .cloned()
-            .ok_or_else(|| {
-                let hint = match suggestion(name, arns.iter().map(|arn| name_in(arn))) {
-                    Some(near) => format!("did you mean {near}?"),
-                    None => format!("create it: holdfast topic create {name}"),
-                };
-                Failure::new(Kind::NotFound, what, "the topic does not exist", hint)
-            })
+        if let Some(arn) = arns.iter().find(|arn| name_in(arn) == stored)
+            && (stored == name || self.rest_name(arn)? == name)
+        {
+            return Ok(arn.clone());
+        }
+        let hint = match suggestion(name, arns.iter().map(|arn| name_in(arn))) {
+            Some(near) => format!("did you mean {near}?"),
+            None => "list the topics: holdfast topic list".to_owned(),
+        };
+        Err(Failure::new(
+            Kind::NotFound,
+            what,
+            "the topic does not exist",
+            hint,
+        ))
     }
+
+    /// Returns the name that REST calls know a topic by.
+    pub(super) fn rest_name(&mut self, arn: &str) -> Result<String, Failure> {
+        let what = format!("cannot read the tags of topic {}", name_in(arn));
+        let output = self.sns(&what, "ListTagsForResource", &json!({ "ResourceArn": arn }))?;
+        let tag = items(&output, "Tags").find(|tag| tag["Key"] == "holdfast:name");
+        Ok(tag.map_or_else(|| name_in(arn).to_owned(), |tag| text(tag, "Value")))
+    }
+}
+
+/// Returns the name that SNS and SQS use for a REST name, such as `user-created` for `user.created`.
+pub(super) fn stored_name(name: &str) -> String {
+    let stem = name.strip_suffix(".fifo").unwrap_or(name);
+    stem.replace(['.', ':', '/'], "-") + &name[stem.len()..]
 }
 
 /// Returns the name in the ARN of a topic or a queue.

@@ -4,7 +4,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Map, Value, json};
 
 use super::message::Message;
-use super::sns::{add_attributes, name_in, one_line};
+use super::sns::{add_attributes, name_in, one_line, stored_name};
 use crate::dry_run::is_dry_run;
 use crate::failure::{Failure, Kind};
 use crate::operator::{Operator, items, part, text};
@@ -15,7 +15,7 @@ use crate::table::table;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Verb {
-    /// Lists the subscriptions of a topic.
+    /// Lists the subscriptions of a topic. Those that are pending or unsupported (email, SMS, Lambda) get no messages.
     List {
         /// The topic.
         topic: String,
@@ -44,7 +44,7 @@ pub(super) enum Verb {
         #[command(flatten)]
         message: Message,
     },
-    /// Deletes a subscription. A queue keeps its messages; a webhook loses those it has not got yet.
+    /// Deletes a subscription. A queue keeps its messages; a webhook loses its undelivered ones.
     Delete {
         #[command(flatten)]
         named: Named,
@@ -119,6 +119,12 @@ pub(super) fn list(session: &mut Session, topic_arn: &str) -> Result<(Vec<Value>
                 Err(failure) if failure.kind == Kind::NotFound => continue,
                 output => describe(&mut item, &output?["Attributes"]),
             }
+        }
+        if !matches!(
+            listed["Protocol"].as_str(),
+            Some("sqs" | "http" | "https" | "webhook")
+        ) {
+            item["state"] = "unsupported".into();
         }
         items.push(item);
     }
@@ -236,9 +242,10 @@ impl Named {
     /// Returns the subscription as SNS lists it.
     fn find(&self, session: &mut Session) -> Result<Value, Failure> {
         let arn = session.topic_arn(&self.topic)?;
-        let found = subscriptions(session, &arn)?
-            .into_iter()
-            .find(|one| subscriber_of(one) == self.subscriber);
+        let found = subscriptions(session, &arn)?.into_iter().find(|one| {
+            subscriber_of(one) == self.subscriber
+                || (self.subscriber == self.topic && subscriber_of(one) == stored_name(&self.topic))
+        });
         found.ok_or_else(|| {
             let hint = format!("list the subscriptions: holdfast sub list {}", self.topic);
             Failure::new(
@@ -281,6 +288,10 @@ fn queue_arn(
         (Err(failure), Some(attributes)) if failure.kind == Kind::NotFound => {
             session.create_queue(name, attributes)?;
             queue_arn(session, name, None)
+        }
+        (Err(mut failure), None) if failure.kind == Kind::NotFound => {
+            failure.hint += " (--create creates the queue)";
+            Err(failure)
         }
         (found, _) => Ok(text(&found?.1, "QueueArn")),
     }

@@ -137,7 +137,8 @@ fn publish(session: &mut Session, options: Publish) -> Result<(Value, String), F
             "add a message body: --body",
         ));
     };
-    let mut input = json!({ "TopicArn": session.topic_arn(name)?, "Message": body });
+    let arn = session.topic_arn(name)?;
+    let mut input = json!({ "TopicArn": arn, "Message": body });
     for (parameter, value) in [
         ("Subject", options.subject),
         ("MessageGroupId", options.group),
@@ -161,7 +162,12 @@ fn publish(session: &mut Session, options: Publish) -> Result<(Value, String), F
     if let Some(number) = output["SequenceNumber"].as_str() {
         document["sequence_number"] = number.into();
     }
-    Ok((document, format!("published  message-id={id}  topic={name}\n")))
+    let mut said = format!("published  message-id={id}  topic={name}\n");
+    // The publish has succeeded even if the caller may not read the attributes.
+    if attributes_of(session, &arn).is_ok_and(|attributes| attributes["SubscriptionsConfirmed"] == "0") {
+        said += "note: the topic has no confirmed subscriptions, so nobody gets the message\n";
+    }
+    Ok((document, said))
 }
 
 fn delete(session: &mut Session, name: &str, yes: bool) -> Result<(Value, String), Failure> {

@@ -1,6 +1,6 @@
 //! Settings of the programs whose users come over that are no options here: each is answered, and none passed over in silence.
 
-const NO_GATEWAY: &str = "there are no gateways for MQTT and NATS; clients speak SQS";
+const NO_GATEWAY: &str = "there are no gateways for MQTT and NATS; clients use REST, SQS or SNS";
 
 /// Each variable, and why it has no effect.
 pub(crate) static FOREIGN: &[(&str, &str)] = &[
@@ -23,7 +23,10 @@ pub(crate) static FOREIGN: &[(&str, &str)] = &[
         "TINYMQ_MAX_MESSAGES",
         "only disk space limits the length of a queue, see `store.reserve_bytes`",
     ),
-    ("TINYMQ_MAX_TOPICS", "there is no server-wide limit on queues"),
+    (
+        "TINYMQ_MAX_TOPICS",
+        "there is no server-wide limit on topics or queues",
+    ),
     (
         "TINYMQ_RATE_LIMIT",
         "there is no server-wide limit on requests per second",

@@ -57,10 +57,17 @@ pub(crate) static SCOPE: Declared = Declared {
     ..Declared::BLANK
 };
 
+pub(crate) static DLQ: Declared = Declared {
+    name: "topic.subscriptions.dlq",
+    kind: Kind::Text("the name of a queue of the same account"),
+    doc: "The queue for messages that the subscribed queue cannot take. It is created in the same way.",
+    ..Declared::BLANK
+};
+
 /// The list of subscriptions in a `[[topic]]`.
 pub(crate) const SUBSCRIPTIONS: &str = "topic.subscriptions";
 
-pub(crate) static FIELDS: [&Declared; 7] = [
+pub(crate) static FIELDS: [&Declared; 8] = [
     &NAME,
     &ACCOUNT,
     &CONTENT_BASED_DEDUPLICATION,
@@ -68,4 +75,5 @@ pub(crate) static FIELDS: [&Declared; 7] = [
     &RAW,
     &FILTER,
     &SCOPE,
+    &DLQ,
 ];

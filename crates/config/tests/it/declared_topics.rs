@@ -33,6 +33,7 @@ fn mistakes_in_a_topic_are_refused_with_their_line() {
         ("[[topic]]\nname = 'a b'", "topic.name cannot be"),
         ("content_based_deduplication = true", "only a FIFO topic"),
         ("subscription = []", "did you mean \"subscriptions\""),
+        ("subscriptions = [{ queue = 'q', dlq = 'd.fifo' }]", "types"),
         ("subscriptions = ['q']", "a list of tables"),
         ("subscriptions = [{ raw = true }]", "it has no queue"),
         ("subscriptions = [{ queue = 'q.fifo' }]", "standard topic"),

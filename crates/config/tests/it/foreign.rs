@@ -7,8 +7,8 @@ fn what_is_out_of_scope_is_warned_of_once() {
     let warnings = |process: &Process| process.load().unwrap().warnings;
     let usual = warnings(&Process::default()).len();
     for (variable, says) in [
-        ("TINYMQ_MQTT_PORT", "clients speak SQS"),
-        ("TINYMQ_NATS_PORT", "clients speak SQS"),
+        ("TINYMQ_MQTT_PORT", "REST, SQS or SNS"),
+        ("TINYMQ_NATS_PORT", "REST, SQS or SNS"),
         ("TINYMQ_MAX_MESSAGES", "store.reserve_bytes"),
     ] {
         let warnings = warnings(&Process::default().variable(variable, "1883"));

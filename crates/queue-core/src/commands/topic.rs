@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use job_core::{Job, NewJob};
 use types::{QueueName, Sequence, Slot, TopicKey, limits};
 
 use super::{create_queue, delete_queue};
@@ -228,31 +229,61 @@ fn backfill(
         .accounts
         .check(topic.key.tenant, Quota::Messages, originals.len() as u64)?;
     for (from, original) in originals {
-        let name = (original.group != NO_GROUP).then(|| partition.groups.get(original.group).name.clone());
-        let header = Header {
-            queue,
-            sequence: partition
-                .queues
-                .get_mut(&queue)
-                .expect("it was found above")
-                .take_sequence(),
-            group: partition.group_for(queue, name.as_deref()),
-            age_from: partition.clock,
-            history: NO_HISTORY,
-            delivery: match original.delivery {
-                Delivery::Delayed => Delivery::Delayed,
-                Delivery::Available | Delivery::InFlight => Delivery::Available,
+        copy(
+            partition,
+            from,
+            Header {
+                queue,
+                via,
+                ..original
             },
-            marks: 0,
-            is_job: false,
-            via,
-            ..original
-        };
-        let slot = partition.insert(header, partition.hidden_until(from));
-        partition.effects.push(Effect::Shared { slot, from });
+        );
     }
     Arc::make_mut(subscription).backfill = (!messages.is_empty()).then_some(backfill);
     Ok(())
+}
+
+/// Adds a message like the one in a slot to the queue of this header. A job becomes a new one there, unless that queue knows it.
+fn copy(partition: &mut Partition, from: Slot, like: Header) {
+    let job = partition.job_in_hand(from);
+    if job
+        .as_ref()
+        .is_some_and(|job| partition.job(like.queue, &job.spec.id).is_some())
+    {
+        return;
+    }
+    let name = (like.group != NO_GROUP).then(|| partition.groups.get(like.group).name.clone());
+    let header = Header {
+        sequence: partition
+            .queues
+            .get_mut(&like.queue)
+            .expect("the caller found it")
+            .take_sequence(),
+        group: partition.group_for(like.queue, name.as_deref()),
+        age_from: partition.clock,
+        history: NO_HISTORY,
+        delivery: match like.delivery {
+            Delivery::Delayed => Delivery::Delayed,
+            Delivery::Available | Delivery::InFlight => Delivery::Available,
+        },
+        marks: 0,
+        is_job: false,
+        ..like
+    };
+    let slot = partition.insert(header, partition.hidden_until(from));
+    partition.effects.push(Effect::Shared { slot, from });
+    if let Some(Job { spec, .. }) = job {
+        partition.submit(
+            slot,
+            &NewJob {
+                spec,
+                source: None,
+                created: None,
+                max_attempts: None,
+                via: job_core::Via::Message,
+            },
+        );
+    }
 }
 
 impl Partition {

@@ -1,6 +1,7 @@
 //! Unsubscribe: deletes a subscription.
 
-use queue_core::{TopicError, TopicStep};
+use queue_core::{Texts, TopicError, TopicStep};
+use topics::DEFAULT_QUEUE_TAG;
 
 use super::{Action, Doc, SUBSCRIPTION_ARN};
 use crate::context::{Access, Context, Reply};
@@ -31,12 +32,19 @@ impl Action for Unsubscribe {
             {
                 context.check_owner(&key)?;
             }
-            let result = context
-                .broker()
-                .change_topic(&key, TopicStep::Unsubscribe { number })
-                .await;
-            if result != Err(TopicError::NoSuchTopic.into()) {
-                result?;
+            let queue = topic.subscriptions[&number].queue.as_ref();
+            let is_default = topic.tags.contains_key(DEFAULT_QUEUE_TAG)
+                && queue.is_some_and(|queue| queue.as_str() == key.name.as_str());
+            // The tag goes first, or the next REST publish would subscribe the default queue again.
+            let untag = is_default.then(|| TopicStep::Tag {
+                set: Texts::new(),
+                remove: vec![DEFAULT_QUEUE_TAG.into()],
+            });
+            for step in untag.into_iter().chain([TopicStep::Unsubscribe { number }]) {
+                let result = context.broker().change_topic(&key, step).await;
+                if result != Err(TopicError::NoSuchTopic.into()) {
+                    result?;
+                }
             }
         }
         context.reply(&())

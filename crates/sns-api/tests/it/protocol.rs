@@ -2,7 +2,7 @@
 
 use auth::{Header, Mode};
 use serde_json::json;
-use sqs_api::{Answer, Refusal};
+use sqs_api::{Answer, Refusal, Request};
 
 use crate::world::{OWNER, QUEUES, TOPICS, World, api, credential, head, post};
 
@@ -128,4 +128,22 @@ async fn the_trace_header_and_the_job_reach_the_queue() {
     let received = world.ok("sqs:ReceiveMessage", all).await;
     assert_eq!(received["Messages"][0]["Attributes"]["AWSTraceHeader"], trace);
     assert!(received["Messages"][1].is_null(), "the same job is queued once");
+}
+
+#[tokio::test]
+async fn a_token_from_another_machine_needs_tls() {
+    let world = World::new().await;
+    let headers = [Header {
+        name: "authorization",
+        value: b"Bearer token",
+    }];
+    for (client, part) in [([127, 0, 0, 1], "t.fifo"), ([192, 0, 2, 1], "needs HTTPS")] {
+        let request = Request {
+            method: "GET",
+            path: "/api/topics",
+            client: Some(client.into()),
+            ..head(&headers)
+        };
+        assert_has(&world.api.call(&request, b"").await, part);
+    }
 }

@@ -44,7 +44,8 @@ impl ErrorView {
 /// Returns the body of a refusal.
 pub(crate) fn error_body(family: Family, error: &ApiError) -> Bytes {
     let error = serde_json::to_vec(&ErrorView::new(family, error)).expect("texts always encode");
-    [b"{\"error\":", &error[..], b"}"].concat().into()
+    let end = if family == Family::Topics { "}\n" } else { "}" };
+    [b"{\"error\":", &error[..], end.as_bytes()].concat().into()
 }
 
 /// Returns the status of a refusal. Where SQS has one for everything, there is a better one here.
@@ -152,13 +153,23 @@ fn topic_words(error: &ApiError) -> Words {
         }
         (_, Code::Conflict) => Words(
             "conflict",
-            "the request does not fit what exists",
+            "the request conflicts with the current state of a topic, group or queue",
             "see docs/reference/rest.md",
         ),
         (_, Code::QueueDeletedRecently) => Words(
             "unavailable",
             "the default queue or the group's queue was deleted a moment ago",
             "wait a minute; to do without a default queue, POST /api/topics with \"default_queue\":false",
+        ),
+        (_, Code::NoSuchPath) => Words(
+            code,
+            "no call has this path",
+            "see docs/reference/rest.md; to delete a topic, use DELETE /api/queues/delete?queue=NAME",
+        ),
+        (_, Code::MissingAuthenticationToken) => Words(
+            code,
+            "the request has no credentials",
+            "send an access key (curl -u KEY:SECRET), or the API key (Authorization: Bearer TOKEN)",
         ),
         ("unavailable", _) => Words(code, cause, repeat),
         ("lease_lost", _) => Words(
@@ -169,7 +180,7 @@ fn topic_words(error: &ApiError) -> Words {
         ("not_found", _) => Words(
             code,
             cause,
-            "check the name; POST /api/topics or ?create=true creates a topic",
+            "check the name; GET /api/topics and GET /api/queues list the existing ones",
         ),
         ("too_large", _) => Words(
             code,

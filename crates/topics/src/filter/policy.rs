@@ -123,9 +123,13 @@ impl Filter {
             }
         }
         failed.dedup();
+        let place = match self.scope {
+            Scope::MessageAttributes => "attributes",
+            Scope::MessageBody => "body",
+        };
         Ok(Some(match failed.is_empty() {
             true => "no single element of an array matches all keys".to_owned(),
-            false => format!("no match for {}", failed.join(", ")),
+            false => format!("no match for {} in the {place}", failed.join(", ")),
         }))
     }
 

@@ -126,8 +126,8 @@ fn a_scope_sees_only_its_own_part_and_no_binary_attribute() {
     ];
     let message = Candidate::new(r#"{"body":"x"}"#, &attributes);
     for (scope, missing) in [
-        (Scope::MessageAttributes, "binary, body"),
-        (Scope::MessageBody, "a, binary, z.text"),
+        (Scope::MessageAttributes, "binary, body in the attributes"),
+        (Scope::MessageBody, "a, binary, z.text in the body"),
     ] {
         let filter =
             Filter::parse(r#"{"a":["x"],"binary":["x"],"body":["x"],"z.text":["x"]}"#, scope).unwrap();

@@ -83,6 +83,7 @@ fn a_context_names_a_server_with_its_key() -> Result<()> {
     // The control port knows where SDKs have to go.
     let document = shell.json(&["env", "--endpoint", &server.control_url()])?;
     ensure!(document["variables"]["AWS_ENDPOINT_URL_SQS"] == url, "{document}");
+    ensure!(document["variables"]["AWS_ENDPOINT_URL_SNS"] == url, "{document}");
     Ok(())
 }
 

@@ -168,7 +168,7 @@ fn the_guide_to_topics_works_as_written() -> Result<()> {
         r#""payload_text":"Ada signed up""#,
         "crm     signups--crm     1\nemails  signups--emails  0",
         "Ada signed up\n",
-        "billing     delivered  -\nreview      filtered   no match for total",
+        "billing     delivered  -\nreview      filtered   no match for total in the body",
         r#"{"total": 25}"#,
         r#"New order {"total": 2500}"#,
     ];

@@ -14,7 +14,7 @@ const TOPICS: &str = r#"
 [[topic]]
 name = "orders"
 subscriptions = [
-    { queue = "all" },
+    { queue = "all", dlq = "dead" },
     { queue = "large", raw = true, filter = '{"total": [{"numeric": [">", 10]}]}', scope = "body" },
 ]
 
@@ -51,6 +51,16 @@ fn file(folder: &Scratch, name: &str, text: &str) -> Result<String> {
     let path = folder.path().join(name);
     fs::write(&path, text)?;
     Ok(path.display().to_string())
+}
+
+/// Calls an SNS action for the topic `t` of a development server.
+fn sns(server: &Server, action: &str) -> Result<Value> {
+    let form = format!("TopicArn=arn:aws:sns:us-east-1:000000000000:t&Action={action}");
+    let reply = server
+        .connect()?
+        .request("POST", "/", &[("accept", "application/json")], form.as_bytes())?;
+    ensure!(reply.status == 200, "{}", reply.text());
+    Ok(serde_json::from_slice(&reply.body)?)
 }
 
 fn operator(server: &Server) -> Shell {
@@ -105,6 +115,9 @@ fn the_verbs_work_with_an_access_key() -> Result<()> {
 
     for (line, code, says) in [
         ("topic publish ordres m", 4, "did you mean orders?"),
+        ("topic delete nope", 4, "holdfast topic list"),
+        ("sub create orders nope", 4, "--create"),
+        ("redrive start dead --yes", 2, "holdfast move DLQ QUEUE"),
         ("topic publish orders", 2, "--body"),
         ("topic create a.b", 2, "1 to 256 letters"),
         ("topic delete orders", 5, "with 2 subscriptions"),
@@ -125,8 +138,18 @@ fn the_verbs_work_with_an_access_key() -> Result<()> {
         "group delete orders emails --yes\nsub delete orders billing --yes",
     )?;
     assert_eq!(shell.json(&words("sub list orders"))?["items"], json!([]));
+    ensure!(run(&shell, "topic publish orders m")?.contains("nobody gets"));
     run(&shell, "topic delete orders --yes")?;
     assert_eq!(shell.json(&words("topic list"))?["items"], json!([]));
+
+    // A name from REST works in both spellings, and in no third one.
+    ensure!(!run(&shell, "group create a.b g --from earliest\ntopic publish a.b m")?.contains("note"));
+    ensure!(run(&shell, "group create a-b g --from earliest")?.contains("copied no messages"));
+    run(&shell, "topic show a.b\ngroup list a-b\nsub delete a.b a.b --yes")?;
+    shell.fails(&words("topic delete a:b --yes"), 4, "does not exist")?;
+    operator(&server).fails(&words("key create --tenant acme --scope send:a.b"), 2, "send:a-b")?;
+    let sender = with_key(&server, json!({ "scopes": ["send:a-b", "send:c.fifo"] }))?;
+    run(&sender, "topic publish a.b m")?;
     Ok(())
 }
 
@@ -207,7 +230,7 @@ fn a_test_predicts_what_the_metrics_count() -> Result<()> {
         column(tested, "result"),
         json!(["delivered", "filtered", "dead_lettered", "dropped", "dropped"])
     );
-    assert_eq!(tested[1]["reason"], "no match for kind");
+    assert_eq!(tested[1]["reason"], "no match for kind in the attributes");
     run(&shell, &format!("topic publish t {message}"))?;
     let (page, labels) = (
         server.get("/metrics")?.text(),
@@ -232,6 +255,12 @@ fn a_test_predicts_what_the_metrics_count() -> Result<()> {
         "{found}"
     );
 
+    sns(&server, "Subscribe&Protocol=email&Endpoint=a@example.org")?;
+    assert_eq!(
+        shell.json(&words("sub list t"))?["items"][5]["state"],
+        "unsupported"
+    );
+
     // An account with many topics does not push out the series of another.
     run(&shell, "topic create u\ntopic create v --tenant 200000000001")?;
     let page = server.get("/metrics?queues=2")?.text();
@@ -242,6 +271,34 @@ fn a_test_predicts_what_the_metrics_count() -> Result<()> {
     ensure!(page.contains("holdfast_metrics_topics_omitted 1\n"), "{page}");
     run(&shell, "topic delete t --yes")?;
     ensure!(!server.get("/metrics")?.text().contains(labels));
+    Ok(())
+}
+
+#[test]
+fn a_batch_in_parts_reports_the_part_that_a_quota_refuses() -> Result<()> {
+    let server = Server::dev()?;
+    run(
+        &Shell::of(&server),
+        "topic create t\ntenant create acme --account 000000000000 --max-messages 1000",
+    )?;
+    let (mut sqs, queues) = (server.sqs(), Vec::from_iter((0..101).map(|n| format!("q{n}"))));
+    for queue in &queues {
+        sqs.create_queue(queue, json!({}))?;
+        sns(
+            &server,
+            &format!("Subscribe&Protocol=sqs&Endpoint=arn:aws:sqs:us-east-1:000000000000:{queue}"),
+        )?;
+    }
+    // Nine messages make 909 copies, so the tenth needs a second command.
+    let entry = "&PublishBatchRequestEntries.member";
+    let entries = String::from_iter((1..=10).map(|n| format!("{entry}.{n}.Id={n}{entry}.{n}.Message=m")));
+    let answer = sns(&server, &format!("PublishBatch{entries}"))?;
+    assert_eq!(answer["Successful"].as_array().map(Vec::len), Some(9));
+    assert_eq!(column(&answer["Failed"], "Id"), json!(["10"]));
+    assert_eq!(answer["Failed"][0]["Code"], "Throttled");
+    for queue in &queues {
+        assert_eq!(sqs.counters(queue)?, [9, 0, 0]);
+    }
     Ok(())
 }
 
@@ -286,6 +343,11 @@ fn definitions_carry_topics_to_another_server_without_secrets() -> Result<()> {
         !exported.contains("hidden") && !exported.contains("sns-hook"),
         "{exported}"
     );
+    let (exported, warning) = exported.split_once("warning: ").context("a warning")?;
+    ensure!(
+        warning.contains("1 of the webhooks of topic 000000000000/t"),
+        "{warning}"
+    );
     let listed = done(&first, "GET", "/topics/000000000000/t/subscriptions", Value::Null)?;
     ensure!(!listed.to_string().contains("hidden"), "{listed}");
     assert_eq!(
@@ -305,7 +367,7 @@ fn definitions_carry_topics_to_another_server_without_secrets() -> Result<()> {
         assert_eq!(to.json(&words("definitions export"))?, *wanted);
         Ok(())
     };
-    let mut wanted: Value = serde_json::from_str(&exported)?;
+    let mut wanted: Value = serde_json::from_str(exported)?;
     wanted["topics"][1]["attributes"]["DataProtectionPolicy"] = r#"{"Name":"a"}"#.into();
     import(&wanted)?;
     assert_eq!(to.json(&words("group list v.plain"))?["items"][0]["messages"], 0);
@@ -363,6 +425,10 @@ fn topics_of_the_file_are_created_and_never_changed() -> Result<()> {
     let items = &Shell::of(&server).json(&words("sub list orders"))?["items"];
     assert_eq!(column(items, "subscriber"), json!(["large", "all"]));
     assert_eq!(items[0]["raw"], false);
+    assert_eq!(items[1]["dlq"], "dead");
+    let shell = Shell::of(&server);
+    run(&shell, "queue delete all --yes\ntopic publish orders m")?;
+    assert_eq!(server.sqs().counters("dead")?, [1, 0, 0]);
     let log = String::from_utf8(server.log())?;
     ensure!(
         log.matches("a topic differs").count() == 1 && log.contains("RawMessageDelivery"),
@@ -394,7 +460,7 @@ fn topics_of_the_file_wait_for_the_last_node_of_an_upgrade() -> Result<()> {
         Ok(column(&page[list], field))
     };
     wait_for("the queues", LIMIT, || {
-        Ok((listed(&trio, "queues", "name")? == json!(["all", "books.fifo", "large"])).then_some(()))
+        Ok((listed(&trio, "queues", "name")? == json!(["all", "books.fifo", "dead", "large"])).then_some(()))
     })?;
     assert_eq!(listed(&trio, "topics", "name")?, json!([]));
     trio.nodes[0].stop()?;

@@ -110,6 +110,17 @@ impl Call for PeekQueue {
 }
 
 async fn consume(context: &Context<'_>, name: Name, options: Options) -> Result<Reply, ApiError> {
+    let names_topic = || options.group.is_none() && context.broker.topics().get(&name.topic).is_some();
+    match read(context, &name, &options).await {
+        Err(ApiError::QueueDoesNotExist) if names_topic() => Err(ApiError::NotFound(format!(
+            "The topic {} has no default queue. Read it with ?group=NAME.",
+            name.given
+        ))),
+        result => result,
+    }
+}
+
+async fn read(context: &Context<'_>, name: &Name, options: &Options) -> Result<Reply, ApiError> {
     if options
         .limit
         .is_some_and(|limit| !(1..=MESSAGES_MAX).contains(&limit))
@@ -129,7 +140,7 @@ async fn consume(context: &Context<'_>, name: Name, options: Options) -> Result<
         worker: None,
     };
     // Boxed, as calls that wait need no memory for it.
-    let queue = Box::pin(source(context, &name, &options)).await?;
+    let queue = Box::pin(source(context, name, options)).await?;
     let topic = if options.group.is_some() {
         queue.name.as_str()
     } else {
@@ -254,7 +265,7 @@ async fn peek(
         page: Page::After(Sequence(0)),
         max: limit.unwrap_or(1),
     };
-    let mut found = context
+    let (mut found, _in_flight) = context
         .broker
         .peek_within(queue.clone(), options, ENOUGH_BYTES as u64)
         .await?;

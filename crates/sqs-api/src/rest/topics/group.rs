@@ -14,7 +14,7 @@ use super::queue::delete_if_present;
 use super::topic::{self, check_may_create, claim_queue, number_of};
 use crate::rest::calls::{Nothing, invalid};
 use crate::rest::routes::{Call, Place};
-use crate::{Access, ApiError, Context, Reply};
+use crate::{Access, ApiError, Context, Reply, topic_policy};
 
 /// Longest key and value of a filter together.
 const FILTER_BYTES_MAX: usize = 1_024;
@@ -68,20 +68,28 @@ impl<'a> Group<'a> {
         if find().is_none() {
             context.broker.current_topics().await?;
         }
+        // A scope for the topic covers only the groups that exist.
+        if find().is_none() && context.authorise(self.topic.queue.clone()).is_ok() {
+            check_may_create(context, "group")?;
+        }
         context.authorise(self.queue.clone())?;
         let Some((number, topic)) = find() else {
-            return Box::pin(self.create(context, may_create_topic)).await;
+            return Box::pin(self.create(context, may_create_topic)).await.map(drop);
         };
         self.topic.check(&topic)?;
         check_spelling(self.given, &spelling(context, &self.queue, self.given).await?)?;
         self.finish(context, number, &topic.subscriptions[&number]).await
     }
 
-    /// Creates what is missing of topic, queue and subscription.
-    async fn create(&self, context: &Context<'_>, may_create_topic: bool) -> Result<(), ApiError> {
+    /// Creates what is missing of topic, queue and subscription. Returns whether the subscription was already complete.
+    async fn create(&self, context: &Context<'_>, may_create_topic: bool) -> Result<bool, ApiError> {
         check_may_create(context, "group")?;
         let name = self.topic;
         let topic = topic::open(context, name, may_create_topic).await?;
+        topic::check_policy(context, &topic, topic_policy::SUBSCRIBE)?;
+        if self.is_from_earliest {
+            context.authorise_for("ReceiveMessage", &name.queue)?;
+        }
         if self.is_from_earliest
             && number_of(&topic, &name.queue)
                 .or(number_of(&topic, &self.queue))
@@ -92,13 +100,17 @@ impl<'a> Group<'a> {
             ));
         }
         claim_queue(context, &self.queue, &format!("{} {}", name.given, self.given)).await?;
+        let existed = number_of(&topic, &self.queue)
+            .is_some_and(|number| topic.subscriptions[&number].backfill.is_none());
         let wanted = Subscription {
             attributes: self.filter.clone(),
             ..topic::subscription(context, &self.queue)
         };
         let source = self.is_from_earliest.then(|| name.queue.name.clone());
         let (topic, number) = context.publisher.subscribe(&name.topic, &wanted, source).await?;
-        self.finish(context, number, &topic.subscriptions[&number]).await
+        self.finish(context, number, &topic.subscriptions[&number])
+            .await?;
+        Ok(existed)
     }
 
     /// Compares the group with what was asked for, and copies the older messages that it still lacks.
@@ -185,8 +197,11 @@ impl Call for AddGroup {
             body.from,
             [body.filter_key.as_deref(), body.filter_val.as_deref()],
         )?;
-        group.create(context, true).await?;
-        let answer = json!({ "status": "created", "virtual_topic": group.queue.name.as_str() });
+        let existed = group.create(context, true).await?;
+        let mut answer = json!({ "status": "created", "virtual_topic": group.queue.name.as_str() });
+        if existed && group.is_from_earliest {
+            answer["note"] = "The group already existed, so this call copied no messages.".into();
+        }
         Ok(reply(context, StatusCode::CREATED, &answer))
     }
 }

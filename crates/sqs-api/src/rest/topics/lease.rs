@@ -60,7 +60,7 @@ pub(in crate::rest) struct ExtendLease;
 impl Call for ExtendLease {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/extend/{topic}/{id}";
-    const SUMMARY: &'static str = "Lets the lease last this long from now.";
+    const SUMMARY: &'static str = "Sets the lease to end after the given time, counted from now.";
     const TAKES: &'static str = "`?by` (up to 12h), `group`";
     const ACCESS: Access = NackMessage::ACCESS;
     type Body<'a> = Nothing;
@@ -91,10 +91,9 @@ async fn settle(
         None => name.queue.clone(),
     })?;
     context.broker.knows_handles()?;
-    let handle = context
-        .broker
-        .open(queue.tenant, place.id)
-        .ok_or_else(|| invalid("The id is not that of a consumed message."))?;
+    let handle = context.broker.open(queue.tenant, place.id).ok_or_else(|| {
+        invalid("This is not a receipt handle. Use the id or ack_url from /consume, not the message_id.")
+    })?;
     let mut is_done = change(context, queue, handle, hidden_seconds).await;
     if let Err(BrokerError::Queue(QueueError::ForeignReceipt | QueueError::NoSuchQueue)) = is_done
         && let Some(queue) = group_of(context, &name, handle).await?

@@ -1,6 +1,5 @@
 //! Publishes one message.
 
-use auth::Decision;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use broker::{BrokerError, KnownTopic};
 use http::StatusCode;
@@ -42,6 +41,8 @@ struct Receipt<'a> {
     topic: &'a str,
     queues: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
+    dead_lettered: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     dropped: Option<u32>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     deduplicated: bool,
@@ -50,8 +51,10 @@ struct Receipt<'a> {
 impl Call for PublishMessage {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/publish/{topic}";
-    const SUMMARY: &'static str = "Publishes the body: 201 with `id`, `topic` and the number of `queues` that have it. `dropped` counts subscribed \
-        queues that are missing or too small. If the key was used in the last five minutes: 200 with `deduplicated` and the first id.";
+    const SUMMARY: &'static str = "Publishes the body: 201 with `id`, `topic` and the number of `queues` that have it. If a subscribed \
+        queue is missing or the message exceeds its size limit, that copy counts as `dead_lettered` or `dropped`. If all copies are \
+        dropped: 409, and the key can be used again. \
+        If the key was used in the last five minutes: 200 with `deduplicated` and the first id.";
     const TAKES: &'static str = "`?delay` (up to 15m), `group_id` (the message group), `create=true`, `idempotency=auto` (the key is a hash of the \
         body); headers `Idempotency-Key` and `X-MQ-*`";
     const ACCESS: Access = Access::Policy("SendMessage");
@@ -188,13 +191,14 @@ async fn publish(
     )
     .await?;
     if published.dropped > 0 && published.delivered + published.dead_lettered == 0 {
-        let text = "No queue took the message: those of the topic are missing or too small for it. Fix that, and publish again.";
+        let text = "No queue took the message: the subscribed queues are missing, or it exceeds their size limit. Fix that, and publish again.";
         return Err(ApiError::Conflict(text.to_owned()));
     }
     let receipt = Receipt {
         id: published.message_id.to_string(),
         topic: &name.given,
         queues: published.delivered,
+        dead_lettered: Some(published.dead_lettered).filter(|count| *count > 0),
         dropped: Some(published.dropped).filter(|count| *count > 0),
         deduplicated: published.is_repeated,
     };
@@ -227,7 +231,7 @@ async fn send(
             (has_queue || !topic::has_default_queue(topic))
                 && topic::is_complete(topic, name)
                 && name.check(topic).is_ok()
-                && !is_denied(context, topic)
+                && topic::check_policy(context, topic, topic_policy::PUBLISH).is_ok()
         };
         match context.publisher.publish(&name.topic, message, is_ready).await {
             Ok(mut results) => return Ok(results.pop().ok_or(ApiError::Internal)??),
@@ -244,23 +248,8 @@ async fn send(
             Err(PublishError::TooExpensive(error)) => return Err(invalid(&error.to_string())),
         }
         let topic = Box::pin(topic::open(context, name, may_create)).await?;
-        if is_denied(context, &topic) {
-            return Err(ApiError::AccessDenied(
-                "The topic's policy denies sns:Publish.".to_owned(),
-            ));
-        }
+        topic::check_policy(context, &topic, topic_policy::PUBLISH)?;
         has_queue = topic::has_default_queue(&topic);
     }
     Err(ApiError::Overloaded)
-}
-
-fn is_denied(context: &Context<'_>, topic: &KnownTopic) -> bool {
-    topic_policy::decide(
-        topic,
-        context.principal.tenant,
-        topic_policy::PUBLISH,
-        context.options,
-        context.client,
-        context.broker.wall_now(),
-    ) == Decision::Denied
 }

@@ -5,20 +5,20 @@
 
 use std::sync::Arc;
 
+use auth::Decision;
 use broker::{BrokerError, KnownTopic};
 use http::StatusCode;
 use queue_core::{AttributeChange, QueueError, Subscription, Texts, Topic, TopicStep};
 use serde::Deserialize;
 use serde_json::json;
+use topics::DEFAULT_QUEUE_TAG;
 use types::{QueueKey, limits};
 
 use super::name::{NAME_TAG, Name, check_spelling, given_name, tagged_name};
 use super::parameters::{reply, seconds};
 use crate::rest::calls::{Nothing, invalid};
 use crate::rest::routes::{Call, Place};
-use crate::{Access, ApiError, Context, Reply, queue_url};
-
-const DEFAULT_QUEUE_TAG: &str = "holdfast:default-queue";
+use crate::{Access, ApiError, Context, Reply, queue_url, topic_policy};
 
 pub(in crate::rest) struct AddTopic;
 
@@ -130,7 +130,10 @@ pub(super) async fn open(
     let topic = match context.broker.current_topics().await?.get(&name.topic) {
         Some(topic) => topic,
         None if may_create => create(context, name, true).await?,
-        None => return Err(missing(name)),
+        None => {
+            let advice = "Create it with ?create=true or POST /api/topics.";
+            return Err(ApiError::NotFound(format!("{} {advice}", missing(name))));
+        }
     };
     name.check(&topic)?;
     if has_default_queue(&topic) {
@@ -204,6 +207,23 @@ async fn set_default_queue(
 
 fn flag(name: &str, is_set: bool) -> Texts {
     Texts::from_iter(is_set.then(|| (name.into(), "true".into())))
+}
+
+/// Refuses an action of SNS that the topic's policy denies.
+pub(super) fn check_policy(context: &Context<'_>, topic: &KnownTopic, action: &str) -> Result<(), ApiError> {
+    match topic_policy::decide(
+        topic,
+        context.principal.tenant,
+        action,
+        context.options,
+        context.client,
+        context.broker.wall_now(),
+    ) {
+        Decision::Denied => Err(ApiError::AccessDenied(format!(
+            "The topic's policy denies {action}."
+        ))),
+        Decision::Allowed | Decision::Silent => Ok(()),
+    }
 }
 
 pub(super) fn check_may_create(context: &Context<'_>, what: &str) -> Result<(), ApiError> {

@@ -10,7 +10,7 @@ use super::parameters::{NamedQueue, reply};
 use super::topic;
 use crate::rest::calls::{Nothing, invalid};
 use crate::rest::routes::{Call, Place};
-use crate::{Access, ApiError, Context, Reply};
+use crate::{Access, ApiError, Context, Reply, topic_policy};
 
 const PROTOCOL: &str = "webhook";
 /// Longest URL, and longest secret.
@@ -29,7 +29,7 @@ pub(in crate::rest) struct Webhook {
 impl Call for AddWebhook {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/webhook/{topic}";
-    const SUMMARY: &'static str = "Has each message posted to a URL, and creates the topic if it is missing: 201. With a secret, requests carry \
+    const SUMMARY: &'static str = "Adds a webhook that receives each message as a POST, and creates the topic if it is missing: 201. With a secret, requests carry \
         `X-TinyMQ-Signature: sha256=...`. A second call replaces the secret.";
     const TAKES: &'static str = "`url`, `secret`";
     const ACCESS: Access = Access::Owner;
@@ -55,7 +55,8 @@ impl Call for AddWebhook {
                 "A FIFO topic cannot have webhooks, because they do not keep the order.",
             ));
         }
-        topic::open(context, &name, true).await?;
+        let topic = topic::open(context, &name, true).await?;
+        topic::check_policy(context, &topic, topic_policy::SUBSCRIBE)?;
         let wanted = Subscription {
             protocol: PROTOCOL.into(),
             endpoint: url.into(),
@@ -94,7 +95,7 @@ pub(in crate::rest) struct RemoveWebhook;
 impl Call for RemoveWebhook {
     const METHOD: &'static str = "DELETE";
     const PATH: &'static str = "/webhook/{topic}";
-    const SUMMARY: &'static str = "Deletes a webhook with the messages that it has not got yet.";
+    const SUMMARY: &'static str = "Deletes a webhook and its undelivered messages.";
     const TAKES: &'static str = "`?url`";
     const ACCESS: Access = Access::Owner;
     type Body<'a> = Nothing;

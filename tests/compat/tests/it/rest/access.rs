@@ -4,7 +4,7 @@ use anyhow::Result;
 use compat::Server;
 use serde_json::{Value, json};
 
-use super::caller::{Caller, text};
+use super::caller::{Caller, assert_says, text};
 use crate::operators::{TOKEN, done, launch, make_key};
 
 #[test]
@@ -23,12 +23,14 @@ fn a_caller_gets_only_what_its_credentials_allow() -> Result<()> {
     let [token, operator] =
         ["open:sesame", TOKEN].map(|token| nobody.with("authorization", &format!("Bearer {token}")));
 
-    owner.post(404, "/publish/t", "a")?;
+    assert_says(&owner.post(404, "/publish/t", "a")?, "?create=true");
+    assert_says(&nobody.get(403, "/consume/t")?, "curl -u");
     for caller in [&nobody, &operator, &sender, &reader] {
         caller.post(403, "/publish/t?create=true", "a")?;
     }
     owner.post(201, "/api/groups", r#"{"topic":"t","group":"g"}"#)?;
     owner.post(201, "/publish/t--private?create=true", "no group")?;
+    assert_says(&reader.get(403, "/consume/t?group=new")?, "group does not exist");
     token.get(404, "/consume/t")?;
     let mut events = reader.stream("t")?;
     token.post(201, "/publish/t?create=true", "of another account")?;
@@ -56,16 +58,18 @@ fn a_caller_gets_only_what_its_credentials_allow() -> Result<()> {
 }
 
 #[test]
-fn a_topic_policy_can_deny_a_publish() -> Result<()> {
+fn a_topic_policy_can_deny_publishing_and_subscribing() -> Result<()> {
     let server = Server::dev()?;
     let api = Caller::new(&server);
     api.post(201, "/publish/t", "a")?;
     let arn = "arn:aws:sns:us-east-1:000000000000:t";
-    let policy = json!({ "Statement": [{ "Effect": "Deny", "Principal": "*", "Action": "sns:Publish", "Resource": arn }] });
+    let policy = json!({ "Statement": [{ "Effect": "Deny", "Principal": "*", "Action": ["sns:Publish", "sns:Subscribe"], "Resource": arn }] });
     api.post(
         200,
         "/",
         &format!("Action=SetTopicAttributes&TopicArn={arn}&AttributeName=Policy&AttributeValue={policy}"),
     )?;
+    api.post(403, "/api/groups", r#"{"topic":"t","group":"g"}"#)?;
+    api.post(403, "/webhook/t", r#"{"url":"http://localhost/"}"#)?;
     api.post(403, "/publish/t", "a").map(drop)
 }

@@ -59,6 +59,7 @@ impl<'a> Caller<'a> {
             "{path}: {}",
             reply.text()
         );
+        ensure!(status < 400 || reply.body.ends_with(b"\n"), "{path}");
         Ok(serde_json::from_slice(&reply.body).unwrap_or_default())
     }
 
@@ -127,6 +128,11 @@ pub(super) fn text(value: &Value, field: &str) -> String {
         .as_str()
         .unwrap_or_else(|| panic!("no {field} in {value}"))
         .to_owned()
+}
+
+#[track_caller]
+pub(super) fn assert_says(answer: &Value, part: &str) {
+    assert!(answer.to_string().contains(part), "{part} is not in {answer}");
 }
 
 /// Waits until a queue has so many messages: visible, in flight, delayed.

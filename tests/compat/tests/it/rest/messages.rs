@@ -6,7 +6,7 @@ use anyhow::Result;
 use compat::Server;
 use serde_json::json;
 
-use super::caller::{Caller, text, wait_for_counters};
+use super::caller::{Caller, assert_says, text, wait_for_counters};
 
 #[test]
 fn a_message_keeps_its_bytes_and_headers_and_is_published_once() -> Result<()> {
@@ -107,6 +107,10 @@ fn the_third_requeue_makes_a_dead_letter_that_can_be_redriven() -> Result<()> {
     let server = Server::dev()?;
     let api = Caller::new(&server);
     api.with("x-mq-a", "b").post(201, "/publish/t", "poison")?;
+    assert_says(
+        &api.post(404, "/api/queues/redrive?queue=t", "")?,
+        "GET /api/queues",
+    );
     for (retries, auto_ack) in [(0, true), (1, false), (2, true)] {
         let message = api.get(200, &format!("/consume/t?auto_ack={auto_ack}"))?;
         assert_eq!(message["retry_count"], retries);
@@ -154,7 +158,8 @@ fn bad_requests_are_refused_and_create_nothing() -> Result<()> {
     api.post(400, "/publish/t", "")?;
     api.post(413, "/publish/t", &"x".repeat(262_145))?;
     api.post(413, "/publish/t", &"\0".repeat(200_000))?;
-    api.post(400, "/ack/t/nonsense", "")?;
+    assert_says(&api.post(400, "/ack/t/nonsense", "")?, "ack_url");
+    assert_says(&api.delete(404, "/api/topics/t")?, "/api/queues/delete");
     api.post(400, "/webhook/t", r#"{"url":"file:///etc/passwd"}"#)?;
     api.get(405, "/publish/t")?;
     for path in [

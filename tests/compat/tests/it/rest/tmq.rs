@@ -13,7 +13,7 @@ fn the_migration_page_works_as_written() -> Result<()> {
         r#""payload_text":"second order""#,
         r#""payload_text":"before the crash""#,
         r#""payload_text":"after the crash""#,
-        r#"{"status":"success"}{"status":"success"}"#,
+        "{\"status\":\"success\"}\n{\"status\":\"success\"}\n",
         "drained: 503",
     ];
     follow_with("docs/migrate/tinymq.md", None, "", &expected)

@@ -6,7 +6,8 @@ use anyhow::Result;
 use compat::Server;
 use serde_json::json;
 
-use super::caller::{Caller, text};
+use super::caller::{Caller, assert_says, text};
+use crate::verbs::Shell;
 
 #[test]
 fn each_group_gets_its_own_messages() -> Result<()> {
@@ -14,12 +15,16 @@ fn each_group_gets_its_own_messages() -> Result<()> {
     let api = Caller::new(&server);
     let [one, two] = [r#"{"n":1}"#, r#"{"n":2}"#];
     api.post(201, "/publish/t", "old")?;
-    for _ in 0..2 {
-        let created = api.post(
+    for is_repeated in [false, true] {
+        let mut created = api.post(
             201,
             "/api/groups",
             r#"{"topic":"t","group":"all","from":"earliest"}"#,
         )?;
+        assert_eq!(
+            created.as_object_mut().unwrap().remove("note").is_some(),
+            is_repeated
+        );
         assert_eq!(created, json!({ "status": "created", "virtual_topic": "t--all" }));
     }
     api.get(204, "/consume/t?group=two&filter_key=n&filter_val=2")?;
@@ -78,11 +83,18 @@ fn no_publish_misses_the_default_queue() -> Result<()> {
     api.post(201, "/api/topics", r#"{"name":"cut","default_queue":false}"#)?;
     api.get(204, "/consume/cut?group=g")?;
     assert_eq!(api.post(201, "/publish/cut", "a")?["queues"], 1);
-    api.get(404, "/consume/cut")?;
+    assert_says(&api.get(404, "/consume/cut")?, "?group=");
     server
         .sqs()
         .call("DeleteQueue", json!({ "QueueUrl": "cut--g" }))?;
-    api.post(409, "/publish/cut", "for nobody").map(drop)
+    api.post(409, "/publish/cut", "for nobody")?;
+    let shell = Shell::of(&server);
+    shell.done(&["sub", "set", "cut", "cut--g", "--dlq", "dead"])?;
+    assert_eq!(api.post(201, "/publish/cut", "a")?["dead_lettered"], 1);
+
+    shell.done(&["sub", "delete", "t0", "t0", "--yes"])?;
+    assert_eq!(api.post(201, "/publish/t0", "a")?["queues"], 0);
+    Ok(())
 }
 
 #[test]

@@ -8,6 +8,7 @@ use serde_json::json;
 use super::endpoint::Endpoint;
 use super::{OK, counted, logged};
 use crate::operators::{done, launch, make_key, managed};
+use crate::verbs::Shell;
 
 /// An account with the topic `events`.
 struct Account<'a> {
@@ -74,6 +75,8 @@ fn loopback_is_refused_without_dev() -> Result<()> {
     account.publish(b"never")?;
     counted(&server, "requests", "blocked", 2)?;
     ensure!(endpoint.try_next()?.is_none());
+    let (found, _) = Shell::of(&server).run(&["doctor"])?;
+    ensure!(found.contains("webhook requests blocked"), "{found}");
     logged(&server, "add its network to topics.webhook_allow")
 }
 
