@@ -17,19 +17,24 @@ pub struct Headers<'a>(pub &'a [Header<'a>]);
 
 impl<'a> Headers<'a> {
     /// Returns all values of a header. The case of its name does not matter.
+    #[inline]
     pub fn values<'n>(self, name: &'n str) -> impl Iterator<Item = &'a [u8]> + use<'a, 'n> {
-        self.0
-            .iter()
-            .filter(move |header| header.name.eq_ignore_ascii_case(name))
-            .map(|header| header.value)
+        // Most names differ in length, and those that match mostly do so in case too.
+        self.0.iter().filter_map(move |header| {
+            let is_it = header.name.len() == name.len()
+                && (header.name == name || header.name.eq_ignore_ascii_case(name));
+            is_it.then_some(header.value)
+        })
     }
 
     /// Whether a header is there.
+    #[inline]
     pub fn contains(self, name: &str) -> bool {
         self.values(name).next().is_some()
     }
 
     /// Returns the first value of a header, unless that holds anything but ASCII.
+    #[inline]
     pub fn text(self, name: &str) -> Option<&'a str> {
         self.values(name).next().and_then(ascii)
     }

@@ -21,7 +21,7 @@ use crate::forward::{
     decode_request, delivery_bytes_max, encode_reply, encode_request, share_level,
 };
 use crate::handle::{Broker, Received};
-use crate::leader::ForwardError;
+use crate::leader::{ForwardError, Leader};
 use crate::request::{Receive, ReceivedMessage, Reply, Request, Taken, WaiterId};
 use crate::share::Pool;
 use crate::shared::{Shared, Status};
@@ -277,9 +277,14 @@ impl Broker {
 
     /// Has a request answered by whoever leads.
     pub(crate) async fn route(&self, request: Request) -> Result<Reply, BrokerError> {
-        let Some(leader) = &self.shared.options.leader else {
-            return self.ask_own(request).await;
-        };
+        match &self.shared.options.leader {
+            None => self.ask_own(request).await,
+            // Boxed, so that the requests of a single node do not carry its timers.
+            Some(leader) => Box::pin(self.route_to(&**leader, request)).await,
+        }
+    }
+
+    async fn route_to(&self, leader: &dyn Leader, request: Request) -> Result<Reply, BrokerError> {
         let mut tries = Tries::begin();
         loop {
             let reply = if self.shared.leads() {

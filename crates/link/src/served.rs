@@ -154,11 +154,10 @@ impl Served {
         let window_bytes = (incoming.window_bytes as usize).min(self.limits.stream_window_bytes);
         // What a stream may have in its window counts as well.
         let bytes = body.len() + if is_stream { window_bytes } else { 0 };
-        // Whoever answers a short request at length counts that by account: one that is read slowly keeps no other from asking.
-        let is_long = is_stream || body.len() > PIECE_BYTES_MAX;
+        // Long answers are counted by account. However many of them wait here, they keep no other account from asking.
         let is_busy = state.running.len() >= self.limits.calls_max
             || state.running_bytes + bytes > self.limits.queued_bytes_max_of(bytes)
-            || is_long && self.outbox.queued_bytes() > self.limits.queued_bytes_max;
+            || is_stream && self.outbox.queued_bytes() > self.limits.queued_bytes_max;
         let refusal = if incoming.kind >= DISCOVERY_KINDS_END && !self.peer.is_member {
             Some(Status::NotMember)
         } else if state.is_draining {

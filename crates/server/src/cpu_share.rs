@@ -25,6 +25,14 @@ const SLICE: Duration = Duration::from_millis(5);
 /// How many connections of a line may be ready to run at once, for each processor.
 const RUNNABLE_PER_PROCESSOR: usize = 4;
 
+/// How often a reactor has run out of work.
+static IDLE_TIMES: AtomicU64 = AtomicU64::new(0);
+
+/// Hears that a reactor has nothing to do. Nobody waits for one then, so all slices begin anew.
+pub(crate) fn note_idle() {
+    IDLE_TIMES.fetch_add(1, Ordering::Relaxed);
+}
+
 /// Who is charged for the time of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Payer {
@@ -52,6 +60,8 @@ pub(crate) struct CpuShares {
 struct Share {
     payer: Payer,
     spent_nanos: AtomicU64,
+    /// [`IDLE_TIMES`] when it was last charged.
+    idle_times: AtomicU64,
     line: Semaphore,
     /// Only a few connections of each address are in the line. The others wait here.
     lanes: Mutex<HashMap<Option<IpAddr>, Arc<Semaphore>>>,
@@ -81,6 +91,7 @@ impl CpuShares {
                 Arc::new(Share {
                     payer,
                     spent_nanos: AtomicU64::new(0),
+                    idle_times: AtomicU64::new(0),
                     line: Semaphore::new(self.runnable_max),
                     lanes: Mutex::default(),
                     runnable_max: self.runnable_max,
@@ -141,6 +152,11 @@ impl Meter {
 
     fn charge(&self, time: Duration) {
         if let Some(share) = &*lock(&self.share) {
+            let idle_times = IDLE_TIMES.load(Ordering::Relaxed);
+            if share.idle_times.load(Ordering::Relaxed) != idle_times {
+                share.idle_times.store(idle_times, Ordering::Relaxed);
+                share.spent_nanos.store(0, Ordering::Relaxed);
+            }
             let nanos = time.min(SLICE).subsec_nanos();
             share.spent_nanos.fetch_add(nanos.into(), Ordering::Relaxed);
         }

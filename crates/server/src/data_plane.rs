@@ -108,7 +108,8 @@ impl DataPlane {
                 },
                 _ = watchdog.tick() => {
                     connections.look();
-                    self.admission.report();self.cpu.prune();
+                    self.admission.report();
+                    self.cpu.prune();
                     self.metrics.accounts.mark(Instant::now());
                 }
                 _ = stop.changed() => break,

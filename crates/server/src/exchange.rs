@@ -185,7 +185,7 @@ impl DataPlane {
             Err(BodyError::Socket(error)) => return Err(error),
         };
         self.note(socket, &answer, started, last);
-        let has_waited = started.elapsed() >= WAITED;
+        let has_waited = answer.take.is_some() && started.elapsed() >= WAITED;
         self.deliver(socket, asked, answer, has_waited, next).await
     }
 
@@ -348,7 +348,7 @@ impl DataPlane {
         if let Some(Sequel::Stream(events)) = answer.sequel.as_deref() {
             return Box::pin(event_stream::write(&self.api, socket, asked, &answer, events)).await;
         }
-        if has_waited && answer.take.is_some() && Box::pin(has_gone(socket)).await {
+        if has_waited && Box::pin(has_gone(socket)).await {
             return Ok(Next::Close);
         }
         let next = or_close(socket, next);

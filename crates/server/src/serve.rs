@@ -512,6 +512,7 @@ fn data_runtime() -> io::Result<Runtime> {
     Builder::new_multi_thread()
         .worker_threads(reactors())
         .thread_name("reactor")
+        .on_thread_park(crate::cpu_share::note_idle)
         .enable_all()
         .build()
 }

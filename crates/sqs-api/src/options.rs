@@ -45,7 +45,9 @@ impl ApiOptions {
     /// Returns a path without that of the public URL, under which the server may be reached at a prefix. A proxy can
     /// have taken the prefix off already.
     pub(crate) fn path_below_public<'a>(&self, path: &'a str) -> &'a str {
-        let public = self.public_url.as_deref().unwrap_or_default();
+        let Some(public) = self.public_url.as_deref() else {
+            return path;
+        };
         let after_scheme = public.split_once("://").map_or(public, |(_, rest)| rest);
         let prefix = after_scheme.find('/').map_or("", |at| &after_scheme[at..]);
         let prefix = prefix.trim_end_matches('/');

@@ -11,6 +11,9 @@ pub enum Family {
 
 /// Returns the part of a path that names a call, wherever it begins; none if it is the address of a queue.
 pub fn rest_path(path: &str) -> Option<(Family, &str)> {
+    if path == "/" {
+        return None;
+    }
     for (at, _) in path.match_indices('/') {
         let own = &path[at..];
         match own[1..].split_once('/').unwrap_or((&own[1..], "")) {
