@@ -113,6 +113,8 @@ pub(crate) struct Shared {
     pub(crate) searches: Turns,
     pub(crate) rights: Rights,
     pub(crate) windows: Windows,
+    /// Calls that describe many queues.
+    pub(crate) listings: Windows,
     pub(crate) progress: Arc<Progress>,
     pub(crate) budget: Arc<Budget>,
     pub(crate) room: Found,
@@ -145,6 +147,7 @@ impl Shared {
             searches: Turns::new(1),
             rights: Rights::default(),
             windows: Windows::default(),
+            listings: Windows::default(),
             progress: Arc::default(),
             budget: Arc::new(Budget::new(options.budget)),
             room: Found::default(),

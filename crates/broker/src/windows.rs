@@ -34,6 +34,11 @@ impl Windows {
             .ok()
     }
 
+    /// Waits until the account's whole window is free, and takes it.
+    pub(crate) async fn enter_alone(&self, tenant: TenantId) -> Option<OwnedSemaphorePermit> {
+        self.of(tenant).acquire_many_owned(WINDOW_BYTES as u32).await.ok()
+    }
+
     fn of(&self, tenant: TenantId) -> Arc<Semaphore> {
         let mut windows = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         windows.get(&tenant).and_then(Weak::upgrade).unwrap_or_else(|| {

@@ -8,7 +8,7 @@ use tokio::task::AbortHandle;
 
 use crate::frame::{Assembly, FIRST, Frame, Goodbye, Head, Kind, LAST, PRIORITY, Received, STREAM, Status};
 use crate::handler::AnyHandler;
-use crate::limits::{BODIES_AT_ONCE, DISCOVERY_KINDS_END, FAILURE_BYTES_MAX, Limits, PIECE_BYTES_MAX};
+use crate::limits::{BODIES_AT_ONCE, DISCOVERY_KINDS_END, FAILURE_BYTES_MAX, Limits};
 use crate::outbox::{Body, Outbox};
 use crate::stream::{Credit, PIECE_COST_BYTES, PieceSender};
 use crate::{HandlerError, Lost, Peer};

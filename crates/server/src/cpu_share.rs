@@ -63,6 +63,8 @@ struct Share {
     /// [`IDLE_TIMES`] when it was last charged.
     idle_times: AtomicU64,
     line: Semaphore,
+    /// Held by the one connection that waits for the next slice. If several did, each would get one.
+    renewing: Semaphore,
     /// Only a few connections of each address are in the line. The others wait here.
     lanes: Mutex<HashMap<Option<IpAddr>, Arc<Semaphore>>>,
     runnable_max: usize,
@@ -93,6 +95,7 @@ impl CpuShares {
                     spent_nanos: AtomicU64::new(0),
                     idle_times: AtomicU64::new(0),
                     line: Semaphore::new(self.runnable_max),
+                    renewing: Semaphore::new(1),
                     lanes: Mutex::default(),
                     runnable_max: self.runnable_max,
                 })
@@ -121,6 +124,10 @@ impl Share {
         let lane = lock(&self.lanes).entry(address).or_insert_with(new).clone();
         let _in_line = lane.acquire().await.expect("it is never closed");
         let _runnable = self.line.acquire().await.expect("it is never closed");
+        if !self.is_spent() {
+            return;
+        }
+        let _renewing = self.renewing.acquire().await.expect("it is never closed");
         if self.is_spent() {
             // Returns when the other ready tasks have run and the sockets were polled.
             yield_now().await;
@@ -248,6 +255,19 @@ mod tests {
         reactor.flood();
         reactor.spawn(Payer::Account(TenantId::DEV), "neighbour", async {});
         assert!(reactor.place_of_neighbour().await < 50);
+    }
+
+    #[tokio::test]
+    async fn a_payer_gets_one_slice_for_each_step_of_a_neighbour() {
+        let mut reactor = Reactor::new();
+        reactor.flood();
+        reactor.spawn(Payer::Account(TenantId::DEV), "neighbour", async {
+            for _ in 0..100 {
+                yield_now().await;
+            }
+        });
+        let place = reactor.place_of_neighbour().await;
+        assert!(place < 150, "{place}");
     }
 
     #[tokio::test]

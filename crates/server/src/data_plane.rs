@@ -37,7 +37,6 @@ const LAST_LOOKS: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct DataPlane {
     pub(crate) api: Api,
-    /// Takes every request, and passes on to `api` what is not for SNS.
     pub(crate) sns: SnsApi,
     pub(crate) health: Health,
     pub(crate) metrics: Arc<Metrics>,

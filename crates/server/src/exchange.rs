@@ -153,7 +153,7 @@ impl DataPlane {
         let mut next = head.next();
         // Until the whole answer has left.
         let in_flight;
-        let answer = match self.read_body(socket, &head, after).await {
+        let mut answer = match self.read_body(socket, &head, after).await {
             Ok((body, _held)) => {
                 socket.connection().begin_work();
                 if let Some(own) = self.own_answer(&request).await {
@@ -186,7 +186,7 @@ impl DataPlane {
         };
         self.note(socket, &answer, started, last);
         let has_waited = answer.take.is_some() && started.elapsed() >= WAITED;
-        self.deliver(socket, asked, answer, has_waited, next).await
+        self.deliver(socket, asked, &mut answer, has_waited, next).await
     }
 
     /// Begins a request. Returns whether its connection has to wait for the share of a new payer first.
@@ -267,9 +267,9 @@ impl DataPlane {
             // Otherwise those for whom there is no room would take all the time by trying again.
             self.refused.wait_for_room(request.client).await;
         }
-        let answer = refusal(request, &[], reason);
+        let mut answer = refusal(request, &[], reason);
         self.note(socket, &answer, started, last);
-        self.deliver(socket, asked, answer, false, next).await
+        self.deliver(socket, asked, &mut answer, false, next).await
     }
 
     /// Refuses a request for its key, whatever its body is.
@@ -282,10 +282,10 @@ impl DataPlane {
     ) -> io::Result<Next> {
         self.refused.wait(None).await;
         let started = Instant::now();
-        let answer = self.sns.call(request, &[]).await;
+        let mut answer = self.sns.call(request, &[]).await;
         self.note(socket, &answer, started, last);
         let next = socket.cut_off(true);
-        self.deliver(socket, asked, answer, false, next).await
+        self.deliver(socket, asked, &mut answer, false, next).await
     }
 
     /// Whether strangers can be told from clients: a development server has no keys, and one that starts does not know them all.
@@ -315,7 +315,10 @@ impl DataPlane {
                 // Boxed, as connections that wait need no memory for it.
                 Box::pin(self.refused.wait(None)).await;
             }
-            self.sns.call(request, body).await
+            if let Some(call) = self.sns.own_call(request, body) {
+                return call.await;
+            }
+            self.api.call(request, body).await
         });
         poll_fn(|context| match call.as_mut().poll(context) {
             Poll::Ready(answer) => Poll::Ready(Some(answer)),
@@ -341,12 +344,12 @@ impl DataPlane {
         &self,
         socket: &mut Socket<impl Stream>,
         asked: Asked,
-        answer: Answer,
+        answer: &mut Answer,
         has_waited: bool,
         next: Next,
     ) -> io::Result<Next> {
         if let Some(Sequel::Stream(events)) = answer.sequel.as_deref() {
-            return Box::pin(event_stream::write(&self.api, socket, asked, &answer, events)).await;
+            return Box::pin(event_stream::write(&self.api, socket, asked, answer, events)).await;
         }
         if has_waited && Box::pin(has_gone(socket)).await {
             return Ok(Next::Close);
@@ -358,11 +361,11 @@ impl DataPlane {
             true => Box::pin(self.write_long(socket, &encoded, answer.request_bytes, answer.tenant)).await?,
             false => socket.write(&encoded).await?,
         }
-        if let Some(take) = answer.take {
+        if let Some(take) = answer.take.take() {
             socket.be_read(answer.body.len(), next).await?;
             take.delivered();
         }
-        if let Some(sequel) = answer.sequel
+        if let Some(sequel) = answer.sequel.take()
             && let Sequel::Settle(consumed) = *sequel
         {
             Box::pin(consumed.delivered(self.api.broker())).await;

@@ -1,5 +1,7 @@
 //! The way of one request: choose the service, authenticate, run the action, write the answer.
 
+use std::pin::Pin;
+
 use auth::AuthError;
 use bytes::Bytes;
 use http::StatusCode;
@@ -30,10 +32,21 @@ impl SnsApi {
 
     /// Answers a request to any service of the data port.
     pub async fn call(&self, request: &Request<'_>, body: &[u8]) -> Answer {
+        match self.own_call(request, body) {
+            Some(call) => call.await,
+            None => self.sqs.call(request, body).await,
+        }
+    }
+
+    /// Begins to answer a request, unless it is for the SQS API. Boxed, so that SQS connections need no memory for it.
+    pub fn own_call<'a>(
+        &'a self,
+        request: &'a Request<'a>,
+        body: &'a [u8],
+    ) -> Option<Pin<Box<dyn Future<Output = Answer> + Send + 'a>>> {
         match service::of(request, body) {
-            Dialect::Sqs => self.sqs.call(request, body).await,
-            // Boxed, so that SQS connections need no memory for it.
-            dialect @ (Dialect::Sns | Dialect::Sts) => Box::pin(self.answer(dialect, request, body)).await,
+            Dialect::Sqs => None,
+            dialect @ (Dialect::Sns | Dialect::Sts) => Some(Box::pin(self.answer(dialect, request, body))),
         }
     }
 

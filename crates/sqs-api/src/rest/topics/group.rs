@@ -1,5 +1,7 @@
 //! Consumer groups: each is a queue named `TOPIC--GROUP` with a raw subscription.
 
+use std::collections::BTreeMap;
+
 use broker::BrokerError;
 use http::StatusCode;
 use queue_core::{QueueError, Subscription, Texts, TopicStep};
@@ -164,8 +166,11 @@ async fn spelling(context: &Context<'_>, queue: &QueueKey, name: &str) -> Result
         Err(BrokerError::Queue(QueueError::NoSuchQueue)) => Vec::new(),
         found => found?.tags,
     };
-    let tagged = tagged_name(&tags).and_then(|names| names.split_once(' '));
-    Ok(tagged.map_or(name, |(_, group)| group).to_owned())
+    Ok(tagged_group(&tags).unwrap_or(name).to_owned())
+}
+
+fn tagged_group(tags: &[(Box<str>, Box<str>)]) -> Option<&str> {
+    Some(tagged_name(tags)?.split_once(' ')?.1)
 }
 
 pub(in crate::rest) struct AddGroup;
@@ -227,10 +232,20 @@ impl Call for ShowGroups {
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
         let name = Name::new(context, &place.options::<Query>()?.topic)?;
         context.authorise(name.queue.clone())?;
-        let (topic, mut names) = (topic::find(context, &name).await?, Vec::new());
-        for (group, queue) in Vec::from_iter(groups(&topic)) {
-            names.push(spelling(context, &name.topic.queue(queue), group).await?);
-        }
+        let topic = topic::find(context, &name).await?;
+        let (queues, mut spelled) = (
+            Vec::from_iter(groups(&topic).map(|(_, queue)| queue.clone())),
+            BTreeMap::new(),
+        );
+        let described = context
+            .broker
+            .describe_queues(name.topic.tenant, &queues, |queue, found| {
+                spelled.extend(tagged_group(&found.tags).map(|group| (queue.clone(), group.to_owned())));
+            });
+        described.await?;
+        let mut names = Vec::from_iter(
+            groups(&topic).map(|(group, queue)| spelled.get(queue).map_or(group, String::as_str)),
+        );
         names.sort();
         Ok(context.reply(&json!({ "topic": name.given, "groups": names })))
     }

@@ -73,26 +73,27 @@ impl Call for ShowQueues {
             )
             .await?;
         let (topics, mut rows, mut dead) = (broker.current_topics().await?, Vec::new(), BTreeSet::new());
-        for name in page.names {
-            let name = Name::new(context, name.as_str())?;
-            let queue = match broker.describe_queue(name.queue.clone()).await {
-                Err(BrokerError::Queue(QueueError::NoSuchQueue)) => continue,
-                found => found?,
-            };
+        let mut counted = Vec::new();
+        let described = broker.describe_queues(context.principal.tenant, &page.names, |name, queue| {
+            counted.push((name.clone(), queue.counters));
             dead.extend(
                 queue
                     .attributes
                     .redrive_policy
                     .map(|policy| policy.dead_letter_queue),
             );
+        });
+        described.await?;
+        for (name, counters) in counted {
+            let name = Name::new(context, name.as_str())?;
             let topic = topics.get(&name.topic);
             rows.push(Row {
                 key: name.queue,
                 name: topic
                     .as_ref()
                     .map_or(name.given, |topic| given_name(topic).to_owned()),
-                message_count: queue.counters.visible + queue.counters.delayed,
-                in_flight: queue.counters.in_flight,
+                message_count: counters.visible + counters.delayed,
+                in_flight: counters.in_flight,
                 is_dlq: false,
                 has_webhooks: topic.is_some_and(|topic| webhooks(&topic).next().is_some()),
             });
