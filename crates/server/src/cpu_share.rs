@@ -73,8 +73,15 @@ struct Share {
 /// Charges the time of one connection.
 #[derive(Debug)]
 pub(crate) struct Meter {
-    share: Mutex<Option<Arc<Share>>>,
+    shares: Mutex<Charged>,
     address: Option<IpAddr>,
+}
+
+#[derive(Debug, Default)]
+struct Charged {
+    current: Option<Arc<Share>>,
+    /// The share that let the running poll begin, if an account has taken over since. It pays too, or it would never be spent.
+    admitted_by: Option<Arc<Share>>,
 }
 
 impl CpuShares {
@@ -87,8 +94,8 @@ impl CpuShares {
 
     /// Charges a connection to a payer from now on.
     pub(crate) fn assign(&self, meter: &Meter, payer: Payer) {
-        let mut current = lock(&meter.share);
-        if current.as_ref().is_none_or(|share| share.payer != payer) {
+        let mut charged = lock(&meter.shares);
+        if charged.current.as_ref().is_none_or(|share| share.payer != payer) {
             let new = || {
                 Arc::new(Share {
                     payer,
@@ -100,7 +107,11 @@ impl CpuShares {
                     runnable_max: self.runnable_max,
                 })
             };
-            *current = Some(lock(&self.shares).entry(payer).or_insert_with(new).clone());
+            let share = lock(&self.shares).entry(payer).or_insert_with(new).clone();
+            let previous = charged.current.replace(share);
+            if matches!(payer, Payer::Account(_)) {
+                charged.admitted_by = previous;
+            }
         }
     }
 
@@ -139,15 +150,15 @@ impl Share {
 impl Meter {
     pub(crate) fn new(address: Option<IpAddr>) -> Self {
         Self {
-            share: Mutex::default(),
+            shares: Mutex::default(),
             address,
         }
     }
 
     /// Returns what the connection has to wait for before it goes on, if anything. Boxed, as it is rare.
     fn delay(&self) -> Option<Pin<Box<impl Future<Output = ()> + use<>>>> {
-        let share = lock(&self.share);
-        let share = share.as_ref()?;
+        let charged = lock(&self.shares);
+        let share = charged.current.as_ref()?;
         (share.is_spent() || share.line.available_permits() == 0)
             .then(|| Box::pin(share.clone().wait(self.address)))
     }
@@ -158,7 +169,8 @@ impl Meter {
     }
 
     fn charge(&self, time: Duration) {
-        if let Some(share) = &*lock(&self.share) {
+        let mut charged = lock(&self.shares);
+        for share in charged.admitted_by.take().iter().chain(&charged.current) {
             let idle_times = IDLE_TIMES.load(Ordering::Relaxed);
             if share.idle_times.load(Ordering::Relaxed) != idle_times {
                 share.idle_times.store(idle_times, Ordering::Relaxed);
@@ -268,6 +280,28 @@ mod tests {
         });
         let place = reactor.place_of_neighbour().await;
         assert!(place < 150, "{place}");
+    }
+
+    #[test]
+    fn the_first_request_of_a_connection_delays_the_next_new_connection() {
+        let (shares, account) = (CpuShares::new(), TenantId::DEV);
+        let [first, next, probe] = [None; 3].map(Meter::new);
+        let is_known_address = true;
+        for meter in [&first, &next, &probe] {
+            shares.assign(meter, Payer::Newcomer { is_known_address });
+        }
+        for meter in [&first, &next] {
+            shares.assign(
+                meter,
+                Payer::Unverified {
+                    account,
+                    is_known_address,
+                },
+            );
+        }
+        shares.assign(&first, Payer::Account(account));
+        first.charge(SLICE);
+        assert!(first.is_delayed() && next.is_delayed() && !probe.is_delayed());
     }
 
     #[tokio::test]

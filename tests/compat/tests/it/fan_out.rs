@@ -179,7 +179,7 @@ fn a_node_that_was_away_gets_shared_contents_with_the_state_and_can_back_them_up
     ])?;
     trio.nodes[2].stop()?;
     let mut topic = create_topic(&trio.nodes[0], QUEUES)?;
-    // More entries than the log keeps for a follower.
+    // The log keeps 1,024 entries before its last snapshot for a follower.
     for number in 0..1_500 {
         topic.call(&format!("Publish&Message={number:x<2000}"))?;
     }
