@@ -183,9 +183,15 @@ fn a_node_that_was_away_gets_shared_contents_with_the_state_and_can_back_them_up
     for number in 0..1_500 {
         topic.call(&format!("Publish&Message={number:x<2000}"))?;
     }
+    // A leader also keeps the entries that it is still trying to send, so the follower takes over.
+    let leader = trio.leader()?;
+    trio.nodes[leader].kill()?;
     trio.nodes[2].restart()?;
     Publisher::new(&trio.nodes[2], "t")?.call("Publish&Message=1500")?;
-    ensure!(trio.nodes[2].logged("the state was replaced"), "{}", trio.logs());
+    wait_for("a state transfer", LIMIT, || {
+        Ok(trio.nodes[2].logged("the state was replaced").then_some(()))
+    })
+    .with_context(|| trio.logs())?;
     let backups = Scratch::new("backups")?;
     back_up(&trio.nodes[2].control_url(), backups.path())?;
     let server = restored(backups.path(), None)?;
