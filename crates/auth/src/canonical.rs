@@ -174,7 +174,7 @@ fn write_header(out: &mut Vec<u8>, headers: Headers<'_>, name: &str) -> Result<(
 
 fn write_value(out: &mut Vec<u8>, bytes: &[u8]) {
     // Most values have no blank, and finding that out is cheaper than looking at each byte.
-    if !bytes.contains(&b' ') && !bytes.contains(&b'\t') {
+    if memchr::memchr2(b' ', b'\t', bytes).is_none() {
         return out.extend_from_slice(bytes);
     }
     let mut words = bytes

@@ -20,10 +20,14 @@ impl<'a> Headers<'a> {
     #[inline]
     pub fn values<'n>(self, name: &'n str) -> impl Iterator<Item = &'a [u8]> + use<'a, 'n> {
         // Most names differ in length, and those that match mostly do so in case too.
-        self.0.iter().filter_map(move |header| {
-            let is_it = header.name.len() == name.len()
-                && (header.name == name || header.name.eq_ignore_ascii_case(name));
-            is_it.then_some(header.value)
+        let mut rest = self.0.iter();
+        // Measured: the closure of a `filter_map` is called for each header instead of being inlined.
+        std::iter::from_fn(move || {
+            let found = rest.find(|header| {
+                header.name.len() == name.len()
+                    && (header.name == name || header.name.eq_ignore_ascii_case(name))
+            });
+            found.map(|header| header.value)
         })
     }
 

@@ -316,7 +316,7 @@ impl Verifier {
         hmac.update(text);
         let expected: [u8; 32] = hmac.finalize().into_bytes().into();
         let expected = canonical::to_hex(&expected);
-        if expected.ct_eq(presented.signature.as_bytes()).into() {
+        if is_same_signature(&expected, presented.signature.as_bytes()) {
             directory.admit(key.principal.tenant, now)?;
             Ok(key.principal.clone())
         } else {
@@ -468,4 +468,31 @@ fn mismatch() -> AuthError {
          Key and signing method. Consult the service documentation for details."
             .to_owned(),
     )
+}
+
+/// Compares in constant time, by words: each byte would cost a call.
+fn is_same_signature(expected: &[u8; 64], presented: &[u8]) -> bool {
+    let words = |bytes: &[u8; 64]| -> [u64; 8] {
+        std::array::from_fn(|at| u64::from_ne_bytes(bytes.as_chunks().0[at]))
+    };
+    presented
+        .try_into()
+        .is_ok_and(|presented| words(expected).ct_eq(&words(presented)).into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_byte_of_a_signature_counts() {
+        let expected = [b'a'; 64];
+        assert!(is_same_signature(&expected, &expected));
+        assert!(!is_same_signature(&expected, &[b'a'; 56]) && !is_same_signature(&expected, &[b'a'; 65]));
+        for at in 0..64 {
+            let mut other = expected;
+            other[at] = b'b';
+            assert!(!is_same_signature(&expected, &other), "{at}");
+        }
+    }
 }

@@ -144,7 +144,7 @@ impl Api {
             bytes: body.len(),
             tenant: None,
         };
-        match self.carry_out(&exchange, request, body, &mut asked).await {
+        match self.carry_out(&exchange, request, body, entry, &mut asked).await {
             Ok(reply) => exchange.success(asked, reply),
             Err(error) => exchange.failure(asked, &error),
         }
@@ -258,6 +258,7 @@ impl Api {
         exchange: &Exchange,
         request: &Request<'_>,
         body: &[u8],
+        targeted: Option<&'static actions::Entry>,
         asked: &mut Asked,
     ) -> Result<Reply, ApiError> {
         let is_rest = exchange.protocol == Protocol::Rest;
@@ -287,7 +288,10 @@ impl Api {
         }
         let input = Input::of(exchange.protocol, request, body)?;
         let path = self.options.path_below_public(request.path);
-        let action = find_action(exchange.protocol, request, path, &input)?;
+        let action = match targeted {
+            Some(action) if exchange.protocol == Protocol::Json => action,
+            Some(_) | None => find_action(exchange.protocol, request, path, &input)?,
+        };
         asked.action = action.name;
         if body.len() > action.body_bytes_max {
             return Err(ApiError::RequestTooLarge);

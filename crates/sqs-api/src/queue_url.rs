@@ -14,8 +14,8 @@ const LEGACY_SEGMENT: &str = "queue";
 /// Host, port, scheme and everything before the account are not looked at: the same queue has different addresses
 /// behind a proxy, in a container and on the host. Whether the caller may know of the queue is asked in `access.rs`.
 pub(crate) fn resolve(text: &str, tenant: TenantId) -> Result<QueueKey, ApiError> {
-    let path = match text.split_once("://") {
-        Some((_, rest)) => rest.split_once('/').map_or("", |(_, path)| path),
+    let path = match text.as_bytes().windows(3).position(|bytes| bytes == b"://") {
+        Some(at) => text[at + 3..].split_once('/').map_or("", |(_, path)| path),
         None => text,
     };
     let mut segments = path.trim_end_matches('/').rsplit('/');

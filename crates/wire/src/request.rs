@@ -28,7 +28,9 @@ impl<'a> Request<'a> {
     /// Returns the address that the client used. It stands in every URL of an answer, so what can be no name and port is none.
     pub fn host(&self) -> &'a str {
         let named = self.headers.text("host").or(self.authority);
-        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:[]%".contains(&byte);
+        let is_plain = |byte: u8| {
+            byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'.' | b'_' | b':' | b'[' | b']' | b'%')
+        };
         named
             .filter(|host| host.len() <= HOST_BYTES_MAX && host.bytes().all(is_plain))
             .unwrap_or("localhost")

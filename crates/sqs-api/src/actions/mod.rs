@@ -179,8 +179,8 @@ actions! {
 
 /// Looks a name up.
 pub(crate) fn find(name: &str) -> Option<&'static Entry> {
-    let at = TABLE.binary_search_by(|entry| entry.name.cmp(name));
-    at.ok().map(|at| &TABLE[at])
+    // Few names are equally long, so this compares fewer than a binary search.
+    TABLE.iter().find(|entry| entry.name == name)
 }
 
 #[cfg(test)]
