@@ -142,6 +142,9 @@ impl<T: Clone> CowDeque<T> {
         self.popped += 1;
         if self.popped == CHUNK {
             self.chunks.pop_front();
+            if self.chunks.capacity() > 4 * (self.chunks.len() + 1) {
+                self.chunks.shrink_to_fit();
+            }
             self.base += CHUNK as u64;
             self.popped = 0;
         }

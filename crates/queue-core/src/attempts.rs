@@ -1,9 +1,12 @@
 //! Receives of a FIFO queue that can be repeated under the id of their attempt, for five minutes.
 
+use std::hash::Hash;
+
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use types::{LeaseToken, Timestamp, limits};
 
+use crate::memory::is_sparse;
 use crate::{Delivery, Handle};
 use cow::CowDeque;
 
@@ -70,6 +73,8 @@ impl Attempts {
                 }
             }
             self.ring.pop_front();
+            shrink(&mut self.index);
+            shrink(&mut self.leases);
         }
         most
     }
@@ -81,6 +86,11 @@ impl Attempts {
 
     pub(crate) fn len(&self) -> usize {
         self.ring.len()
+    }
+
+    /// Returns the bytes that are allocated, but for the handles.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.ring.memory_bytes() + self.index.allocation_size() + self.leases.allocation_size()
     }
 
     /// Returns the receive of this attempt, unless it is over.
@@ -122,5 +132,11 @@ impl Attempts {
             visible_at,
             handles,
         });
+    }
+}
+
+fn shrink<K: Hash + Eq>(table: &mut HashMap<K, u64, FixedState>) {
+    if is_sparse::<(K, u64)>(table.len(), table.allocation_size()) {
+        table.shrink_to_fit();
     }
 }

@@ -7,6 +7,7 @@ use types::{MessageId, Sequence, Timestamp, limits};
 use crate::attributes::DeduplicationScope;
 use crate::codec::{DecodeError, Decoder, put_u64};
 use crate::command::Deduplication;
+use crate::memory::is_sparse;
 use cow::CowDeque;
 
 /// The first 16 bytes of SHA-256 over scope and id.
@@ -64,6 +65,10 @@ impl Memory {
                 entry.remove();
             }
             self.ring.pop_front();
+            if is_sparse::<u32>(self.index.len(), self.index.allocation_size()) {
+                self.index
+                    .shrink_to_fit(|position| hash_at(&self.ring, *position));
+            }
         }
         most
     }
@@ -90,9 +95,10 @@ impl Memory {
     /// Remembers an id that is not known.
     pub(crate) fn remember(&mut self, accepted: Accepted) {
         let position = low_bits(self.ring.push_back(accepted));
-        let ring = &self.ring;
-        let hash_at = |position: &u32| at(ring, *position).map_or(0, |accepted| hash(&accepted.key));
-        self.index.insert_unique(hash(&accepted.key), position, hash_at);
+        self.index
+            .insert_unique(hash(&accepted.key), position, |position| {
+                hash_at(&self.ring, *position)
+            });
     }
 
     /// Returns the bytes that are allocated.
@@ -121,6 +127,10 @@ pub(crate) fn accepted(decoder: &mut Decoder<'_>) -> Result<Accepted, DecodeErro
 fn at(ring: &CowDeque<Accepted>, position: u32) -> Option<&Accepted> {
     let first = ring.first_position();
     ring.get(first + u64::from(position.wrapping_sub(low_bits(first))))
+}
+
+fn hash_at(ring: &CowDeque<Accepted>, position: u32) -> u64 {
+    at(ring, position).map_or(0, |accepted| hash(&accepted.key))
 }
 
 fn low_bits(position: u64) -> u32 {

@@ -155,6 +155,12 @@ impl Groups {
         self.members[index as usize].share.get_or_insert_default()
     }
 
+    /// Returns the bytes that the lines of all groups take.
+    pub(crate) fn line_bytes(&self) -> usize {
+        let shares = self.members.iter().filter_map(|members| members.share.as_ref());
+        shares.map(|share| share.line.memory_bytes()).sum()
+    }
+
     /// Returns how many messages of a standard queue's group are available, and how many in flight.
     pub(crate) fn share_counts(&self, index: u32) -> (u32, u32) {
         let share = self.members[index as usize].share.as_ref();

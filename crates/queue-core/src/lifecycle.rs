@@ -124,6 +124,7 @@ impl Partition {
     /// Takes a live message out of the counters and lists of its queue.
     fn leave(&mut self, slot: Slot) {
         let header = *self.slab.header(slot);
+        self.shrink_lists(&header);
         let queue = self
             .queues
             .get_mut(&header.queue)

@@ -67,20 +67,24 @@ impl Line {
     /// Throws entries away that no longer fit their message, if there are more of them than of the others.
     pub(crate) fn clean(&mut self, whose: Whose, slab: &mut Slab, queue: QueueId, available: u64) {
         let is_long = |len: usize| len as u64 > 2 * available + whose.clean_floor();
-        if is_long(self.fresh.len()) {
-            self.fresh
-                .retain(|entry| is_available(slab.find(queue, entry.sequence, entry.slot)));
+        if is_long(self.fresh.len()) || is_long(self.returned.len()) {
+            self.compact(whose, slab, queue);
         }
-        if is_long(self.returned.len()) {
-            self.returned.retain(|Reverse((sequence, slot))| {
-                let header = slab.find(queue, *sequence, *slot);
-                let (is_there, stays) = (header.is_some(), is_available(header));
-                if is_there && !stays {
-                    slab.mark_returned(*slot, whose, false);
-                }
-                stays
-            });
-        }
+    }
+
+    /// Throws all of them away, and frees their memory.
+    pub(crate) fn compact(&mut self, whose: Whose, slab: &mut Slab, queue: QueueId) {
+        self.fresh
+            .retain(|entry| is_available(slab.find(queue, entry.sequence, entry.slot)));
+        self.returned.retain(|Reverse((sequence, slot))| {
+            let header = slab.find(queue, *sequence, *slot);
+            let (is_there, stays) = (header.is_some(), is_available(header));
+            if is_there && !stays {
+                slab.mark_returned(*slot, whose, false);
+            }
+            stays
+        });
+        self.returned.shrink_to_fit();
     }
 
     /// Returns the bytes that are allocated.

@@ -1,14 +1,58 @@
 //! What messages cost in memory.
 
-use crate::Partition;
+use crate::header::{Header, NO_GROUP};
+use crate::line::Whose;
+use crate::{Partition, Queue};
+
+/// Lists are compacted beyond so many bytes for each message. Afterwards they take two thirds of it at most.
+const LIST_BYTES_EACH: u64 = 96;
+/// What the lists of a queue and of a group may take besides. Quotas count more for each.
+const QUEUE_SLACK_BYTES: u64 = 2_048;
+const GROUP_SLACK_BYTES: u64 = 128;
+/// Longer lists take time to measure, so that happens only when half of their messages have left.
+const SHORT_LIST: u64 = 1_024;
 
 impl Partition {
     /// Returns the bytes of memory that messages and deduplication ids take: every column and list that grows with
-    /// them, as large as it is allocated. Contents, queues, message groups and receive attempts are not counted.
+    /// them, as large as it is allocated. Contents and the records of queues and groups are not counted.
     pub fn memory_bytes(&self) -> usize {
-        let queues: usize = self.queues.values().map(crate::Queue::memory_bytes).sum();
-        self.slab.memory_bytes() + self.timers.memory_bytes() + queues
+        let of = |queue: &Queue| {
+            queue.list_bytes() + queue.deduplication.memory_bytes() + queue.attempts.memory_bytes()
+        };
+        let queues: usize = self.queues.values().map(of).sum();
+        self.slab.memory_bytes() + self.timers.memory_bytes() + self.groups.line_bytes() + queues
     }
+
+    /// Shrinks the lists that a message is about to leave. Otherwise every queue and group would keep the memory of its
+    /// longest backlog, which no quota counts.
+    pub(crate) fn shrink_lists(&mut self, header: &Header) {
+        let queue = self
+            .queues
+            .get_mut(&header.queue)
+            .expect("a live message has a queue");
+        // This drops the first entries as they go stale, so a queue that drains in order has little to compact.
+        queue.oldest(&self.slab);
+        if is_oversized(queue.counters.total(), QUEUE_SLACK_BYTES, || queue.list_bytes()) {
+            queue.compact(&mut self.slab);
+        }
+        if header.group != NO_GROUP && !queue.is_fifo() {
+            let messages = self.groups.get(header.group).messages.into();
+            let line = &mut self.groups.share(header.group).line;
+            if is_oversized(messages, GROUP_SLACK_BYTES, || line.memory_bytes()) {
+                line.compact(Whose::Group, &mut self.slab, header.queue);
+            }
+        }
+    }
+}
+
+fn is_oversized(messages: u64, slack_bytes: u64, bytes: impl FnOnce() -> usize) -> bool {
+    (messages < SHORT_LIST || messages.is_power_of_two())
+        && bytes() as u64 > messages * LIST_BYTES_EACH + slack_bytes
+}
+
+/// Whether a hash table with so many entries of `T` has become much too large for them.
+pub(crate) const fn is_sparse<T>(entries: usize, bytes: usize) -> bool {
+    bytes > 8 * (entries + 4) * size_of::<T>()
 }
 
 #[cfg(test)]

@@ -453,6 +453,8 @@ impl Partition {
         if at < queue.expiry_at {
             queue.expiry_at = at;
             self.timers.push_expiry(at, id);
+            self.timers
+                .clean_expiries(self.queues.values().map(|queue| (queue.expiry_at, queue.id())));
         }
     }
 

@@ -14,7 +14,7 @@ use crate::command::EnqueueEntry;
 use crate::deduplication::Memory;
 use crate::header::{Delivery, Header};
 use crate::history::History;
-use crate::line::Entry;
+use crate::line::{Entry, Whose};
 use crate::order::Order;
 use crate::partition::ends_after;
 use crate::slab::Slab;
@@ -301,11 +301,24 @@ impl Queue {
         oldest.map(|(age_from, _, slot)| (age_from, slot))
     }
 
-    /// Returns the bytes that the lists of messages and the deduplication memory take.
-    pub(crate) fn memory_bytes(&self) -> usize {
+    /// Returns the bytes that the lists of messages take.
+    pub(crate) fn list_bytes(&self) -> usize {
         let late = self.late_ages.capacity() * size_of::<Reverse<(Timestamp, Sequence, Slot)>>();
-        let lists = self.order.memory_bytes() + self.ages.memory_bytes();
-        lists + late + self.deduplication.memory_bytes()
+        self.order.memory_bytes() + self.ages.memory_bytes() + late
+    }
+
+    /// Frees what those lists hold for messages that have left.
+    pub(crate) fn compact(&mut self, slab: &mut Slab) {
+        let id = self.id();
+        let is_there = |entry: &Entry| slab.find(id, entry.sequence, entry.slot).is_some();
+        self.ages.retain(is_there);
+        self.late_ages
+            .retain(|&Reverse((_, sequence, slot))| is_there(&Entry { sequence, slot }));
+        self.late_ages.shrink_to_fit();
+        match &mut self.order {
+            Order::Standard(standard) => standard.line.compact(Whose::Queue, slab, id),
+            Order::Fifo(fifo) => fifo.delays.retain(is_there),
+        }
     }
 
     #[cfg(test)]

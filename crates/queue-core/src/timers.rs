@@ -53,6 +53,16 @@ impl Timers {
         self.expiries.push(Reverse((at, queue)));
     }
 
+    /// Drops stale expiries, such as those of deleted queues, if they outnumber the queues.
+    pub(crate) fn clean_expiries(&mut self, live: impl ExactSizeIterator<Item = (Timestamp, QueueId)>) {
+        if self.expiries.len() > 2 * live.len() + CLEAN_FLOOR {
+            self.expiries = live
+                .filter(|(at, _)| *at != Timestamp::NEVER)
+                .map(Reverse)
+                .collect();
+        }
+    }
+
     pub(crate) fn next_expiry(&self) -> Option<(Timestamp, QueueId)> {
         self.expiries.peek().map(|entry| entry.0)
     }

@@ -13,6 +13,7 @@ mod job_quarantine;
 mod job_queue;
 mod job_timing;
 mod jobs;
+mod memory;
 mod model;
 mod mutant;
 mod node;
