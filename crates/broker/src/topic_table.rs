@@ -4,7 +4,7 @@ use std::any::Any;
 use std::collections::BTreeMap;
 use std::ops::{Bound, Deref};
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, OnceLock, PoisonError, RwLock, Weak};
 
 use auth::Policy;
 use queue_core::{Partition, Topic};
@@ -19,8 +19,24 @@ pub struct KnownTopic {
     pub counts: Arc<TopicCounts>,
     /// Its access policy, once somebody has read it.
     pub policy: OnceLock<Policy>,
-    /// Its filters, once a publish has compiled them.
-    pub filters: OnceLock<Box<dyn Any + Send + Sync>>,
+    /// The table owns them. They can be large, and a waiting request must not keep those of an old revision.
+    filters: Weak<Filters>,
+}
+
+/// The filters of a topic, once a publish has compiled them.
+type Filters = OnceLock<Box<dyn Any + Send + Sync>>;
+
+impl KnownTopic {
+    /// Returns where its compiled filters are kept. Those of an old revision go with the result.
+    pub fn filters(&self) -> Arc<Filters> {
+        self.filters.upgrade().unwrap_or_default()
+    }
+}
+
+#[derive(Debug)]
+struct Current {
+    topic: Arc<KnownTopic>,
+    _filters: Arc<Filters>,
 }
 
 /// Messages published, and what became of their copies.
@@ -45,7 +61,7 @@ impl Deref for KnownTopic {
 /// The topics as this node has applied them. A follower may be behind: see [`Broker::current_topics`](crate::Broker::current_topics).
 #[derive(Debug, Default)]
 pub struct TopicTable {
-    by_key: RwLock<BTreeMap<TopicKey, Arc<KnownTopic>>>,
+    by_key: RwLock<BTreeMap<TopicKey, Current>>,
     signing_keys: RwLock<Arc<[Box<[u8]>]>>,
     changes: watch::Sender<()>,
 }
@@ -57,7 +73,7 @@ impl TopicTable {
             .read()
             .unwrap_or_else(PoisonError::into_inner)
             .get(key)
-            .cloned()
+            .map(|current| current.topic.clone())
     }
 
     /// Returns at most so many topics of an account that follow a name, in order.
@@ -73,7 +89,7 @@ impl TopicTable {
         let own = topics
             .range((from, Bound::Unbounded))
             .take_while(|(key, _)| key.tenant == tenant);
-        own.take(max).map(|(_, topic)| topic.clone()).collect()
+        own.take(max).map(|(_, current)| current.topic.clone()).collect()
     }
 
     /// Returns the topics of all accounts, in order.
@@ -82,7 +98,7 @@ impl TopicTable {
             .read()
             .unwrap_or_else(PoisonError::into_inner)
             .values()
-            .cloned()
+            .map(|current| current.topic.clone())
             .collect()
     }
 
@@ -109,6 +125,7 @@ impl TopicTable {
         if before.as_ref().map(|known| Arc::as_ptr(&known.topic)) == now.map(Arc::as_ptr) {
             return;
         }
+        let filters = Arc::default();
         let known = now.map(|topic| KnownTopic {
             topic: topic.clone(),
             counts: before
@@ -116,11 +133,18 @@ impl TopicTable {
                 .map(|known| known.counts.clone())
                 .unwrap_or_default(),
             policy: OnceLock::new(),
-            filters: OnceLock::new(),
+            filters: Arc::downgrade(&filters),
         });
         let mut topics = self.by_key.write().unwrap_or_else(PoisonError::into_inner);
-        match known {
-            Some(known) => topics.insert(key.clone(), Arc::new(known)),
+        // Freed after the lock is released.
+        let _replaced = match known {
+            Some(known) => topics.insert(
+                key.clone(),
+                Current {
+                    topic: Arc::new(known),
+                    _filters: filters,
+                },
+            ),
             None => topics.remove(key),
         };
         drop(topics);

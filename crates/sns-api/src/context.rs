@@ -114,12 +114,13 @@ impl Context<'_> {
         plan: impl Fn(&KnownTopic) -> Result<Option<TopicStep>, SnsError>,
     ) -> Result<(), SnsError> {
         for _ in 0..TRIES {
-            let topic = self.broker().current_topic(key).await?;
-            // Even a short request may have a long policy parsed.
-            let planned = self
-                .api
-                .long_work()
-                .run(|| Some(key.tenant), usize::MAX, || plan(&topic));
+            let topics = self.broker().current_topics().await?;
+            // Even a short request may have a long policy parsed. While it waits, it keeps no old revision in memory.
+            let planned = self.api.long_work().run(
+                || Some(key.tenant),
+                usize::MAX,
+                || plan(&*topics.get(key).ok_or(TopicError::NoSuchTopic)?),
+            );
             let Some(step) = planned.await? else { return Ok(()) };
             let result = self.broker().change_topic(key, step).await;
             if result != Err(TopicError::Changed.into()) {

@@ -3,6 +3,8 @@
 //! The first try uses the topic as this node knows it, and is refused if that is out of date. The second reads the topic as the leader has
 //! it, so it knows every subscription that was answered before the publish began. It is not refused for a later change: a topic that
 //! changes all the time would never get a message.
+//!
+//! A publish holds no topic while it waits, or thousands of them could each keep another revision in memory.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -157,32 +159,33 @@ impl Publisher {
         messages: &[Message<'_>],
         is_allowed: impl Fn(&KnownTopic) -> bool,
     ) -> Result<Vec<Result<Published, BrokerError>>, PublishError> {
-        if let Some(topic) = self.broker.topics().get(key).filter(|topic| is_allowed(topic)) {
-            match self.publish_to(&topic, Some(topic.revision), messages).await {
+        let known = self.broker.topics().get(key).filter(|topic| is_allowed(topic));
+        if let revision @ Some(_) = known.map(|topic| topic.revision) {
+            match self.publish_to(key, revision, messages).await {
                 Err(PublishError::Broker(BrokerError::Queue(
-                    QueueError::Topic(TopicError::Changed) | QueueError::MissingDeduplicationId,
+                    QueueError::Topic(TopicError::Changed | TopicError::NoSuchTopic)
+                    | QueueError::MissingDeduplicationId,
                 ))) => {}
                 done => return done,
             }
         }
-        let topic = self.broker.current_topic(key).await?;
-        if !is_allowed(&topic) {
+        if !is_allowed(&*self.broker.current_topic(key).await?) {
             return Err(PublishError::Denied);
         }
-        self.publish_to(&topic, None, messages).await
+        self.publish_to(key, None, messages).await
     }
 
     async fn publish_to(
         &self,
-        topic: &KnownTopic,
+        key: &TopicKey,
         mut revision: Option<u64>,
         messages: &[Message<'_>],
     ) -> Result<Vec<Result<Published, BrokerError>>, PublishError> {
-        let mut entries = self.entries(topic, messages).await?.into_iter().peekable();
+        let mut entries = self.entries(key, messages).await?.into_iter().peekable();
         let mut results = Vec::with_capacity(messages.len());
         while entries.peek().is_some() {
             let mut publish = Publish {
-                key: topic.key.clone(),
+                key: key.clone(),
                 revision: revision.take(),
                 messages: Vec::new(),
             };
@@ -193,7 +196,10 @@ impl Publisher {
             }
             match self.broker.publish(publish).await {
                 Ok(published) => {
-                    results.extend(published.into_iter().inspect(|one| count(topic, one)).map(Ok))
+                    if let Some(topic) = self.broker.topics().get(key) {
+                        published.iter().for_each(|one| count(&topic, one));
+                    }
+                    results.extend(published.into_iter().map(Ok));
                 }
                 Err(error) if results.is_empty() => return Err(error.into()),
                 Err(error) => {
@@ -207,27 +213,34 @@ impl Publisher {
 
     async fn entries(
         &self,
-        topic: &KnownTopic,
+        key: &TopicKey,
         messages: &[Message<'_>],
     ) -> Result<Vec<PublishEntry>, PublishError> {
-        let key = match !topic.key.name.is_fifo() && receivers(topic).any(|(_, one)| self.signs_for(one)) {
-            true => Some(Box::pin(self.signer.key(&topic.key)).await?),
-            false => None,
+        let current = || {
+            self.broker
+                .topics()
+                .get(key)
+                .ok_or(BrokerError::from(TopicError::NoSuchTopic))
         };
-        let filter_bytes: usize = receivers(topic)
-            .filter_map(|(_, one)| one.attributes.get(FILTER_POLICY))
-            .map(|text| text.len())
-            .sum();
-        let mut entries = Vec::with_capacity(messages.len());
-        for message in messages {
-            // In the worst case each value of a filter is compared with each value of the message.
-            let bytes = if key.is_some() {
-                usize::MAX
-            } else {
-                message.bytes() + filter_bytes * (1 + message.bytes() / 256)
+        let (mut entries, mut signing_key) = (Vec::with_capacity(messages.len()), None);
+        while let Some(message) = messages.get(entries.len()) {
+            let bytes = match signing_key {
+                Some(_) => usize::MAX,
+                None => work_bytes(&*current()?, message),
             };
-            let work = || self.entry(topic, message, key.as_deref());
-            entries.push(self.long_work.run(|| Some(topic.key.tenant), bytes, work).await?);
+            let work = || {
+                let topic = current()?;
+                let lacks_key = signing_key.is_none()
+                    && !key.name.is_fifo()
+                    && receivers(&topic).any(|(_, one)| self.signs_for(one));
+                (!lacks_key)
+                    .then(|| self.entry(&topic, message, signing_key.as_deref()))
+                    .transpose()
+            };
+            match self.long_work.run(|| Some(key.tenant), bytes, work).await? {
+                Some(entry) => entries.push(entry),
+                None => signing_key = Some(Box::pin(self.signer.key(key)).await?),
+            }
         }
         Ok(entries)
     }
@@ -318,6 +331,12 @@ impl Publisher {
     }
 }
 
+/// Estimates the work for a message. In the worst case each value of a filter is compared with each value of the message.
+fn work_bytes(topic: &KnownTopic, message: &Message<'_>) -> usize {
+    let filters = receivers(topic).filter_map(|(_, one)| one.attributes.get(FILTER_POLICY));
+    message.bytes() + filters.map(|text| text.len()).sum::<usize>() * (1 + message.bytes() / 256)
+}
+
 /// Returns the subscriptions that get messages at all.
 fn receivers(topic: &Topic) -> impl Iterator<Item = (&u32, &Arc<Subscription>)> {
     topic
@@ -328,7 +347,8 @@ fn receivers(topic: &Topic) -> impl Iterator<Item = (&u32, &Arc<Subscription>)> 
 
 /// Returns, for each body of a message, the subscriptions that get it.
 fn choose(topic: &KnownTopic, message: &Message<'_>) -> Result<Vec<Vec<u32>>, TooExpensive> {
-    let filters = topic.filters.get_or_init(|| Box::new(compile(topic)));
+    let filters = topic.filters();
+    let filters = filters.get_or_init(|| Box::new(compile(topic)));
     let filters: &HashMap<u32, Filter> = filters.downcast_ref().expect("only this function sets them");
     let candidates = Vec::from_iter(
         message

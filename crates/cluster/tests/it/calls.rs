@@ -9,7 +9,7 @@ use link::{Cause, Limits, LinkError, Lost, Request, Side};
 use tokio::time::Instant;
 
 use crate::memory::{From, Memory, Then};
-use crate::node::{DISCOVER, Doing, ECHO, Event, FAIL, HANG, PANIC, cluster, pair, setup, soon};
+use crate::node::{DISCOVER, Doing, ECHO, Event, FAIL, HANG, LONG_ANSWER, PANIC, cluster, pair, setup, soon};
 
 #[tokio::test(start_paused = true)]
 async fn bodies_of_every_length_come_back() {
@@ -99,6 +99,33 @@ async fn more_than_the_limits_allow_is_busy() {
     assert_eq!(
         two.ask(&one, ECHO, "").await,
         Err(LinkError::NotSent(Cause::Busy))
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn answers_that_wait_for_the_link_get_no_long_request_refused() {
+    let network = Memory::new();
+    let (one, mut two) = pair(&network).await;
+    let target = two.target();
+    let mut waiting = Vec::new();
+    one.ask(&two, ECHO, "").await.unwrap();
+    // More than `queued_bytes_max` together.
+    for _ in 0..24 {
+        let mut call = Box::pin(one.links.call(&target, Request::new(LONG_ANSWER, ""), soon()));
+        assert!(
+            call.as_mut()
+                .poll(&mut Context::from_waker(Waker::noop()))
+                .is_pending()
+        );
+        waiting.push(call);
+    }
+    for _ in &waiting {
+        two.did(|doing| matches!(doing, Doing::Started(LONG_ANSWER, _)))
+            .await;
+    }
+    assert_eq!(
+        one.ask(&two, ECHO, vec![0; 200_000]).await.unwrap().len(),
+        200_000
     );
 }
 

@@ -22,6 +22,7 @@ use crate::memory::Memory;
 pub(crate) const DISCOVER: u16 = 1;
 /// Answers with its body.
 pub(crate) const ECHO: u16 = 300;
+pub(crate) const LONG_ANSWER: u16 = 399;
 /// Never answers.
 pub(crate) const HANG: u16 = 301;
 /// Sends pieces of the length and number that its body says, both as u32.
@@ -72,6 +73,7 @@ impl Handler for Watched {
         self.started(kind, peer);
         match kind {
             DISCOVER | ECHO => Ok(body),
+            LONG_ANSWER => Ok(vec![0; 4 << 20].into()),
             REMEMBER => {
                 let number = u64::from_le_bytes(body[..8].try_into().unwrap());
                 self.remembered.lock().unwrap().push(number);

@@ -49,7 +49,7 @@ fn a_queue_frees_the_memory_of_a_backlog() {
     for delay_seconds in [0, 10] {
         leaves_little_behind("", |node, queue| {
             node.send(queue, BACKLOG, delay_seconds, None);
-            node.tick(10_000);
+            node.tick(11_000);
         });
     }
 }
@@ -61,7 +61,7 @@ fn a_message_group_frees_the_memory_of_a_backlog() {
             node.send_to(queue, Some("stays"));
         }
         node.drain(queue, 10);
-        node.tick(10_000);
+        node.tick(11_000);
     });
 }
 
@@ -80,7 +80,7 @@ fn a_fifo_queue_frees_the_memory_of_ids_and_attempts() {
                 worker: None,
             });
         }
-        node.tick(10_000);
+        node.tick(11_000);
     });
 }
 

@@ -47,6 +47,8 @@ impl Action for ConfirmSubscription {
         };
         let topic = context.find(&key).await?.ok_or_else(|| invalid("Token"))?;
         let number = holder(&topic, token)?;
+        let subscription_arn = subscription::arn(context, &topic, number);
+        drop(topic);
         let is_authenticated = context.is_set("AuthenticateOnUnsubscribe");
         if is_authenticated {
             context.check_owner(&key)?;
@@ -65,9 +67,7 @@ impl Action for ConfirmSubscription {
             Ok((subscription != *known).then_some(TopicStep::Update { number, subscription }))
         });
         confirmed.await?;
-        context.reply(&Response {
-            subscription_arn: subscription::arn(context, &topic, number),
-        })
+        context.reply(&Response { subscription_arn })
     }
 }
 

@@ -91,9 +91,6 @@ impl Action for Subscribe {
                 "Attributes Reason: Subscription already exists with different attributes",
             ));
         }
-        if known.is_pending && existing.is_some() {
-            resend_token(context, &key, number, &wanted.address).await?;
-        }
         if known.queue.is_none() && shared::may_tell() {
             tracing::warn!(topic = %key, protocol = request.protocol, "this protocol is not delivered: the subscription gets no messages");
         }
@@ -101,6 +98,10 @@ impl Action for Subscribe {
             true => "pending confirmation".to_owned(),
             false => subscription::arn(context, &topic, number),
         };
+        if known.is_pending && existing.is_some() {
+            drop(topic);
+            resend_token(context, &key, number, &wanted.address).await?;
+        }
         context.reply(&Response { subscription_arn })
     }
 }

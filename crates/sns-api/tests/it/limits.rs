@@ -1,6 +1,9 @@
 //! Requests at their limits, pages, and changes at the same time.
 
 use std::collections::BTreeSet;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Waker};
 
 use serde_json::{Map, Value, json};
 
@@ -112,4 +115,20 @@ async fn no_permission_is_lost_when_several_are_added_at_once() {
             .count(),
         4
     );
+}
+
+#[tokio::test]
+async fn a_waiting_request_keeps_no_old_revision_of_a_topic_in_memory() {
+    let (world, arn) = (World::new().await, format!("{TOPICS}t"));
+    let message = json!({"TopicArn": arn, "Message": "m"});
+    world.ok("Publish", message.clone()).await;
+    let old = world.broker.topics().all().remove(0);
+    assert!(old.filters().get().is_some());
+    let mut publish = pin!(world.ok("Publish", message));
+    // The commit may even be quicker than this poll.
+    let _ = publish.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+    let change = json!({"TopicArn": arn, "AttributeName": "DisplayName", "AttributeValue": "new"});
+    world.ok("SetTopicAttributes", change).await;
+    assert!(old.filters().get().is_none());
+    assert_eq!(Arc::strong_count(&old), 1);
 }

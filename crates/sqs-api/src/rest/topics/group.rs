@@ -233,19 +233,18 @@ impl Call for ShowGroups {
         let name = Name::new(context, &place.options::<Query>()?.topic)?;
         context.authorise(name.queue.clone())?;
         let topic = topic::find(context, &name).await?;
-        let (queues, mut spelled) = (
-            Vec::from_iter(groups(&topic).map(|(_, queue)| queue.clone())),
-            BTreeMap::new(),
-        );
+        let mut names =
+            BTreeMap::from_iter(groups(&topic).map(|(group, queue)| (queue.clone(), group.to_owned())));
+        // The wait may be long, and the topic large.
+        drop(topic);
+        let queues = Vec::from_iter(names.keys().cloned());
         let described = context
             .broker
             .describe_queues(name.topic.tenant, &queues, |queue, found| {
-                spelled.extend(tagged_group(&found.tags).map(|group| (queue.clone(), group.to_owned())));
+                names.extend(tagged_group(&found.tags).map(|group| (queue.clone(), group.to_owned())));
             });
         described.await?;
-        let mut names = Vec::from_iter(
-            groups(&topic).map(|(group, queue)| spelled.get(queue).map_or(group, String::as_str)),
-        );
+        let mut names = Vec::from_iter(names.into_values());
         names.sort();
         Ok(context.reply(&json!({ "topic": name.given, "groups": names })))
     }
