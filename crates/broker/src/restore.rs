@@ -18,7 +18,7 @@ const COPIES_BYTES: usize = 256 << 10;
 /// What is written before it is made durable: without a limit one sync at the end would stop the machine for a while.
 const SYNC_BYTES: u64 = 32 << 20;
 /// Segments are no longer than the contents need, within these bounds.
-const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = 1 << 20..=64 << 20;
+const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = 1 << 20..=32 << 20;
 /// What stands behind a state that lies on no disk: no places, no contents.
 const NO_CONTENTS: [u8; 8] = [0; 8];
 

@@ -245,7 +245,7 @@ pub(crate) static FSYNC: Declared = Declared {
 pub(crate) static SEGMENT_BYTES: Declared = Declared {
     name: "store.segment_bytes",
     kind: Kind::Bytes(1 << 20..=1 << 30),
-    default: Some("64MiB"),
+    default: Some("32MiB"),
     variable: Some("HOLDFAST_SEGMENT_BYTES"),
     doc: "The size of a journal file. Disk space is freed one file at a time.",
     ..Declared::BLANK
@@ -254,7 +254,7 @@ pub(crate) static SEGMENT_BYTES: Declared = Declared {
 pub(crate) static SNAPSHOT_LOG_BYTES: Declared = Declared {
     name: "store.snapshot_log_bytes",
     kind: Kind::Bytes(1 << 16..=1 << 40),
-    default: Some("128MiB"),
+    default: Some("64MiB"),
     variable: Some("HOLDFAST_SNAPSHOT_LOG_BYTES"),
     doc: "How much of the journal is written between two snapshots of the state, and read again at startup. \
           Snapshots are less frequent if the state is larger, and more frequent if its changes take long to apply.",

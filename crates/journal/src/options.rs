@@ -31,7 +31,7 @@ impl Default for LocalOptions {
     fn default() -> Self {
         Self {
             first_segment_bytes: 1 << 20,
-            segment_bytes: 64 << 20,
+            segment_bytes: 32 << 20,
             fsync: Fsync::Always,
         }
     }

@@ -21,8 +21,8 @@ const DATE_OFF_MILLIS: u64 = 20 * 24 * 3_600 * 1_000;
 const SECRET: &str = "a secret of the chaos that is long enough";
 /// Variables, each with a value that makes snapshots and new segments frequent, and with its default.
 const FILE_SIZES: [(&str, &str, &str); 2] = [
-    ("HOLDFAST_SNAPSHOT_LOG_BYTES", "256KiB", "128MiB"),
-    ("HOLDFAST_SEGMENT_BYTES", "1MiB", "64MiB"),
+    ("HOLDFAST_SNAPSHOT_LOG_BYTES", "256KiB", "64MiB"),
+    ("HOLDFAST_SEGMENT_BYTES", "1MiB", "32MiB"),
 ];
 
 /// Three nodes of a cluster, or three instances over Redis.

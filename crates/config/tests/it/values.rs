@@ -28,8 +28,8 @@ fn defaults_are_valid_and_as_documented() {
     assert_eq!(options.server.request_bytes_in_flight_max, 256 << 20);
     assert_eq!(options.store.data_dir, Path::new("./data"));
     assert_eq!(options.store.fsync, Fsync::Always);
-    assert_eq!(options.store.segment_bytes, 64 << 20);
-    assert_eq!(options.store.snapshot_log_bytes, 128 << 20);
+    assert_eq!(options.store.segment_bytes, 32 << 20);
+    assert_eq!(options.store.snapshot_log_bytes, 64 << 20);
     assert_eq!(options.store.reserve_bytes, None);
     assert_eq!(options.store.cache_bytes, 64 << 20);
     assert_eq!(options.broker.inbox_commands_max, 16_384);

@@ -105,6 +105,32 @@ fn segments_before_a_snapshot_are_used_again_and_what_was_in_them_never_counts()
     assert_eq!(journal.counters().segments_waited_for, 0);
 }
 
+#[test]
+fn files_become_smaller_when_the_segment_size_is_lowered() {
+    let disk = SimDisk::new(4);
+    for segment_bytes in [4 * small().segment_bytes, small().segment_bytes] {
+        let (mut journal, ..) = try_open(
+            &disk,
+            LocalOptions {
+                segment_bytes,
+                ..small()
+            },
+        )
+        .unwrap();
+        for number in 1..=200 {
+            let index = commit(&mut journal, &entry(number, 900));
+            conformance::snapshot(&mut journal, index, b"state");
+            conformance::prepare(&mut journal);
+        }
+        let longest = disk
+            .names()
+            .iter()
+            .map(|name| disk.content(name).len() as u64)
+            .max();
+        assert_eq!(longest, Some(segment_bytes));
+    }
+}
+
 fn stale_records(segment: &[u8]) -> usize {
     let words: Vec<&[u8]> = segment.chunks_exact(8).collect();
     let headers = (512..words.len() - 4).filter(|at| words[*at].starts_with(b"HFrc"));

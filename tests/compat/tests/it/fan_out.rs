@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Launch, Scratch, Server, wait_for};
+use compat::{Connection, Scratch, Server, wait_for};
 use serde_json::json;
 
 use crate::backup::{back_up, restored};
@@ -207,8 +207,7 @@ fn a_node_that_was_away_gets_shared_contents_with_the_state_and_can_back_them_up
 
 #[test]
 fn the_disk_holds_a_content_once_for_100_queues() -> Result<()> {
-    // With segments of the default size, the busy log alone takes 268 MB.
-    let mut server = Server::start(Launch::dev().variable("HOLDFAST_SEGMENT_BYTES", "16MiB"))?;
+    let mut server = Server::dev()?;
     let mut topic = create_topic(&server, 100)?;
     let before = journal_bytes(&server)?;
     topic.call(&format!("Publish&Message={:x<1024}", 0))?;
