@@ -6,7 +6,7 @@ use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 use types::{LeaseToken, Timestamp, limits};
 
-use crate::memory::is_sparse;
+use crate::hash_table::is_sparse;
 use crate::{Delivery, Handle};
 use cow::CowDeque;
 

@@ -7,7 +7,7 @@ use types::{MessageId, Sequence, Timestamp, limits};
 use crate::attributes::DeduplicationScope;
 use crate::codec::{DecodeError, Decoder, put_u64};
 use crate::command::Deduplication;
-use crate::memory::is_sparse;
+use crate::hash_table::is_sparse;
 use cow::CowDeque;
 
 /// The first 16 bytes of SHA-256 over scope and id.

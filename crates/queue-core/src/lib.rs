@@ -29,6 +29,7 @@ mod fair;
 mod fifo;
 mod group;
 mod handle;
+mod hash_table;
 mod header;
 mod history;
 mod invariants;

@@ -50,11 +50,6 @@ fn is_oversized(messages: u64, slack_bytes: u64, bytes: impl FnOnce() -> usize) 
         && bytes() as u64 > messages * LIST_BYTES_EACH + slack_bytes
 }
 
-/// Whether a hash table with so many entries of `T` has become much too large for them.
-pub(crate) const fn is_sparse<T>(entries: usize, bytes: usize) -> bool {
-    bytes > 8 * (entries + 4) * size_of::<T>()
-}
-
 #[cfg(test)]
 mod tests {
     use types::{LogIndex, QueueKey, TenantId, Timestamp, WallTime};
