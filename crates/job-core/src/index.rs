@@ -22,9 +22,11 @@ impl Default for Index {
     }
 }
 
+/// The last shard gets twice as many rows as the first. Shards of one size would all double at the same moment.
 fn shard_of(hash: u64) -> usize {
     // The table itself takes its places from the low bits, and tags from the highest.
-    (hash >> 40) as usize % SHARDS
+    let area = SHARDS * SHARDS;
+    (area + (hash >> 40) as usize % (3 * area)).isqrt() - SHARDS
 }
 
 impl Index {
@@ -124,5 +126,25 @@ impl Places {
     pub(crate) fn memory_bytes(&self) -> usize {
         let chunks = self.allocated * size_of::<Chunk>();
         chunks + self.chunks.capacity() * size_of::<Option<Box<Chunk>>>()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shards_grow_at_different_times() {
+        let hash_of = |row: u32| u64::from(row).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let (mut index, moved) = (Index::default(), std::cell::Cell::new(0));
+        for row in 0..500_000 {
+            index.insert(hash_of(row), row, |other| {
+                moved.set(moved.get() + 1);
+                hash_of(other)
+            });
+            if row % 5_000 == 0 {
+                assert!(moved.replace(0) < 25_000, "at {row}");
+            }
+        }
     }
 }
