@@ -428,6 +428,11 @@ impl Broker {
 
     /// Brings the contents of taken messages into memory. Those that are damaged are left out of the answer.
     pub(crate) async fn fetched(&self, tenant: TenantId, taken: Vec<Taken>) -> Result<Received, BrokerError> {
+        self.fetch_for(self.take_over(tenant, &taken)?, taken).await
+    }
+
+    /// Counts the contents of taken messages as in flight. If there is no room for them, they go back.
+    pub(crate) fn take_over(&self, tenant: TenantId, taken: &[Taken]) -> Result<Take, BrokerError> {
         let handles = taken.iter().map(|taken| taken.delivery.handle);
         let bytes = taken
             .iter()
@@ -441,7 +446,11 @@ impl Broker {
             }
         };
         // From here on a client that goes gives everything back.
-        let mut take = Take::new(self.shared.clone(), handles.collect(), reserved);
+        Ok(Take::new(self.shared.clone(), handles.collect(), reserved))
+    }
+
+    /// Reads the contents of a take.
+    pub(crate) async fn fetch_for(&self, mut take: Take, taken: Vec<Taken>) -> Result<Received, BrokerError> {
         let Fetched {
             messages,
             damaged,

@@ -11,6 +11,7 @@ use journal::Space;
 use tokio::sync::Notify;
 
 use crate::agreement::Checkpoint;
+use crate::arrival::Arrival;
 
 /// An answer that is on its way from another node.
 pub type Forwarding = Pin<Box<dyn Future<Output = Result<Bytes, ForwardError>> + Send>>;
@@ -19,7 +20,8 @@ pub type Forwarding = Pin<Box<dyn Future<Output = Result<Bytes, ForwardError>> +
 pub trait Leader: Debug + Send + Sync {
     /// Sends a request to the node that leads, to be given to [`Broker::serve_forwarded`] there, and returns what that
     /// answers. If the future is dropped, so is the one there. An answer that does not come `within` this time is unknown.
-    fn forward(&self, request: Bytes, within: Duration) -> Forwarding;
+    /// It passes through `arrival` at once, even if the future is not polled.
+    fn forward(&self, request: Bytes, within: Duration, arrival: Option<Arrival>) -> Forwarding;
 
     /// Sends a request whose answer nobody needs. It is worth trying again for a moment; if it is lost, leases of
     /// messages run their time. Called on any thread, and must not block.

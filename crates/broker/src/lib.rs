@@ -10,6 +10,7 @@
 mod admission;
 mod agreement;
 mod applied;
+mod arrival;
 mod backlog;
 mod batch;
 mod budget;
@@ -72,6 +73,7 @@ mod windows;
 mod written;
 
 pub use agreement::Checkpoint;
+pub use arrival::Arrival;
 pub use budget::BudgetLimits;
 pub use clock::{Clock, ManualClock, OsClock};
 pub use contents::{Contents, ContentsSnapshot, Held, Stored};

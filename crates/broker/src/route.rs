@@ -9,10 +9,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use queue_core::{AttributeChange, Command};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout};
 use tracing::{error, warn};
-use types::TenantId;
+use types::{NodeId, TenantId};
 
+use crate::arrival::Arrival;
 use crate::budget::Reserved;
 use crate::contents::Held;
 use crate::error::{BrokerError, refusal};
@@ -39,6 +41,8 @@ const OWN_WAIT_MAX: Duration = Duration::from_secs(20);
 /// The node that has sent a request on.
 #[derive(Debug, Clone, Copy)]
 pub struct Asker {
+    /// `None` if it is this node.
+    pub node: Option<NodeId>,
     /// The longest answer that it takes, or that the way to it does.
     pub answer_bytes_max: usize,
     /// Whether it may move clocks, for tests of time.
@@ -49,8 +53,11 @@ pub struct Asker {
 /// than those for clients of this node.
 struct Leaving {
     bytes: Vec<u8>,
-    _reserved: Reserved,
+    _room: Room,
 }
+
+/// What an answer takes of the contents in flight, and of its account's window.
+type Room = (Reserved, Option<OwnedSemaphorePermit>);
 
 impl AsRef<[u8]> for Leaving {
     fn as_ref(&self) -> &[u8] {
@@ -155,13 +162,11 @@ impl Broker {
     /// Answers a request that another node has sent on, by the owner of this node alone: one that does not lead says so.
     /// Dropping the future cancels a receive and undoes what was taken for it.
     pub async fn serve_forwarded(&self, request: &[u8], asker: Asker) -> Bytes {
-        let mut reserved = None;
+        let mut room = None;
         let reply = match decode_request(request) {
             Ok(Request::AdvanceClock { .. }) if !asker.may_move_clock => Reply::NotTaken,
             Ok(Request::Receive(receive)) => {
-                let answer = self
-                    .serve_receive(receive, asker.answer_bytes_max, &mut reserved)
-                    .await;
+                let answer = self.serve_receive(receive, asker, &mut room).await;
                 answer.unwrap_or_else(reply_of)
             }
             Ok(Request::Undelivered { waiter }) => {
@@ -185,11 +190,8 @@ impl Broker {
         let is_unknown = matches!(reply, Reply::Throttled(pool) if level < share_level(pool));
         let reply = if is_unknown { Reply::NotTaken } else { reply };
         let bytes = encode_reply(&reply);
-        match reserved {
-            Some(reserved) => Bytes::from_owner(Leaving {
-                bytes,
-                _reserved: reserved,
-            }),
+        match room {
+            Some(room) => Bytes::from_owner(Leaving { bytes, _room: room }),
             None => bytes.into(),
         }
     }
@@ -221,8 +223,8 @@ impl Broker {
     async fn serve_receive(
         &self,
         receive: Receive,
-        bytes_max: usize,
-        reserved: &mut Option<Reserved>,
+        asker: Asker,
+        room: &mut Option<Room>,
     ) -> Result<Reply, BrokerError> {
         if !self.shared.leads() {
             return Err(BrokerError::NoLeader);
@@ -232,7 +234,12 @@ impl Broker {
         let Reply::Received(taken) = reply else {
             return Ok(reply);
         };
-        let Received { mut messages, take } = self.fetched(tenant, taken).await?;
+        if taken.is_empty() {
+            return Ok(Reply::Received(taken));
+        }
+        let (take, bytes_max) = (self.take_over(tenant, &taken)?, asker.answer_bytes_max);
+        let window = self.shared.windows.enter_answer(tenant, asker.node, &taken).await;
+        let Received { mut messages, take } = self.fetch_for(take, taken).await?;
         let Some(mut take) = take else {
             return Ok(Reply::Received(Vec::new()));
         };
@@ -262,7 +269,7 @@ impl Broker {
         };
         // From here on the other node gives back what its client does not get, and says so if it does not get it itself.
         let (handles, contents) = take.handed_over();
-        *reserved = Some(contents);
+        *room = Some((contents, window));
         if sent_as == WaiterId::NONE || self.shared.level.load(Ordering::Relaxed) < CONFIRMED_LEVEL {
             // It does not say whether the answer has arrived.
             self.shared.unconfirmed.remove(&handles);
@@ -324,7 +331,20 @@ impl Broker {
         else {
             return Err(BrokerError::Stopping);
         };
-        let answer = leader.forward(encode_request(request).into(), within).await;
+        let receiver = request
+            .tenant()
+            .filter(|_| matches!(request, Request::Receive(_)));
+        let arrival = receiver.map(|tenant| Arrival {
+            budget: self.shared.budget.clone(),
+            tenant,
+        });
+        let answer = leader
+            .forward(encode_request(request).into(), within, arrival)
+            .await;
+        if receiver.is_some() && answer.as_ref().is_ok_and(Bytes::is_empty) {
+            // The receive is not settled, so its messages go back.
+            return Err(BrokerError::Throttled(Pool::Contents));
+        }
         Ok(answer.and_then(|bytes| {
             decode_reply(&bytes).map_err(|reason| {
                 error!(%reason, "an answer of another node cannot be read");

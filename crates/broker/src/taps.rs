@@ -143,6 +143,12 @@ mod tests {
     }
 
     #[test]
+    fn operators_read_how_many_there_are() {
+        let row = format!("| open streams of topics (`/stream`) | {TAPS_MAX} on each node |");
+        assert!(include_str!("../../../docs/operations/tenants.md").contains(&row));
+    }
+
+    #[test]
     fn an_account_leaves_taps_for_the_others() {
         let taps = Taps::default();
         let mut open = Vec::from_iter(std::iter::from_fn(|| taps.open(key("000000000001")).ok()));

@@ -506,9 +506,13 @@ impl Leader for Cluster {
         }
     }
 
-    fn forward(&self, request: Bytes, within: Duration) -> Forwarding {
+    fn forward(&self, request: Bytes, within: Duration, arrival: Option<broker::Arrival>) -> Forwarding {
         let cluster = self.clone();
-        Box::pin(async move { cluster.ask_leader(Request::new(FORWARD, request), within).await })
+        let request = Request {
+            arrival,
+            ..Request::new(FORWARD, request)
+        };
+        Box::pin(async move { cluster.ask_leader(request, within).await })
     }
 
     fn tell_all(&self, request: Bytes) {
@@ -596,6 +600,7 @@ impl Cluster {
         let answer = match self.0.broker.get().filter(|broker| broker.leads()) {
             Some(broker) => {
                 let asker = Asker {
+                    node: None,
                     answer_bytes_max: 0,
                     may_move_clock: false,
                 };
@@ -611,6 +616,7 @@ impl Cluster {
 
     async fn answer_forwarded(&self, peer: &Peer, body: &[u8]) -> Result<Bytes, HandlerError> {
         let asker = Asker {
+            node: Some(types::NodeId(peer.node.as_u64())),
             answer_bytes_max: answer_bytes_max(peer.level),
             may_move_clock: self.0.settings.may_move_clock,
         };

@@ -397,19 +397,20 @@ impl Instance {
                 .serve_forwarded(
                     body,
                     Asker {
+                        node: None,
                         answer_bytes_max: 0,
                         may_move_clock: false,
                     },
                 )
                 .await),
-            None => self.forward(body.clone(), ASK_TIMEOUT).await,
+            None => self.forward(body.clone(), ASK_TIMEOUT, None).await,
         };
         answer.is_ok_and(|answer| !matches!(broker::decode_reply(&answer), Ok(Reply::NotLeader { .. })))
     }
 }
 
 impl Leader for Instance {
-    fn forward(&self, body: Bytes, within: Duration) -> Forwarding {
+    fn forward(&self, body: Bytes, within: Duration, arrival: Option<broker::Arrival>) -> Forwarding {
         let instance = self.clone();
         Box::pin(async move {
             let owner = instance
@@ -421,7 +422,10 @@ impl Leader for Instance {
                 .others
                 .call(
                     owner.ok_or(ForwardError::NoLeader)?,
-                    request(FORWARD, &body),
+                    link::Request {
+                        arrival,
+                        ..request(FORWARD, &body)
+                    },
                     within,
                 )
                 .await
@@ -569,6 +573,7 @@ impl Handler for Serving {
         match kind {
             FORWARD => {
                 let asker = Asker {
+                    node: Some(types::NodeId(peer.node.as_u64())),
                     answer_bytes_max: link::answer_bytes_max(peer.level),
                     may_move_clock: instance.0.settings.is_dev,
                 };

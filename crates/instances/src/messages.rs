@@ -20,6 +20,7 @@ pub(crate) const CATCH_UP: u16 = 515;
 
 pub(crate) fn request(kind: u16, body: &[u8]) -> Request {
     Request {
+        arrival: None,
         kind,
         body: [&PARTITION.to_le_bytes(), body].concat().into(),
         has_priority: kind != FORWARD,

@@ -59,7 +59,7 @@ struct Pending {
 
 #[derive(Debug)]
 enum Answer {
-    Once(oneshot::Sender<Result<Bytes, LinkError>>),
+    Once(oneshot::Sender<Result<Bytes, LinkError>>, Option<broker::Arrival>),
     Stream {
         pieces: mpsc::UnboundedSender<Result<Bytes, LinkError>>,
         piece: Assembly,
@@ -123,7 +123,10 @@ impl Asker {
         request: &Request,
     ) -> Result<(Ask, oneshot::Receiver<Result<Bytes, LinkError>>), NotBegun> {
         let (sender, answer) = oneshot::channel();
-        Ok((self.begin(request, Answer::Once(sender), 0)?, answer))
+        Ok((
+            self.begin(request, Answer::Once(sender, request.arrival.clone()), 0)?,
+            answer,
+        ))
     }
 
     /// Begins a request that is answered by a stream.
@@ -232,7 +235,8 @@ impl Asker {
         drop(state);
         match (pending.answer, outcome(pending.status, body)) {
             // A caller that has gone has cancelled it already.
-            (Answer::Once(answer), result) => drop(answer.send(result)),
+            (Answer::Once(answer, Some(arrival)), Ok(body)) => drop(answer.send(Ok(arrival.admit(body)))),
+            (Answer::Once(answer, _), result) => drop(answer.send(result)),
             (Answer::Stream { .. }, Ok(_)) => {}
             (Answer::Stream { pieces, .. }, Err(error)) => drop(pieces.send(Err(error))),
         }
@@ -297,7 +301,7 @@ impl Asker {
         for pending in pending.into_values() {
             let error = undelivered(&pending.sent, Cause::Lost(lost.clone()));
             match pending.answer {
-                Answer::Once(answer) => drop(answer.send(Err(error))),
+                Answer::Once(answer, _) => drop(answer.send(Err(error))),
                 Answer::Stream { pieces, .. } => drop(pieces.send(Err(error))),
             }
         }

@@ -65,7 +65,7 @@ pub struct Outside {
 }
 
 /// A request to another node.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct Request {
     /// What is asked; below [`DISCOVERY_KINDS_END`](super::DISCOVERY_KINDS_END) also outside of a cluster.
     pub kind: u16,
@@ -73,6 +73,8 @@ pub struct Request {
     pub body: Bytes,
     /// Whether it, and its answer, go before others: votes and heartbeats.
     pub has_priority: bool,
+    /// Counts the answer while it waits for its caller.
+    pub arrival: Option<broker::Arrival>,
 }
 
 impl Request {
@@ -83,6 +85,7 @@ impl Request {
             kind,
             body,
             has_priority,
+            arrival: None,
         }
     }
 

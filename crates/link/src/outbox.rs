@@ -13,6 +13,9 @@ use tokio::sync::Notify;
 use crate::frame::{FIRST, Frame, Head, Kind, LAST, PRIORITY};
 use crate::limits::{BATCH_BYTES, BODIES_AT_ONCE, PIECE_BYTES_MAX};
 
+/// About what a frame takes besides its piece.
+const FRAME_BYTES: usize = 64;
+
 /// A body on its way.
 #[derive(Debug)]
 pub(crate) struct Body {
@@ -45,8 +48,9 @@ struct State {
 struct Lane {
     /// Requests and answers of one piece: they leave nothing unfinished at the other end, so any number may be under way.
     short: VecDeque<Outgoing>,
-    /// Whether the last piece was none of them: they take turns with the others.
-    was_long: bool,
+    /// How many bytes of them may go before the next piece of a long body. Both get the same, or thousands of short ones would each wait
+    /// for a piece.
+    short_credit: usize,
     active: VecDeque<Outgoing>,
     waiting: VecDeque<Outgoing>,
 }
@@ -228,8 +232,7 @@ impl Lane {
         {
             self.active.push_back(outgoing);
         }
-        let is_short = !self.short.is_empty() && (self.was_long || self.active.is_empty());
-        self.was_long = !is_short;
+        let is_short = !self.short.is_empty() && (self.short_credit > 0 || self.active.is_empty());
         let line = if is_short {
             &mut self.short
         } else {
@@ -238,6 +241,10 @@ impl Lane {
         let mut outgoing = line.pop_front()?;
         let body = outgoing.bodies.front_mut()?;
         let piece = body.bytes.split_to(body.bytes.len().min(PIECE_BYTES_MAX));
+        self.short_credit = match is_short {
+            true => self.short_credit.saturating_sub(piece.len() + FRAME_BYTES),
+            false => PIECE_BYTES_MAX,
+        };
         let is_last = body.bytes.is_empty();
         let mut flags = body.flags;
         let mut head = Head::default();
@@ -315,8 +322,19 @@ mod tests {
             outbox.push(call, body(kind, 0, 10));
         }
         let calls: Vec<u64> = written(&outbox).into_iter().map(|(call, _)| call).collect();
-        assert_eq!(calls[..5], [0, 30, 1, 31, 2]);
+        assert_eq!(calls[..5], [0, 30, 31, 1, 2]);
         assert_eq!(calls.len(), 20 * 9 + 2);
+    }
+
+    #[test]
+    fn short_and_long_bodies_share_the_bytes() {
+        let outbox = Outbox::default();
+        outbox.push(0, body(Kind::Response, 0, 100 * PIECE_BYTES_MAX));
+        (1..=5_000).for_each(|call| outbox.push(call, body(Kind::Response, 0, 3)));
+        let before_the_last = written(&outbox)
+            .into_iter()
+            .take_while(|(call, _)| *call != 5_000);
+        assert_eq!(before_the_last.filter(|(call, _)| *call == 0).count(), 6);
     }
 
     #[test]

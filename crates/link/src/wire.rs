@@ -1,13 +1,16 @@
 //! The two loops of a connection: one reads and opens frames, the other seals and writes them.
 
 use std::convert::Infallible;
-use std::future::pending;
+use std::future::{pending, poll_fn};
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split};
+use tokio::task::coop::has_budget_remaining;
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -62,14 +65,8 @@ impl Wire {
             ping_after: (self.side == Side::Dialled).then_some(self.timing.ping_after),
             gathers_frames: self.timing.gathers_frames,
         };
-        tokio::select! {
-            biased;
-            Err(lost) = reader.run(&mut receive) => return lost,
-            written = writer.run() => {
-                if let Err(error) = written {
-                    return Lost::Io(error.to_string());
-                }
-            }
+        if let Err(lost) = both(reader.run(&mut receive), writer.run()).await {
+            return lost;
         }
         // Closing with something unread would make the kernel drop what the other end has not read yet.
         let closed = timeout_at(Instant::now() + self.timing.dead_after, reader.run(&mut receive)).await;
@@ -78,6 +75,28 @@ impl Wire {
             Ok(Err(_)) | Err(_) => Lost::ClosedHere,
         }
     }
+}
+
+/// Runs both loops until one ends.
+///
+/// They share their task's budget. If the reader has used it up, the writer goes first the next time: otherwise no request or ping would
+/// leave while long answers keep arriving.
+async fn both(
+    reading: impl Future<Output = Result<Infallible, Lost>>,
+    writing: impl Future<Output = io::Result<()>>,
+) -> Result<(), Lost> {
+    let (mut reading, mut writing, mut writes_first) = (pin!(reading), pin!(writing), false);
+    let written = poll_fn(|context| {
+        if writes_first && let Poll::Ready(written) = writing.as_mut().poll(context) {
+            return Poll::Ready(Ok(written));
+        }
+        if let Poll::Ready(Err(lost)) = reading.as_mut().poll(context) {
+            return Poll::Ready(Err(lost));
+        }
+        writes_first = !writes_first && !has_budget_remaining();
+        writing.as_mut().poll(context).map(Ok)
+    });
+    written.await?.map_err(|error| Lost::Io(error.to_string()))
 }
 
 struct Reader<'a, R> {
@@ -232,6 +251,26 @@ mod tests {
         });
         let pieces = prop_oneof![any_bytes(), framed];
         proptest::collection::vec(pieces, 0..20).prop_map(|pieces| pieces.concat())
+    }
+
+    #[tokio::test]
+    async fn neither_loop_starves_the_other() {
+        let work = async |steps| {
+            for _ in 0..steps {
+                tokio::task::coop::consume_budget().await;
+            }
+        };
+        for (reads, writes, ended) in [(100_000, 1_000, Ok(())), (1_000, 100_000, Err(Lost::Closed))] {
+            let reading = async {
+                work(reads).await;
+                Err(Lost::Closed)
+            };
+            let writing = async {
+                work(writes).await;
+                Ok(())
+            };
+            assert_eq!(both(reading, writing).await, ended);
+        }
     }
 
     proptest! {

@@ -331,6 +331,45 @@ async fn an_answer_takes_no_more_than_the_way_to_the_other_node_carries() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn answers_that_wait_for_a_link_hold_up_only_their_account_on_that_link() {
+    let (_log, front, leader) = pair().await;
+    for _ in 0..10 {
+        send(front.broker.clone(), "x".repeat(1_000_000)).await.unwrap();
+    }
+    let request = broker::encode_request(&Request::Receive(Receive {
+        max: 1,
+        ..requests::receive(0, "q", 20)
+    }));
+    let ask = |node| {
+        let (broker, request) = (leader.broker.clone(), request.clone());
+        let node = Some(types::NodeId(node));
+        tokio::spawn(async move { broker.serve_forwarded(&request, Asker { node, ..ASKER }).await })
+    };
+    let mut unsent = Vec::new();
+    for _ in 0..8 {
+        unsent.push(ask(2).await.unwrap());
+    }
+    let ninth = ask(2);
+    while leader
+        .broker
+        .describe_queue(key("q"))
+        .await
+        .unwrap()
+        .counters
+        .in_flight
+        < 9
+    {
+        tokio::task::yield_now().await;
+    }
+    assert!(ask(3).await.unwrap().len() > 1_000_000);
+    assert!(!ninth.is_finished());
+    unsent.pop();
+    assert!(ninth.await.unwrap().len() > 1_000_000);
+    front.stop();
+    leader.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_does_not_lead_answers_nothing_for_others_and_damaged_requests_do_nothing() {
     let (_log, front, leader) = pair().await;
     let serve = async |node: &Running, request: &[u8]| {

@@ -355,6 +355,7 @@ impl Journal for SharedJournal {
 
 /// Another node, of this version.
 pub(crate) const ASKER: Asker = Asker {
+    node: Some(types::NodeId(2)),
     answer_bytes_max: broker::ANSWER_BYTES_MAX,
     may_move_clock: false,
 };
@@ -381,7 +382,7 @@ impl Way {
 }
 
 impl Leader for Way {
-    fn forward(&self, request: Bytes, _within: Duration) -> Forwarding {
+    fn forward(&self, request: Bytes, _within: Duration, arrival: Option<broker::Arrival>) -> Forwarding {
         let target = self.target();
         let loss = {
             let mut state = self.log.state();
@@ -394,6 +395,9 @@ impl Leader for Way {
             }
             let target = target.ok_or(ForwardError::NoLeader)?;
             let answer = target.serve_forwarded(&request, ASKER).await;
+            let answer = arrival
+                .iter()
+                .fold(answer, |answer, arrival| arrival.admit(answer));
             loss.map_or(Ok(answer), Err)
         })
     }
