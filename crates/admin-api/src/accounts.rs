@@ -84,6 +84,17 @@ impl From<Quotas> for AccountQuotas {
     }
 }
 
+impl From<Usage> for AccountUsage {
+    fn from(usage: Usage) -> Self {
+        Self {
+            queues: usage.queues,
+            messages: usage.messages,
+            bytes: usage.bytes,
+            in_flight: usage.in_flight,
+        }
+    }
+}
+
 impl Account {
     pub(crate) fn new(id: TenantId, tenant: &Tenant, usage: Usage, per_second: Activity) -> Self {
         Self {
@@ -93,12 +104,7 @@ impl Account {
             suspended: tenant.is_suspended,
             keys: tenant.keys.len(),
             quotas: tenant.quotas.into(),
-            usage: AccountUsage {
-                queues: usage.queues,
-                messages: usage.messages,
-                bytes: usage.bytes,
-                in_flight: usage.in_flight,
-            },
+            usage: usage.into(),
             per_second,
         }
     }

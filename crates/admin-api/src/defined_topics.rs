@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use topics::FILTER_POLICY_SCOPE;
 
-use crate::subscriptions::{masked, settings, strings};
+use crate::subscriptions::{settings, strings};
 
 /// Stored among the attributes of a topic, but set with a parameter of its own.
 const DATA_PROTECTION: &str = "DataProtectionPolicy";
@@ -49,7 +49,7 @@ pub(crate) struct Step {
 }
 
 fn is_exported(subscription: &Subscription) -> bool {
-    &*subscription.protocol != "webhook" && masked(&subscription.endpoint).is_none()
+    &*subscription.protocol != "webhook" && types::masked_url(&subscription.endpoint).is_none()
 }
 
 /// Says what an export leaves out of a topic, if anything.
@@ -170,7 +170,9 @@ impl DefinedSubscription {
     fn reported(&self, step: Step) -> Step {
         step.reporting(
             "Endpoint",
-            masked(&self.endpoint).as_ref().unwrap_or(&self.endpoint),
+            types::masked_url(&self.endpoint)
+                .as_ref()
+                .unwrap_or(&self.endpoint),
         )
     }
 }

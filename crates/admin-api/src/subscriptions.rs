@@ -7,7 +7,7 @@ use broker::KnownTopic;
 use queue_core::{QueueView, Subscription, Texts};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use types::{QueueKey, TopicKey};
+use types::{QueueKey, TopicKey, masked_url};
 
 use crate::answer::AdminAnswer;
 use crate::api::AdminApi;
@@ -36,7 +36,7 @@ impl Subscriber {
     pub(crate) fn of(subscription: &Subscription) -> Self {
         Self {
             protocol: subscription.protocol.to_string(),
-            endpoint: masked(&subscription.endpoint).unwrap_or_else(|| subscription.endpoint.to_string()),
+            endpoint: masked_url(&subscription.endpoint).unwrap_or_else(|| subscription.endpoint.to_string()),
             queue: subscription.queue.as_ref().map(ToString::to_string),
         }
     }
@@ -63,13 +63,6 @@ impl AdminApi {
 /// Finds a queue in the sorted list of all queues.
 pub(crate) fn find_queue<'a>(queues: &'a [QueueView], key: &QueueKey) -> Option<&'a QueueView> {
     queues.get(queues.binary_search_by_key(&key, |queue| queue.key()).ok()?)
-}
-
-/// Returns a URL with its credentials hidden, if it has any.
-pub(crate) fn masked(url: &str) -> Option<String> {
-    let (scheme, rest) = url.split_once("://")?;
-    let at = rest.split(['/', '?', '#']).next()?.rfind('@')?;
-    Some(format!("{scheme}://****{}", &rest[at..]))
 }
 
 /// Returns the attributes that SetSubscriptionAttributes can set.

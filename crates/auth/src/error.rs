@@ -24,6 +24,6 @@ pub enum AuthError {
     #[error("The account is suspended.")]
     Suspended,
     /// The account makes more requests than it may.
-    #[error("The account makes more requests a second than it may. Try again in a moment.")]
+    #[error("The account has exceeded its request rate. Try again in a moment.")]
     Throttled(TenantId),
 }

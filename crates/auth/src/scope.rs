@@ -49,6 +49,19 @@ impl Names {
 }
 
 impl Scope {
+    /// Returns the narrowest scope that covers this action of a queue.
+    pub fn needed_for(action: Option<&str>, queue: &str) -> Self {
+        let names = Names {
+            text: queue.to_owned(),
+            is_prefix: false,
+        };
+        let narrow = [Self::Receive(names.clone()), Self::Send(names)];
+        narrow
+            .into_iter()
+            .find(|scope| scope.allows(action, queue))
+            .unwrap_or(Self::Admin)
+    }
+
     /// Whether the scope covers this action of a queue. Actions are named as queue policies name them; those that no policy
     /// names are for keys that may do everything.
     pub fn allows(&self, action: Option<&str>, queue: &str) -> bool {

@@ -2,8 +2,7 @@
 
 use serde_json::Value;
 
-use crate::failure::Failure;
-use crate::operator::{Operator, items, text};
+use crate::operator::{items, text};
 use crate::table::table;
 
 /// Accounts that are shown beside queues.
@@ -12,13 +11,6 @@ pub(crate) const ACCOUNTS: u32 = 5;
 /// Returns the path of the accounts with most requests.
 pub(crate) fn path(accounts: u32) -> String {
     format!("/activity?max={accounts}")
-}
-
-/// Returns every account that asks for something and is not managed.
-pub(crate) fn unmanaged(operator: &Operator) -> Result<Value, Failure> {
-    let document = operator.get("/activity")?;
-    let accounts = items(&document, "accounts").filter(|account| account["name"].is_null());
-    Ok(accounts.cloned().collect())
 }
 
 /// Returns what an account asks a second, as text.

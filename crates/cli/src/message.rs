@@ -24,7 +24,7 @@ Examples:
   holdfast extend orders HANDLE --by 10m; holdfast ack orders HANDLE
 
 Exit codes: 0 done, 1 failed, 2 invalid argument, 4 no such queue, 5 not possible in the current state, 6 key not
-accepted, 7 the server does not answer.";
+accepted, 7 the server is unavailable or throttling.";
 
 #[derive(Debug, Parser)]
 struct Send {

@@ -21,7 +21,7 @@ Examples:
   holdfast queue purge orders --dry-run
 
 Exit codes: 0 done, 1 failed, 2 invalid argument, 4 no such queue, 5 not possible in the current state or not confirmed,
-6 key not accepted, 7 the server does not answer.";
+6 key not accepted, 7 the server is unavailable or throttling.";
 
 #[derive(Debug, Subcommand)]
 enum Verb {

@@ -23,7 +23,7 @@ Examples:
   holdfast redrive list orders-dlq
 
 Exit codes: 0 done, 1 failed, 2 invalid argument, 4 no such queue or redrive, 5 not possible in the current state or not
-confirmed, 6 key not accepted, 7 the server does not answer.";
+confirmed, 6 key not accepted, 7 the server is unavailable or throttling.";
 
 #[derive(Debug, Subcommand)]
 enum Verb {

@@ -21,7 +21,7 @@ Examples:
   holdfast tail orders --reveal
   holdfast tail orders-dlq --lines 0 --count 1 --json
 
-Exit codes: 0 done, 2 invalid argument, 4 no such queue, 6 token not accepted, 7 the server does not answer at the start
+Exit codes: 0 done, 2 invalid argument, 4 no such queue, 6 token not accepted, 7 the server is unavailable or throttling at the start
 (later, it keeps trying).";
 /// How often it is asked for new messages.
 const EVERY: Duration = Duration::from_secs(1);

@@ -6,7 +6,7 @@ use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
 use client::Method;
 use serde_json::{Map, Value, json};
 
-use crate::activity::{rate, unmanaged};
+use crate::activity::rate;
 use crate::failure::{Failure, Kind, finish};
 use crate::operator::{Operator, OperatorOptions, items, part, text, with_schema};
 use crate::output::counted;
@@ -19,7 +19,7 @@ const AFTER_HELP: &str = "\
 Accounts can be given by name or by number (12 digits).
 
 Exit codes: 0 done, 2 invalid argument, 4 no such account or key, 5 not possible in the current state or not confirmed,
-6 token not accepted, 7 the server does not answer.";
+6 token not accepted, 7 the server is unavailable or throttling.";
 
 #[derive(Debug, Subcommand)]
 enum TenantVerb {
@@ -227,8 +227,7 @@ fn tenant(operator: &Operator, verb: TenantVerb, as_json: bool) -> Result<String
     let patch = |tenant: &str, body: Value| operator.call(Method::Patch(body), &of(tenant));
     let shown = match verb {
         TenantVerb::List => {
-            let mut document = operator.get("/tenants")?;
-            document["unmanaged"] = unmanaged(operator)?;
+            let document = operator.get("/tenants")?;
             return Ok(match as_json {
                 true => with_schema("tenant.list", document),
                 false => tenants(&document),

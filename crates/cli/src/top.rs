@@ -22,7 +22,7 @@ Examples:
   holdfast top --sort visible
   holdfast top --json --count 2 | tail -1 | jq '.queues[0]'
 
-Exit codes: 0 done, 2 invalid argument, 6 token not accepted, 7 the server does not answer at the start (later, it keeps
+Exit codes: 0 done, 2 invalid argument, 6 token not accepted, 7 the server is unavailable or throttling at the start (later, it keeps
 trying).";
 /// From the top left corner on, over what is there.
 const CLEAR: &str = "\x1b[H\x1b[J";

@@ -187,7 +187,7 @@ pub(crate) fn parse<T>(
     };
     let refuse = || {
         let what = format!("{} cannot be \"{}\"", option.name, value.text.escape_debug());
-        ConfigError::new(what, format!("it must be {}", form(option)), "leave it out")
+        ConfigError::new(what, format!("it must be {}", form(option)), "correct the value")
             .at(value.origin.clone())
     };
     parse(&value.text).map(Some).ok_or_else(refuse)

@@ -84,7 +84,7 @@ pub enum QueueError {
     #[error("too many messages are in flight")]
     OverLimit,
     /// The account would use more than it may. Refuses the whole command.
-    #[error("the account has as many {} as it may have", .0.noun())]
+    #[error("the account has reached its limit of {}", .0.noun())]
     QuotaExceeded(Quota),
     /// The account is managed already, or another one has this name.
     #[error("the account exists, or another one has this name")]
@@ -102,7 +102,7 @@ pub enum QueueError {
     #[error("the account has no such key")]
     NoSuchKey,
     /// The account has as many access keys as it may have.
-    #[error("the account has as many keys as it may have")]
+    #[error("the account has reached its limit of keys")]
     TooManyKeys,
     /// Not every node of the cluster understands this yet. Said before anything is proposed.
     #[error("not every node of the cluster is of this version yet")]

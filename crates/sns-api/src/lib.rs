@@ -10,6 +10,7 @@ mod actions;
 mod api;
 mod arn;
 mod context;
+mod delivery_policy;
 mod error;
 mod message;
 mod pages;

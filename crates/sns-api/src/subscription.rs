@@ -7,6 +7,7 @@ use types::{MessageId, QueueArn, QueueKey, QueueName, TopicKey, TopicName};
 
 use crate::arn;
 use crate::context::Context;
+use crate::delivery_policy;
 use crate::error::{SnsError, invalid};
 use crate::topic_attributes::{DELIVERY_POLICY, boolean, document, text};
 
@@ -79,7 +80,11 @@ pub(crate) fn set(
             subscription.dead_letter_queue = queue.transpose()?;
             policy
         }
-        DELIVERY_POLICY => document(name, value)?,
+        DELIVERY_POLICY => {
+            let policy = document(name, value)?;
+            delivery_policy::OF_SUBSCRIPTION.check(value)?;
+            policy
+        }
         "SubscriptionRoleArn" => text(name, value)?,
         _ => return Err(invalid("AttributeName")),
     };

@@ -6,6 +6,7 @@ use serde_json::{Map, Value, json};
 use sqs_api::topic_policy::POLICY;
 use types::TopicName;
 
+use crate::delivery_policy;
 use crate::error::{SnsError, invalid};
 
 pub(crate) const DELIVERY_POLICY: &str = "DeliveryPolicy";
@@ -38,7 +39,10 @@ pub(crate) fn parse(topic: &TopicName, name: &str, value: &str) -> Result<Option
         .find_map(|kind| name.strip_prefix(kind));
     let is_valid = match (name, feedback) {
         (POLICY, _) => document(name, value)?.is_some() && Policy::read(value, "", &[]).is_ok(),
-        (DELIVERY_POLICY | "ArchivePolicy", _) => return document(name, value),
+        (DELIVERY_POLICY, _) => document(name, value)
+            .and_then(|_| delivery_policy::OF_TOPIC.check(value))
+            .map(|()| true)?,
+        ("ArchivePolicy", _) => return document(name, value),
         (CONTENT_BASED, _) => {
             return match (topic.is_fifo(), boolean(name, value)?) {
                 (true, is_on) => Ok(Some(is_on.to_string().into())),

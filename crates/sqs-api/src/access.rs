@@ -6,7 +6,7 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use auth::{Circumstances, Decision, Policy, Principal, Verifier};
+use auth::{Circumstances, Decision, Policy, Principal, Scope, Verifier};
 use broker::{BrokerError, ReceiveOptions, Received, ReceivedMessage, Right};
 use queue_core::{AttributeChange, Via};
 use topics::Recipient;
@@ -187,11 +187,12 @@ impl Context<'_> {
                     .is_some_and(|(topic, _)| principal.may(action, topic.name.as_str()))
         };
         if !principal.may(action, key.name.as_str()) && !covers_group() {
-            return Err(no_right(
-                principal.tenant,
-                action.unwrap_or(self.action),
-                &queue(),
-            ));
+            return Err(match self.protocol {
+                Protocol::Rest => lacks_scope(&Scope::needed_for(action, key.name.as_str())),
+                Protocol::Json | Protocol::QueryXml | Protocol::QueryJson => {
+                    no_right(principal.tenant, action.unwrap_or(self.action), &queue())
+                }
+            });
         }
         let is_owner = key.tenant == principal.tenant;
         let decision = self.policy_decision(principal, key);
@@ -252,6 +253,13 @@ pub(crate) fn no_right(account: TenantId, action: &str, resource: &str) -> ApiEr
     let action = action.to_ascii_lowercase();
     let why = format!("because no identity-based policy allows the sqs:{action} action");
     denied(account, &action, resource, &why)
+}
+
+/// Returns the same refusal for a plain HTTP call, which need not use the words of AWS.
+pub(crate) fn lacks_scope(needed: &Scope) -> ApiError {
+    ApiError::AccessDenied(format!(
+        "This call needs a key with the scope {needed}, or without scopes."
+    ))
 }
 
 fn denied(account: TenantId, action: &str, resource: &str, why: &str) -> ApiError {

@@ -126,7 +126,7 @@ pub enum ApiError {
     #[error("The method {0} is not allowed; use POST or GET.")]
     MethodNotAllowed(String),
     /// A body longer than the server takes.
-    #[error("The body of the request is larger than this server takes.")]
+    #[error("The body of the request is larger than this server accepts.")]
     RequestTooLarge,
     /// The body did not come in time or was cut off.
     #[error("The body of the request did not arrive.")]
@@ -169,10 +169,10 @@ pub enum ApiError {
     #[error("{0}")]
     Conflict(String),
     /// A consumer is too late.
-    #[error("The lease of this message is over.")]
+    #[error("The lease of this message has ended.")]
     LeaseOver,
     /// A path that takes other methods than this one; names them.
-    #[error("The path takes {0}.")]
+    #[error("This path accepts {0}.")]
     OtherMethod(String),
     /// A path of no call.
     #[error("There is no such path.")]
@@ -350,10 +350,10 @@ impl ApiError {
     /// Returns what the client is told of a limit of its account.
     fn of_quota(quota: Quota) -> Self {
         if quota == Quota::Queues {
-            return Self::PolicyOverLimit("The account has as many queues as it may have.".to_owned());
+            return Self::PolicyOverLimit("The account has reached its limit of queues.".to_owned());
         }
         Self::Throttled(format!(
-            "The account has as many {} as it may have. Delete some, and try again.",
+            "The account has reached its limit of {}. Delete some, and try again.",
             quota.noun()
         ))
     }

@@ -12,6 +12,7 @@ pub mod limits;
 mod queue_name;
 mod time;
 mod topic_name;
+mod url;
 mod utc;
 
 pub use account::TenantId;
@@ -20,6 +21,7 @@ pub use ids::{LeaseToken, LogIndex, MessageId, NodeId, PartitionId, QueueId, Seq
 pub use queue_name::{QueueKey, QueueName};
 pub use time::{Timestamp, WallTime};
 pub use topic_name::{TopicKey, TopicName};
+pub use url::masked_url;
 
 /// Text that is not a valid value of the type it was parsed for.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -33,7 +33,7 @@ backups; data that it already has is not transferred again. `holdfast restore` c
 `holdfast verify DIR` checks all backups.
 
 Exit codes: 0 done, 1 failed, 2 invalid argument, 4 no such backup, 5 not possible in the current state or not confirmed,
-6 token not accepted, 7 the server does not answer, 8 something in DIR is damaged.";
+6 token not accepted, 7 the server is unavailable or throttling, 8 something in DIR is damaged.";
 
 #[derive(Debug, Subcommand)]
 enum Verb {

@@ -39,7 +39,7 @@ use crate::output::{self, print_line};
 const AFTER_HELP: &str = "\
 Exit codes: 0 success (a standard queue may deliver a message twice: that is reported, but is no failure), 1 errors,
 2 invalid argument, 4 no such queue, 5 the queue is not empty, or the files to compare have different scenarios,
-6 credentials not accepted, 7 the server does not answer, 8 a message was lost, had a wrong body, or was delivered out of
+6 credentials not accepted, 7 the server is unavailable or throttling, 8 a message was lost, had a wrong body, or was delivered out of
 order or (FIFO) twice, 130 stopped by Ctrl-C.
 
 Examples:

@@ -23,7 +23,7 @@ Examples:
   holdfast jobs replay exports --code unknown_report_kind --canary 10 --rate 50/s
 
 Exit codes: 0 done, 1 failed, 2 invalid argument, 4 no such queue or job, 5 not possible in the current state or not
-confirmed, 6 key not accepted, 7 the server does not answer.";
+confirmed, 6 key not accepted, 7 the server is unavailable or throttling.";
 
 #[derive(Debug, Subcommand)]
 enum Verb {

@@ -104,7 +104,9 @@ pub(super) struct Publish {
     /// Time before it can be consumed, up to 15m
     #[arg(long, default_value = "", hide_default_value = true)]
     pub(super) delay: String,
-    // The server refuses these two, and says what to use instead.
+    // The server refuses these three, and says what to use instead.
+    #[arg(long, default_value = "", hide = true)]
+    pub(super) priority: String,
     #[arg(long, default_value = "", hide = true)]
     pub(super) ttl: String,
     #[arg(long, hide = true)]

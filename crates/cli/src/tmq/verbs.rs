@@ -132,11 +132,14 @@ fn request(call: &Call) -> (Method, String, String) {
             topic,
             payload,
             delay,
+            priority,
             ttl,
             broadcast,
         }) => {
-            let [topic, delay, ttl] = [topic, delay, ttl].map(|text| encode(text));
-            let path = format!("/publish/{topic}?create=true&delay={delay}&ttl={ttl}&broadcast={broadcast}");
+            let [topic, delay, priority, ttl] = [topic, delay, priority, ttl].map(|text| encode(text));
+            let path = format!(
+                "/publish/{topic}?create=true&delay={delay}&priority={priority}&ttl={ttl}&broadcast={broadcast}"
+            );
             (Method::POST, path, payload.clone())
         }
         Call::Sub(Consume {

@@ -18,7 +18,7 @@ const AFTER_HELP: &str = r#"Examples:
   holdfast topic publish orders '{"id":42}' --attr kind=paid
 
 Exit codes: 0 done, 1 failed, 2 invalid argument, 4 not found, 5 not possible in the current state or not confirmed,
-6 key not accepted, 7 the server does not answer."#;
+6 key not accepted, 7 the server is unavailable or throttling."#;
 
 /// Runs a verb, and returns its document for programs and its text for people.
 type Perform<V> = fn(&mut Session, V) -> Result<(Value, String), Failure>;

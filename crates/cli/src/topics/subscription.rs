@@ -2,6 +2,7 @@
 
 use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Map, Value, json};
+use types::masked_url;
 
 use super::message::Message;
 use super::sns::{add_attributes, name_in, one_line, stored_name};
@@ -15,7 +16,7 @@ use crate::table::table;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Verb {
-    /// Lists the subscriptions of a topic. Those that are pending or unsupported (email, SMS, Lambda) get no messages.
+    /// Lists the subscriptions of a topic. Those that are pending, have no queue, or are unsupported (email, SMS, Lambda) get no messages.
     List {
         /// The topic.
         topic: String,
@@ -30,14 +31,14 @@ pub(super) enum Verb {
         #[arg(long)]
         create: bool,
     },
-    /// Changes settings of a subscription, one after the other.
+    /// Changes settings of a subscription. If one is refused, those before it stay changed.
     Set {
         #[command(flatten)]
         named: Named,
         #[command(flatten)]
         settings: Settings,
     },
-    /// Shows who would get a message, and why the others would not. Publishes nothing. Needs the operator token.
+    /// Shows who would get a message, and why the others would not. Publishes nothing, and calls no webhook. Needs the operator token.
     Test {
         /// The topic.
         topic: String,
@@ -111,7 +112,7 @@ pub(super) fn perform(session: &mut Session, verb: Verb) -> Result<(Value, Strin
 pub(super) fn list(session: &mut Session, topic_arn: &str) -> Result<(Vec<Value>, String), Failure> {
     let mut items = Vec::new();
     for listed in subscriptions(session, topic_arn)? {
-        let mut item = json!({ "subscriber": subscriber_of(&listed), "protocol": listed["Protocol"], "state": "pending" });
+        let mut item = json!({ "subscriber": shown(subscriber_of(&listed)), "protocol": listed["Protocol"], "state": "pending" });
         if let Some(arn) = confirmed_arn(&listed) {
             let input = json!({ "SubscriptionArn": arn });
             match session.sns("cannot read a subscription", "GetSubscriptionAttributes", &input) {
@@ -120,15 +121,34 @@ pub(super) fn list(session: &mut Session, topic_arn: &str) -> Result<(Vec<Value>
                 output => describe(&mut item, &output?["Attributes"]),
             }
         }
-        if !matches!(
-            listed["Protocol"].as_str(),
-            Some("sqs" | "http" | "https" | "webhook")
-        ) {
-            item["state"] = "unsupported".into();
+        match listed["Protocol"].as_str() {
+            Some("sqs") => {
+                item["queue"] = item["subscriber"].clone();
+                match attributes_of(session, subscriber_of(&listed)) {
+                    Err(failure) if failure.kind == Kind::NotFound => item["state"] = "no-queue".into(),
+                    Err(failure) if failure.kind != Kind::Auth => return Err(failure),
+                    Ok(_) | Err(_) => {}
+                }
+            }
+            Some("http" | "https" | "webhook") => {
+                item["queue"] = confirmed_arn(&listed)
+                    .map(|arn| format!("sns-hook-{}", name_in(arn)))
+                    .into();
+            }
+            Some(_) | None => item["state"] = "unsupported".into(),
         }
         items.push(item);
     }
-    let header = ["SUBSCRIBER", "PROTOCOL", "STATE", "RAW", "DLQ", "SCOPE", "FILTER"];
+    let header = [
+        "SUBSCRIBER",
+        "PROTOCOL",
+        "STATE",
+        "QUEUE",
+        "RAW",
+        "DLQ",
+        "SCOPE",
+        "FILTER",
+    ];
     let row = |item| header.map(|column| one_line(&text(item, &column.to_lowercase())));
     let listed = table(header, &Vec::from_iter(items.iter().map(row)));
     Ok((items, listed))
@@ -166,6 +186,7 @@ fn subscribe(
         None => ("sqs", queue_arn(session, subscriber, creates.then(Map::new))?, ""),
     };
     let mut input = json!({ "TopicArn": topic_arn, "Protocol": protocol, "Endpoint": endpoint, "ReturnSubscriptionArn": "true" });
+    let subscriber = shown(subscriber);
     add_attributes(&mut input, &settings.into_attributes(session)?);
     let output = session.sns(
         &format!("cannot subscribe {subscriber} to {topic}"),
@@ -187,7 +208,7 @@ fn set(session: &mut Session, named: &Named, settings: Settings) -> Result<(Valu
         return Err(Failure::new(Kind::Usage, what, "no setting was given", hint));
     }
     let arn = arn_of(session, &listed)?;
-    let mut document = json!({ "topic": named.topic, "subscriber": named.subscriber });
+    let mut document = json!({ "topic": named.topic, "subscriber": shown(&named.subscriber) });
     for (name, value) in &attributes {
         let input = json!({ "SubscriptionArn": arn, "AttributeName": name, "AttributeValue": value });
         session.sns(&what, "SetSubscriptionAttributes", &input)?;
@@ -229,24 +250,45 @@ fn delete(session: &mut Session, named: &Named, yes: bool) -> Result<(Value, Str
     let input = json!({ "SubscriptionArn": arn_of(session, &listed)? });
     session.sns(&format!("cannot delete {meant}"), "Unsubscribe", &input)?;
     Ok((
-        json!({ "topic": named.topic, "subscriber": named.subscriber }),
+        json!({ "topic": named.topic, "subscriber": shown(&named.subscriber) }),
         format!("deleted {meant}\n"),
     ))
 }
 
 impl Named {
     fn text(&self) -> String {
-        format!("the subscription of {} to {}", self.subscriber, self.topic)
+        format!(
+            "the subscription of {} to {}",
+            shown(&self.subscriber),
+            self.topic
+        )
     }
 
     /// Returns the subscription as SNS lists it.
     fn find(&self, session: &mut Session) -> Result<Value, Failure> {
         let arn = session.topic_arn(&self.topic)?;
-        let found = subscriptions(session, &arn)?.into_iter().find(|one| {
+        let mut found = subscriptions(session, &arn)?;
+        found.retain(|one| {
             subscriber_of(one) == self.subscriber
+                || shown(subscriber_of(one)) == self.subscriber
                 || (self.subscriber == self.topic && subscriber_of(one) == stored_name(&self.topic))
         });
-        found.ok_or_else(|| {
+        if found
+            .iter()
+            .any(|one| subscriber_of(one) != subscriber_of(&found[0]))
+        {
+            let (what, cause) = (
+                format!("cannot find {}", self.text()),
+                "several differ only in their credentials",
+            );
+            return Err(Failure::new(
+                Kind::Usage,
+                what,
+                cause,
+                "give the URL with its credentials",
+            ));
+        }
+        found.into_iter().next().ok_or_else(|| {
             let hint = format!("list the subscriptions: holdfast sub list {}", self.topic);
             Failure::new(
                 Kind::NotFound,
@@ -303,6 +345,11 @@ fn subscriptions(session: &mut Session, topic_arn: &str) -> Result<Vec<Value>, F
         json!({ "TopicArn": topic_arn }),
         "Subscriptions",
     )
+}
+
+/// Returns a subscriber without the credentials that its URL may have.
+fn shown(subscriber: &str) -> String {
+    masked_url(subscriber).unwrap_or_else(|| subscriber.to_owned())
 }
 
 fn subscriber_of(listed: &Value) -> &str {

@@ -25,7 +25,7 @@ use crate::session::Common;
 
 const CODES: &str = "\
 Exit codes: 0 done, 1 failed, 2 invalid argument, 3 some messages were left out, 4 no such queue or file, 5 not possible in
-the current state, 6 key not accepted, 7 the server does not answer, 130 stopped by Ctrl-C.";
+the current state, 6 key not accepted, 7 the server is unavailable or throttling, 130 stopped by Ctrl-C.";
 
 const AFTER_MOVE: &str = "\
 Each message is sent to the destination before it is deleted from the source, so an interruption loses none: run the command again

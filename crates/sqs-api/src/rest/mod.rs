@@ -8,6 +8,7 @@ mod openapi;
 mod portable;
 mod refusal;
 mod routes;
+mod shape;
 mod topics;
 mod view;
 

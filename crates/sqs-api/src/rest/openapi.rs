@@ -55,7 +55,21 @@ fn document() -> Value {
 }
 
 fn operation(route: &Route) -> Value {
-    let parameter = |place: &str, name: &str| json!({ "name": name, "in": place, "required": place == "path", "schema": { "type": "string" } });
+    let input = route.shape.map_or(Value::Null, |shape| (shape.input)());
+    let is_required = |name: &str| {
+        input["required"]
+            .as_array()
+            .is_some_and(|all| all.contains(&name.into()))
+    };
+    let parameter = |place: &str, name: &str| {
+        let schema = input["properties"].get(name).filter(|_| place == "query");
+        json!({
+            "name": name,
+            "in": place,
+            "required": place == "path" || is_required(name),
+            "schema": schema.unwrap_or(&json!({ "type": "string" })),
+        })
+    };
     let in_path = route
         .path
         .split('/')
@@ -76,19 +90,34 @@ fn operation(route: &Route) -> Value {
         "summary": route.summary,
         "description": route.takes,
         "parameters": parameters,
-        "responses": {
-            "2XX": { "description": "Success", "content": { route.answer_type: {} } },
-            "default": { "$ref": "#/components/responses/Refusal" },
-        },
+        "responses": responses(route),
     });
     if route.takes_bytes {
         operation["requestBody"]["content"]["application/octet-stream"]["schema"] =
             json!({ "type": "string", "format": "binary" });
     } else if !fields.is_empty() {
-        operation["requestBody"]["content"]["application/json"]["schema"] =
-            json!({ "type": "object", "properties": fields });
+        operation["requestBody"]["content"]["application/json"]["schema"] = match input.is_null() {
+            true => json!({ "type": "object", "properties": fields }),
+            false => input,
+        };
     }
     operation
+}
+
+fn responses(route: &Route) -> Value {
+    let mut responses = json!({ "default": { "$ref": "#/components/responses/Refusal" } });
+    let success = |media: Value| json!({ "description": "Success", "content": { route.answer_type: media } });
+    let Some(shape) = route.shape else {
+        responses["2XX"] = success(json!({}));
+        return responses;
+    };
+    for status in shape.statuses {
+        responses[status.to_string()] = match status {
+            204 => json!({ "description": "There is no message" }),
+            _ => success(json!({ "schema": (shape.answer)() })),
+        };
+    }
+    responses
 }
 
 /// Returns the names in [`Call::TAKES`].

@@ -35,7 +35,8 @@ impl ErrorView {
             message: error.to_string(),
             cause,
             hint,
-            retryable: matches!(code, "unavailable" | "quota_exceeded" | "unknown_outcome"),
+            retryable: matches!(code, "unavailable" | "quota_exceeded" | "unknown_outcome")
+                && !matches!(error, ApiError::PolicyOverLimit(_)),
             state: state.map(job_core::State::name),
         }
     }
@@ -130,11 +131,15 @@ static WORDS: &[(&[Code], Words)] = &[
         ),
     ),
     (
-        &[
-            Code::RequestThrottled,
-            Code::OverLimit,
-            Code::PurgeQueueInProgress,
-        ],
+        &[Code::OverLimit],
+        Words(
+            "quota_exceeded",
+            "the account is at one of its limits",
+            "delete what is no longer needed, or ask an operator for more",
+        ),
+    ),
+    (
+        &[Code::RequestThrottled, Code::PurgeQueueInProgress],
         Words(
             "quota_exceeded",
             "the account is at one of its limits",
@@ -187,10 +192,15 @@ fn topic_words(error: &ApiError) -> Words {
             "a message can have 256 KiB with its headers, or 192 KiB if it is binary",
             general.2,
         ),
+        (_, Code::AccessDenied) => Words(
+            code,
+            "the key is valid, but may not do this",
+            "ask an operator, who can check it with holdfast key list and holdfast tenant show",
+        ),
         ("access_denied", _) => Words(
             code,
-            cause,
-            "check the credentials; creating and deleting need a key without scopes",
+            "the credentials were not accepted",
+            "check the key id and the secret",
         ),
         ("invalid" | "method_not_allowed", _) => Words(code, cause, "see docs/reference/rest.md"),
         _ => general,

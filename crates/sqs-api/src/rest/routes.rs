@@ -8,6 +8,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use wire::{Family, rest_path};
 
+use super::shape::Shape;
 use super::{calls, openapi, topics};
 use crate::{Access, ApiError, Context, Reply};
 
@@ -26,6 +27,8 @@ pub(crate) trait Call {
     /// Whether its body is any bytes, and not JSON.
     const TAKES_BYTES: bool = false;
     const ANSWER_TYPE: &'static str = "application/json";
+    /// The types of its input and answer, for OpenAPI.
+    const SHAPE: Option<Shape> = None;
     type Body<'a>: Deserialize<'a> + Send;
 
     fn read(body: &[u8]) -> Result<Self::Body<'_>, ApiError> {
@@ -86,6 +89,7 @@ pub(crate) struct Route {
     pub(super) takes: &'static str,
     pub(super) answer_type: &'static str,
     pub(super) takes_bytes: bool,
+    pub(super) shape: Option<Shape>,
     pub(crate) access: Access,
     pub(crate) body_bytes_max: usize,
     pub(crate) run: for<'a> fn(&'a Context<'a>, Place<'a>, &'a [u8]) -> Running<'a>,
@@ -103,6 +107,7 @@ impl Route {
             takes: C::TAKES,
             answer_type: C::ANSWER_TYPE,
             takes_bytes: C::TAKES_BYTES,
+            shape: C::SHAPE,
             access: C::ACCESS,
             body_bytes_max: C::BODY_BYTES_MAX,
             run: |context, path, body| Box::pin(async move { C::run(context, path, C::read(body)?).await }),
@@ -273,7 +278,7 @@ call: nothing happens twice. A repeated replay gets 409.
 ";
 
 const TAIL: &str = "
-A refusal has an `error` with `code`, `message`, `cause`, `hint` and `retryable`, and the `state` of the job if there is one.
+An error response has an `error` with `code`, `message`, `cause`, `hint` and `retryable`, and the `state` of the job if there is one.
 
 | status | code | |
 |---|---|---|

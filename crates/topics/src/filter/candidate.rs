@@ -30,7 +30,8 @@ pub struct Candidate<'a> {
 pub(super) enum Scalar {
     Null,
     Bool(bool),
-    Number(f64),
+    /// The nearest float, and how far a 64-bit integer is from it: such ids must match exactly.
+    Number(f64, i16),
     Text(Box<str>),
 }
 
@@ -115,7 +116,7 @@ impl<'a> Field<'a> {
             });
         }
         let scalar = match attribute.data_type.starts_with("Number") {
-            true => Scalar::Number(text.parse().ok()?),
+            true => Scalar::number(text.parse().ok()?, text),
             false => Scalar::Text(text.into()),
         };
         Some(Self {
@@ -147,13 +148,27 @@ impl<'a> Field<'a> {
 }
 
 impl Scalar {
+    /// Makes a number of its text and the float that it was read as.
+    pub(super) fn number(float: f64, text: &str) -> Self {
+        let integer = text
+            .parse::<u64>()
+            .map(i128::from)
+            .or_else(|_| text.parse::<i64>().map(i128::from));
+        let rest = integer
+            .ok()
+            .and_then(|integer| i16::try_from(integer - float as i128).ok());
+        Self::Number(float, rest.unwrap_or(0))
+    }
+
     /// Reads valid JSON; `None` if it is no scalar.
     pub(super) fn parse(json: &str) -> Option<Self> {
         match json {
             "null" => Some(Self::Null),
             "true" | "false" => Some(Self::Bool(json == "true")),
             _ if json.starts_with('"') => serde_json::from_str(json).ok().map(Self::Text),
-            _ => serde_json::from_str(json).ok().map(Self::Number),
+            _ => serde_json::from_str(json)
+                .ok()
+                .map(|float| Self::number(float, json)),
         }
     }
 }

@@ -65,7 +65,7 @@ impl Operator {
             }
             Self::Numeric(bottom, top) => values
                 .iter()
-                .any(|value| matches!(value, Scalar::Number(number) if (*bottom, *top).contains(number))),
+                .any(|value| matches!(value, Scalar::Number(number, _) if (*bottom, *top).contains(number))),
             Self::Exists(exists) => values.is_empty() != *exists,
             Self::Cidr(network, bits) => texts.any(|text| {
                 text.len() < 64 && text.parse().is_ok_and(|address| is_in(address, *network, *bits))
@@ -91,10 +91,11 @@ fn is_in(address: IpAddr, network: IpAddr, bits: u32) -> bool {
 }
 
 fn scalar(value: &Value) -> Option<Scalar> {
+    let text = value.to_string();
     value
         .as_f64()
-        .map(Scalar::Number)
-        .or_else(|| Scalar::parse(&value.to_string()))
+        .map(|float| Scalar::number(float, &text))
+        .or_else(|| Scalar::parse(&text))
 }
 
 fn pattern(name: &str, value: &Value) -> Result<Box<str>, String> {
@@ -150,7 +151,7 @@ fn numeric(terms: &[Value]) -> Result<Operator, String> {
             .as_str()
             .ok_or_else(|| format!("Bad value in numeric range: {second}"))?,
         (_, Some(_)) => return Err("Too many elements in numeric expression".to_owned()),
-        ("=", None) => return Ok(Operator::Equals(Scalar::Number(value))),
+        ("=", None) => return Ok(Operator::Equals(Scalar::number(value, &terms[1].to_string()))),
         (">" | ">=", None) => return Ok(Operator::Numeric(bound(first, value), Bound::Unbounded)),
         (_, None) => return Ok(Operator::Numeric(Bound::Unbounded, bound(first, value))),
     };

@@ -18,16 +18,21 @@ use crate::verbs::Shell;
 /// Makes a request such as `GET /jobs/exports`, with a key as user name and password; returns the status and the document.
 pub(crate) fn call_as(server: &Server, key: &Signer, request: &str, body: &Value) -> Result<(u16, Value)> {
     let (method, path) = request.split_once(' ').context("a method and a path")?;
-    let basic = format!("Basic {}", STANDARD.encode(format!("{}:{}", key.id, key.secret)));
     let body = if body.is_null() {
         String::new()
     } else {
         body.to_string()
     };
-    let reply = server
-        .connect()?
-        .request(method, path, &[("authorization", &basic)], body.as_bytes())?;
+    let reply =
+        server
+            .connect()?
+            .request(method, path, &[("authorization", &basic(key))], body.as_bytes())?;
     Ok((reply.status, serde_json::from_slice(&reply.body)?))
+}
+
+/// Returns a key as the value of an `Authorization` header.
+pub(crate) fn basic(key: &Signer) -> String {
+    format!("Basic {}", STANDARD.encode(format!("{}:{}", key.id, key.secret)))
 }
 
 /// Makes a request of a development server that has to succeed, once a leader answers.

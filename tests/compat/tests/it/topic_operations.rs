@@ -260,6 +260,11 @@ fn a_test_predicts_what_the_metrics_count() -> Result<()> {
         shell.json(&words("sub list t"))?["items"][5]["state"],
         "unsupported"
     );
+    sns(
+        &server,
+        "Subscribe&Protocol=sqs&Endpoint=arn:aws:sqs:us-east-1:000000000000:nowhere",
+    )?;
+    assert_eq!(shell.json(&words("sub list t"))?["items"][6]["state"], "no-queue");
 
     // An account with many topics does not push out the series of another.
     run(&shell, "topic create u\ntopic create v --tenant 200000000001")?;
@@ -381,7 +386,8 @@ fn definitions_carry_topics_to_another_server_without_secrets() -> Result<()> {
     attributes["RawMessageDelivery"] = "true".into();
     import(&wanted)?;
 
-    // Webhooks that never confirm can be deleted.
+    // Webhooks that never confirm can be deleted, as they are listed: without their credentials.
+    assert!(from.json(&words("sub list t"))?.to_string().contains("://****@"));
     for pending in from.json(&words("sub list t"))?["items"]
         .as_array()
         .context("items")?

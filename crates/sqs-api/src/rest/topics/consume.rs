@@ -4,7 +4,8 @@ use broker::{PeekOptions, Peeked, ReceiveOptions, Received, ReceivedMessage, Tak
 use bytes::Bytes;
 use http::StatusCode;
 use queue_core::{MessageState, Page};
-use serde::Deserialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use topics::Recipient;
 use types::{QueueKey, Sequence, limits};
 
@@ -15,6 +16,7 @@ use super::parameters::{NamedQueue, seconds};
 use super::topic;
 use crate::rest::calls::{Nothing, invalid};
 use crate::rest::routes::{Call, Place};
+use crate::rest::shape::Shape;
 use crate::sequel::{Consumed, Sequel};
 use crate::{Access, ApiError, Context, Reply};
 
@@ -25,7 +27,7 @@ const ENOUGH_BYTES: usize = 1 << 20;
 
 pub(in crate::rest) struct ConsumeMessages;
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct Options {
     group: Option<String>,
@@ -41,6 +43,24 @@ struct Options {
     filter_val: Option<String>,
 }
 
+impl Options {
+    fn filter(&self) -> [Option<&str>; 2] {
+        [self.filter_key.as_deref(), self.filter_val.as_deref()]
+    }
+
+    fn group<'a>(&self, topic: &'a Name, group: &'a str) -> Result<Group<'a>, ApiError> {
+        Group::new(topic, group, self.from, self.filter())
+    }
+}
+
+/// One message, or an array if the call has a `limit`.
+#[derive(Serialize, JsonSchema)]
+#[serde(untagged)]
+enum OneOrMany<'a> {
+    One(&'a Shown<'a>),
+    Many(&'a [Shown<'a>]),
+}
+
 impl Call for ConsumeMessages {
     const METHOD: &'static str = "GET";
     const PATH: &'static str = "/consume/{topic}";
@@ -49,6 +69,7 @@ impl Call for ConsumeMessages {
     const TAKES: &'static str = "`?group`, `wait` or `timeout` (cut to 20s), `limit` (1 to 100), `visibility` (the lease), `auto_ack=true`, `peek=true`, \
         `create=true`; for a new group `from`, `filter_key`, `filter_val`";
     const ACCESS: Access = Access::Policy("ReceiveMessage");
+    const SHAPE: Option<Shape> = Shape::of::<Options, OneOrMany<'_>>(&[200, 204]);
     type Body<'a> = Nothing;
 
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
@@ -64,6 +85,7 @@ impl Call for ConsumeOne {
     const SUMMARY: &'static str = "Consumes one message with `auto_ack`.";
     const TAKES: &'static str = "`queue`";
     const ACCESS: Access = ConsumeMessages::ACCESS;
+    const SHAPE: Option<Shape> = Shape::of::<NamedQueue, Shown<'_>>(&[200, 204]);
     type Body<'a> = NamedQueue;
 
     async fn run<'a>(context: &'a Context<'a>, _: Place<'a>, body: NamedQueue) -> Result<Reply, ApiError> {
@@ -87,6 +109,7 @@ impl Call for PeekQueue {
     const SUMMARY: &'static str = "Shows the first ten waiting messages as an array, which may be empty.";
     const TAKES: &'static str = "`?queue`";
     const ACCESS: Access = ConsumeMessages::ACCESS;
+    const SHAPE: Option<Shape> = Shape::of::<NamedQueue, Vec<Shown<'_>>>(&[200]);
     type Body<'a> = Nothing;
 
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
@@ -110,13 +133,21 @@ impl Call for PeekQueue {
 }
 
 async fn consume(context: &Context<'_>, name: Name, options: Options) -> Result<Reply, ApiError> {
-    let names_topic = || options.group.is_none() && context.broker.topics().get(&name.topic).is_some();
-    match read(context, &name, &options).await {
-        Err(ApiError::QueueDoesNotExist) if names_topic() => Err(ApiError::NotFound(format!(
+    let result = read(context, &name, &options).await;
+    if !matches!(result, Err(ApiError::QueueDoesNotExist)) {
+        return result;
+    }
+    match &options.group {
+        // Somebody has deleted the queue, and left its subscription.
+        Some(group) if !options.peek => {
+            Box::pin(options.group(&name, group)?.create(context, false)).await?;
+            Box::pin(read(context, &name, &options)).await
+        }
+        None if context.broker.topics().get(&name.topic).is_some() => Err(ApiError::NotFound(format!(
             "The topic {} has no default queue. Read it with ?group=NAME.",
             name.given
         ))),
-        result => result,
+        Some(_) | None => result,
     }
 }
 
@@ -190,16 +221,15 @@ async fn read(context: &Context<'_>, name: &Name, options: &Options) -> Result<R
 
 /// Returns the queue to read, if the caller may.
 async fn source(context: &Context<'_>, name: &Name, options: &Options) -> Result<QueueKey, ApiError> {
-    let filter = [options.filter_key.as_deref(), options.filter_val.as_deref()];
     let queue = match &options.group {
         Some(group) if !options.peek => {
-            let group = Group::new(name, group, options.from, filter)?;
+            let group = options.group(name, group)?;
             group
                 .join(context, options.create || context.options.is_dev)
                 .await?;
             return Ok(group.queue);
         }
-        _ if filter != [None, None] => {
+        _ if options.filter() != [None, None] => {
             return Err(invalid(
                 "A filter belongs to a group: add group, and leave out peek.",
             ));
@@ -304,7 +334,7 @@ fn answer(context: &Context<'_>, messages: &[Shown<'_>], limit: Option<usize>) -
             take: None,
             sequel: None,
         },
-        ([message], None) => context.reply(message),
-        _ => context.reply(&messages),
+        ([message], None) => context.reply(&OneOrMany::One(message)),
+        _ => context.reply(&OneOrMany::Many(messages)),
     }
 }

@@ -5,24 +5,26 @@ use std::collections::BTreeMap;
 use broker::BrokerError;
 use http::StatusCode;
 use queue_core::{QueueError, Subscription, Texts, TopicStep};
-use serde::Deserialize;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use topics::{FILTER_POLICY, FILTER_POLICY_SCOPE, Filter};
 use types::QueueKey;
 
 use super::name::{Name, check_spelling, groups, tagged_name};
-use super::parameters::reply;
+use super::parameters::{Done, reply};
 use super::queue::delete_if_present;
 use super::topic::{self, check_may_create, claim_queue, number_of};
 use crate::rest::calls::{Nothing, invalid};
 use crate::rest::routes::{Call, Place};
+use crate::rest::shape::Shape;
 use crate::{Access, ApiError, Context, Reply, topic_policy};
 
 /// Longest key and value of a filter together.
 const FILTER_BYTES_MAX: usize = 1_024;
 
 /// Where a new group begins.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Start {
     Earliest,
@@ -84,9 +86,16 @@ impl<'a> Group<'a> {
     }
 
     /// Creates what is missing of topic, queue and subscription. Returns whether the subscription was already complete.
-    async fn create(&self, context: &Context<'_>, may_create_topic: bool) -> Result<bool, ApiError> {
+    pub(super) async fn create(
+        &self,
+        context: &Context<'_>,
+        may_create_topic: bool,
+    ) -> Result<bool, ApiError> {
         check_may_create(context, "group")?;
         let name = self.topic;
+        let tag = format!("{} {}", name.given, self.given);
+        // First, so that a collision leaves no new topic behind.
+        topic::find_queue(context, &self.queue, &tag).await?;
         let topic = topic::open(context, name, may_create_topic).await?;
         topic::check_policy(context, &topic, topic_policy::SUBSCRIBE)?;
         if self.is_from_earliest {
@@ -101,7 +110,7 @@ impl<'a> Group<'a> {
                 "from=earliest copies from the default queue, and this topic has none.",
             ));
         }
-        claim_queue(context, &self.queue, &format!("{} {}", name.given, self.given)).await?;
+        claim_queue(context, &self.queue, &tag).await?;
         let existed = number_of(&topic, &self.queue)
             .is_some_and(|number| topic.subscriptions[&number].backfill.is_none());
         let wanted = Subscription {
@@ -175,7 +184,7 @@ fn tagged_group(tags: &[(Box<str>, Box<str>)]) -> Option<&str> {
 
 pub(in crate::rest) struct AddGroup;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(in crate::rest) struct Body {
     topic: String,
@@ -185,6 +194,15 @@ pub(in crate::rest) struct Body {
     filter_val: Option<String>,
 }
 
+#[derive(Serialize, JsonSchema)]
+struct Created<'a> {
+    status: &'static str,
+    /// The queue of the group.
+    virtual_topic: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    note: Option<&'static str>,
+}
+
 impl Call for AddGroup {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/api/groups";
@@ -192,6 +210,7 @@ impl Call for AddGroup {
     const TAKES: &'static str =
         "`topic`, `group`, `from` (`latest` or `earliest`), `filter_key`, `filter_val`";
     const ACCESS: Access = Access::Owner;
+    const SHAPE: Option<Shape> = Shape::of::<Body, Created<'_>>(&[201]);
     type Body<'a> = Body;
 
     async fn run<'a>(context: &'a Context<'a>, _: Place<'a>, body: Body) -> Result<Reply, ApiError> {
@@ -203,15 +222,17 @@ impl Call for AddGroup {
             [body.filter_key.as_deref(), body.filter_val.as_deref()],
         )?;
         let existed = group.create(context, true).await?;
-        let mut answer = json!({ "status": "created", "virtual_topic": group.queue.name.as_str() });
-        if existed && group.is_from_earliest {
-            answer["note"] = "The group already existed, so this call copied no messages.".into();
-        }
+        let answer = Created {
+            status: "created",
+            virtual_topic: group.queue.name.as_str(),
+            note: (existed && group.is_from_earliest)
+                .then_some("The group already existed, so this call copied no messages."),
+        };
         Ok(reply(context, StatusCode::CREATED, &answer))
     }
 }
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct Query {
     topic: String,
@@ -221,12 +242,19 @@ struct Query {
 
 pub(in crate::rest) struct ShowGroups;
 
+#[derive(Serialize, JsonSchema)]
+struct Groups {
+    topic: String,
+    groups: Vec<String>,
+}
+
 impl Call for ShowGroups {
     const METHOD: &'static str = "GET";
     const PATH: &'static str = "/api/groups";
     const SUMMARY: &'static str = "Lists the names of a topic's `groups`.";
     const TAKES: &'static str = "`?topic`";
     const ACCESS: Access = Access::OwnerOrAllowed("GetQueueAttributes");
+    const SHAPE: Option<Shape> = Shape::of::<Query, Groups>(&[200]);
     type Body<'a> = Nothing;
 
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
@@ -246,7 +274,10 @@ impl Call for ShowGroups {
         described.await?;
         let mut names = Vec::from_iter(names.into_values());
         names.sort();
-        Ok(context.reply(&json!({ "topic": name.given, "groups": names })))
+        Ok(context.reply(&Groups {
+            topic: name.given,
+            groups: names,
+        }))
     }
 }
 
@@ -258,6 +289,7 @@ impl Call for RemoveGroup {
     const SUMMARY: &'static str = "Deletes a group with its queue and messages.";
     const TAKES: &'static str = "`?topic`, `group`";
     const ACCESS: Access = Access::Owner;
+    const SHAPE: Option<Shape> = Shape::of::<Query, Done>(&[200]);
     type Body<'a> = Nothing;
 
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
@@ -274,6 +306,6 @@ impl Call for RemoveGroup {
             .broker
             .change_topic(&name.topic, TopicStep::Unsubscribe { number })
             .await?;
-        Ok(context.reply(&json!({ "status": "deleted" })))
+        Ok(context.reply(&Done { status: "deleted" }))
     }
 }

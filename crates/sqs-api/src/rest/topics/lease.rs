@@ -5,17 +5,18 @@
 
 use broker::BrokerError;
 use queue_core::{Handle, JobCall, JobStep, QueueError, WorkStep};
+use schemars::JsonSchema;
 use serde::Deserialize;
-use serde_json::json;
 use types::{QueueKey, limits};
 
 use super::name::{Name, groups};
-use super::parameters::seconds;
+use super::parameters::{Done, seconds};
 use crate::rest::calls::{Nothing, invalid};
 use crate::rest::routes::{Call, Place};
+use crate::rest::shape::Shape;
 use crate::{Access, ApiError, Context, Reply};
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct Options {
     group: Option<String>,
@@ -28,9 +29,10 @@ pub(in crate::rest) struct AckMessage;
 impl Call for AckMessage {
     const METHOD: &'static str = "POST";
     const PATH: &'static str = "/ack/{topic}/{id}";
-    const SUMMARY: &'static str = "Deletes a consumed message; this is its `ack_url`. 409 if the lease is over, also after an earlier ack.";
+    const SUMMARY: &'static str = "Deletes a consumed message; this is its `ack_url`. 409 if the lease has ended, also after an earlier ack.";
     const TAKES: &'static str = "`?group`";
     const ACCESS: Access = Access::Policy("DeleteMessage");
+    const SHAPE: Option<Shape> = Shape::of::<Options, Done>(&[200]);
     type Body<'a> = Nothing;
 
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
@@ -46,6 +48,7 @@ impl Call for NackMessage {
     const SUMMARY: &'static str = "Returns a consumed message to its queue, at once or after the delay.";
     const TAKES: &'static str = "`?delay` (up to 12h), `group`";
     const ACCESS: Access = Access::Policy("ChangeMessageVisibility");
+    const SHAPE: Option<Shape> = Shape::of::<Options, Done>(&[200]);
     type Body<'a> = Nothing;
 
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
@@ -63,6 +66,7 @@ impl Call for ExtendLease {
     const SUMMARY: &'static str = "Sets the lease to end after the given time, counted from now.";
     const TAKES: &'static str = "`?by` (up to 12h), `group`";
     const ACCESS: Access = NackMessage::ACCESS;
+    const SHAPE: Option<Shape> = Shape::of::<Options, Done>(&[200]);
     type Body<'a> = Nothing;
 
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
@@ -101,7 +105,7 @@ async fn settle(
         is_done = change(context, context.authorise(queue)?, handle, hidden_seconds).await;
     }
     match is_done {
-        Ok(true) => Ok(context.reply(&json!({ "status": "success" }))),
+        Ok(true) => Ok(context.reply(&Done { status: "success" })),
         Ok(false)
         | Err(BrokerError::Queue(
             QueueError::NoSuchJob | QueueError::ReceiptExpired | QueueError::VisibilityNotChangeable,

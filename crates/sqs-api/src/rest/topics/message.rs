@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use queue_core::Content;
 use queue_core::content::AttributeValue;
+use schemars::JsonSchema;
 use serde::Serialize;
 use types::{MessageId, WallTime};
 use wire::{Pairs, Text};
@@ -76,7 +77,7 @@ impl<'a> Incoming<'a> {
 }
 
 /// A message as a client sees it.
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 pub(super) struct Shown<'a> {
     /// The receipt handle, or the message id if the message is only looked at.
     pub(super) id: String,
@@ -86,6 +87,7 @@ pub(super) struct Shown<'a> {
     payload_encoding: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     payload_text: Option<&'a str>,
+    #[schemars(with = "String")]
     timestamp: Time,
     retry_count: u32,
     headers: BTreeMap<String, Cow<'a, str>>,

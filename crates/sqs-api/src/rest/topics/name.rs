@@ -77,12 +77,16 @@ pub(super) fn tagged_name(tags: &[(Box<str>, Box<str>)]) -> Option<&str> {
 }
 
 pub(super) fn check_spelling(given: &str, known: &str) -> Result<(), ApiError> {
-    match given == known {
-        true => Ok(()),
-        false => Err(ApiError::Conflict(format!(
-            "The name \"{given}\" collides with \"{known}\", which exists."
-        ))),
+    if given == known {
+        return Ok(());
     }
+    let [given, known] = [given, known].map(|name| match name.split_once(' ') {
+        Some((topic, group)) => format!("group \"{group}\" of the topic \"{topic}\""),
+        None => format!("name \"{name}\""),
+    });
+    Err(ApiError::Conflict(format!(
+        "The {given} collides with the {known}, which exists."
+    )))
 }
 
 /// Returns the groups of a topic: their mapped names and their queues.

@@ -4,15 +4,22 @@ use std::ops::RangeInclusive;
 
 use http::StatusCode;
 use jiff::SignedDuration;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::{ApiError, Context, Reply};
 
 /// The query or body of a call that names a queue.
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(in crate::rest) struct NamedQueue {
     pub(super) queue: String,
+}
+
+/// The answer of a call that has nothing more to say.
+#[derive(Serialize, JsonSchema)]
+pub(super) struct Done {
+    pub(super) status: &'static str,
 }
 
 /// Reads a duration such as `90`, `500ms` or `1h30m`, rounded up to whole seconds.

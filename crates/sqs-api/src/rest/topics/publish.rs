@@ -4,6 +4,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use broker::{BrokerError, KnownTopic};
 use http::StatusCode;
 use queue_core::{Published, QueueError, TopicError};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use topics::{Message, PublishError};
@@ -16,6 +17,7 @@ use super::topic;
 use crate::message::{Draft, check_id};
 use crate::rest::calls::invalid;
 use crate::rest::routes::{Call, Place};
+use crate::rest::shape::Shape;
 use crate::{Access, ApiError, Context, Reply, topic_policy};
 
 /// Rounds of publishing and repairing the topic. Two are enough, unless somebody deletes it meanwhile.
@@ -23,7 +25,7 @@ const ROUNDS_MAX: usize = 3;
 
 pub(in crate::rest) struct PublishMessage;
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct Options {
     delay: Option<String>,
@@ -35,7 +37,7 @@ struct Options {
     broadcast: bool,
 }
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 struct Receipt<'a> {
     id: String,
     topic: &'a str,
@@ -60,6 +62,7 @@ impl Call for PublishMessage {
     const ACCESS: Access = Access::Policy("SendMessage");
     const BODY_BYTES_MAX: usize = limits::PUBLISHED_BYTES_MAX;
     const TAKES_BYTES: bool = true;
+    const SHAPE: Option<Shape> = Shape::of::<Options, Receipt<'_>>(&[201, 200]);
     type Body<'a> = &'a [u8];
 
     fn read(body: &[u8]) -> Result<Self::Body<'_>, ApiError> {
@@ -84,7 +87,7 @@ impl Call for PublishMessage {
 
 pub(in crate::rest) struct PublishText;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(in crate::rest) struct Body {
     queue: String,
@@ -102,6 +105,7 @@ impl Call for PublishText {
     const TAKES: &'static str = "`queue` (the topic), `payload`, `delay`";
     const ACCESS: Access = PublishMessage::ACCESS;
     const BODY_BYTES_MAX: usize = 2 << 20;
+    const SHAPE: Option<Shape> = Shape::of::<Body, Receipt<'_>>(&[201]);
     type Body<'a> = Body;
 
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, body: Body) -> Result<Reply, ApiError> {

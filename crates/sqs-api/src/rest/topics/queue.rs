@@ -4,16 +4,17 @@ use std::collections::BTreeSet;
 
 use broker::BrokerError;
 use queue_core::{QueueError, TopicStep};
+use schemars::JsonSchema;
 use serde::Serialize;
-use serde_json::json;
 use types::{QueueKey, limits};
 
 use super::name::{Name, given_name};
-use super::parameters::NamedQueue;
+use super::parameters::{Done, NamedQueue};
 use super::topic::{self, AddTopic, After, number_of};
 use super::webhook::webhooks;
 use crate::rest::calls::Nothing;
 use crate::rest::routes::{Call, Place};
+use crate::rest::shape::Shape;
 use crate::{Access, ApiError, Context, Reply, Subject};
 
 pub(in crate::rest) struct AddQueue;
@@ -24,6 +25,7 @@ impl Call for AddQueue {
     const SUMMARY: &'static str = "Does the same as `POST /api/topics`.";
     const TAKES: &'static str = AddTopic::TAKES;
     const ACCESS: Access = AddTopic::ACCESS;
+    const SHAPE: Option<Shape> = AddTopic::SHAPE;
     type Body<'a> = topic::Body;
 
     async fn run<'a>(
@@ -37,7 +39,7 @@ impl Call for AddQueue {
 
 pub(in crate::rest) struct ShowQueues;
 
-#[derive(Serialize)]
+#[derive(Serialize, JsonSchema)]
 #[serde(rename_all = "PascalCase")]
 struct Row {
     #[serde(skip)]
@@ -57,6 +59,7 @@ impl Call for ShowQueues {
         queues of those listed.";
     const TAKES: &'static str = "`?after` (the last name of the previous page)";
     const ACCESS: Access = Access::Owner;
+    const SHAPE: Option<Shape> = Shape::of::<After, Vec<Row>>(&[200]);
     type Body<'a> = Nothing;
 
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
@@ -113,6 +116,7 @@ impl Call for EmptyQueue {
     const SUMMARY: &'static str = "Deletes all messages of a queue.";
     const TAKES: &'static str = "`?queue`";
     const ACCESS: Access = Access::Policy("PurgeQueue");
+    const SHAPE: Option<Shape> = Shape::of::<NamedQueue, Done>(&[200]);
     type Body<'a> = Nothing;
 
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
@@ -126,7 +130,7 @@ impl Call for EmptyQueue {
             .purge_queue(name.queue.clone())
             .await
             .map_err(|error| ApiError::of_broker(error, subject))?;
-        Ok(context.reply(&json!({ "status": "purged" })))
+        Ok(context.reply(&Done { status: "purged" }))
     }
 }
 
@@ -139,6 +143,7 @@ impl Call for RemoveQueue {
         name, deletes the queue or group of that name.";
     const TAKES: &'static str = "`?queue`";
     const ACCESS: Access = Access::Owner;
+    const SHAPE: Option<Shape> = Shape::of::<NamedQueue, Done>(&[200]);
     type Body<'a> = Nothing;
 
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
@@ -157,11 +162,17 @@ impl Call for RemoveQueue {
             }
             broker.delete_queue(name.queue).await?;
         }
-        Ok(context.reply(&json!({ "status": "deleted" })))
+        Ok(context.reply(&Done { status: "deleted" }))
     }
 }
 
 pub(in crate::rest) struct RedriveQueue;
+
+#[derive(Serialize, JsonSchema)]
+struct Redriven {
+    status: &'static str,
+    redriven_messages: u64,
+}
 
 impl Call for RedriveQueue {
     const METHOD: &'static str = "POST";
@@ -170,6 +181,7 @@ impl Call for RedriveQueue {
         "Starts to move a queue's dead letters back into it. `redriven_messages` says how many there are.";
     const TAKES: &'static str = "`?queue`";
     const ACCESS: Access = Access::Owner;
+    const SHAPE: Option<Shape> = Shape::of::<NamedQueue, Redriven>(&[200]);
     type Body<'a> = Nothing;
 
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
@@ -199,7 +211,10 @@ impl Call for RedriveQueue {
         broker
             .start_move_task(dead, broker.new_message_id(), Some(queue), None)
             .await?;
-        Ok(context.reply(&json!({ "status": "success", "redriven_messages": count })))
+        Ok(context.reply(&Redriven {
+            status: "success",
+            redriven_messages: count,
+        }))
     }
 }
 

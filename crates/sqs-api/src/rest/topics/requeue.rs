@@ -5,15 +5,16 @@ use std::collections::BTreeMap;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::StatusCode;
 use queue_core::{AttributeChange, RedrivePolicy};
+use schemars::JsonSchema;
 use serde::Deserialize;
-use serde_json::json;
 use types::{QueueKey, limits};
 
 use super::message::Incoming;
 use super::name::Name;
-use super::parameters::reply;
+use super::parameters::{Done, reply};
 use crate::rest::calls::invalid;
 use crate::rest::routes::{Call, Place};
+use crate::rest::shape::Shape;
 use crate::{Access, ApiError, Context, Reply};
 
 /// After so many failures a message goes to the dead-letter queue, as in TinyMQ.
@@ -21,7 +22,7 @@ const FAILURES_MAX: u32 = 3;
 
 pub(in crate::rest) struct RequeueMessage;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 pub(in crate::rest) struct Body {
     id: String,
     topic: String,
@@ -39,6 +40,7 @@ impl Call for RequeueMessage {
     const TAKES: &'static str = "the message: `id`, `topic`, `payload`, `retry_count`, `headers`";
     const ACCESS: Access = Access::Policy("SendMessage");
     const BODY_BYTES_MAX: usize = 4 << 20;
+    const SHAPE: Option<Shape> = Shape::of::<Body, Done>(&[202]);
     type Body<'a> = Body;
 
     async fn run<'a>(context: &'a Context<'a>, _: Place<'a>, body: Body) -> Result<Reply, ApiError> {
@@ -82,11 +84,7 @@ impl Call for RequeueMessage {
                 .pop()
                 .transpose()?;
         }
-        Ok(reply(
-            context,
-            StatusCode::ACCEPTED,
-            &json!({ "status": "requeued" }),
-        ))
+        Ok(reply(context, StatusCode::ACCEPTED, &Done { status: "requeued" }))
     }
 }
 

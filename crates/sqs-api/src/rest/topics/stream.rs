@@ -5,6 +5,7 @@ use std::time::Duration;
 use auth::Verifier;
 use broker::{Status, Tapped};
 use queue_core::Publication;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::timeout;
@@ -14,6 +15,7 @@ use super::name::Name;
 use super::topic;
 use crate::rest::calls::Nothing;
 use crate::rest::routes::{Call, Place};
+use crate::rest::shape::Shape;
 use crate::sequel::{EventStream, Sequel};
 use crate::{Access, ApiError, Context, Reply};
 
@@ -24,7 +26,7 @@ const QUIET_CHECKS_MAX: usize = 15;
 
 pub(in crate::rest) struct StreamTopic;
 
-#[derive(Default, Deserialize)]
+#[derive(Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct Options {
     create: bool,
@@ -39,6 +41,7 @@ impl Call for StreamTopic {
     const TAKES: &'static str = "`?create=true`";
     const ACCESS: Access = Access::Policy("ReceiveMessage");
     const ANSWER_TYPE: &'static str = EventStream::CONTENT_TYPE;
+    const SHAPE: Option<Shape> = Shape::of::<Options, String>(&[200]);
     type Body<'a> = Nothing;
 
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {

@@ -9,20 +9,21 @@ use auth::Decision;
 use broker::{BrokerError, KnownTopic};
 use http::StatusCode;
 use queue_core::{AttributeChange, QueueError, Subscription, Texts, Topic, TopicStep};
-use serde::Deserialize;
-use serde_json::json;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 use topics::DEFAULT_QUEUE_TAG;
 use types::{QueueKey, limits};
 
 use super::name::{NAME_TAG, Name, check_spelling, given_name, tagged_name};
-use super::parameters::{reply, seconds};
+use super::parameters::{Done, reply, seconds};
 use crate::rest::calls::{Nothing, invalid};
 use crate::rest::routes::{Call, Place};
+use crate::rest::shape::Shape;
 use crate::{Access, ApiError, Context, Reply, queue_url, topic_policy};
 
 pub(in crate::rest) struct AddTopic;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(in crate::rest) struct Body {
     name: String,
@@ -37,6 +38,7 @@ impl Call for AddTopic {
     const SUMMARY: &'static str = "Creates a topic with its default queue, or changes an existing one: 201.";
     const TAKES: &'static str = "`name`, `retain` (how long the default queue keeps messages), `policy` (only `reject`), `default_queue` (true or false)";
     const ACCESS: Access = Access::Owner;
+    const SHAPE: Option<Shape> = Shape::of::<Body, Done>(&[201]);
     type Body<'a> = Body;
 
     async fn run<'a>(context: &'a Context<'a>, _: Place<'a>, body: Body) -> Result<Reply, ApiError> {
@@ -69,7 +71,9 @@ impl Call for AddTopic {
         Ok(reply(
             context,
             StatusCode::CREATED,
-            &json!({ "status": "topic_created" }),
+            &Done {
+                status: "topic_created",
+            },
         ))
     }
 }
@@ -77,7 +81,7 @@ impl Call for AddTopic {
 pub(in crate::rest) struct ShowTopics;
 
 /// The query of a list.
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(super) struct After {
     after: Option<String>,
@@ -93,12 +97,18 @@ impl After {
     }
 }
 
+#[derive(Serialize, JsonSchema)]
+struct Topics<'a> {
+    topics: Vec<&'a str>,
+}
+
 impl Call for ShowTopics {
     const METHOD: &'static str = "GET";
     const PATH: &'static str = "/api/topics";
     const SUMMARY: &'static str = "Lists the names of up to 1,000 `topics`.";
     const TAKES: &'static str = "`?after` (the last name of the previous page)";
     const ACCESS: Access = Access::Owner;
+    const SHAPE: Option<Shape> = Shape::of::<After, Topics<'_>>(&[200]);
     type Body<'a> = Nothing;
 
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
@@ -117,7 +127,7 @@ impl Call for ShowTopics {
             limits::LIST_QUEUES_PAGE_MAX,
         );
         let names = Vec::from_iter(page.iter().map(|topic| given_name(topic)));
-        Ok(context.reply(&json!({ "topics": names })))
+        Ok(context.reply(&Topics { topics: names }))
     }
 }
 
@@ -237,17 +247,24 @@ pub(super) fn check_may_create(context: &Context<'_>, what: &str) -> Result<(), 
 
 /// Creates a queue for a given name. An existing one is used as it is, unless it was created for another name.
 pub(super) async fn claim_queue(context: &Context<'_>, key: &QueueKey, given: &str) -> Result<(), ApiError> {
-    let queue = match context.broker.describe_queue(key.clone()).await {
-        Err(BrokerError::Queue(QueueError::NoSuchQueue)) => {
-            context
-                .broker
-                .create_queue(key.clone(), Vec::new(), vec![(NAME_TAG.into(), given.into())])
-                .await?;
-            context.broker.describe_queue(key.clone()).await?
-        }
-        found => found?,
-    };
-    check_spelling(given, tagged_name(&queue.tags).unwrap_or(given))
+    if find_queue(context, key, given).await? {
+        return Ok(());
+    }
+    let tags = vec![(NAME_TAG.into(), given.into())];
+    context.broker.create_queue(key.clone(), Vec::new(), tags).await?;
+    // Somebody else may have been faster.
+    find_queue(context, key, given)
+        .await?
+        .then_some(())
+        .ok_or(ApiError::QueueDoesNotExist)
+}
+
+/// Returns whether a queue exists, and refuses one that was created for another name.
+pub(super) async fn find_queue(context: &Context<'_>, key: &QueueKey, given: &str) -> Result<bool, ApiError> {
+    match context.broker.describe_queue(key.clone()).await {
+        Err(BrokerError::Queue(QueueError::NoSuchQueue)) => Ok(false),
+        found => check_spelling(given, tagged_name(&found?.tags).unwrap_or(given)).map(|()| true),
+    }
 }
 
 pub(super) fn has_default_queue(topic: &Topic) -> bool {

@@ -2,14 +2,15 @@
 
 use http::{StatusCode, Uri};
 use queue_core::{Subscription, Topic, TopicStep};
+use schemars::JsonSchema;
 use serde::Deserialize;
-use serde_json::json;
 
 use super::name::Name;
-use super::parameters::{NamedQueue, reply};
+use super::parameters::{Done, NamedQueue, reply};
 use super::topic;
 use crate::rest::calls::{Nothing, invalid};
 use crate::rest::routes::{Call, Place};
+use crate::rest::shape::Shape;
 use crate::{Access, ApiError, Context, Reply, topic_policy};
 
 const PROTOCOL: &str = "webhook";
@@ -18,7 +19,7 @@ const TEXT_BYTES_MAX: usize = 2_048;
 
 pub(in crate::rest) struct AddWebhook;
 
-#[derive(Deserialize)]
+#[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(in crate::rest) struct Webhook {
     url: String,
@@ -33,6 +34,7 @@ impl Call for AddWebhook {
         `X-TinyMQ-Signature: sha256=...`. A second call replaces the secret.";
     const TAKES: &'static str = "`url`, `secret`";
     const ACCESS: Access = Access::Owner;
+    const SHAPE: Option<Shape> = Shape::of::<Webhook, Done>(&[201]);
     type Body<'a> = Webhook;
 
     async fn run<'a>(
@@ -85,7 +87,9 @@ impl Call for AddWebhook {
         Ok(reply(
             context,
             StatusCode::CREATED,
-            &json!({ "status": "webhook_registered" }),
+            &Done {
+                status: "webhook_registered",
+            },
         ))
     }
 }
@@ -98,6 +102,7 @@ impl Call for RemoveWebhook {
     const SUMMARY: &'static str = "Deletes a webhook and its undelivered messages.";
     const TAKES: &'static str = "`?url`";
     const ACCESS: Access = Access::Owner;
+    const SHAPE: Option<Shape> = Shape::of::<Webhook, Done>(&[200]);
     type Body<'a> = Nothing;
 
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
@@ -110,7 +115,7 @@ impl Call for RemoveWebhook {
             .broker
             .change_topic(&topic.key, TopicStep::Unsubscribe { number })
             .await?;
-        Ok(context.reply(&json!({ "status": "deleted" })))
+        Ok(context.reply(&Done { status: "deleted" }))
     }
 }
 
@@ -122,6 +127,7 @@ impl Call for ShowWebhooks {
     const SUMMARY: &'static str = "Lists the URLs of a topic's webhooks as an array.";
     const TAKES: &'static str = "`?queue` (the topic)";
     const ACCESS: Access = Access::Owner;
+    const SHAPE: Option<Shape> = Shape::of::<NamedQueue, Vec<String>>(&[200]);
     type Body<'a> = Nothing;
 
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {

@@ -5,9 +5,10 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use base64::prelude::{BASE64_STANDARD, Engine};
 use compat::{Server, Signer, wait_for};
 use serde_json::Value;
+
+use crate::job_api::basic;
 
 pub(super) const LIMIT: Duration = Duration::from_secs(60);
 
@@ -32,8 +33,7 @@ impl<'a> Caller<'a> {
     }
 
     pub(super) fn with_key(&self, key: &Signer) -> Self {
-        let password = BASE64_STANDARD.encode(format!("{}:{}", key.id, key.secret));
-        self.with("authorization", &format!("Basic {password}"))
+        self.with("authorization", &basic(key))
     }
 
     fn headers(&self) -> Vec<(&str, &str)> {

@@ -33,6 +33,11 @@ fn each_group_gets_its_own_messages() -> Result<()> {
     assert_eq!(api.post(201, "/publish/t", two)?["queues"], 3);
     assert_eq!(api.payloads("t", "group=all&from=earliest")?, ["old", one, two]);
     assert_eq!(api.payloads("t", "group=two")?, [two]);
+    server
+        .sqs()
+        .call("DeleteQueue", json!({ "QueueUrl": "t--all" }))?;
+    api.get(204, "/consume/t?group=all")?;
+    assert_eq!(api.post(201, "/publish/t", two)?["queues"], 3);
     api.delete(200, "/api/groups?topic=t&group=all")?;
     api.delete(404, "/api/groups?topic=t&group=all")?;
     api.delete(200, "/api/queues/delete?queue=t::two")?;
@@ -113,6 +118,9 @@ fn names_are_mapped_and_never_shared() -> Result<()> {
     api.get(409, "/consume/a:b")?;
     api.get(409, "/consume/a.b?group=c-d")?;
     api.post(409, "/api/groups", r#"{"topic":"a.b","group":"c:d"}"#)?;
+    api.post(201, "/api/topics", r#"{"name":"x::y"}"#)?;
+    api.post(409, "/api/groups", r#"{"topic":"x","group":"y"}"#)?;
+    api.delete(200, "/api/queues/delete?queue=x::y")?;
     api.delete(409, "/api/queues/delete?queue=a:b")?;
     assert_eq!(api.get(200, "/api/groups?topic=a.b")?["groups"], json!(["c.d"]));
     assert_eq!(
@@ -186,6 +194,11 @@ fn openapi_describes_the_documented_calls_with_names_that_they_take() -> Result<
             }
         }
     }
+    let publish = &document["paths"]["/publish/{topic}"]["post"]["responses"]["201"];
+    let receipt = &publish["content"]["application/json"]["schema"];
+    assert_eq!(receipt["required"], json!(["id", "topic", "queues"]));
+    let group = &document["paths"]["/api/groups"]["post"]["requestBody"]["content"]["application/json"];
+    assert_eq!(group["schema"]["required"], json!(["topic", "group"]));
     let rows =
         ["GET", "POST", "PUT", "DELETE"].map(|method| pages.matches(&format!("\n| `{method} /")).count());
     assert_eq!(rows.iter().sum::<usize>(), calls);
