@@ -37,17 +37,27 @@ pub(crate) enum Standing {
     NamesKey,
     /// Somebody who names one, from an address from which a key of the same account was accepted.
     Known(TenantId),
+    /// The same on a connection that has not proved the account yet. Its whole bodies have a share apart from the account's.
+    Unproved(TenantId),
 }
 
 /// The rank of all accounts.
 const KNOWN_RANK: u8 = 2;
 
 impl Standing {
+    /// Returns whose share a whole body takes, given the [line](crate::cpu_share::Meter::line) of its connection.
+    pub(crate) fn on_line(self, line: u64) -> Self {
+        match self {
+            Self::Known(account) if line != account.as_u64() => Self::Unproved(account),
+            Self::Stranger | Self::NamesKey | Self::Known(_) | Self::Unproved(_) => self,
+        }
+    }
+
     const fn rank(self) -> u8 {
         match self {
             Self::Stranger => 0,
             Self::NamesKey => 1,
-            Self::Known(_) => KNOWN_RANK,
+            Self::Known(_) | Self::Unproved(_) => KNOWN_RANK,
         }
     }
 }

@@ -163,6 +163,18 @@ impl Meter {
             .then(|| Box::pin(share.clone().wait(self.address)))
     }
 
+    /// Returns the line for long work on a request that is not verified yet; 0 if the connection has earned none.
+    pub(crate) fn line(&self) -> u64 {
+        match lock(&self.shares).current.as_ref().map(|share| share.payer) {
+            Some(Payer::Account(account)) => account.as_u64(),
+            Some(Payer::Unverified {
+                account,
+                is_known_address: true,
+            }) => account.as_u64() | 1 << 62,
+            Some(Payer::Unverified { .. } | Payer::Newcomer { .. } | Payer::Stranger) | None => 0,
+        }
+    }
+
     /// Whether the connection has to wait before its next poll.
     pub(crate) fn is_delayed(&self) -> bool {
         self.delay().is_some()
@@ -302,6 +314,21 @@ mod tests {
         shares.assign(&first, Payer::Account(account));
         first.charge(SLICE);
         assert!(first.is_delayed() && next.is_delayed() && !probe.is_delayed());
+    }
+
+    #[test]
+    fn naming_a_key_does_not_lead_into_the_line_of_its_account() {
+        let (shares, account) = (CpuShares::new(), "000000000007".parse().unwrap());
+        let unverified = |is_known_address| Payer::Unverified {
+            account,
+            is_known_address,
+        };
+        let [own, near, far] = [Payer::Account(account), unverified(true), unverified(false)].map(|payer| {
+            let meter = Meter::new(None);
+            shares.assign(&meter, payer);
+            meter.line()
+        });
+        assert!(own == 7 && far == 0 && ![own, far].contains(&near));
     }
 
     #[tokio::test]

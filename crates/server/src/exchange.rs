@@ -142,6 +142,7 @@ impl DataPlane {
         }
         let request = Request {
             client: socket.connection().client(),
+            line: socket.connection().meter().line(),
             ..head.request()
         };
         let asked = Asked {
@@ -407,12 +408,13 @@ impl DataPlane {
         let has_known_key = || self.api.knows_key_of(&head.request());
         let client = socket.connection().client();
         let standing = || self.standing(self.api.claimed_account(&head.request()), client);
+        let line = socket.connection().meter().line();
         if let Some(body) = whole(head.framing, after) {
             socket.keep(&after[body.len()..]);
             let held = self.bodies.hold(body.len() as u64, standing);
             return Ok((
                 Cow::Borrowed(body),
-                held.and_then(|held| held.within_share(standing))
+                held.and_then(|held| held.within_share(|| standing().on_line(line)))
                     .ok_or(OVERLOADED)?,
             ));
         }
@@ -447,7 +449,7 @@ impl DataPlane {
             let held = arriving.upload.complete(body.len(), standing);
             Ok((
                 Cow::Owned(body),
-                held.and_then(|held| held.within_share(standing))
+                held.and_then(|held| held.within_share(|| standing().on_line(line)))
                     .ok_or(OVERLOADED)?,
             ))
         })

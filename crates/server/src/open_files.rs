@@ -69,6 +69,24 @@ mod tests {
     use super::*;
 
     #[test]
+    fn operators_read_the_room_for_webhooks_and_for_themselves() {
+        let (page, files) = (
+            include_str!("../../../docs/operations/tenants.md"),
+            OpenFiles { max: u64::MAX },
+        );
+        for row in [
+            format!(
+                "| up to {}, and {} for one account |",
+                files.for_webhooks(),
+                webhooks::SLOTS_MAX
+            ),
+            format!("| connections to the control port | {} |", files.for_operators()),
+        ] {
+            assert!(page.contains(&row), "{row}");
+        }
+    }
+
+    #[test]
     fn some_files_are_kept_back() {
         for (max, for_clients, for_operators) in [
             (256, 192, 32),

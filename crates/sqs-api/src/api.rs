@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use auth::{AuthError, Principal, SignedRequest, Verifier};
+use auth::{AuthError, Principal, Scope, SignedRequest, Verifier};
 use broker::{Broker, Take};
 use bytes::Bytes;
 use http::StatusCode;
@@ -320,8 +320,14 @@ impl Api {
             body,
         };
         let verify = || self.verify(dialect, protocol, request, &signed);
-        let claimed = || self.claimed_account(request);
-        let verified = self.long_work.run(claimed, body.len(), verify).await;
+        // Anybody can name an account's key, so that does not lead into the account's own line.
+        let line = || match request.line {
+            0 => self
+                .claimed_account(request)
+                .map_or(0, |account| !account.as_u64()),
+            earned => earned,
+        };
+        let verified = self.long_work.run_in(line, body.len(), verify).await;
         *tenant = match &verified {
             Ok(principal) => Some(principal.tenant),
             Err(AuthError::Throttled(tenant)) => Some(*tenant),
@@ -371,6 +377,9 @@ impl Api {
         (action, access): (&'static str, Access),
     ) -> Result<Context<'a>, ApiError> {
         if access == Access::Owner && !principal.is_unrestricted() {
+            if exchange.protocol == Protocol::Rest {
+                return Err(access::lacks_scope(&Scope::Admin));
+            }
             let everything = format!("arn:aws:sqs:{}:{}:*", self.options.region, principal.tenant);
             return Err(access::no_right(principal.tenant, action, &everything));
         }

@@ -29,18 +29,22 @@ impl Default for LongWork {
 
 impl LongWork {
     /// Does work on so many bytes for an account, or for whoever names none.
-    pub async fn run<T>(
+    pub fn run<T>(
         &self,
         account: impl FnOnce() -> Option<TenantId>,
         bytes: usize,
         work: impl FnOnce() -> T,
-    ) -> T {
+    ) -> impl Future<Output = T> {
+        self.run_in(|| account().map_or(0, TenantId::as_u64), bytes, work)
+    }
+
+    /// Does the same in the line of any number. That of an account is its own.
+    pub async fn run_in<T>(&self, line: impl FnOnce() -> u64, bytes: usize, work: impl FnOnce() -> T) -> T {
         if bytes < LONG_BYTES {
             return work();
         }
         // Boxed, as requests that wait need no memory for it.
-        let line = account().map_or(0, TenantId::as_u64);
-        let _turn = Box::pin(self.0.next(line)).await;
+        let _turn = Box::pin(self.0.next(line())).await;
         aside(work)
     }
 

@@ -11,7 +11,7 @@ use tokio::sync::{Mutex, OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, sleep_until};
 
 /// Most requests that one account has in flight.
-const SLOTS_MAX: usize = 64;
+pub const SLOTS_MAX: usize = 64;
 /// How often an account that has its share checks whether others have freed slots, which makes that share larger.
 const POOL_CHECK: Duration = Duration::from_millis(100);
 /// How long an account may use the thread before it has to pause.

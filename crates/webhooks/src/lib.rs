@@ -15,7 +15,7 @@ mod hook;
 mod sender;
 mod transport;
 
-pub use account::{Account, Slot};
+pub use account::{Account, SLOTS_MAX, Slot};
 pub use context::SenderOptions;
 pub use delivery_policy::DeliveryPolicy;
 pub use guard::Guard;

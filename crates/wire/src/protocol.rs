@@ -121,6 +121,7 @@ mod tests {
             query: None,
             authority: None,
             client: None,
+            line: 0,
             headers: Headers(&list),
         };
         assert_eq!(Protocol::of(&request), expected, "{method} {headers:?}");

@@ -22,6 +22,8 @@ pub struct Request<'a> {
     pub headers: Headers<'a>,
     /// Where it came from, if that is known.
     pub client: Option<IpAddr>,
+    /// The line in which its body waits to be verified, if its connection has earned one; otherwise 0.
+    pub line: u64,
 }
 
 impl<'a> Request<'a> {

@@ -137,6 +137,7 @@ impl<'a> Head<'a> {
             query: self.target.query,
             authority: self.target.authority,
             client: None,
+            line: 0,
             headers: Headers(&self.headers),
         }
     }

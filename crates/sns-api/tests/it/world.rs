@@ -140,6 +140,7 @@ pub(crate) fn head<'a>(headers: &'a [Header<'a>]) -> Request<'a> {
         authority: None,
         headers: Headers(headers),
         client: None,
+        line: 0,
     }
 }
 

@@ -387,6 +387,7 @@ fn head<'a>(parts: &'a Parts, headers: &'a [Header<'a>]) -> sqs_api::Request<'a>
         query: parts.uri.query(),
         authority: parts.uri.authority().map(http::uri::Authority::as_str),
         client: None,
+        line: 0,
         headers: Headers(headers),
     }
 }

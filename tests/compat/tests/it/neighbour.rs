@@ -13,11 +13,12 @@ use anyhow::{Context, Result, ensure};
 use compat::{Connection, Launch, Server, Signer};
 use serde_json::{Value, json};
 
-use crate::job_api::call_as;
+use crate::job_api::{basic, call_as};
 use crate::operators::{TOKEN, done, make_key};
 
 /// How many messages the neighbour sends, receives and deletes beside each attack.
 const ROUNDS: usize = 30;
+const ROUNDS_MAX: usize = 3_000;
 const ATTACKERS: usize = 4;
 /// Connections that attackers keep open: more than either port has.
 const HELD_MAX: usize = 600;
@@ -37,6 +38,18 @@ impl Attack<'_> {
     /// Calls an action; returns whether it was refused.
     fn call(&self, action: &str, input: &Value) -> Result<bool> {
         Ok(self.key.call(self.server.sqs_address(), action, input)?.0 >= 400)
+    }
+
+    /// Makes a call over plain HTTP; returns whether it was refused.
+    fn rest(&self, request: &str, body: &Value) -> Result<bool> {
+        Ok(call_as(self.server, self.key, request, body)?.0 >= 400)
+    }
+
+    /// Creates a group of the topic `events`; returns whether it was refused.
+    fn create_group(&self, number: usize, mut options: Value) -> Result<bool> {
+        options["topic"] = "events".into();
+        options["group"] = number.to_string().into();
+        self.rest("POST /api/groups", &options)
     }
 
     /// Begins a request and leaves it there, unless enough have been left.
@@ -72,16 +85,10 @@ const BY_ACCOUNTS: [Way; 11] = [
         let jobs: Vec<_> = (0..100)
             .map(|id| json!({ "id": format!("{number}-{id}") }))
             .collect();
-        Ok(call_as(
-            attack.server,
-            attack.key,
-            "POST /jobs/flood",
-            &json!({ "jobs": jobs }),
-        )?
-        .0 >= 400)
+        attack.rest("POST /jobs/flood", &json!({ "jobs": jobs }))
     }),
     ("lists of jobs", false, |attack, _| {
-        Ok(call_as(attack.server, attack.key, "GET /jobs/flood", &Value::Null)?.0 >= 400)
+        attack.rest("GET /jobs/flood", &Value::Null)
     }),
     ("queues", true, |attack, number| {
         attack.call("CreateQueue", &json!({ "QueueName": format!("q{number}") }))
@@ -150,7 +157,51 @@ const BY_ACCOUNTS: [Way; 11] = [
     }),
 ];
 
-const BY_STRANGERS: [Way; 6] = [
+const WITH_TOPICS: [Way; 7] = [
+    ("topics", true, |attack, number| {
+        attack.rest("POST /api/topics", &json!({ "name": format!("t{number}") }))
+    }),
+    ("copies of a publish", true, |attack, number| {
+        attack.create_group(number, json!({}))?;
+        attack.rest("POST /publish/events", &json!("x".repeat(MEBIBYTE / 8)))
+    }),
+    ("filters", true, |attack, number| {
+        let filter = json!({ "filter_key": "k", "filter_val": "x".repeat(1_000) });
+        attack.rest("POST /publish/events", &json!({ "k": vec![number; 10_000] }))?;
+        attack.create_group(number, filter)
+    }),
+    ("groups that start with old messages", true, |attack, number| {
+        attack.rest("POST /publish/events?create=true", &json!(number))?;
+        attack.create_group(number, json!({ "from": "earliest" }))
+    }),
+    ("idempotency keys", true, |attack, number| {
+        attack.rest(
+            "POST /publish/events?create=true&idempotency=auto",
+            &json!(number),
+        )
+    }),
+    ("webhooks", true, |attack, number| {
+        attack.rest("POST /publish/events?create=true", &json!(number))?;
+        attack.rest(
+            "POST /webhook/events",
+            &json!({ "url": format!("http://127.0.0.1:1/{number}") }),
+        )
+    }),
+    ("streams that nobody reads", false, |attack, _| {
+        let headers = [("authorization", &*basic(attack.key))];
+        let request = attack
+            .server
+            .connect()?
+            .encode("GET", "/stream/events", &headers, b"");
+        attack.begin(attack.server.sqs_address(), &request)?;
+        attack.rest(
+            "POST /publish/events?create=true",
+            &json!("x".repeat(MEBIBYTE / 8)),
+        )
+    }),
+];
+
+const BY_STRANGERS: [Way; 7] = [
     ("connections that say nothing", false, |attack, _| {
         attack.begin_on_both_ports(b"")
     }),
@@ -171,6 +222,13 @@ const BY_STRANGERS: [Way; 6] = [
         request.resize(2 * MEBIBYTE, b'x');
         attack.begin_upload(&request)
     }),
+    ("large bodies with a wrong signature", true, |attack, _| {
+        let (key, input) = (
+            Signer::new(&attack.key.id, "wrong"),
+            json!({ "MessageBody": "x".repeat(MEBIBYTE) }),
+        );
+        Ok(key.call(attack.server.sqs_address(), "SendMessage", &input)?.0 >= 400)
+    }),
     ("guessed keys", true, |attack, number| {
         let key = Signer::new(&attack.key.id, &number.to_string());
         Ok(key.call(attack.server.sqs_address(), "ListQueues", &json!({}))?.0 >= 400)
@@ -182,6 +240,7 @@ fn server() -> Result<Server> {
         .variable("HOLDFAST_ADMIN_TOKEN", TOKEN)
         .variable("HOLDFAST_REQUEST_BYTES_IN_FLIGHT_MAX", "32MiB")
         .variable("HOLDFAST_DEDUPLICATION_IDS_MAX", "1000")
+        .variable("HOLDFAST_TOPICS_WEBHOOK_ALLOW", "127.0.0.1/32")
         .variable("HOLDFAST_CONNECTIONS_MAX", "400")
         .variable("HOLDFAST_CONNECTIONS_PER_ADDRESS_MAX", "0")
         .open_files_max(1_024);
@@ -194,24 +253,30 @@ fn begun() -> usize {
     LAST.fetch_add(1, Ordering::Relaxed)
 }
 
-/// Sends a message, receives it and deletes it, and sees that operators get in. Every answer has to be the right one at once.
+/// Sends or publishes a message, receives it and deletes it, and sees that operators get in. Every answer has to be the right one at once.
 fn work(server: &Server, key: &Signer, round: usize) -> Result<()> {
-    let (queue, body) = (["work", "work.fifo"][round % 2], format!("round {round}"));
+    let (queue, body) = (["work", "work.fifo", "news"][round % 3], begun());
     let call = |action: &str, mut input: Value| {
         input["QueueUrl"] = queue.into();
         let (status, document) = key.call(server.sqs_address(), action, &input)?;
         ensure!(status == 200, "{action}: {status} {document}");
         Ok(document)
     };
-    let mut message = json!({ "MessageBody": body });
+    let mut message = json!({ "MessageBody": body.to_string() });
     if queue.ends_with(".fifo") {
         message["MessageGroupId"] = "g".into();
-        message["MessageDeduplicationId"] = begun().to_string().into();
+        message["MessageDeduplicationId"] = body.to_string().into();
     }
-    call("SendMessage", message)?;
+    if queue == "news" {
+        let request = "POST /publish/news?create=true&idempotency=auto";
+        let (status, document) = call_as(server, key, request, &json!(body))?;
+        ensure!(status == 201, "{request}: {status} {document}");
+    } else {
+        call("SendMessage", message)?;
+    }
     let received = call("ReceiveMessage", json!({ "WaitTimeSeconds": 10 }))?;
     let message = &received["Messages"][0];
-    ensure!(message["Body"] == *body, "{body}: {received}");
+    ensure!(message["Body"] == *body.to_string(), "{body}: {received}");
     call(
         "DeleteMessage",
         json!({ "ReceiptHandle": message["ReceiptHandle"] }),
@@ -273,9 +338,12 @@ fn nobody_stops_the_neighbour(ways: &[Way]) -> Result<()> {
                     }
                 });
             }
-            let times = (0..ROUNDS).map(|round| {
+            // The neighbour goes on until a limit is met, however slow the attackers are. Those rounds use no deduplication ids.
+            let is_below_limit = || *meets_limit && refused.load(Ordering::Relaxed) == 0;
+            let rounds = (0..ROUNDS_MAX).take_while(|round| *round < ROUNDS || is_below_limit());
+            let times = rounds.map(|round| {
                 let begun = Instant::now();
-                work(&server, &calm, round).map(|()| begun.elapsed())
+                work(&server, &calm, round.min(ROUNDS)).map(|()| begun.elapsed())
             });
             let times: Result<Vec<Duration>> = times.collect();
             is_over.store(true, Ordering::Relaxed);
@@ -286,8 +354,8 @@ fn nobody_stops_the_neighbour(ways: &[Way]) -> Result<()> {
         let (tries, refused) = (tries.into_inner(), refused.into_inner());
         println!(
             "{name}: {tries} tries, {refused} refused; the neighbour took {:?}, at most {:?}",
-            times[ROUNDS / 2],
-            times[ROUNDS - 1]
+            times[times.len() / 2],
+            times[times.len() - 1]
         );
         ensure!(
             refused > 0 || !meets_limit,
@@ -300,6 +368,11 @@ fn nobody_stops_the_neighbour(ways: &[Way]) -> Result<()> {
 #[test]
 fn no_account_stops_its_neighbour() -> Result<()> {
     nobody_stops_the_neighbour(&BY_ACCOUNTS)
+}
+
+#[test]
+fn no_account_stops_its_neighbour_with_topics() -> Result<()> {
+    nobody_stops_the_neighbour(&WITH_TOPICS)
 }
 
 #[test]

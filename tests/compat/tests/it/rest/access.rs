@@ -48,9 +48,13 @@ fn a_caller_gets_only_what_its_credentials_allow() -> Result<()> {
         }
     }
     for path in ["/consume/t", "/consume/t?peek=true", "/stream/t"] {
-        sender.get(403, path)?;
+        assert_says(&sender.get(403, path)?, "the scope recv:t,");
         member.get(403, path)?;
     }
+    assert_says(&reader.post(403, "/publish/t", "a")?, "the scope send:t,");
+    assert_says(&reader.get(403, "/api/topics")?, "the scope admin,");
+    let accounts = done(&server, "GET", "/tenants", Value::Null)?;
+    assert_eq!(accounts["unmanaged"][0]["usage"]["messages"], 1);
     done(&server, "DELETE", &format!("/keys/{}", keys[2].id), Value::Null)?;
     sender.post(201, "/publish/t", "after the revocation")?;
     assert_eq!(events.next(), None);
