@@ -145,6 +145,12 @@ impl Served {
         if settings.driver == Driver::Reactor {
             tokio::spawn(broker.clone().drive());
         }
+        // Over Redis it leads only once it has the lease.
+        let began = Instant::now();
+        while driver == Driver::Redis && !broker.leads() {
+            assert!(began.elapsed() < PATIENCE, "it does not lead");
+            std::thread::yield_now();
+        }
         let report = report.recv().ok();
         Self {
             broker,
@@ -160,7 +166,6 @@ impl Served {
     /// Starts on an empty disk and makes the queue `q`.
     pub(crate) async fn with_queue(settings: &Settings) -> Self {
         let served = Self::start(&SimDisk::new(1), settings);
-        until("it leads", || served.broker.leads()).await;
         served
             .broker
             .create_queue(key("q"), Vec::new(), Vec::new())
