@@ -22,6 +22,7 @@ use types::TenantId;
 
 use crate::admission::counted_as;
 use crate::connection::Connection;
+use crate::cpu_share::proved_line;
 
 /// Bytes of a body that may have come before it counts: those of most requests, which are whole then.
 const SMALL_BYTES: u64 = 8 * 1024;
@@ -48,7 +49,7 @@ impl Standing {
     /// Returns whose share a whole body takes, given the [line](crate::cpu_share::Meter::line) of its connection.
     pub(crate) fn on_line(self, line: u64) -> Self {
         match self {
-            Self::Known(account) if line != account.as_u64() => Self::Unproved(account),
+            Self::Known(account) if line != proved_line(account) => Self::Unproved(account),
             Self::Stranger | Self::NamesKey | Self::Known(_) | Self::Unproved(_) => self,
         }
     }

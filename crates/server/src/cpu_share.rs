@@ -33,6 +33,11 @@ pub(crate) fn note_idle() {
     IDLE_TIMES.fetch_add(1, Ordering::Relaxed);
 }
 
+/// Returns the line of connections that an account has signed a request on. It is not 0, even for the account 000000000000.
+pub(crate) fn proved_line(account: TenantId) -> u64 {
+    account.as_u64() | 1 << 61
+}
+
 /// Who is charged for the time of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Payer {
@@ -166,7 +171,7 @@ impl Meter {
     /// Returns the line for long work on a request that is not verified yet; 0 if the connection has earned none.
     pub(crate) fn line(&self) -> u64 {
         match lock(&self.shares).current.as_ref().map(|share| share.payer) {
-            Some(Payer::Account(account)) => account.as_u64(),
+            Some(Payer::Account(account)) => proved_line(account),
             Some(Payer::Unverified {
                 account,
                 is_known_address: true,
@@ -318,7 +323,7 @@ mod tests {
 
     #[test]
     fn naming_a_key_does_not_lead_into_the_line_of_its_account() {
-        let (shares, account) = (CpuShares::new(), "000000000007".parse().unwrap());
+        let (shares, account) = (CpuShares::new(), TenantId::DEV);
         let unverified = |is_known_address| Payer::Unverified {
             account,
             is_known_address,
@@ -328,7 +333,7 @@ mod tests {
             shares.assign(&meter, payer);
             meter.line()
         });
-        assert!(own == 7 && far == 0 && ![own, far].contains(&near));
+        assert!(far == 0 && own != far && ![own, far].contains(&near));
     }
 
     #[tokio::test]
