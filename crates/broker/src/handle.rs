@@ -9,7 +9,6 @@ use std::task::{Context, Poll};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use futures_util::future::join_all;
 use job_core::Word;
 use journal::JournalError;
 use queue_core::{AttributeChange, Command, EnqueueEntry, Enqueued, Handle, MoveTask, QueueError, TaskId};
@@ -36,9 +35,6 @@ use crate::take::Take;
 
 /// How often a node that starts looks whether it has caught up.
 const CATCH_UP_LOOK: Duration = Duration::from_millis(100);
-
-/// Queues of a list that one commit turn describes.
-const DESCRIBED_AT_ONCE: usize = 100;
 
 /// A handle to the owner of a partition. Clones are cheap and lead to the same owner.
 #[derive(Clone)]
@@ -337,31 +333,6 @@ impl Broker {
     pub async fn describe_queue(&self, key: QueueKey) -> Result<QueueDescription, BrokerError> {
         let description: Box<_> = self.ask(Request::Read(Read::DescribeQueue { key })).await?;
         Ok(*description)
-    }
-
-    /// Describes many queues of an account in order, and passes over those that are gone. An account has one such call at a time.
-    pub async fn describe_queues(
-        &self,
-        tenant: TenantId,
-        names: &[QueueName],
-        mut each: impl FnMut(&QueueName, QueueDescription),
-    ) -> Result<(), BrokerError> {
-        let _alone = self.shared.listings.enter_alone(tenant).await;
-        for names in names.chunks(DESCRIBED_AT_ONCE) {
-            let calls = Vec::from_iter(
-                names
-                    .iter()
-                    .cloned()
-                    .map(|name| self.describe_queue(QueueKey { tenant, name })),
-            );
-            for (found, name) in join_all(calls).await.into_iter().zip(names) {
-                match found {
-                    Err(BrokerError::Queue(QueueError::NoSuchQueue)) => {}
-                    found => each(name, found?),
-                }
-            }
-        }
-        Ok(())
     }
 
     /// Returns names of queues that have this one as their dead-letter queue, in order.

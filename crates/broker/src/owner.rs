@@ -380,9 +380,11 @@ impl<R> Owner<R> {
         if now.monotonic >= self.quiet_until {
             self.go_on_with_takes(at, &mut encoder, turn);
         }
-        while encoder.weight() < BATCH_BYTES
+        let mut page_bytes = 0;
+        while encoder.weight() + page_bytes < BATCH_BYTES
             && let Some(input) = self.backlog.pop().or_else(|| inputs.next())
         {
+            page_bytes += input.request.page_bytes();
             self.accept(input, now, at, &mut encoder, turn);
         }
         self.backlog.extend(inputs);

@@ -1,6 +1,7 @@
 //! What the owner answers from applied state, without an entry.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use job_core::JobId;
 use queue_core::{Delivery, Handle, JobAnswer, QueueError};
@@ -8,6 +9,9 @@ use types::{LeaseToken, QueueKey, QueueName, Slot, Timestamp, WallTime};
 
 use crate::owner::{Owner, Turn, missing};
 use crate::request::{Look, QueueDescription, QueuePage, Read, Reply, Shown, Taken};
+
+/// How long a look at all accounts waits for their timers. One account may have millions that are due.
+const SETTLE_MAX: Duration = Duration::from_millis(100);
 
 impl<R> Owner<R> {
     /// Answers a question about the state.
@@ -53,10 +57,20 @@ impl<R> Owner<R> {
         Reply::Page(page(names, max))
     }
 
+    /// Whether a read has to wait for timers that were due when it came.
+    fn waits_for_timers(&self, read: &Read, at: Timestamp) -> bool {
+        let partition = &self.partition;
+        let timers = match read.tenant() {
+            Some(tenant) => [partition.next_due_of(tenant), partition.next_expiry_of(tenant)],
+            None if partition.clock() >= at.plus(SETTLE_MAX) => return false,
+            None => [partition.next_due(), partition.next_expiry()],
+        };
+        timers.into_iter().flatten().any(|time| time <= at)
+    }
+
     /// Answers a read that timers may change when none is due: puts it off until then.
     pub(crate) fn answer_settled(&mut self, read: Read, reply: R, at: Timestamp, turn: &mut Turn<R>) {
-        let is_due = |time: Option<Timestamp>| time.is_some_and(|time| time <= at);
-        if is_due(self.partition.next_due()) || is_due(self.partition.next_expiry()) {
+        if self.waits_for_timers(&read, at) {
             self.reads.push((read, reply, at));
             return;
         }

@@ -167,9 +167,11 @@ impl<R> Owner<R> {
 
     /// Whether a receive may find a message: one is available, or a timer is due that may make one so.
     fn may_find(&self, queue: QueueId, at: Timestamp) -> bool {
-        let hides_some = || self.partition.queue(queue).is_some_and(Queue::hides_some);
-        let is_due = |due: Timestamp| due <= at && hides_some();
-        self.partition.has_available(queue) || self.partition.next_due().is_some_and(is_due)
+        let is_due = |queue: &Queue| {
+            let due = self.partition.next_due_of(queue.key().tenant);
+            queue.hides_some() && due.is_some_and(|due| due <= at)
+        };
+        self.partition.has_available(queue) || self.partition.queue(queue).is_some_and(is_due)
     }
 
     fn push_receive(&mut self, command: Command, origin: Origin<R>, encoder: &mut EntryEncoder<'_>) {

@@ -9,7 +9,7 @@ use queue_core::{
     AttributeChange, Command, Counters, Delivery, Enqueued, JobAnswer, JobSummary, MessageView, MoveTask,
     OperatorChange, PartitionSnapshot, Published, QueueAttributes, QueueError, QueueView,
 };
-use types::{LogIndex, QueueId, QueueKey, QueueName, TenantId, Term, Timestamp, WallTime};
+use types::{LogIndex, QueueId, QueueKey, QueueName, TenantId, Term, Timestamp, WallTime, limits};
 
 use crate::contents::Held;
 use crate::share::{Pool, Shortage};
@@ -124,7 +124,7 @@ pub enum Read {
     },
     /// Which entry was applied last: whatever was answered before is in it or in those before it.
     LastEntry,
-    /// Answers when the timers are applied that were due when it came.
+    /// Answers when the timers are applied that were due when it came, or after a moment if they are very many.
     Settle,
 }
 
@@ -195,6 +195,15 @@ impl Request {
         if let Self::Write(write) = self {
             write.command.free_bytes() + write.command.extra_work()
         } else {
+            self.page_bytes()
+        }
+    }
+
+    /// Returns how long the page of names can be that it asks for.
+    pub(crate) fn page_bytes(&self) -> usize {
+        if let Self::Read(Read::ListQueues { max, .. } | Read::ListDeadLetterSources { max, .. }) = self {
+            limits::LIST_QUEUES_PAGE_MAX.min(*max) * limits::QUEUE_NAME_BYTES_MAX
+        } else {
             0
         }
     }
@@ -210,7 +219,7 @@ impl Request {
 }
 
 impl Read {
-    fn tenant(&self) -> Option<TenantId> {
+    pub(crate) fn tenant(&self) -> Option<TenantId> {
         match self {
             Self::FindQueue { key }
             | Self::DescribeQueue { key }

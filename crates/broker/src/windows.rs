@@ -94,7 +94,7 @@ mod tests {
                 tenant,
                 prefix,
                 after: None,
-                max: 1,
+                max: 0,
             });
             pin!(windows.enter(&request)).poll(&mut Context::from_waker(Waker::noop()))
         };

@@ -9,7 +9,7 @@ use crate::codec::DecodeError;
 use crate::{Applied, Delivery, Effect, Enqueued, Outcome, Partition, QueueError};
 
 /// The highest feature level of this version.
-pub const LEVEL: u32 = 7;
+pub const LEVEL: u32 = 8;
 
 /// The version that this process acts as.
 static UNDERSTOOD: AtomicU32 = AtomicU32::new(LEVEL);
@@ -48,6 +48,10 @@ pub const JOBS_LEVEL: u32 = 6;
 
 /// The feature level from which on there are topics.
 pub const TOPICS_LEVEL: u32 = 7;
+
+/// The feature level from which on the timers of accounts take turns, and the timers that commands end on request have a share of
+/// their entry.
+pub(crate) const TURNS_LEVEL: u32 = 8;
 
 /// A hash over entries and outcomes, from one entry on. Two nodes that applied the same entries since the same one have
 /// the same; it is compared only between such nodes.
@@ -195,6 +199,9 @@ impl Partition {
     /// Raises the level; never lowers it. Nodes that ran different versions so far begin to compare here.
     pub(crate) fn raise_level(&mut self, level: u32, index: LogIndex) -> Outcome {
         if level > self.level {
+            if self.level < TURNS_LEVEL && level >= TURNS_LEVEL {
+                self.separate_timers();
+            }
             self.level = level;
             self.accounts.raise_level(level, self.queues.values_mut());
             self.running_hash = RunningHash {

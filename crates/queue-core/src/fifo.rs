@@ -56,8 +56,7 @@ fn is_delayed(slab: &Slab, id: QueueId, entry: Entry) -> bool {
 }
 
 impl Partition {
-    /// Sets the timer of the first message of a FIFO queue whose delay runs. Those of the others may come too late after a change
-    /// of the delay, but they follow one after another.
+    /// Sets the timer of the first message of a FIFO queue whose delay runs. The others follow it, one after another.
     pub(crate) fn time_first_delay(&mut self, id: QueueId) {
         let fifo = self.queues.get_mut(&id).and_then(|queue| queue.order.fifo());
         let first = fifo.and_then(|fifo| fifo.first_delayed(&self.slab, id));

@@ -47,6 +47,7 @@ mod partition;
 mod publish;
 mod queue;
 mod sections;
+mod settle;
 mod slab;
 mod snapshot;
 mod stored_header;

@@ -2,6 +2,7 @@
 
 use types::{LeaseToken, QueueId, Slot, Timestamp};
 
+use crate::agreement::BOUNDED_LEVEL;
 use crate::header::{Delivery, Header, NO_GROUP};
 use crate::history::History;
 use crate::partition::Origin;
@@ -16,9 +17,21 @@ impl Partition {
         self.enter(slot);
         if header.delivery != Delivery::Available {
             self.hidden += 1;
-            self.schedule(slot, visible_at);
+            self.slab.history_mut(slot).visible_at = visible_at;
+            self.time_new(slot, visible_at);
         }
         slot
+    }
+
+    /// Sets the timer of a hidden message that has just entered its queue. Of the delays of a FIFO queue only the first has one:
+    /// a longer delay would otherwise have to move them all.
+    pub(crate) fn time_new(&mut self, slot: Slot, at: Timestamp) {
+        let header = self.slab.header(slot);
+        let follows = header.delivery == Delivery::Delayed && self.queues[&header.queue].is_fifo();
+        match follows && self.level >= BOUNDED_LEVEL {
+            true => self.time_first_delay(header.queue),
+            false => self.set_timer(slot, at),
+        }
     }
 
     /// Enters the message of a slot into the lists of its queue, but for a timer. The slot is in no list.
@@ -48,7 +61,6 @@ impl Partition {
     pub(crate) fn set_timer(&mut self, slot: Slot, at: Timestamp) {
         let header = self.slab.header(slot);
         let lapse = Lapse {
-            at,
             queue: header.queue,
             sequence: header.sequence,
             slot,
@@ -56,7 +68,8 @@ impl Partition {
         let history = self.slab.history_mut(slot);
         if at < history.timer_at {
             history.timer_at = at;
-            self.timers.push_lapse(lapse);
+            let lane = self.lane(self.queues[&lapse.queue].key().tenant);
+            self.timers.lapses.push(lane, at, lapse);
         }
     }
 

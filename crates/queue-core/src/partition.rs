@@ -10,7 +10,6 @@ use types::{
 
 use crate::agreement::{ATTEMPTS_LEVEL, BOUNDED_LEVEL, WHOLE_TIMES_LEVEL};
 use crate::group::Groups;
-use crate::header::Delivery;
 use crate::queue::Queue;
 use crate::slab::Slab;
 use crate::task::MoveTask;
@@ -40,6 +39,8 @@ pub(crate) struct Budget {
     /// How many of them may be steps of move tasks.
     moves: u32,
     reclaim_slots: u32,
+    /// Further timers that commands may end because they need them: receives, and changes of a delay.
+    on_request: u32,
 }
 
 impl Budget {
@@ -48,19 +49,31 @@ impl Budget {
         transitions: 1_000,
         moves: 128,
         reclaim_slots: 256,
+        on_request: 8_192,
     };
     /// For a command in any case: what ends keeps up with what begins.
     const COMMAND: Self = Self {
         transitions: 16,
         moves: 0,
         reclaim_slots: 16,
+        on_request: 4,
     };
     /// A tick has nothing else to do. It moves fewer messages, as each costs more and a client may ask for any number.
     const TICK: Self = Self {
         transitions: 8_192,
         moves: 1_024,
         reclaim_slots: 8_192,
+        on_request: 0,
     };
+
+    /// Returns how many timers a command may end on request.
+    pub(crate) fn on_request(self) -> u32 {
+        self.or(Self::COMMAND).on_request
+    }
+
+    pub(crate) fn spend_on_request(&mut self, ended: u32) {
+        self.on_request = self.on_request.saturating_sub(ended);
+    }
 
     /// Returns the larger part of each.
     fn or(self, other: Self) -> Self {
@@ -68,6 +81,7 @@ impl Budget {
             transitions: self.transitions.max(other.transitions),
             moves: self.moves.max(other.moves),
             reclaim_slots: self.reclaim_slots.max(other.reclaim_slots),
+            on_request: self.on_request.max(other.on_request),
         }
     }
 }
@@ -322,16 +336,6 @@ impl Partition {
         &self.operations
     }
 
-    /// Returns when a delay or lease ends next; it may be earlier than the true time, never later.
-    pub fn next_due(&self) -> Option<Timestamp> {
-        self.timers.next_lapse().map(|lapse| lapse.at)
-    }
-
-    /// Returns when a message expires next; it may be earlier than the true time, never later.
-    pub fn next_expiry(&self) -> Option<Timestamp> {
-        self.timers.next_expiry().map(|(at, _)| at)
-    }
-
     /// Returns from when on a tick frees deduplication ids.
     pub fn next_ids_over(&self) -> Option<Timestamp> {
         let of_topics = self.topics.next_ids_over().map(|(at, _)| *at);
@@ -363,126 +367,6 @@ impl Partition {
         self.queues
             .get(&header.queue)
             .is_some_and(|queue| header.sequence >= queue.record.floor)
-    }
-
-    /// Ends due delays and leases, then removes expired messages; at most `budget` of both. Returns how many.
-    pub(crate) fn settle(&mut self, budget: u32) -> u32 {
-        let mut left = budget;
-        while left > 0 && self.end_next_lapse() {
-            left -= 1;
-        }
-        while left > 0 && self.expire_next() {
-            left -= 1;
-        }
-        self.clean_timers();
-        budget - left
-    }
-
-    /// Ends the next due delay or lease. Returns whether there was one.
-    fn end_next_lapse(&mut self) -> bool {
-        while let Some(lapse) = self.timers.next_lapse() {
-            if lapse.at > self.clock {
-                return false;
-            }
-            self.timers.pop_lapse();
-            let is_current = self.slab.find(lapse.queue, lapse.sequence, lapse.slot).is_some()
-                && self.is_live(lapse.slot)
-                && self.slab.history(lapse.slot).timer_at == lapse.at;
-            if !is_current {
-                continue;
-            }
-            let history = self.slab.history_mut(lapse.slot);
-            history.timer_at = Timestamp::NEVER;
-            let visible_at = self.hidden_until(lapse.slot);
-            match self.slab.header(lapse.slot).delivery {
-                Delivery::Available => {}
-                // The timer stood under an earlier time than the true one: enter it again, under that.
-                Delivery::Delayed | Delivery::InFlight if visible_at > lapse.at => {
-                    self.set_timer(lapse.slot, visible_at);
-                }
-                Delivery::Delayed | Delivery::InFlight => {
-                    match self.slab.header(lapse.slot).is_job {
-                        true => self.end_wait(lapse.slot),
-                        false => self.show(lapse.slot),
-                    }
-                    return true;
-                }
-            }
-        }
-        false
-    }
-
-    /// Removes the next expired message. Returns whether there was one.
-    fn expire_next(&mut self) -> bool {
-        while let Some((at, id)) = self.timers.next_expiry() {
-            if at > self.clock {
-                return false;
-            }
-            self.timers.pop_expiry();
-            let Some(queue) = self.queues.get_mut(&id).filter(|queue| queue.expiry_at == at) else {
-                continue;
-            };
-            queue.expiry_at = Timestamp::NEVER;
-            let retention = queue.attributes().message_retention_seconds;
-            let Some((age_from, slot)) = queue.oldest(&self.slab) else {
-                continue;
-            };
-            let is_due = age_from.plus_seconds(retention) == at;
-            if is_due && self.expire(slot) {
-                let queue = self.queues.get_mut(&id);
-                queue.into_iter().for_each(|queue| queue.totals.expired += 1);
-            }
-            self.schedule_expiry(id);
-            if is_due {
-                return true;
-            }
-        }
-        false
-    }
-
-    /// Enters the expiry of a queue's oldest message if it stands under none or a later time.
-    pub(crate) fn schedule_expiry(&mut self, id: QueueId) {
-        let Some(queue) = self.queues.get_mut(&id) else {
-            return;
-        };
-        let retention = queue.attributes().message_retention_seconds;
-        let Some((age_from, _)) = queue.oldest(&self.slab) else {
-            return;
-        };
-        let at = age_from.plus_seconds(retention);
-        if at < queue.expiry_at {
-            queue.expiry_at = at;
-            self.timers.push_expiry(at, id);
-            self.timers
-                .clean_expiries(self.queues.values().map(|queue| (queue.expiry_at, queue.id())));
-        }
-    }
-
-    fn clean_timers(&mut self) {
-        if !self.timers.needs_clean(self.hidden) {
-            return;
-        }
-        let Self {
-            slab, queues, timers, ..
-        } = self;
-        timers.clean(|lapse| {
-            let header = slab.find(lapse.queue, lapse.sequence, lapse.slot);
-            let queue = queues.get(&lapse.queue);
-            let is_live = queue.is_some_and(|queue| lapse.sequence >= queue.record.floor)
-                && slab.history(lapse.slot).timer_at == lapse.at;
-            match header.map(|header| header.delivery) {
-                Some(Delivery::Delayed | Delivery::InFlight) => is_live,
-                // It was shown before its time. Its entry goes too, or those of many such messages would make every
-                // command clean again.
-                Some(Delivery::Available) => {
-                    if is_live {
-                        slab.history_mut(lapse.slot).timer_at = Timestamp::NEVER;
-                    }
-                    false
-                }
-                None => false,
-            }
-        });
     }
 
     /// Looks at the next slots for purged messages and frees them. Returns how many it looked at.
@@ -676,7 +560,7 @@ mod tests {
         let entries = handles.iter().map(|handle| (*handle, 0)).collect();
         apply(&mut partition, 1, &Command::ChangeVisibility { queue, entries });
         apply(&mut partition, 1, &Command::Tick);
-        assert!(!partition.timers.needs_clean(partition.hidden));
+        assert!(!partition.timers.lapses.needs_clean(partition.hidden));
         // Their next leases have timers of their own, although those end later.
         assert_eq!(receive_all(&mut partition, 2).len(), MESSAGES);
         apply(&mut partition, 601, &Command::Tick);

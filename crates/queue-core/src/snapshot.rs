@@ -300,7 +300,7 @@ impl Partition {
         self.enter_order(slot, &header);
         if header.delivery != Delivery::Available {
             self.hidden += 1;
-            self.set_timer(slot, self.hidden_until(slot));
+            self.time_new(slot, self.hidden_until(slot));
         }
     }
 

@@ -1,79 +1,149 @@
 //! When delays and leases end, and when the oldest message of a queue expires.
 //!
-//! Both are heaps with lazy deletion: an entry that no longer fits its message is passed over. Entries are rebuilt
-//! on load, so what happens must not depend on stale ones: a message is only ever acted on under its true time, in
-//! the order (time, queue, sequence).
+//! Each account has a heap of both, with lazy deletion: an entry that no longer fits its message is passed over. Entries are
+//! rebuilt on load, so what happens must not depend on stale ones: a message is only ever acted on under its true time, and
+//! those of one account in the order (time, queue, sequence).
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
 
-use types::{QueueId, Sequence, Slot, Timestamp};
+use types::{QueueId, Sequence, Slot, TenantId, Timestamp};
 
-/// The end of a delay or lease.
+/// The account that a timer belongs to. At earlier feature levels all timers belong to none.
+pub(crate) type Lane = Option<TenantId>;
+
+/// The message whose delay or lease ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Lapse {
-    pub(crate) at: Timestamp,
     pub(crate) queue: QueueId,
     pub(crate) sequence: Sequence,
     pub(crate) slot: Slot,
 }
 
-/// Live entries below which the heap is never cleaned.
+/// Live entries below which the heaps are never cleaned.
 const CLEAN_FLOOR: usize = 1_024;
 
 #[derive(Debug, Default)]
 pub(crate) struct Timers {
-    lapses: BinaryHeap<Reverse<Lapse>>,
-    expiries: BinaryHeap<Reverse<(Timestamp, QueueId)>>,
+    pub(crate) lapses: Heaps<Lapse>,
+    pub(crate) expiries: Heaps<QueueId>,
+}
+
+/// The timers of one kind.
+#[derive(Debug)]
+pub(crate) struct Heaps<T> {
+    /// No heap is empty.
+    by_lane: BTreeMap<Lane, BinaryHeap<Reverse<(Timestamp, T)>>>,
+    /// The time of the first entry of each heap.
+    firsts: BTreeSet<(Timestamp, Lane)>,
+    len: usize,
 }
 
 impl Timers {
-    pub(crate) fn push_lapse(&mut self, lapse: Lapse) {
-        self.lapses.push(Reverse(lapse));
-    }
-
-    pub(crate) fn next_lapse(&self) -> Option<Lapse> {
-        self.lapses.peek().map(|entry| entry.0)
-    }
-
-    pub(crate) fn pop_lapse(&mut self) {
-        self.lapses.pop();
-    }
-
-    /// Whether stale entries outnumber live ones, so that a clean pays for itself.
-    pub(crate) fn needs_clean(&self, live: usize) -> bool {
-        self.lapses.len() > 2 * live + CLEAN_FLOOR
-    }
-
-    pub(crate) fn clean(&mut self, mut is_live: impl FnMut(&Lapse) -> bool) {
-        self.lapses.retain(|entry| is_live(&entry.0));
-    }
-
-    pub(crate) fn push_expiry(&mut self, at: Timestamp, queue: QueueId) {
-        self.expiries.push(Reverse((at, queue)));
-    }
-
-    /// Drops stale expiries, such as those of deleted queues, if they outnumber the queues.
-    pub(crate) fn clean_expiries(&mut self, live: impl ExactSizeIterator<Item = (Timestamp, QueueId)>) {
-        if self.expiries.len() > 2 * live.len() + CLEAN_FLOOR {
-            self.expiries = live
-                .filter(|(at, _)| *at != Timestamp::NEVER)
-                .map(Reverse)
-                .collect();
-        }
-    }
-
-    pub(crate) fn next_expiry(&self) -> Option<(Timestamp, QueueId)> {
-        self.expiries.peek().map(|entry| entry.0)
-    }
-
-    pub(crate) fn pop_expiry(&mut self) {
-        self.expiries.pop();
+    /// Returns the lanes that have an entry that is due, in the order of their accounts. The order of their times would depend
+    /// on stale entries.
+    pub(crate) fn due_lanes(&self, now: Timestamp) -> VecDeque<Lane> {
+        let mut lanes = Vec::from_iter(self.lapses.due_lanes(now).chain(self.expiries.due_lanes(now)));
+        lanes.sort_unstable();
+        lanes.dedup();
+        lanes.into()
     }
 
     /// Returns the bytes that are allocated.
     pub(crate) fn memory_bytes(&self) -> usize {
-        let expiries = self.expiries.capacity() * size_of::<Reverse<(Timestamp, QueueId)>>();
-        self.lapses.capacity() * size_of::<Reverse<Lapse>>() + expiries
+        self.lapses.memory_bytes() + self.expiries.memory_bytes()
     }
+}
+
+impl<T> Default for Heaps<T> {
+    fn default() -> Self {
+        Self {
+            by_lane: BTreeMap::new(),
+            firsts: BTreeSet::new(),
+            len: 0,
+        }
+    }
+}
+
+impl<T: Ord + Copy> Heaps<T> {
+    pub(crate) fn push(&mut self, lane: Lane, at: Timestamp, timer: T) {
+        let heap = self.by_lane.entry(lane).or_default();
+        let first = first_time(heap);
+        heap.push(Reverse((at, timer)));
+        self.len += 1;
+        if first.is_none_or(|first| at < first) {
+            self.move_first(lane, first, Some(at));
+        }
+    }
+
+    /// Takes the first entry out of a lane if it is due.
+    pub(crate) fn pop_due(&mut self, lane: Lane, now: Timestamp) -> Option<(Timestamp, T)> {
+        let heap = self.by_lane.get_mut(&lane)?;
+        first_time(heap).filter(|at| *at <= now)?;
+        let Reverse((at, timer)) = heap.pop()?;
+        self.len -= 1;
+        let next = first_time(heap);
+        if next.is_none() {
+            self.by_lane.remove(&lane);
+        }
+        if next != Some(at) {
+            self.move_first(lane, Some(at), next);
+        }
+        Some((at, timer))
+    }
+
+    fn move_first(&mut self, lane: Lane, from: Option<Timestamp>, to: Option<Timestamp>) {
+        self.firsts.extend(to.map(|to| (to, lane)));
+        if let Some(from) = from {
+            self.firsts.remove(&(from, lane));
+        }
+    }
+
+    /// Returns the time of the first entry of all.
+    pub(crate) fn next(&self) -> Option<Timestamp> {
+        self.firsts.first().map(|(at, _)| *at)
+    }
+
+    /// Returns the time of the first entry of a lane.
+    pub(crate) fn next_in(&self, lane: Lane) -> Option<Timestamp> {
+        self.by_lane.get(&lane).and_then(first_time)
+    }
+
+    fn due_lanes(&self, now: Timestamp) -> impl Iterator<Item = Lane> {
+        let due = self.firsts.iter().take_while(move |(at, _)| *at <= now);
+        due.map(|(_, lane)| *lane)
+    }
+
+    /// Whether stale entries outnumber live ones, so that a clean pays for itself.
+    pub(crate) fn needs_clean(&self, live: usize) -> bool {
+        self.len > 2 * live + CLEAN_FLOOR
+    }
+
+    pub(crate) fn clean(&mut self, mut is_live: impl FnMut(Timestamp, T) -> bool) {
+        self.by_lane.retain(|_, heap| {
+            heap.retain(|Reverse((at, timer))| is_live(*at, *timer));
+            !heap.is_empty()
+        });
+        self.len = self.by_lane.values().map(BinaryHeap::len).sum();
+        let first = |(lane, heap): (&Lane, _)| Some((first_time(heap)?, *lane));
+        self.firsts = self.by_lane.iter().filter_map(first).collect();
+    }
+
+    /// Moves each entry to the lane that it belongs to now, and drops those that belong to none.
+    pub(crate) fn regroup(&mut self, lane_of: impl Fn(T) -> Option<Lane>) {
+        for Reverse((at, timer)) in std::mem::take(self).by_lane.into_values().flatten() {
+            if let Some(lane) = lane_of(timer) {
+                self.push(lane, at, timer);
+            }
+        }
+    }
+
+    fn memory_bytes(&self) -> usize {
+        let entries: usize = self.by_lane.values().map(BinaryHeap::capacity).sum();
+        entries * size_of::<(Timestamp, T)>()
+    }
+}
+
+fn first_time<T: Ord>(heap: &BinaryHeap<Reverse<(Timestamp, T)>>) -> Option<Timestamp> {
+    heap.peek().map(|Reverse((at, _))| *at)
 }

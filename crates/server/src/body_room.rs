@@ -3,8 +3,8 @@
 //!
 //! The beginning of a body counts for nothing, like a head. From [`SMALL_BYTES`] on a body that is on its way is an upload, and
 //! uploads end when room runs short: first those that name no key of this server, then those of an account that takes more than half
-//! of the room, then those from addresses that have never sent a valid key of their account, then those of the account that takes
-//! the most room, the slowest first. An answer that the kernel does not take whole counts like an upload until its client has read
+//! of the room, then those from addresses that have never sent a valid key of their account, their first tries last, then those of
+//! known addresses. Within each kind they end for whoever takes much room, and then the slowest first. An answer that the kernel does not take whole counts like an upload until its client has read
 //! it; if it ends, its connection closes.
 //!
 //! A whole body cannot be ended. So the whole bodies of one account take no more room than whole bodies leave free.
@@ -16,18 +16,21 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use sqs_api::Trust;
 use telemetry::{Metrics, RefusalReason};
 use tracing::debug;
 use types::TenantId;
 
 use crate::admission::counted_as;
 use crate::connection::Connection;
-use crate::cpu_share::proved_line;
 
 /// Bytes of a body that may have come before it counts: those of most requests, which are whole then.
 const SMALL_BYTES: u64 = 8 * 1024;
 /// An upload is as slow as it has waited for its next so many bytes.
 const STEP_BYTES: u64 = 64 * 1024;
+/// Senders are compared by how many of so many parts of the room they take. By default a part is more than the longest body, so
+/// one upload never ends for its length while shorter ones stall.
+const PARTS: u64 = 32;
 
 /// Who sends a body, the one that is missed least first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -36,6 +39,8 @@ pub(crate) enum Standing {
     Stranger,
     /// Somebody who names one: its id is no secret.
     NamesKey,
+    /// The same in one of the first tries of an address.
+    NewAddress,
     /// Somebody who names one, from an address from which a key of the same account was accepted.
     Known(TenantId),
     /// The same on a connection that has not proved the account yet. Its whole bodies have a share apart from the account's.
@@ -43,14 +48,14 @@ pub(crate) enum Standing {
 }
 
 /// The rank of all accounts.
-const KNOWN_RANK: u8 = 2;
+const KNOWN_RANK: u8 = 3;
 
 impl Standing {
-    /// Returns whose share a whole body takes, given the [line](crate::cpu_share::Meter::line) of its connection.
-    pub(crate) fn on_line(self, line: u64) -> Self {
+    /// Returns whose share a whole body takes, given what its connection has shown.
+    pub(crate) fn with(self, trust: Trust) -> Self {
         match self {
-            Self::Known(account) if line != proved_line(account) => Self::Unproved(account),
-            Self::Stranger | Self::NamesKey | Self::Known(_) | Self::Unproved(_) => self,
+            Self::Known(account) if trust != Trust::Proved(account) => Self::Unproved(account),
+            Self::Stranger | Self::NamesKey | Self::NewAddress | Self::Known(_) | Self::Unproved(_) => self,
         }
     }
 
@@ -58,6 +63,7 @@ impl Standing {
         match self {
             Self::Stranger => 0,
             Self::NamesKey => 1,
+            Self::NewAddress => 2,
             Self::Known(_) | Self::Unproved(_) => KNOWN_RANK,
         }
     }
@@ -74,11 +80,12 @@ pub(crate) struct BodyRoom {
 
 #[derive(Debug, Default)]
 struct Uploads {
+    part_bytes: u64,
     last_id: u64,
     by_id: HashMap<u64, Arriving>,
     by_sender: HashMap<Sender, Sending>,
-    /// In the order in which their uploads end: by standing, the one that takes the most steps of room first.
-    order: BTreeSet<(u8, Reverse<u64>, Sender)>,
+    /// In the order in which their uploads end: by standing, by the parts of the room that they take, by their slowest upload.
+    order: BTreeSet<(u8, Reverse<u64>, Option<Instant>, Sender)>,
     /// Bytes of whole bodies that are not small: by standing, and in all.
     whole: HashMap<Standing, u64>,
     whole_bytes: u64,
@@ -174,7 +181,15 @@ impl Uploads {
 
     /// Changes what comes from a sender, and its place in the order.
     fn change(&mut self, sender: Sender, change: impl FnOnce(&mut Sending)) {
-        let place = |sending: &Sending| (sender.0.rank(), Reverse(sending.bytes / STEP_BYTES), sender);
+        let place = |sending: &Sending| {
+            let slowest = sending.uploads.first().map(|(stepped, _)| *stepped);
+            (
+                sender.0.rank(),
+                Reverse(sending.bytes / self.part_bytes),
+                slowest,
+                sender,
+            )
+        };
         let sending = self.by_sender.entry(sender).or_default();
         let before = place(sending);
         change(sending);
@@ -195,10 +210,10 @@ impl Uploads {
         let lowest = self.order.first().filter(|(rank, ..)| *rank <= standing.rank());
         let largest = self
             .order
-            .range((KNOWN_RANK, Reverse(u64::MAX), (Standing::Stranger, None))..)
+            .range((KNOWN_RANK, Reverse(u64::MAX), None, (Standing::Stranger, None))..)
             .next();
-        let greedy = largest.filter(|(_, Reverse(steps), _)| {
-            standing != Standing::Stranger && steps * STEP_BYTES > fair_bytes
+        let greedy = largest.filter(|(.., sender)| {
+            standing != Standing::Stranger && self.by_sender[sender].bytes > fair_bytes
         });
         let stranger = lowest.filter(|(.., (of, _))| *of == Standing::Stranger);
         let (.., sender) = stranger.or(greedy).or(lowest)?;
@@ -211,7 +226,10 @@ impl BodyRoom {
         Self {
             bytes_max,
             held_bytes: AtomicU64::new(0),
-            uploads: Mutex::default(),
+            uploads: Mutex::new(Uploads {
+                part_bytes: (bytes_max / PARTS).max(1),
+                ..Uploads::default()
+            }),
             metrics,
         }
     }
@@ -292,7 +310,7 @@ impl BodyRoom {
 }
 
 impl Held<'_> {
-    /// Counts the body for its account; none if that has its share. Those who have proved no account have one share together.
+    /// Counts the body for its account; none if that has its share. Those who have proved no account have one share for each standing.
     pub(crate) fn within_share(mut self, standing: impl FnOnce() -> Standing) -> Option<Self> {
         if self.bytes <= SMALL_BYTES {
             return Some(self);
@@ -520,6 +538,38 @@ mod tests {
         assert_eq!(held(&room), 0);
         let uploads = room.uploads();
         assert!(uploads.by_sender.is_empty() && uploads.order.is_empty());
+    }
+
+    #[test]
+    fn a_new_client_gets_past_the_stalled_uploads_of_many_addresses() {
+        let room = BodyRoom::new(32 << 20, Arc::new(Metrics::new(&[])));
+        let admission = Admission::new(1_000, None, OpenFiles::raise(0), room.metrics.clone());
+        let mut connections = Connections::default();
+        let mut open =
+            |last: u8| connections.open(Some(admission.admit([10, 0, 0, last].into(), &0).unwrap()));
+        let mut stalled = Vec::new();
+        for last in 0..128 {
+            let mut upload = room.begin();
+            assert!(upload.grow(256 * KIB, &open(last), || Standing::NewAddress));
+            stalled.push(upload);
+        }
+        let (connection, mut upload) = (open(128), room.begin());
+        for kib in (100..=1_000).step_by(100) {
+            assert!(
+                upload.grow(kib * KIB, &connection, || Standing::NewAddress),
+                "{kib} KiB"
+            );
+        }
+        assert_eq!(stalled.iter().filter(|upload| upload.has_ended()).count(), 4);
+    }
+
+    #[test]
+    fn forgers_that_come_again_leave_room_for_the_first_try_of_a_client() {
+        let room = room();
+        let hold = |standing| room.hold(128 * 1024, || standing)?.within_share(|| standing);
+        let whole = Vec::from_iter(std::iter::from_fn(|| hold(Standing::NamesKey)));
+        let coming = upload(&room, 512, Standing::NamesKey);
+        assert!(whole.len() == 4 && hold(Standing::NewAddress).is_some() && coming.has_ended());
     }
 
     #[test]

@@ -36,8 +36,10 @@ pub(crate) struct ControlPlane {
     pub(crate) region: String,
     pub(crate) is_dev: bool,
     pub(crate) samples: Arc<Samples>,
-    /// Apart, so that nobody misses the metrics for the other page, which is much longer.
+    /// Apart, so that nobody misses the metrics for the other pages, which can be much longer.
     pub(crate) metrics_pages: Arc<Pages>,
+    /// Those with another number of queues than the default.
+    pub(crate) sized_pages: Arc<Pages>,
     pub(crate) cloudwatch_pages: Arc<Pages>,
 }
 
@@ -193,7 +195,11 @@ async fn metrics(
         let queues = queues.await;
         plane.metrics.render() + &queues
     };
-    plane.metrics_pages.answer(asker, wanted.queues, page).await
+    let pages = match wanted.queues == queues_max() {
+        true => &plane.metrics_pages,
+        false => &plane.sized_pages,
+    };
+    pages.answer(asker, wanted.queues, page).await
 }
 
 #[derive(Debug, Deserialize)]

@@ -15,10 +15,10 @@ use std::task::ready;
 use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
+use sqs_api::Trust;
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 use turns::TurnsHeld;
-use types::TenantId;
 
 /// How long a payer runs before the others get a turn.
 const SLICE: Duration = Duration::from_millis(5);
@@ -33,25 +33,13 @@ pub(crate) fn note_idle() {
     IDLE_TIMES.fetch_add(1, Ordering::Relaxed);
 }
 
-/// Returns the line of connections that an account has signed a request on. It is not 0, even for the account 000000000000.
-pub(crate) fn proved_line(account: TenantId) -> u64 {
-    account.as_u64() | 1 << 61
-}
-
 /// Who is charged for the time of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Payer {
     /// It has sent nothing yet, or only probes.
     Newcomer { is_known_address: bool },
-    /// Its headers name no key of this server.
-    Stranger,
-    /// It names a key of the account. Anybody can, so the account's verified connections do not pay for it.
-    Unverified {
-        account: TenantId,
-        is_known_address: bool,
-    },
-    /// The account has signed a request on it.
-    Account(TenantId),
+    /// It has sent a request.
+    Client(Trust),
 }
 
 /// The shares of all payers that have a connection.
@@ -114,7 +102,7 @@ impl CpuShares {
             };
             let share = lock(&self.shares).entry(payer).or_insert_with(new).clone();
             let previous = charged.current.replace(share);
-            if matches!(payer, Payer::Account(_)) {
+            if matches!(payer, Payer::Client(Trust::Proved(_))) {
                 charged.admitted_by = previous;
             }
         }
@@ -168,15 +156,11 @@ impl Meter {
             .then(|| Box::pin(share.clone().wait(self.address)))
     }
 
-    /// Returns the line for long work on a request that is not verified yet; 0 if the connection has earned none.
-    pub(crate) fn line(&self) -> u64 {
+    /// Returns what the connection has shown of its sender.
+    pub(crate) fn trust(&self) -> Trust {
         match lock(&self.shares).current.as_ref().map(|share| share.payer) {
-            Some(Payer::Account(account)) => proved_line(account),
-            Some(Payer::Unverified {
-                account,
-                is_known_address: true,
-            }) => account.as_u64() | 1 << 62,
-            Some(Payer::Unverified { .. } | Payer::Newcomer { .. } | Payer::Stranger) | None => 0,
+            Some(Payer::Client(trust)) => trust,
+            Some(Payer::Newcomer { .. }) | None => Trust::None,
         }
     }
 
@@ -229,10 +213,13 @@ mod tests {
 
     use tokio::task::JoinSet;
     use turns::Turns;
+    use types::TenantId;
 
     use super::*;
 
     const FLOOD: usize = 5_000;
+    const STRANGER: Payer = Payer::Client(Trust::None);
+    const ACCOUNT: Payer = Payer::Client(Trust::Proved(TenantId::DEV));
 
     /// Connections that each use up a slice, and the order in which they finish.
     struct Reactor {
@@ -267,7 +254,7 @@ mod tests {
         }
 
         fn flood(&mut self) {
-            (0..FLOOD).for_each(|_| self.spawn(Payer::Stranger, "flood", async {}));
+            (0..FLOOD).for_each(|_| self.spawn(STRANGER, "flood", async {}));
         }
 
         async fn place_of_neighbour(self) -> usize {
@@ -282,7 +269,7 @@ mod tests {
     async fn a_neighbour_overtakes_thousands_of_expensive_requests() {
         let mut reactor = Reactor::new();
         reactor.flood();
-        reactor.spawn(Payer::Account(TenantId::DEV), "neighbour", async {});
+        reactor.spawn(ACCOUNT, "neighbour", async {});
         assert!(reactor.place_of_neighbour().await < 50);
     }
 
@@ -290,7 +277,7 @@ mod tests {
     async fn a_payer_gets_one_slice_for_each_step_of_a_neighbour() {
         let mut reactor = Reactor::new();
         reactor.flood();
-        reactor.spawn(Payer::Account(TenantId::DEV), "neighbour", async {
+        reactor.spawn(ACCOUNT, "neighbour", async {
             for _ in 0..100 {
                 yield_now().await;
             }
@@ -308,39 +295,18 @@ mod tests {
             shares.assign(meter, Payer::Newcomer { is_known_address });
         }
         for meter in [&first, &next] {
-            shares.assign(
-                meter,
-                Payer::Unverified {
-                    account,
-                    is_known_address,
-                },
-            );
+            shares.assign(meter, Payer::Client(Trust::KnownAddress(account)));
         }
-        shares.assign(&first, Payer::Account(account));
+        shares.assign(&first, ACCOUNT);
         first.charge(SLICE);
         assert!(first.is_delayed() && next.is_delayed() && !probe.is_delayed());
-    }
-
-    #[test]
-    fn naming_a_key_does_not_lead_into_the_line_of_its_account() {
-        let (shares, account) = (CpuShares::new(), TenantId::DEV);
-        let unverified = |is_known_address| Payer::Unverified {
-            account,
-            is_known_address,
-        };
-        let [own, near, far] = [Payer::Account(account), unverified(true), unverified(false)].map(|payer| {
-            let meter = Meter::new(None);
-            shares.assign(&meter, payer);
-            meter.line()
-        });
-        assert!(far == 0 && own != far && ![own, far].contains(&near));
     }
 
     #[tokio::test]
     async fn another_address_of_the_same_payer_overtakes_them_too() {
         let mut reactor = Reactor::new();
         reactor.flood();
-        reactor.spawn(Payer::Stranger, "neighbour", async {});
+        reactor.spawn(STRANGER, "neighbour", async {});
         assert!(reactor.place_of_neighbour().await < 50);
     }
 
@@ -348,14 +314,12 @@ mod tests {
     async fn a_connection_that_holds_a_turn_does_not_wait_in_its_line() {
         let (mut reactor, turns) = (Reactor::new(), Arc::new(Turns::new(1)));
         let same = turns.clone();
-        reactor.spawn(Payer::Stranger, "holder", async move {
+        reactor.spawn(STRANGER, "holder", async move {
             let _turn = same.next(1).await;
             yield_now().await;
         });
         reactor.flood();
-        reactor.spawn(Payer::Account(TenantId::DEV), "neighbour", async move {
-            drop(turns.next(2).await)
-        });
+        reactor.spawn(ACCOUNT, "neighbour", async move { drop(turns.next(2).await) });
         assert!(reactor.place_of_neighbour().await < 50);
     }
 }

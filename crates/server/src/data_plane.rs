@@ -22,6 +22,7 @@ use crate::health::Health;
 use crate::known_addresses::{AccountAddresses, KnownAddresses};
 use crate::refused::Refused;
 use crate::tls::Tls;
+use crate::tries::Tries;
 
 /// How long the accept loop rests when the process has no file handle left.
 const ACCEPT_REST: Duration = Duration::from_millis(50);
@@ -51,6 +52,7 @@ pub(crate) struct DataPlane {
     pub(crate) known: Arc<KnownAddresses>,
     /// The same by account.
     pub(crate) accounts: AccountAddresses,
+    pub(crate) tries: Tries,
     pub(crate) refused: Refused,
     pub(crate) cpu: CpuShares,
 }

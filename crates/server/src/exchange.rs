@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use admin_api::{AdminAnswer, JSON};
 use http::StatusCode;
 use sns_api::refusal;
-use sqs_api::{Answer, Refusal, Request, Sequel};
+use sqs_api::{Answer, Refusal, Request, Sequel, Trust};
 use telemetry::LastAccount;
 use tokio::net::TcpStream;
 use tokio::task::yield_now;
@@ -142,7 +142,7 @@ impl DataPlane {
         }
         let request = Request {
             client: socket.connection().client(),
-            line: socket.connection().meter().line(),
+            trust: socket.connection().meter().trust(),
             ..head.request()
         };
         let asked = Asked {
@@ -154,7 +154,7 @@ impl DataPlane {
         let mut next = head.next();
         // Until the whole answer has left.
         let in_flight;
-        let mut answer = match self.read_body(socket, &head, after).await {
+        let mut answer = match self.read_body(socket, &head, request.trust, after).await {
             Ok((body, _held)) => {
                 socket.connection().begin_work();
                 if let Some(own) = self.own_answer(&request).await {
@@ -202,19 +202,25 @@ impl DataPlane {
             ..head.request()
         };
         let payer = match self.api.claimed_account(&request) {
-            Some(account) => Payer::Unverified {
-                account,
-                is_known_address: connection
-                    .client()
-                    .is_some_and(|client| self.accounts.has(account, client)),
-            },
+            Some(account) => Payer::Client(self.trust(account, connection.client())),
             None if head.len <= PROBE_BYTES_MAX && matches!(head.framing, Framing::Length(0)) => {
                 self.newcomer(connection)
             }
-            None => Payer::Stranger,
+            None => Payer::Client(Trust::None),
         };
         self.cpu.assign(connection.meter(), payer);
         connection.meter().is_delayed()
+    }
+
+    /// Says how far a connection is trusted that names a key of the account, and counts its try.
+    fn trust(&self, account: TenantId, client: Option<IpAddr>) -> Trust {
+        match client {
+            Some(client) if self.accounts.has(account, client) => Trust::KnownAddress(account),
+            Some(client) if self.tries.is_first(account, client, Instant::now()) => {
+                Trust::NewAddress(account)
+            }
+            Some(_) | None => Trust::Unproved(account),
+        }
     }
 
     fn newcomer(&self, connection: &Connection) -> Payer {
@@ -243,7 +249,7 @@ impl DataPlane {
         }
         if let Some(account) = answer.tenant {
             self.cpu
-                .assign(socket.connection().meter(), Payer::Account(account));
+                .assign(socket.connection().meter(), Payer::Client(Trust::Proved(account)));
         }
         self.observe(answer, started, last);
         // Whoever was refused because there is too much to do is no stranger.
@@ -329,13 +335,14 @@ impl DataPlane {
     }
 
     /// Says how much somebody is missed who names a key of this server or not, and comes from there.
-    fn standing(&self, account: Option<TenantId>, client: Option<IpAddr>) -> Standing {
+    fn standing(&self, account: Option<TenantId>, client: Option<IpAddr>, trust: Trust) -> Standing {
         // Where nobody is asked for a key, all are the same.
         match account.filter(|_| self.asks_for_keys()) {
             None => Standing::Stranger,
             Some(account) if client.is_some_and(|client| self.accounts.has(account, client)) => {
                 Standing::Known(account)
             }
+            Some(account) if trust == Trust::NewAddress(account) => Standing::NewAddress,
             Some(_) => Standing::NamesKey,
         }
     }
@@ -390,7 +397,7 @@ impl DataPlane {
         poll_fn(|context| {
             let polled = writing.as_mut().poll(context);
             if polled.is_pending() && unread.is_none() {
-                let standing = self.standing(account, connection.client());
+                let standing = self.standing(account, connection.client(), connection.meter().trust());
                 unread = Some(self.bodies.keep_unread(bytes, &connection, standing));
             }
             polled
@@ -403,18 +410,18 @@ impl DataPlane {
         &self,
         socket: &mut Socket<impl Stream>,
         head: &Head<'_>,
+        trust: Trust,
         after: &'b [u8],
     ) -> Result<(Cow<'b, [u8]>, Held<'_>), BodyError> {
         let has_known_key = || self.api.knows_key_of(&head.request());
         let client = socket.connection().client();
-        let standing = || self.standing(self.api.claimed_account(&head.request()), client);
-        let line = socket.connection().meter().line();
+        let standing = move || self.standing(self.api.claimed_account(&head.request()), client, trust);
         if let Some(body) = whole(head.framing, after) {
             socket.keep(&after[body.len()..]);
             let held = self.bodies.hold(body.len() as u64, standing);
             return Ok((
                 Cow::Borrowed(body),
-                held.and_then(|held| held.within_share(|| standing().on_line(line)))
+                held.and_then(|held| held.within_share(|| standing().with(trust)))
                     .ok_or(OVERLOADED)?,
             ));
         }
@@ -449,7 +456,7 @@ impl DataPlane {
             let held = arriving.upload.complete(body.len(), standing);
             Ok((
                 Cow::Owned(body),
-                held.and_then(|held| held.within_share(|| standing().on_line(line)))
+                held.and_then(|held| held.within_share(|| standing().with(trust)))
                     .ok_or(OVERLOADED)?,
             ))
         })

@@ -41,6 +41,7 @@ mod service;
 #[cfg(test)]
 mod slow_clients_tests;
 mod tls;
+mod tries;
 mod visits;
 mod web_pages;
 mod webhook_sender;

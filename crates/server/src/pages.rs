@@ -1,16 +1,19 @@
 //! Pages of metrics. One is made at a time, for all who have asked by then: however many ask, the rest of the port is served.
 
 use std::collections::HashMap;
+use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, MutexGuard, PoisonError, Weak};
 use std::time::Instant;
 
-use axum::body::Bytes;
+use axum::body::{Body, Bytes};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use futures_util::stream::unfold;
 use telemetry::Metrics;
 use tokio::sync::Mutex;
+use tokio::task::yield_now;
 
 use crate::admission::counted_as;
 
@@ -20,6 +23,9 @@ const UNREAD_BYTES_MAX: usize = 128 << 20;
 /// Answers that one address may leave unread; it gets no further ones.
 const UNREAD_MAX: usize = 8;
 
+/// Most bytes of pages that are written before the rest of the port is served.
+const PIECE_BYTES: usize = 256 << 10;
+
 /// Where a request for a page came from.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Asker(pub(crate) IpAddr);
@@ -28,6 +34,8 @@ pub(crate) struct Asker(pub(crate) IpAddr);
 #[derive(Debug, Default)]
 pub(crate) struct Pages {
     last: Mutex<Option<Made>>,
+    /// Held by the client whose piece goes out next, and never while a client is slow to read.
+    sending: Mutex<()>,
     unread: AtomicUsize,
     /// By address: answers that it has not read.
     readers: std::sync::Mutex<HashMap<IpAddr, usize>>,
@@ -99,7 +107,29 @@ impl Pages {
         };
         drop(last);
         let kind = [(header::CONTENT_TYPE, Metrics::CONTENT_TYPE)];
-        (kind, Bytes::from_owner(Reader { page, _asked })).into_response()
+        let length = [(header::CONTENT_LENGTH, page.text.len())];
+        (
+            kind,
+            length,
+            self.in_pieces(Bytes::from_owner(Reader { page, _asked })),
+        )
+            .into_response()
+    }
+
+    /// Returns a body that goes out piece by piece, in turn with those of other clients.
+    fn in_pieces(self: &Arc<Self>, page: Bytes) -> Body {
+        let next = async |(pages, mut rest): (Arc<Self>, Bytes)| {
+            if rest.is_empty() {
+                return None;
+            }
+            let turn = pages.sending.lock().await;
+            // Returns when the other ready tasks have run and the sockets were polled.
+            yield_now().await;
+            drop(turn);
+            let piece = rest.split_to(rest.len().min(PIECE_BYTES));
+            Some((Ok::<_, Infallible>(piece), (pages, rest)))
+        };
+        Body::from_stream(unfold((Arc::clone(self), page), next))
     }
 
     /// Counts a page of an address; none if it has too many.
@@ -166,6 +196,23 @@ mod tests {
         assert_eq!(ask(OTHER).await.status(), StatusCode::OK);
         drop(unread);
         assert_eq!(ask(ONE).await.status(), StatusCode::OK);
+    }
+
+    #[tokio::test]
+    async fn hundreds_of_long_pages_let_other_tasks_run_after_each_piece() {
+        let (pages, text) = (Arc::<Pages>::default(), "x".repeat(PIECE_BYTES + 1));
+        let mut readers = tokio::task::JoinSet::new();
+        for last in 0..200 {
+            let answer = pages.answer(Asker([10, 0, 1, last].into()), 1, ready(text.clone()));
+            readers.spawn(axum::body::to_bytes(answer.await.into_body(), usize::MAX));
+        }
+        for _ in 0..100 {
+            yield_now().await;
+        }
+        assert!(readers.try_join_next().is_none());
+        for read in readers.join_all().await {
+            assert!(read.unwrap() == text);
+        }
     }
 
     #[tokio::test]

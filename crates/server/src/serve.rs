@@ -238,6 +238,7 @@ fn control_plane(
         is_dev: options.auth.dev,
         samples: Arc::default(),
         metrics_pages: Arc::default(),
+        sized_pages: Arc::default(),
         cloudwatch_pages: Arc::default(),
     }
 }
@@ -477,6 +478,7 @@ fn data_plane(
     let bodies = BodyRoom::new(options.server.request_bytes_in_flight_max, metrics.clone());
     DataPlane {
         accounts: Default::default(),
+        tries: Default::default(),
         known: tls.as_ref().map(Tls::known).unwrap_or_default(),
         sns: sns_api::SnsApi::new(api.clone()),
         api,

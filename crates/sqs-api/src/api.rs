@@ -17,7 +17,7 @@ use crate::answer::OK;
 use crate::pictures::Pictures;
 use crate::sequel::{EventStream, Sequel};
 use crate::tenant_requests::{AtWork, TenantRequests};
-use crate::{Access, Answer, ApiError, ApiOptions, Code, Context, Reply, Request, rest};
+use crate::{Access, Answer, ApiError, ApiOptions, Code, Context, Reply, Request, Trust, rest};
 
 const QUERY_ERROR: &str = "x-amzn-query-error";
 const TRACE_HEADER: &str = "x-amzn-trace-id";
@@ -320,12 +320,15 @@ impl Api {
             body,
         };
         let verify = || self.verify(dialect, protocol, request, &signed);
-        // Anybody can name an account's key, so that does not lead into the account's own line.
-        let line = || match request.line {
-            0 => self
+        let line = || match request.trust {
+            // The key may stand in the query.
+            Trust::None => self
                 .claimed_account(request)
-                .map_or(0, |account| !account.as_u64()),
-            earned => earned,
+                .map_or(Trust::None, Trust::Unproved)
+                .line(),
+            Trust::Unproved(_) | Trust::NewAddress(_) | Trust::KnownAddress(_) | Trust::Proved(_) => {
+                request.trust.line()
+            }
         };
         let verified = self.long_work.run_in(line, body.len(), verify).await;
         *tenant = match &verified {

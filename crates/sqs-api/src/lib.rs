@@ -48,7 +48,7 @@ pub use queue_url::queue_named;
 pub use reference::reference;
 pub use rest::{CALLS, job_calls, reference as jobs_reference, topics_reference as rest_reference};
 pub use sequel::{Consumed, EventStream, Sequel};
-pub use wire::{PARAMETERS_MAX, Request};
+pub use wire::{PARAMETERS_MAX, Request, Trust};
 
 pub(crate) use access::Access;
 pub(crate) use context::{Context, Reply};

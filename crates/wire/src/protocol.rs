@@ -121,7 +121,7 @@ mod tests {
             query: None,
             authority: None,
             client: None,
-            line: 0,
+            trust: crate::Trust::None,
             headers: Headers(&list),
         };
         assert_eq!(Protocol::of(&request), expected, "{method} {headers:?}");

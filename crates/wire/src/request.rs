@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use auth::Headers;
+use types::TenantId;
 
 /// Longest address: a name of 253 characters, a colon and a port.
 const HOST_BYTES_MAX: usize = 259;
@@ -22,8 +23,38 @@ pub struct Request<'a> {
     pub headers: Headers<'a>,
     /// Where it came from, if that is known.
     pub client: Option<IpAddr>,
-    /// The line in which its body waits to be verified, if its connection has earned one; otherwise 0.
-    pub line: u64,
+    /// What is known of its sender before it is verified.
+    pub trust: Trust,
+}
+
+/// What a connection has shown of its sender. Anybody can name an account's key, so each kind has its own share of the server.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Trust {
+    /// Its headers name no key of this server.
+    None,
+    /// It names a key of the account, from an address that has done so again and again without proof.
+    Unproved(TenantId),
+    /// It names one from an address that is new to the account.
+    NewAddress(TenantId),
+    /// It names one from an address from which the account has signed a request.
+    KnownAddress(TenantId),
+    /// The account has signed a request on it.
+    Proved(TenantId),
+}
+
+impl Trust {
+    /// Returns the line in which a long body waits to be verified. It is not the one in which an account's verified requests wait.
+    pub fn line(self) -> u64 {
+        let (kind, account) = match self {
+            Self::None => (1, 0),
+            Self::Unproved(account) => (2, account.as_u64()),
+            Self::NewAddress(account) => (3, account.as_u64()),
+            Self::KnownAddress(account) => (4, account.as_u64()),
+            Self::Proved(account) => (5, account.as_u64()),
+        };
+        // An account has twelve digits.
+        kind << 60 | account
+    }
 }
 
 impl<'a> Request<'a> {
@@ -36,5 +67,28 @@ impl<'a> Request<'a> {
         named
             .filter(|host| host.len() <= HOST_BYTES_MAX && host.bytes().all(is_plain))
             .unwrap_or("localhost")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn naming_a_key_does_not_lead_into_the_line_of_its_account() {
+        let mut lines = vec![Trust::None.line()];
+        for account in [TenantId::DEV, "999999999999".parse().unwrap()] {
+            let kinds = [
+                Trust::Unproved,
+                Trust::NewAddress,
+                Trust::KnownAddress,
+                Trust::Proved,
+            ];
+            lines.extend(kinds.map(|kind| kind(account).line()));
+            lines.push(account.as_u64());
+        }
+        assert_eq!(BTreeSet::from_iter(&lines).len(), lines.len());
     }
 }

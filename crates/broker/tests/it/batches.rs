@@ -150,3 +150,22 @@ fn an_operator_is_answered_from_the_first_entry_on() {
 fn missing() -> Reply {
     Reply::Refused(QueueError::NoSuchQueue)
 }
+
+#[test]
+fn a_neighbour_does_not_wait_for_thousands_of_lists() {
+    let mut node = Node::with(&[create("q", &[])]);
+    for _ in 0..2_000 {
+        node.submit(Request::Read(Read::ListQueues {
+            tenant: "000000000001".parse().unwrap(),
+            prefix: String::new(),
+            after: None,
+            max: 1_000,
+        }));
+    }
+    let neighbour = node.submit(send("q", &["m"]));
+    let answered = node.turn().replies.len() + node.turn().replies.len();
+    assert!(
+        answered < 20 && node.take_reply(neighbour).is_some(),
+        "{answered}"
+    );
+}

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use broker::{Limits, QueueDescription, Reply, Request};
-use queue_core::{AttributeChange, Command, Counters, QueueError};
+use broker::{Limits, QueueDescription, Read, Reply, Request};
+use queue_core::{AttributeChange, Command, Counters, LEVEL, QueueError};
+use types::QueueKey;
 
 use crate::node::Node;
 use crate::requests::{create, describe, entry, key, send, send_delayed};
@@ -60,6 +61,28 @@ fn counters_are_exact_even_if_one_tick_is_not_enough() {
     send_many(&mut node, 30_000);
     node.now = Duration::from_secs(5);
     assert_eq!(counters(&mut node, "q"), (30_000, 0, 0));
+}
+
+#[test]
+fn a_read_waits_for_the_timers_of_its_own_account_only() {
+    let mut node = Node::with(&[create("q", &[AttributeChange::DelaySeconds(5)])]);
+    node.ask(Request::Internal(Command::RaiseLevel { level: LEVEL }));
+    let key = QueueKey {
+        tenant: "000000000001".parse().unwrap(),
+        ..key("q")
+    };
+    node.ask(Request::create_queue(key.clone(), Vec::new(), Vec::new()));
+    send_many(&mut node, 30_000);
+    node.now = Duration::from_secs(6);
+    let own = node.submit(describe("q"));
+    let neighbour = node.submit(Request::Read(Read::DescribeQueue { key }));
+    let operator = node.submit(Request::Read(Read::Settle));
+    let answered = |node: &mut Node| Vec::from_iter(node.turn().replies.into_iter().map(|(to, _)| to));
+    assert_eq!(answered(&mut node), [neighbour]);
+    node.now += Duration::from_millis(100);
+    assert_eq!(answered(&mut node), [operator]);
+    node.settle();
+    assert!(node.take_reply(own).is_some());
 }
 
 fn send_many(node: &mut Node, messages: usize) {

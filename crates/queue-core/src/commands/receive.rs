@@ -22,7 +22,7 @@ pub(super) struct Request<'a> {
 const MOVES_MAX: u32 = 100;
 /// Due timers that a receive settles at a time when it would otherwise find nothing.
 const SETTLE_STEP: u32 = 1_000;
-/// How often it does so at most: what others have due may take long, and ticks go on with it.
+/// How often it does so at most: what other queues have due may take long, and ticks go on with it.
 const SETTLE_STEPS_MAX: u32 = 4;
 
 /// What becomes of the first message in line.
@@ -89,7 +89,7 @@ pub(super) fn apply(
         true => SETTLE_STEPS_MAX,
         false => u32::MAX,
     };
-    while steps_left > 0 && take.may_find_more() && take.partition.settle(SETTLE_STEP) > 0 {
+    while steps_left > 0 && take.may_find_more() && take.partition.settle_for(id, SETTLE_STEP) > 0 {
         take.run();
         steps_left -= 1;
     }

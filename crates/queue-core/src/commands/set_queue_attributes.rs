@@ -53,7 +53,7 @@ const SHOWN_AT_ONCE: u32 = 1_000;
 fn delay_anew(partition: &mut Partition, id: QueueId, delay_seconds: u32) {
     if partition.level >= BOUNDED_LEVEL {
         partition.time_first_delay(id);
-        partition.settle(SHOWN_AT_ONCE);
+        partition.settle_for(id, SHOWN_AT_ONCE);
         return;
     }
     let Some(fifo) = partition.queues.get_mut(&id).and_then(|queue| queue.order.fifo()) else {

@@ -1,9 +1,12 @@
 //! Limits that seeded sequences do not reach: messages in flight, work of one command, moves of one receive.
 
-use queue_core::{AttributeChange, Command, Effect, LEVEL, Outcome, QueueError};
+use queue_core::{AttributeChange, Command, Effect, LEVEL, Outcome, QueueError, TOPICS_LEVEL};
+use types::QueueId;
 
 use crate::node::{Node, counters, redrive};
+use crate::rng::Rng;
 use crate::runner::restored;
+use crate::steps::key;
 
 #[test]
 fn a_standard_queue_has_at_most_120_000_messages_in_flight() {
@@ -140,7 +143,7 @@ fn a_receive_ends_a_bounded_number_of_due_timers_and_the_next_ones_go_on() {
     let (many, one, none) = (
         node.create(0, Vec::new()),
         node.create(1, Vec::new()),
-        node.create(4, Vec::new()),
+        node.create(5, Vec::new()),
     );
     node.send(many, 20_000, 10, None);
     node.send(one, 1, 10, None);
@@ -156,6 +159,108 @@ fn a_receive_ends_a_bounded_number_of_due_timers_and_the_next_ones_go_on() {
         assert_eq!(node.counters(many), counters(ended, 20_000 - ended, 0));
     }
     assert_eq!(node.receive(one, 30).len(), 1);
+}
+
+/// Returns a node at a feature level on which one account has 50,000 due delays and as many expired messages, a queue of that
+/// account, and one of another account whose only delay has ended after all those.
+fn flooded(level: u32) -> (Node, QueueId, QueueId) {
+    let mut node = Node::new();
+    node.apply(&Command::RaiseLevel { level });
+    let delays = node.create(0, Vec::new());
+    let expires = node.create(1, vec![AttributeChange::MessageRetentionPeriod(60)]);
+    let neighbour = node.create(4, vec![AttributeChange::MessageRetentionPeriod(60)]);
+    node.send(delays, 50_000, 10, None);
+    node.send(expires, 50_000, 0, None);
+    node.at += 1;
+    node.send(neighbour, 1, 0, None);
+    node.at += 5_000;
+    node.send(neighbour, 1, 10, None);
+    node.at += 56_000;
+    (node, delays, neighbour)
+}
+
+#[test]
+fn the_timers_of_one_account_do_not_delay_those_of_another() {
+    for level in [TOPICS_LEVEL, LEVEL] {
+        let (mut node, _, neighbour) = flooded(level);
+        node.apply(&Command::RaiseLevel { level: LEVEL });
+        if level == TOPICS_LEVEL {
+            assert_eq!(
+                node.counters(neighbour),
+                counters(1, 1, 0),
+                "it waits at the old level"
+            );
+            node.apply(&Command::Tick);
+        }
+        assert_eq!(node.counters(neighbour), counters(1, 0, 0));
+        let (now, [own, other]) = (node.partition.clock(), [0, 4].map(|queue| key(queue).tenant));
+        assert!(node.partition.next_due_of(own).unwrap() <= now);
+        assert!(node.partition.next_expiry_of(own).unwrap() <= now);
+        assert_eq!(node.partition.next_due_of(other), None);
+        assert!(node.partition.next_expiry_of(other).unwrap() > now);
+        node.partition.check_invariants();
+    }
+}
+
+#[test]
+fn the_receives_of_an_entry_end_a_bounded_number_of_timers_together() {
+    let (mut node, delays, _) = flooded(LEVEL);
+    let waiting = node.create(5, vec![AttributeChange::DelaySeconds(900)]);
+    node.send(waiting, 1, 0, None);
+    let before = node.counters(delays).visible;
+    let receive = Command::Receive {
+        queue: waiting,
+        max: 1,
+        visibility_timeout_seconds: None,
+        is_long_poll: false,
+        attempt: None,
+        name: 0,
+        worker: None,
+    };
+    for _ in 0..100 {
+        node.apply_too(&receive);
+    }
+    let ended = node.counters(delays).visible - before;
+    assert!((8_192..=8_192 + 100 * 32).contains(&ended), "{ended}");
+}
+
+/// Stale entries are not stored, so they must decide nothing: not which account goes first, and not who gets how much.
+#[test]
+fn accounts_take_the_same_turns_after_a_restore() {
+    for seed in 0..20 {
+        let (mut node, mut rng) = (Node::new(), Rng::new(seed));
+        node.apply(&Command::RaiseLevel { level: LEVEL });
+        let settings = || {
+            vec![
+                AttributeChange::MessageRetentionPeriod(60),
+                AttributeChange::DelaySeconds(3),
+            ]
+        };
+        let queues = [0, 1, 2, 4, 5].map(|queue| node.create(queue, settings()));
+        for _ in 0..30 {
+            let queue = rng.pick(&queues);
+            node.send(queue, rng.below_u32(900) + 1, rng.below_u32(40), None);
+            for delivery in node.receive(queue, rng.below_u32(30) + 1) {
+                node.delete(delivery.handle);
+            }
+            node.at += rng.below(1_500);
+        }
+        node.at += rng.below(60_000);
+        let mut twin = Node::new();
+        (twin.partition, twin.at) = (restored(&node.partition), node.at);
+        let nothing = Command::RaiseLevel { level: LEVEL };
+        for _ in 0..15 {
+            assert!(
+                node.apply(&nothing).effects == twin.apply(&nothing).effects,
+                "seed {seed}"
+            );
+        }
+        assert_eq!(
+            node.partition.state_hash(),
+            twin.partition.state_hash(),
+            "seed {seed}"
+        );
+    }
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::mem::MaybeUninit;
 
 use auth::{Header, Headers};
 use http::StatusCode;
-use sqs_api::Request;
+use sqs_api::{Request, Trust};
 
 use super::target::Target;
 
@@ -137,7 +137,7 @@ impl<'a> Head<'a> {
             query: self.target.query,
             authority: self.target.authority,
             client: None,
-            line: 0,
+            trust: Trust::None,
             headers: Headers(&self.headers),
         }
     }

@@ -8,7 +8,7 @@ use journal::{LocalJournal, LocalOptions};
 use serde_json::{Value, json};
 use simulator::SimDisk;
 use sns_api::SnsApi;
-use sqs_api::{Answer, Api, ApiOptions, Request};
+use sqs_api::{Answer, Api, ApiOptions, Request, Trust};
 use types::{TenantId, TopicKey, WallTime};
 
 pub(crate) const OWNER: &str = "000000000000";
@@ -140,7 +140,7 @@ pub(crate) fn head<'a>(headers: &'a [Header<'a>]) -> Request<'a> {
         authority: None,
         headers: Headers(headers),
         client: None,
-        line: 0,
+        trust: Trust::None,
     }
 }
 

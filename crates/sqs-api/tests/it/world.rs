@@ -387,7 +387,7 @@ fn head<'a>(parts: &'a Parts, headers: &'a [Header<'a>]) -> sqs_api::Request<'a>
         query: parts.uri.query(),
         authority: parts.uri.authority().map(http::uri::Authority::as_str),
         client: None,
-        line: 0,
+        trust: sqs_api::Trust::None,
         headers: Headers(headers),
     }
 }

@@ -260,17 +260,14 @@ impl Call for ShowGroups {
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
         let name = Name::new(context, &place.options::<Query>()?.topic)?;
         context.authorise(name.queue.clone())?;
+        let listing = context.broker.listing(name.topic.tenant).await;
         let topic = topic::find(context, &name).await?;
         let mut names =
             BTreeMap::from_iter(groups(&topic).map(|(group, queue)| (queue.clone(), group.to_owned())));
-        // The wait may be long, and the topic large.
-        drop(topic);
         let queues = Vec::from_iter(names.keys().cloned());
-        let described = context
-            .broker
-            .describe_queues(name.topic.tenant, &queues, |queue, found| {
-                names.extend(tagged_group(&found.tags).map(|group| (queue.clone(), group.to_owned())));
-            });
+        let described = listing.describe(&queues, |queue, found| {
+            names.extend(tagged_group(&found.tags).map(|group| (queue.clone(), group.to_owned())));
+        });
         described.await?;
         let mut names = Vec::from_iter(names.into_values());
         names.sort();

@@ -67,6 +67,7 @@ impl Call for ShowQueues {
             context.broker,
             After::name(context, place)?.map(|name| name.queue.name),
         );
+        let listing = broker.listing(context.principal.tenant).await;
         let page = broker
             .list_queues(
                 context.principal.tenant,
@@ -77,7 +78,7 @@ impl Call for ShowQueues {
             .await?;
         let (topics, mut rows, mut dead) = (broker.current_topics().await?, Vec::new(), BTreeSet::new());
         let mut counted = Vec::new();
-        let described = broker.describe_queues(context.principal.tenant, &page.names, |name, queue| {
+        let described = listing.describe(&page.names, |name, queue| {
             counted.push((name.clone(), queue.counters));
             dead.extend(
                 queue
