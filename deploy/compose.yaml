@@ -1,5 +1,5 @@
-# Three nodes of one cluster on one machine, to try it out. `image` is one with the binary as its entry point; the secret and
-# the token come from the environment: HOLDFAST_CLUSTER_SECRET (32 bytes or more) and HOLDFAST_ADMIN_TOKEN. The keys of clients
+# Three nodes of one cluster on one machine, to try it out. `image` is one with the binary as its entry point; the secrets
+# come from the environment: HOLDFAST_CLUSTER_SECRET (32 bytes or more), HOLDFAST_ADMIN_TOKEN and HOLDFAST_SEAL_KEY. The keys of clients
 # ([[key]]) are in a file holdfast.toml beside this one, which the server's user must be able to read and nobody else should:
 # chown 65532 holdfast.toml && chmod 0400 holdfast.toml
 x-node: &node
@@ -20,6 +20,7 @@ x-environment: &environment
   HOLDFAST_CLUSTER_SEEDS: "node-1:7901,node-2:7901,node-3:7901"
   HOLDFAST_CLUSTER_SECRET: "${HOLDFAST_CLUSTER_SECRET:?set a secret of 32 bytes or more}"
   HOLDFAST_ADMIN_TOKEN: "${HOLDFAST_ADMIN_TOKEN:?set an operator token}"
+  HOLDFAST_SEAL_KEY: "${HOLDFAST_SEAL_KEY:?set a long text that encrypts access keys, and keep it}"
 
 services:
   node-1:

@@ -1,7 +1,8 @@
 # Three nodes of one cluster. Make the secrets first:
 #
 #   kubectl create secret generic holdfast \
-#     --from-literal=cluster-secret="$(openssl rand -hex 32)" --from-literal=admin-token="$(openssl rand -hex 32)"
+#     --from-literal=cluster-secret="$(openssl rand -hex 32)" --from-literal=admin-token="$(openssl rand -hex 32)" \
+#     --from-literal=seal-key="$(openssl rand -hex 32)"
 #   kubectl create secret generic holdfast-config --from-file=holdfast.toml
 #
 # holdfast.toml has the keys of clients ([[key]]) and options.
@@ -84,6 +85,8 @@ spec:
               valueFrom: { secretKeyRef: { name: holdfast, key: cluster-secret } }
             - name: HOLDFAST_ADMIN_TOKEN
               valueFrom: { secretKeyRef: { name: holdfast, key: admin-token } }
+            - name: HOLDFAST_SEAL_KEY
+              valueFrom: { secretKeyRef: { name: holdfast, key: seal-key } }
           ports:
             - { name: sqs, containerPort: 4100 }
             - { name: control, containerPort: 4101 }

@@ -114,6 +114,16 @@ groups:
           description: "{{ $value | humanize }} requests a second are refused because the account has reached a limit."
           runbook: docs/operations/runbooks.md#hot-tenant
 
+      - alert: HoldfastKeysRejected
+        expr: holdfast_access_keys_rejected > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} rejects access keys"
+          description: "The server cannot read {{ $value }} access keys, so their clients get 403. Usually its auth.seal_key has changed."
+          runbook: docs/operations/runbooks.md#keys-rejected
+
       - alert: HoldfastClockSkew
         expr: sum by (job, instance) (rate(holdfast_requests_total{code="RequestExpired"}[5m])) > 0
         for: 5m

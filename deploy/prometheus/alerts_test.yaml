@@ -107,6 +107,16 @@ tests:
         exp_samples:
           - {labels: '{alertname="HoldfastDiskShort"}', value: 1}
 
+  - name: a server starts with another seal key
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_access_keys_rejected{job="holdfast", instance="a"}', values: '0x5 11x5'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - {labels: '{alertname="HoldfastKeysRejected"}', value: 1}
+
   - name: one of three nodes is lost, then the second
     interval: 15s
     input_series:

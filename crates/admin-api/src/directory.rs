@@ -40,9 +40,11 @@ impl Directory {
         self.said.borrow().clone()
     }
 
-    /// Takes over what operators have said from now on.
-    pub fn hear(&self, operations: &Operations) {
+    /// Takes over what operators have said from now on. If accounts have changed, returns how many of their keys this node
+    /// has to reject.
+    pub fn hear(&self, operations: &Operations) -> Option<usize> {
         let is_same = Arc::ptr_eq(&self.said.borrow().tenants, &operations.tenants);
+        let mut rejected = 0;
         if !is_same {
             let accounts = operations.tenants.iter().map(|(tenant, managed)| AccountRules {
                 tenant: *tenant,
@@ -51,11 +53,15 @@ impl Directory {
             });
             let keys = operations.tenants.iter().flat_map(|(tenant, managed)| {
                 let keys = managed.keys.iter();
-                keys.filter_map(|(id, key)| self.key(*tenant, id, key))
+                keys.map(|(id, key)| self.key(*tenant, id, key))
             });
+            let keys = keys
+                .inspect(|key| rejected += usize::from(key.is_none()))
+                .flatten();
             self.verifier.direct(accounts, keys);
         }
         self.said.send_replace(operations.clone());
+        (!is_same).then_some(rejected)
     }
 
     fn key(&self, tenant: TenantId, id: &str, key: &AccessKey) -> Option<ManagedKey> {

@@ -91,7 +91,7 @@ impl AdminApi {
             .iter()
             .filter_map(|(tenant, managed)| Some((*tenant, managed.keys.get(id)?.clone())));
         keys.next().ok_or_else(|| {
-            let hint = "list them: GET /api/v1/tenants/ACCOUNT/keys";
+            let hint = "list them: GET /api/v1/tenants/ACCOUNT/keys; to revoke a key of the configuration file, remove it there and restart";
             not_found("key", id, Some(hint.to_owned()))
         })
     }

@@ -68,11 +68,15 @@ pub(crate) fn refused(error: &BrokerError) -> AdminAnswer {
     let (status, code, hint) = match error {
         BrokerError::Queue(refusal) => match refusal {
             QueueError::NoSuchQueue
-            | QueueError::NoSuchTenant
             | QueueError::NoSuchKey
             | QueueError::NoSuchJob
             | QueueError::Topic(_)
             | QueueError::NoSuchTask => (StatusCode::NOT_FOUND, "not_found", "list what exists"),
+            QueueError::NoSuchTenant => (
+                StatusCode::NOT_FOUND,
+                "not_found",
+                "if the account is not managed yet, manage it first: holdfast tenant create NAME --account ACCOUNT",
+            ),
             QueueError::TenantExists => {
                 conflict("choose another account and name, or change the existing account")
             }

@@ -111,7 +111,7 @@ impl Directory {
     /// Refuses an account that operators have suspended.
     pub(crate) fn check(&self, tenant: TenantId) -> Result<(), AuthError> {
         match self.accounts.get(&tenant) {
-            Some(account) if account.is_suspended => Err(AuthError::Suspended),
+            Some(account) if account.is_suspended => Err(AuthError::Suspended(tenant)),
             Some(_) | None => Ok(()),
         }
     }

@@ -22,7 +22,7 @@ pub enum AuthError {
     RequestExpired(String),
     /// An operator has suspended the account.
     #[error("The account is suspended.")]
-    Suspended,
+    Suspended(TenantId),
     /// The account makes more requests than it may.
     #[error("The account has exceeded its request rate. Try again in a moment.")]
     Throttled(TenantId),

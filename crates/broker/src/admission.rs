@@ -43,7 +43,7 @@ impl<R> Owner<R> {
         raised.fold(self.partition.level(), u32::max)
     }
 
-    /// Refuses a command that would make its account hold more than its limit of bytes, or than its share of memory or of
+    /// Refuses a command that would make its account hold more than its limit of bytes, or than its share of queues, memory or
     /// deduplication ids.
     pub(crate) fn admit(&self, command: &Command) -> Result<(), Reply> {
         if let Command::Job { queue, call } = command
@@ -63,6 +63,11 @@ impl<R> Owner<R> {
         };
         if self.lacks_storage(command, tenant) {
             return Err(Reply::NoRoom);
+        }
+        if creates(command) {
+            let (all, own) = self.partition.queues_and_topics(tenant);
+            share::check(self.held.queues_max, all, own, 1)
+                .map_err(|_| Reply::Refused(QueueError::QuotaExceeded(Quota::Queues)))?;
         }
         let (all, own) = (self.partition.held_by_all(), self.partition.held(tenant));
         let share_of = |pool, max, all, own, more| match more {
@@ -207,6 +212,15 @@ impl<R> Owner<R> {
     fn has_neighbours(&self, tenant: TenantId) -> bool {
         self.partition.queue_count() as u64 > self.partition.usage(tenant).queues
     }
+}
+
+/// Whether a command that adds something adds a queue or a topic.
+fn creates(command: &Command) -> bool {
+    let Command::Topic(change) = command else {
+        return matches!(command, Command::CreateQueue { .. });
+    };
+    matches!(change.step, TopicStep::Create { .. })
+        || matches!(&change.step, TopicStep::Subscribe { subscription, .. } if subscription.owns_queue)
 }
 
 fn has_id(entries: &[queue_core::EnqueueEntry]) -> bool {

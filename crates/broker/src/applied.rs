@@ -59,6 +59,7 @@ impl<R> Owner<R> {
         self.quiet_until = Duration::ZERO;
         turn.commit.commands += batch.commands.len() as u64;
         turn.commit.entry_bytes += batch.entry_bytes;
+        self.applied.merge(batch.work);
         let is_compared = self.advance_to(index);
         self.last_wall = batch.wall;
         let times = (batch.at, batch.wall);

@@ -1,10 +1,11 @@
 //! What found no room in the last batch: a line for each account, and they take turns. So nobody waits until all that another
 //! account has sent at once is written.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use types::TenantId;
 
+use crate::allowance::COMMAND_WORK;
 use crate::request::{Input, Request};
 
 /// An account gives so many bytes before it is the next one's turn; one request always goes.
@@ -77,15 +78,26 @@ impl<R> Backlog<R> {
         line.inputs.push_back(input);
     }
 
-    /// Takes the next request out.
-    pub(crate) fn pop(&mut self) -> Option<Input<R>> {
+    /// Returns where the first account stands that is not held back.
+    pub(crate) fn next_turn(&self, held_back: &BTreeSet<TenantId>) -> Option<usize> {
+        let may_go = |account: &Option<TenantId>| account.is_none_or(|account| !held_back.contains(&account));
+        self.turns.iter().position(may_go)
+    }
+
+    /// Takes the next request out. Accounts that are held back miss their turn.
+    pub(crate) fn pop(&mut self, held_back: &BTreeSet<TenantId>) -> Option<Input<R>> {
+        let missed = self.next_turn(held_back)?;
+        if missed > 0 {
+            self.turns.rotate_left(missed);
+            self.given_bytes = 0;
+        }
         let account = *self.turns.front()?;
         let line = self.lines.get_mut(&account)?;
         let input = line.inputs.pop_front()?;
         let bytes = input.request.free_bytes() as u64;
         line.waiting.requests -= 1;
         line.waiting.bytes -= bytes;
-        self.given_bytes += input.request.weight() as u64;
+        self.given_bytes += (COMMAND_WORK + input.request.weight()) as u64;
         let is_over = line.inputs.is_empty();
         if is_over || self.given_bytes >= TURN_BYTES {
             self.given_bytes = 0;
@@ -119,7 +131,7 @@ impl<R> Iterator for Backlog<R> {
     type Item = Input<R>;
 
     fn next(&mut self) -> Option<Input<R>> {
-        self.pop()
+        self.pop(&BTreeSet::new())
     }
 }
 

@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use journal::Ticket;
 use queue_core::Command;
-use types::{Timestamp, WallTime};
+use types::{TenantId, Timestamp, WallTime};
 
+use crate::allowance::Work;
 use crate::request::WaiterId;
 use crate::waiters::Waiter;
 
@@ -36,6 +37,7 @@ pub(crate) struct Batch<R> {
     /// Where in the entry each content begins.
     pub(crate) contents: Vec<u32>,
     pub(crate) entry_bytes: u64,
+    pub(crate) work: Work,
     pub(crate) entry_hash: u64,
     pub(crate) at: Timestamp,
     pub(crate) wall: WallTime,
@@ -75,6 +77,11 @@ impl<R> Batches<R> {
     /// Whether a tick is on its way: what is due will be done by it.
     pub(crate) fn has_tick(&self) -> bool {
         self.in_flight.iter().any(|batch| batch.has_tick)
+    }
+
+    /// Returns the work of each account in each batch.
+    pub(crate) fn work(&self) -> impl Iterator<Item = (Option<TenantId>, usize)> {
+        self.in_flight.iter().flat_map(|batch| batch.work.parts())
     }
 
     /// Whether such a command is on its way.

@@ -8,6 +8,7 @@
 //! Who takes the turns, and when, is in `driver.rs`; what else there is to do for the log, in `maintenance.rs`.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use journal::{Event, Journal, JournalError, ProposeError, Source};
@@ -15,10 +16,11 @@ use tracing::{error, info, warn};
 use types::Term;
 
 use crate::contents::Held;
-use crate::forward::encode_request;
+use crate::forward::{BEHIND_LEVEL, encode_request};
 use crate::maintenance::{Maintenance, Site};
 use crate::owner::{Now, Owner, Turn};
-use crate::request::{Input, Reply, Taken};
+use crate::pace::BEHIND;
+use crate::request::{Input, Reply, Request, Taken};
 use crate::shared::{ReplyTo, Shared};
 
 /// Longest that the commit thread sleeps.
@@ -141,6 +143,8 @@ impl Committer {
     fn apply(&mut self, now: Now) -> Result<(), JournalError> {
         let mut events = std::mem::take(&mut self.events);
         let mut is_written = false;
+        // Without the time that a journal took to commit inline.
+        let began = self.shared.options.clock.monotonic();
         for event in events.drain(..) {
             match event {
                 Event::Committed {
@@ -188,8 +192,24 @@ impl Committer {
             let after = self.shared.options.clock.monotonic();
             self.maintenance
                 .applied(after, after.saturating_sub(now.monotonic));
+            self.keep_pace(began, after);
         }
         Ok(())
+    }
+
+    /// Tells the owner that entries were applied between these times, and a follower's leader if that took long.
+    fn keep_pace(&mut self, began: Duration, now: Duration) {
+        if self.shared.is_follower_behind.swap(false, Ordering::Relaxed) {
+            self.owner.pace.take_care(now);
+        }
+        self.owner.applying_took(began, now);
+        if let Some(leader) = &self.shared.options.leader
+            && self.term.is_none()
+            && now.saturating_sub(began) >= BEHIND
+            && self.owner.partition().level() >= BEHIND_LEVEL
+        {
+            leader.tell(encode_request(&Request::Behind).into());
+        }
     }
 
     /// Hears that another process may propose from now on, or this one.

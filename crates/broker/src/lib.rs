@@ -9,6 +9,7 @@
 
 mod admission;
 mod agreement;
+mod allowance;
 mod applied;
 mod arrival;
 mod backlog;
@@ -42,6 +43,7 @@ mod maintenance;
 mod observer;
 mod operators;
 mod owner;
+mod pace;
 mod permitted;
 mod policies;
 mod process;
@@ -62,6 +64,7 @@ mod seal;
 mod service;
 mod share;
 mod shared;
+mod shown;
 mod snapshots;
 mod state_clock;
 mod take;

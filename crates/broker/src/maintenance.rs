@@ -192,7 +192,9 @@ impl Maintenance {
             }
             // Old segments may be many: they are gone through now and then, and not with every turn.
             if has_looked {
-                self.cleaning.begin(site, is_short, &mut self.threads);
+                // The largest account is refused before room is short for all.
+                let is_tight = is_short || self.room.headroom().last_bytes().is_some();
+                self.cleaning.begin(site, is_tight, &mut self.threads);
             }
         }
         if self.unsealed_since.is_some_and(|since| now >= since + SEAL_AFTER) {

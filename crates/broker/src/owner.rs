@@ -18,6 +18,7 @@ use queue_core::{
 use types::{LogIndex, QueueId, QueueKey, Slot, TenantId, Term, Timestamp, TopicKey, WallTime, limits};
 
 use crate::agreement::Checkpoint;
+use crate::allowance::{Allowance, COMMAND_WORK, TICK_WORK, Work};
 use crate::backlog::{Backlog, Waiting};
 use crate::batch::{Batch, Batches, Origin, Pending};
 use crate::contents::{Contents, ContentsSnapshot};
@@ -25,11 +26,13 @@ use crate::copies::Copies;
 use crate::forwarded::ForwardedReceives;
 use crate::job_log::JobLog;
 use crate::observer::{Commit, JobCount};
+use crate::pace::Pace;
 use crate::receives::Peek;
 use crate::repeated::RepeatedLeases;
 use crate::replay::Recovered;
 use crate::request::{Input, Read, Reply, Request, Taken, WaiterId, Write};
 use crate::room::Headroom;
+use crate::shown::LastShown;
 use crate::state_clock::{HeardClock, StateClock};
 use crate::unconfirmed::Unconfirmed;
 use crate::waiters::{Waiter, Waiters};
@@ -68,6 +71,8 @@ impl Limits {
 /// How much all accounts may hold together. One that has its share gets no more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HeldLimits {
+    /// Most queues and topics. Snapshots, peeks and metrics take the commit thread some time for each.
+    pub queues_max: u64,
     /// Most deduplication ids, of 64 bytes each. None is forgotten early.
     pub ids_max: u64,
     /// Most bytes of memory for queues and messages, without contents.
@@ -79,6 +84,7 @@ pub struct HeldLimits {
 impl HeldLimits {
     /// As much as anybody likes.
     pub const NONE: Self = Self {
+        queues_max: u64::MAX,
         ids_max: u64::MAX,
         memory_max: u64::MAX,
         jobs_memory_max: u64::MAX,
@@ -128,9 +134,12 @@ impl<R> Default for Turn<R> {
 }
 
 /// A batch closes when its entry has so many bytes; one command always fits.
-const BATCH_BYTES: usize = 256 * 1024;
+pub(crate) const BATCH_BYTES: usize = 256 * 1024;
 /// Receives are taken along with the messages that they wait for until the entry has so many bytes.
 pub(crate) const WITH_RECEIVES_BYTES: usize = BATCH_BYTES + COMMAND_BYTES_MAX;
+
+/// An account has only one batch with more work than this on its way.
+const HEAVY_WORK: usize = 2 * BATCH_BYTES;
 
 // Whatever a batch is made of, the journal takes its entry: a receive and a tick have less than 1 KiB.
 const _: () = assert!(WITH_RECEIVES_BYTES + 1_024 <= journal::ENTRY_BYTES_MAX);
@@ -173,6 +182,7 @@ pub struct Owner<R> {
     pub(crate) backlog: Backlog<R>,
     /// Reads that wait for timers to be applied that were due when they came.
     pub(crate) reads: Vec<(Read, R, Timestamp)>,
+    pub(crate) shown: LastShown,
     /// Own entries whose clients were told that nobody knows what became of them, by their hashes. If one is committed after
     /// all, nobody has what it took.
     pub(crate) unanswered: VecDeque<u64>,
@@ -188,6 +198,10 @@ pub struct Owner<R> {
     /// The batch that is being made.
     pub(crate) batch: Vec<Pending<R>>,
     pub(crate) batches: Batches<R>,
+    pub(crate) allowance: Allowance,
+    pub(crate) pace: Pace,
+    /// The work that was applied since the owner last heard how long that took.
+    pub(crate) applied: Work,
     /// When the owner was last told the time.
     pub(crate) monotonic: Duration,
     /// Both clocks at the last step.
@@ -232,6 +246,7 @@ impl<R> Owner<R> {
             releases: Vec::new(),
             backlog: Backlog::default(),
             reads: Vec::new(),
+            shown: LastShown::default(),
             unanswered: VecDeque::new(),
             unconfirmed: None,
             knows_earlier_takes: false,
@@ -240,6 +255,9 @@ impl<R> Owner<R> {
             peeks: BTreeMap::new(),
             batch: Vec::new(),
             batches: Batches::new(1),
+            allowance: Allowance::default(),
+            pace: Pace::default(),
+            applied: Work::default(),
             monotonic: now.monotonic,
             cleanup_from: Timestamp::ZERO,
             stepped: now,
@@ -283,6 +301,28 @@ impl<R> Owner<R> {
         self.batches.set_max(max);
     }
 
+    /// Hears between which monotonic times its batches were applied since the last call. The next ones are made by that.
+    pub fn applying_took(&mut self, began: Duration, now: Duration) {
+        let applied = std::mem::take(&mut self.applied);
+        if let total @ 1.. = applied.total() {
+            self.allowance.took(total, now.saturating_sub(began));
+            self.pace.applied(&applied, began, now);
+        }
+    }
+
+    /// Returns the accounts that get nothing into the next batch: they rest, or have more than a whole batch of work in one that is on its way.
+    fn held_back(&self) -> BTreeSet<TenantId> {
+        if !self.leads || self.polls_ended {
+            return BTreeSet::new();
+        }
+        let resting = self.pace.rests(self.monotonic).map(|(account, _)| account);
+        let heavy = self.batches.work().filter(|(_, work)| *work > HEAVY_WORK);
+        resting
+            .chain(heavy.map(|(account, _)| account))
+            .flatten()
+            .collect()
+    }
+
     /// Whether another step is possible: it may make a batch, or refuses everything.
     pub fn may_step(&self) -> bool {
         self.batches.has_room() || !self.leads
@@ -290,7 +330,7 @@ impl<R> Owner<R> {
 
     /// Whether requests are left over that found no room in the last batch, and may find it in the next.
     pub fn is_behind(&self) -> bool {
-        !self.backlog.is_empty() && self.may_step()
+        !self.backlog.is_empty() && self.may_step() && self.backlog.next_turn(&self.held_back()).is_some()
     }
 
     /// Returns what each account has waiting that found no room in the last batch; nothing if all did.
@@ -364,7 +404,8 @@ impl<R> Owner<R> {
         self.cancel(inputs);
         // Mostly everything fits, in the order in which it came.
         let mut inputs = inputs.drain(..);
-        if !self.leads || !self.backlog.is_empty() {
+        let held_back = self.held_back();
+        if !self.leads || !self.backlog.is_empty() || !held_back.is_empty() {
             self.backlog.extend(inputs.by_ref());
         }
         self.go_on(now.monotonic);
@@ -377,27 +418,22 @@ impl<R> Owner<R> {
         self.look_at_answers(at);
         entry.clear();
         let mut encoder = EntryEncoder::begin(entry, at, now.wall);
-        if now.monotonic >= self.quiet_until {
-            self.go_on_with_takes(at, &mut encoder, turn);
-        }
-        let mut page_bytes = 0;
-        while encoder.weight() + page_bytes < BATCH_BYTES
-            && let Some(input) = self.backlog.pop().or_else(|| inputs.next())
+        let mut work = self.go_on_with_takes(at, &held_back, &mut encoder, turn);
+        // New requests have their own allowance, so that woken receives cannot keep them out.
+        let (work_max, mut page_bytes) = (self.work(&encoder) + self.allowance.work(), 0);
+        while encoder.len() + encoder.extra_work() + page_bytes < BATCH_BYTES
+            && self.work(&encoder) < work_max
+            && let Some(input) = self.backlog.pop(&held_back).or_else(|| inputs.next())
         {
             page_bytes += input.request.page_bytes();
+            let (account, before) = (input.request.tenant(), self.work(&encoder));
             self.accept(input, now, at, &mut encoder, turn);
+            work.add(account, self.work(&encoder) - before);
         }
         self.backlog.extend(inputs);
         self.end_waits(now, turn);
         self.take_what_comes(&mut encoder);
-        let has_tick = self.needs_tick(at, now.monotonic);
-        if has_tick {
-            self.cleanup_from = at.plus_seconds(CLEANUP_SECONDS);
-            self.push(Command::Tick, Origin::Nobody, &mut encoder);
-        }
-        if let Some(before) = self.jobs_to_forget(at) {
-            self.push(Command::ForgetJobs { before }, Origin::Nobody, &mut encoder);
-        }
+        let has_tick = self.push_what_is_due(at, &mut work, &mut encoder);
         let (entry_bytes, contents) = (encoder.len() as u64, encoder.finish());
         debug_assert!(
             entry.len() <= journal::ENTRY_BYTES_MAX,
@@ -411,6 +447,7 @@ impl<R> Owner<R> {
             commands: std::mem::take(&mut self.batch),
             contents,
             entry_bytes,
+            work,
             entry_hash: entry_hash(entry),
             at,
             wall: now.wall,
@@ -420,22 +457,23 @@ impl<R> Owner<R> {
         true
     }
 
-    /// Undoes takes that did not arrive, and takes for receives that were woken.
-    fn go_on_with_takes(&mut self, at: Timestamp, encoder: &mut EntryEncoder<'_>, turn: &mut Turn<R>) {
-        let mut releases = std::mem::take(&mut self.releases).into_iter();
-        while encoder.len() < BATCH_BYTES
-            && let Some(command) = releases.next()
-        {
-            self.push(command, Origin::Nobody, encoder);
+    /// Ends the batch with the commands that no client asks for. Returns whether a tick is among them.
+    fn push_what_is_due(&mut self, at: Timestamp, work: &mut Work, encoder: &mut EntryEncoder<'_>) -> bool {
+        let has_tick = self.needs_tick(at, self.monotonic);
+        if has_tick {
+            self.cleanup_from = at.plus_seconds(CLEANUP_SECONDS);
+            self.push(Command::Tick, Origin::Nobody, encoder);
+            work.add(None, TICK_WORK);
         }
-        self.releases.extend(releases);
-        let mut woken = std::mem::take(&mut self.woken).into_iter();
-        while encoder.len() < BATCH_BYTES
-            && let Some(waiter) = woken.next()
-        {
-            self.take_for(waiter, at, encoder, turn);
+        if let Some(before) = self.jobs_to_forget(at) {
+            self.push(Command::ForgetJobs { before }, Origin::Nobody, encoder);
         }
-        self.woken.extend(woken);
+        has_tick
+    }
+
+    /// Returns the work of the batch that is being made, as bytes of sends.
+    fn work(&self, encoder: &EntryEncoder<'_>) -> usize {
+        self.batch.len() * COMMAND_WORK + encoder.extra_work()
     }
 
     /// Answers the receives whose time is over.
@@ -454,12 +492,23 @@ impl<R> Owner<R> {
             return self.waiters.next_deadline();
         }
         let must_forget = self.jobs_to_forget(self.partition.clock()).is_some();
-        let has_work = must_forget || !self.woken.is_empty() || !self.releases.is_empty();
+        let held_back = self.held_back();
+        let has_woken = self
+            .woken
+            .iter()
+            .any(|waiter| !held_back.contains(&waiter.tenant));
+        let has_work = must_forget || has_woken || !self.releases.is_empty();
         let own = has_work.then_some(self.quiet_until).into_iter();
-        let own = own.chain(self.next_tick().map(|at| at.max(self.quiet_until)));
+        let own = own.chain(self.next_tick().map(|at| at.max(self.ticks_from())));
         own.chain(self.next_look())
+            .chain(self.pace.rests(self.monotonic).map(|(_, end)| end))
             .chain(self.waiters.next_deadline())
             .min()
+    }
+
+    /// Returns the monotonic time before which no tick is proposed by itself.
+    fn ticks_from(&self) -> Duration {
+        self.quiet_until.max(self.pace.rest_end(None))
     }
 
     /// Returns the monotonic time of the next tick; none while one is on its way.
@@ -508,7 +557,7 @@ impl<R> Owner<R> {
     }
 
     fn needs_tick(&self, at: Timestamp, monotonic: Duration) -> bool {
-        if self.batches.has_tick() {
+        if self.batches.has_tick() || monotonic < self.pace.rest_end(None) {
             return false;
         }
         if !self.reads.is_empty() {
@@ -660,6 +709,8 @@ impl<R> Owner<R> {
             }
             // Done before any request is taken.
             Request::Cancel { .. } | Request::Undelivered { .. } | Request::Delivered { .. } => return,
+            // Whoever takes the turns hears of it.
+            Request::Behind => return,
             // This is the clock that others follow.
             Request::FollowClock { .. } => return,
         };

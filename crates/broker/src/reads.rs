@@ -1,6 +1,5 @@
 //! What the owner answers from applied state, without an entry.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use job_core::JobId;
@@ -8,7 +7,7 @@ use queue_core::{Delivery, Handle, JobAnswer, QueueError};
 use types::{LeaseToken, QueueKey, QueueName, Slot, Timestamp, WallTime};
 
 use crate::owner::{Owner, Turn, missing};
-use crate::request::{Look, QueueDescription, QueuePage, Read, Reply, Shown, Taken};
+use crate::request::{Look, QueueDescription, QueuePage, Read, Reply, Taken};
 
 /// How long a look at all accounts waits for their timers. One account may have millions that are due.
 const SETTLE_MAX: Duration = Duration::from_millis(100);
@@ -132,12 +131,14 @@ impl<R> Owner<R> {
             Look::Queues => {
                 // Time goes on also when nothing happens.
                 let since = self.clock.now(self.monotonic).since(self.partition.clock());
-                let mut queues = self.partition.queue_views();
-                let ages = queues.iter_mut().filter_map(|queue| queue.oldest.as_mut());
-                ages.for_each(|age| *age += since);
-                Reply::Queues(Shown(Arc::new(queues)))
+                Reply::Queues(self.shown.queues.at((self.index, since), || {
+                    let mut queues = self.partition.queue_views();
+                    let ages = queues.iter_mut().filter_map(|queue| queue.oldest.as_mut());
+                    ages.for_each(|age| *age += since);
+                    queues
+                }))
             }
-            Look::State => Reply::State(Shown(Arc::new(self.partition.snapshot()))),
+            Look::State => Reply::State(self.shown.state.at(self.index, || self.partition.snapshot())),
             Look::Contents(messages) => {
                 let there = messages.into_iter().filter_map(|(queue, seen)| {
                     let is_same = |Taken { delivery, .. }: &Taken| {
@@ -147,7 +148,11 @@ impl<R> Owner<R> {
                 });
                 Reply::Received(there.collect())
             }
-            Look::Jobs => Reply::Picture(Shown(Arc::new(self.partition.ledger().picture()))),
+            Look::Jobs => Reply::Picture(
+                self.shown
+                    .jobs
+                    .at(self.index, || self.partition.ledger().picture()),
+            ),
             Look::JobContent(key, id) => {
                 let job = self
                     .partition

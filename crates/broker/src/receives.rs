@@ -4,13 +4,15 @@
 //! with a dead-letter queue, has the queue to itself until its answer has arrived: otherwise the next receive could move a
 //! message away that nobody has seen.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use queue_core::{Command, EntryEncoder, Handle, JOBS_LEVEL, NAMED_LEVEL, Outcome, Queue, QueueError};
-use types::{LeaseToken, QueueId, Timestamp};
+use types::{LeaseToken, QueueId, TenantId, Timestamp};
 
+use crate::allowance::{COMMAND_WORK, Work};
 use crate::batch::{Origin, Pending};
-use crate::owner::{Now, Owner, Turn, WITH_RECEIVES_BYTES, missing};
+use crate::owner::{BATCH_BYTES, Now, Owner, Turn, WITH_RECEIVES_BYTES, missing};
 use crate::request::{Receive, Reply};
 use crate::share::Pool;
 use crate::waiters::{PARKED_MAX, Waiter};
@@ -111,8 +113,42 @@ impl<R> Owner<R> {
         }
     }
 
+    /// Undoes takes that did not arrive, and takes for receives that were woken: up to the allowance for each account. Returns their work.
+    pub(crate) fn go_on_with_takes(
+        &mut self,
+        at: Timestamp,
+        held_back: &BTreeSet<TenantId>,
+        encoder: &mut EntryEncoder<'_>,
+        turn: &mut Turn<R>,
+    ) -> Work {
+        let mut work = Work::default();
+        if self.monotonic < self.quiet_until {
+            return work;
+        }
+        let mut releases = std::mem::take(&mut self.releases).into_iter();
+        while encoder.len() < BATCH_BYTES
+            && let Some(command) = releases.next()
+        {
+            self.push(command, Origin::Nobody, encoder);
+        }
+        self.releases.extend(releases);
+        let mut woken = std::mem::take(&mut self.woken).into_iter();
+        while encoder.len() < BATCH_BYTES
+            && let Some(waiter) = woken.next()
+        {
+            if !held_back.contains(&waiter.tenant) && work.of(waiter.tenant) < self.allowance.work() {
+                work.add(Some(waiter.tenant), COMMAND_WORK);
+                self.take_for(waiter, at, encoder, turn);
+            } else {
+                self.woken.push(waiter);
+            }
+        }
+        self.woken.extend(woken);
+        work
+    }
+
     /// Makes a woken receive a command, unless somebody else took what it was woken for.
-    pub(crate) fn take_for(
+    fn take_for(
         &mut self,
         waiter: Waiter<R>,
         at: Timestamp,
@@ -149,8 +185,11 @@ impl<R> Owner<R> {
                 sent.extend(queues.chunk_by(PartialEq::eq).map(|same| (same[0], same.len())));
             }
         }
+        // The others are woken when the batch is applied.
+        let commands_max = self.batch.len() + self.allowance.commands();
         for (queue, mut messages) in sent {
             while messages > 0
+                && self.batch.len() < commands_max
                 && encoder.len() < WITH_RECEIVES_BYTES
                 && !self.peeks.contains_key(&queue)
                 && let Some(waiter) = self.waiters.wake(queue)

@@ -58,6 +58,8 @@ pub enum Request {
         /// The receives, by the names that the node gave them.
         waiters: Vec<WaiterId>,
     },
+    /// Says that a follower cannot apply entries as fast as they come.
+    Behind,
     /// Moves the state clock forward, for tests of time.
     AdvanceClock {
         /// How far.
@@ -182,6 +184,7 @@ impl Request {
             | Self::Cancel { .. }
             | Self::Undelivered { .. }
             | Self::Delivered { .. }
+            | Self::Behind
             | Self::AdvanceClock { .. }
             | Self::FollowClock { .. }
             | Self::Look(Look::Queues | Look::State | Look::Contents(_) | Look::Jobs)

@@ -94,6 +94,11 @@ pub(crate) struct Headroom {
 }
 
 impl Headroom {
+    /// Returns what is left, if there is a reserve.
+    pub(crate) fn left(self) -> Option<u64> {
+        (self.reserve > 0).then_some(self.left)
+    }
+
     /// Returns what is left, once that is less than the reserve: then nobody may hold more than is left for the others.
     pub(crate) fn last_bytes(self) -> Option<u64> {
         (self.left < self.reserve).then_some(self.left)

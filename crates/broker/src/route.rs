@@ -180,6 +180,10 @@ impl Broker {
                 self.shared.unconfirmed.remove(&delivered);
                 Reply::Done
             }
+            Ok(Request::Behind) => {
+                self.shared.is_follower_behind.store(true, Ordering::Relaxed);
+                Reply::Done
+            }
             Ok(request) => self.serve(request).await.unwrap_or_else(reply_of),
             Err(reason) => {
                 error!(%reason, "a request of another node cannot be read");

@@ -132,6 +132,8 @@ pub(crate) struct Shared {
     pub(crate) level: AtomicU32,
     /// Whether this node has had everything that the leader had when it was started. Alone it has all that there is.
     pub(crate) has_caught_up: AtomicBool,
+    /// Whether a follower has said since the last turn that it is behind.
+    pub(crate) is_follower_behind: AtomicBool,
     status: AtomicU8,
 }
 
@@ -162,6 +164,7 @@ impl Shared {
             clock: SharedClock::default(),
             level: AtomicU32::new(0),
             has_caught_up: AtomicBool::new(options.leader.is_none()),
+            is_follower_behind: AtomicBool::new(false),
             options,
             status: AtomicU8::new(0),
         }

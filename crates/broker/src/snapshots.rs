@@ -92,7 +92,10 @@ impl Snapshots {
             let last_room = beside_jobs
                 .or(headroom.last_bytes())
                 .map_or(u64::MAX, |left| (left / 2).max(2 * site.journal.segment_bytes()));
-            self.log_bytes_max(site).min(last_room)
+            // On a small disk that is too late for the largest account, which is refused from then on.
+            let early = headroom.left().map_or(u64::MAX, |left| left / 4);
+            let early = early.max(self.bytes).max(2 * site.journal.segment_bytes());
+            self.log_bytes_max(site).min(last_room).min(early)
         };
         log_bytes > 0 && log_bytes + empty_bytes >= worthwhile
     }

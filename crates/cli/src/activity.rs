@@ -15,8 +15,12 @@ pub(crate) fn path(accounts: u32) -> String {
 
 /// Returns what an account asks a second, as text.
 pub(crate) fn rate(account: &Value, name: &str) -> String {
-    let rate = account["per_second"][name].as_f64();
-    rate.map_or_else(|| "-".to_owned(), |rate| format!("{rate:.0}"))
+    match account["per_second"][name].as_f64() {
+        None => "-".to_owned(),
+        // A few slow requests can keep a processor busy.
+        Some(rate) if rate > 0.0 && rate < 1.0 => "<1".to_owned(),
+        Some(rate) => format!("{rate:.0}"),
+    }
 }
 
 /// Returns a table of the accounts in a document, with an empty line behind it; nothing if there are none.

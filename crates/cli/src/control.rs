@@ -23,11 +23,10 @@ pub(crate) fn call(
     call_within(PATIENCE, url, method, path, token)
 }
 
-/// Whether a server's control port was named: it alone describes the admin API. Its `/health` cannot tell, because a client may reach
-/// the port by another address than the server knows.
+/// Whether a server's control port was named. Asks `/health`, which does not wait behind other requests without a key.
 pub(crate) fn is_control_port(patience: Duration, url: &Endpoint) -> Result<bool, Failure> {
-    match call_within(patience, url, Method::Get, "/api/v1/openapi.json", None) {
-        Ok(document) => Ok(document["openapi"].is_string()),
+    match call_within(patience, url, Method::Get, "/health", None) {
+        Ok(document) => Ok(document["port"] == "control"),
         Err(failure) if failure.document.is_none() => Err(failure),
         Err(_) => Ok(false),
     }

@@ -155,6 +155,7 @@ fn server(access: &Access, common: &Common, findings: &mut Vec<Finding>) {
     if let Ok(metrics) = crate::check::metrics(endpoint) {
         findings.extend(version(metrics.label("holdfast_build_info")));
         findings.extend(unsealed(metrics.metric("holdfast_access_keys_unsealed")));
+        findings.extend(rejected(metrics.metric("holdfast_access_keys_rejected")));
         findings.extend(blocked(
             metrics.metric(r#"holdfast_webhook_requests_total{result="blocked"}"#),
         ));
@@ -305,6 +306,18 @@ fn unsealed(keys: Option<f64>) -> Option<Finding> {
     ))
 }
 
+/// Access keys that the server cannot read, so that their clients are locked out.
+fn rejected(keys: Option<f64>) -> Option<Finding> {
+    let keys = keys.filter(|keys| *keys > 0.0)?;
+    let failure = Failure::new(
+        Kind::Failed,
+        format!("the server rejects {}", counted(keys, "access key")),
+        "it cannot read them, and its log says why",
+        "start the server with the HOLDFAST_SEAL_KEY that the keys were created with",
+    );
+    Some(Finding::failure("keys", &failure))
+}
+
 /// Webhook requests to addresses that are not allowed.
 fn blocked(requests: Option<f64>) -> Option<Finding> {
     let requests = requests.filter(|requests| *requests > 0.0)?;
@@ -362,6 +375,9 @@ fn credentials(access: &Access, called: &Result<(), Failure>) -> Option<Finding>
         ),
         Ok(()) => Finding::ok("credentials", "no key is set, and the server accepts any"),
         Err(failure) if failure.kind == Kind::Unavailable => return None,
+        Err(failure) if failure.cause.contains("The account is suspended") => {
+            Finding::failure("credentials", failure)
+        }
         // It is known, and may do less than list queues.
         Err(failure) if failure.cause.starts_with("AccessDenied") => {
             let id = &access.credentials.access_key_id;

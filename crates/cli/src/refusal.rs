@@ -130,7 +130,7 @@ pub(crate) fn hint_of(code: &str, message: &str, input: &Value) -> String {
         _ if message.contains("Subscription already exists") => "change the existing one: holdfast sub set",
         _ if code == "NotFound" => "list the topics: holdfast topic list",
         _ if code == "OverLimit" || code == "TopicLimitExceeded" => {
-            "delete queues, or ask an operator to raise the limit: holdfast tenant set-quota --max-queues"
+            "delete queues, or ask an operator to raise the limit: holdfast tenant set-quota --max-queues, or the server's broker.queues_max"
         }
         _ if is_denied(code) => {
             "use a key that may do this; operators can see the scopes with `holdfast key list`"

@@ -491,7 +491,7 @@ impl Leader for Cluster {
         self.0
             .links
             .get()
-            .map_or(!is_short, |_| room::look(self, is_short))
+            .map_or(!is_short, |_| room::look(self, space, is_short))
     }
 
     fn damaged(&self) {

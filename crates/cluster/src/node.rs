@@ -23,10 +23,12 @@ use crate::raft::incoming::Incoming;
 use crate::raft::log_store::{self, LogStore};
 use crate::raft::machine::Machine;
 use crate::raft::network::{self, Kind, Network, Peers};
-use crate::raft::types::{Member, Raft};
+use crate::raft::types::{Member, Raft, journal_index};
 
 /// Entries that stay in the log behind a snapshot, for followers that are a little behind.
 pub const ENTRIES_KEPT: u64 = 1_024;
+/// A follower that has not answered for so long is not waited for before the log is trimmed.
+const FOLLOWS_WITHIN: Duration = Duration::from_secs(2);
 /// Most entries of one request; their bytes are limited as well.
 const APPEND_ENTRIES_MAX: u64 = 256;
 /// A node that is not more entries behind has caught up: entries go on coming.
@@ -366,6 +368,44 @@ impl Node {
     /// Gives up what is only held for nodes that are far behind.
     pub(crate) fn give_up(&self) {
         self.store.shared().outgoings().give_up();
+    }
+
+    /// Purges the entries behind the snapshot that take more than so many bytes. Those that a live follower still needs stay, unless
+    /// the disk is short: it would have to get the whole state.
+    pub(crate) fn trim(&self, bytes_max: u64, is_short: bool, runtime: &Handle) {
+        let metrics = self.raft.data_metrics();
+        let metrics = metrics.borrow_watched();
+        let [purged, snapshot] = [metrics.purged, metrics.snapshot].map(|id| id.map_or(0, |id| id.index));
+        let (reader, mut bytes) = (self.store.shared().reader(), 0);
+        let exceeds = |index: &u64| {
+            bytes += u64::from(reader.entry_bytes(journal_index(*index)).unwrap_or(0));
+            bytes > bytes_max
+        };
+        let Some(last) = (purged + 1..=snapshot).rev().find(exceeds) else {
+            return;
+        };
+        let is_waited_for = |id: &u64| {
+            let answered = metrics
+                .heartbeat
+                .as_ref()
+                .and_then(|answered| answered.get(id)?.as_ref());
+            !is_short && answered.is_some_and(|at| at.elapsed() < FOLLOWS_WITHIN)
+        };
+        let followers = metrics
+            .replication
+            .iter()
+            .flatten()
+            .filter(|(id, _)| is_waited_for(id));
+        let matched = followers.map(|(_, matched)| matched.map_or(0, |id| id.index));
+        let last = matched.filter(|matched| *matched >= purged).fold(last, u64::min);
+        if last > purged {
+            let raft = self.raft.clone();
+            runtime.spawn(async move {
+                if let Err(error) = raft.trigger().purge_log(last).await {
+                    warn!(%error, "cannot trim the log");
+                }
+            });
+        }
     }
 
     /// Ends this node's part; what it has in its log stays.

@@ -19,6 +19,8 @@ use crate::messages::ROOM;
 use crate::node::Role;
 use crate::raft::codec::CodecError;
 
+/// The entries that are kept behind a snapshot take at most one part in so many of the free space.
+const KEPT_PARTS: u64 = 16;
 /// How often a node that has no room says so.
 const TELL_EVERY: Duration = Duration::from_secs(1);
 /// How long that counts.
@@ -149,16 +151,20 @@ impl Rooms {
 }
 
 /// Takes note of whether this node is below its reserve. Returns whether a quorum has room.
-pub(crate) fn look(cluster: &Cluster, is_short: bool) -> bool {
+pub(crate) fn look(cluster: &Cluster, space: Space, is_short: bool) -> bool {
     let view = cluster.node().view();
     let voters = view.members.iter().filter(|(_, (_, has_vote))| *has_vote);
     let voters: BTreeSet<u64> = voters.map(|(id, _)| *id).collect();
     if voters.is_empty() {
         return !is_short;
     }
-    if is_short {
+    // Before the largest account is refused, which happens at twice the reserve.
+    if is_short || space.available / 3 < broker::reserve_bytes(None, space.total) {
         cluster.node().give_up();
     }
+    cluster
+        .node()
+        .trim(space.available / KEPT_PARTS, is_short, cluster.runtime());
     let decision = cluster
         .rooms()
         .state()
@@ -198,7 +204,7 @@ pub(crate) fn leave_unheard(cluster: &Cluster) {
     {
         hand_over(
             cluster,
-            "answers of the other nodes come too late here: another node is to lead",
+            "most nodes are down or answer too late: handing leadership to another node, if one can take it",
             |_| true,
         );
     }

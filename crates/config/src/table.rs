@@ -309,6 +309,20 @@ pub(crate) static IN_FLIGHT_MAX: Declared = Declared {
     ..Declared::BLANK
 };
 
+pub(crate) static QUEUES_MAX: Declared = Declared {
+    name: "broker.queues_max",
+    kind: Kind::Number {
+        unit: "of queues and topics",
+        range: 1..=1_000_000_000,
+    },
+    default: Some("100000"),
+    variable: Some("HOLDFAST_QUEUES_MAX"),
+    doc: "How many queues and topics all accounts can have together. One account can have at most as many as it leaves \
+          free, so at most half; beyond that, a new queue gets `OverLimit`. Snapshots, peeks, metrics and operator \
+          commands go through all queues, so with hundreds of thousands they delay requests.",
+    ..Declared::BLANK
+};
+
 pub(crate) static DEDUPLICATION_IDS_MAX: Declared = Declared {
     name: "broker.deduplication_ids_max",
     kind: Kind::Number {
@@ -497,6 +511,7 @@ pub static OPTIONS: &[&Declared] = &[
     &CACHE_BYTES,
     &INBOX_COMMANDS_MAX,
     &IN_FLIGHT_MAX,
+    &QUEUES_MAX,
     &DEDUPLICATION_IDS_MAX,
     &STATE_MEMORY_MAX,
     &JOBS_MEMORY_BYTES,

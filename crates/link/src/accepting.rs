@@ -1,5 +1,6 @@
 //! Connections that others dialled.
 
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::handshake::{self, Established, HandshakeError};
 use crate::hub::{Accepted, Hub};
+use crate::lobby::Seat;
 use crate::network::{BoxStream, Listener};
 use crate::outbox::Outbox;
 use crate::served::Served;
@@ -27,7 +29,7 @@ pub(crate) async fn run(hub: Arc<Hub>, mut listener: Box<dyn Listener>) {
                 continue;
             }
         };
-        let (counted, ends, is_crowded) = Unauthenticated::new(&hub);
+        let (counted, ends, is_crowded) = Unauthenticated::new(&hub, &from);
         if is_crowded && hub.may_tell() {
             tracing::warn!(from, "too many connections that have not proved themselves");
         }
@@ -58,6 +60,9 @@ async fn serve(
             return hub.report_refused(Side::Accepted, &from, &error, is_news);
         }
     };
+    if let Some(address) = ip_of(&from) {
+        hub.state().lobby.know(address);
+    }
     for dialling in hub.state().dialled.values() {
         if dialling.target().node == Some(established.peer.node) {
             dialling.notice_alive();
@@ -93,30 +98,26 @@ impl Drop for EndsWithTask {
 /// Counts a connection whose handshake is not done.
 struct Unauthenticated {
     hub: Arc<Hub>,
-    number: u64,
+    seat: Seat,
 }
 
 impl Unauthenticated {
-    /// Takes a place, which ends when the receiver hears of it. If there is none, the oldest ends: a node proves itself in a moment,
-    /// and whoever stays without a proof keeps no node out. Says whether there was none.
-    fn new(hub: &Arc<Hub>) -> (Self, oneshot::Receiver<()>, bool) {
-        let mut state = hub.state();
-        let is_crowded = state.unauthenticated.len() >= hub.options.limits.unauthenticated_max;
-        if is_crowded {
-            state.unauthenticated.pop_first();
-        }
-        let number = state.next_accepted;
-        state.next_accepted += 1;
-        let (stays, ends) = oneshot::channel();
-        state.unauthenticated.insert(number, stays);
+    /// Takes a seat in the lobby; see [`Lobby::enter`](crate::lobby::Lobby::enter).
+    fn new(hub: &Arc<Hub>, from: &str) -> (Self, oneshot::Receiver<()>, bool) {
+        let max = hub.options.limits.unauthenticated_max;
+        let (seat, ends, is_crowded) = hub.state().lobby.enter(ip_of(from), max);
         let hub = hub.clone();
-        (Self { hub, number }, ends, is_crowded)
+        (Self { hub, seat }, ends, is_crowded)
     }
+}
+
+fn ip_of(from: &str) -> Option<IpAddr> {
+    from.parse::<SocketAddr>().ok().map(|address| address.ip())
 }
 
 impl Drop for Unauthenticated {
     fn drop(&mut self) {
-        self.hub.state().unauthenticated.remove(&self.number);
+        self.hub.state().lobby.leave(self.seat);
     }
 }
 

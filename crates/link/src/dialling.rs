@@ -267,8 +267,14 @@ async fn dial(hub: &Arc<Hub>, target: &Target) -> Result<Established, HandshakeE
     let deadline = Instant::now() + hub.options.timing.handshake_max;
     let attempt = async |secret| {
         let dialled = timeout_at(deadline, async {
-            let stream = hub.outside.network.dial(&target.address).await?;
-            handshake::dial(&hub.own(), &hub.options.security, secret, target, stream).await
+            let network = &hub.outside.network;
+            let (addresses, stream) =
+                tokio::join!(network.resolve(&target.address), network.dial(&target.address));
+            // It will dial this node too.
+            for address in addresses {
+                hub.state().lobby.know(address);
+            }
+            handshake::dial(&hub.own(), &hub.options.security, secret, target, stream?).await
         });
         dialled
             .await

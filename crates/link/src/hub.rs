@@ -5,7 +5,6 @@ use std::future::Future;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::sync::oneshot;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
@@ -16,6 +15,7 @@ use crate::handshake::{Established, HandshakeError, Own};
 use crate::heard::Heard;
 use crate::limits::CLOCK_DIFFERENCE_MAX;
 use crate::links::{Options, Outside};
+use crate::lobby::Lobby;
 use crate::outbox::Outbox;
 use crate::served::Served;
 use crate::wire::Wire;
@@ -43,7 +43,7 @@ pub(crate) struct State {
     /// The connections that others dialled, by a number of their own.
     pub(crate) accepted: BTreeMap<u64, Accepted>,
     pub(crate) next_accepted: u64,
-    pub(crate) unauthenticated: BTreeMap<u64, oneshot::Sender<()>>,
+    pub(crate) lobby: Lobby,
     /// When the log last told of a connection that came to nothing.
     told_at: Option<Instant>,
     heard: BTreeMap<NodeId, Arc<Heard>>,
@@ -70,7 +70,7 @@ impl Hub {
             dialled: BTreeMap::new(),
             accepted: BTreeMap::new(),
             next_accepted: 0,
-            unauthenticated: BTreeMap::new(),
+            lobby: Lobby::default(),
             told_at: None,
             heard: BTreeMap::new(),
         };

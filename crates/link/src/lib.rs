@@ -25,6 +25,7 @@ mod hub;
 mod identity;
 mod limits;
 mod links;
+mod lobby;
 mod network;
 mod observer;
 mod outbox;

@@ -63,7 +63,7 @@ pub struct Limits {
     pub stream_window_bytes: usize,
     /// The most connections that one peer may have here.
     pub connections_per_peer_max: usize,
-    /// The most connections whose handshake is not done; more are closed at once.
+    /// The most connections whose handshake is not done; beyond that, the oldest is closed.
     pub unauthenticated_max: usize,
 }
 

@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::future::Future;
 use std::io;
+use std::net::IpAddr;
 use std::pin::Pin;
 
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -23,6 +24,11 @@ pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 pub trait Network: Debug + Send + Sync {
     /// Connects to `host:port`.
     fn dial<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<BoxStream>>;
+
+    /// Returns the IP addresses of `host:port`; none if it has none, or the network has no such thing.
+    fn resolve<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, Vec<IpAddr>> {
+        Box::pin(async { Vec::new() })
+    }
 
     /// Begins to accept connections at `host:port`.
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>>;
@@ -58,6 +64,18 @@ impl Network for Tcp {
                 }
             }
             Err(failure)
+        })
+    }
+
+    fn resolve<'a>(&'a self, address: &'a str) -> BoxFuture<'a, Vec<IpAddr>> {
+        // The dial that follows reports a name without an address.
+        Box::pin(async move {
+            lookup_host(address)
+                .await
+                .into_iter()
+                .flatten()
+                .map(|found| found.ip())
+                .collect()
         })
     }
 

@@ -9,7 +9,7 @@ use crate::codec::DecodeError;
 use crate::{Applied, Delivery, Effect, Enqueued, Outcome, Partition, QueueError};
 
 /// The highest feature level of this version.
-pub const LEVEL: u32 = 8;
+pub const LEVEL: u32 = 9;
 
 /// The version that this process acts as.
 static UNDERSTOOD: AtomicU32 = AtomicU32::new(LEVEL);
@@ -49,9 +49,12 @@ pub const JOBS_LEVEL: u32 = 6;
 /// The feature level from which on there are topics.
 pub const TOPICS_LEVEL: u32 = 7;
 
-/// The feature level from which on the timers of accounts take turns, and the timers that commands end on request have a share of
-/// their entry.
+/// The feature level from which on the timers of accounts take turns, and the commands of an entry together end only so many
+/// timers.
 pub(crate) const TURNS_LEVEL: u32 = 8;
+
+/// The feature level from which on an entry ends fewer timers, and its receives together dead-letter only so many messages.
+pub(crate) const SHORT_ENTRIES_LEVEL: u32 = 9;
 
 /// A hash over entries and outcomes, from one entry on. Two nodes that applied the same entries since the same one have
 /// the same; it is compared only between such nodes.

@@ -157,9 +157,9 @@ impl<'a> EntryEncoder<'a> {
         self.out.len() - self.start
     }
 
-    /// Returns the same with the [extra work](Command::extra_work) of the commands of clients.
-    pub fn weight(&self) -> usize {
-        self.len() + self.extra_work
+    /// Returns the [extra work](Command::extra_work) of the commands of clients.
+    pub fn extra_work(&self) -> usize {
+        self.extra_work
     }
 
     /// Whether no command was added.

@@ -8,7 +8,7 @@ use types::{
     LeaseToken, LogIndex, QueueId, QueueKey, QueueName, Slot, TenantId, Timestamp, WallTime, limits,
 };
 
-use crate::agreement::{ATTEMPTS_LEVEL, BOUNDED_LEVEL, WHOLE_TIMES_LEVEL};
+use crate::agreement::{ATTEMPTS_LEVEL, BOUNDED_LEVEL, SHORT_ENTRIES_LEVEL, WHOLE_TIMES_LEVEL};
 use crate::group::Groups;
 use crate::queue::Queue;
 use crate::slab::Slab;
@@ -39,7 +39,7 @@ pub(crate) struct Budget {
     /// How many of them may be steps of move tasks.
     moves: u32,
     reclaim_slots: u32,
-    /// Further timers that commands may end because they need them: receives, and changes of a delay.
+    /// Further timers that receives and changes of a delay may end, and messages that receives may dead-letter.
     on_request: u32,
 }
 
@@ -66,7 +66,20 @@ impl Budget {
         on_request: 0,
     };
 
-    /// Returns how many timers a command may end on request.
+    /// Returns the budget at a feature level. Timers of jobs cost 8 µs each, and several entries can be ahead of a request.
+    fn at(self, level: u32) -> Self {
+        const TIMERS_MAX: u32 = 2_048;
+        if level < SHORT_ENTRIES_LEVEL {
+            return self;
+        }
+        Self {
+            transitions: self.transitions.min(TIMERS_MAX),
+            on_request: self.on_request.min(TIMERS_MAX),
+            ..self
+        }
+    }
+
+    /// Returns how many of those a command may still ask for.
     pub(crate) fn on_request(self) -> u32 {
         self.or(Self::COMMAND).on_request
     }
@@ -164,11 +177,11 @@ impl Partition {
     /// Does the background work that comes with a command.
     fn work(&mut self, context: Context, is_tick: bool) {
         if std::mem::replace(&mut self.entry, context.index) != context.index {
-            self.work_left = Budget::ENTRY;
+            self.work_left = Budget::ENTRY.at(self.level);
         }
         let is_shared = self.level >= BOUNDED_LEVEL;
         let mut budget = match (is_tick, is_shared) {
-            (true, _) => Budget::TICK,
+            (true, _) => Budget::TICK.at(self.level),
             (false, true) => self.work_left.or(Budget::COMMAND),
             (false, false) => Budget::ENTRY,
         };

@@ -441,6 +441,15 @@ impl Partition {
         self.accounts.usage(tenant)
     }
 
+    /// Returns how many queues and topics all accounts have together, and how many one of them has.
+    pub fn queues_and_topics(&self, tenant: TenantId) -> (u64, u64) {
+        let all = self.queues.len() + self.topics.by_key.len();
+        (
+            all as u64,
+            self.usage(tenant).queues + self.accounts.topics(tenant),
+        )
+    }
+
     /// Returns what an account takes of the server.
     pub fn held(&self, tenant: TenantId) -> Held {
         let account = self.accounts.by_tenant.get(&tenant);

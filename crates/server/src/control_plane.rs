@@ -36,11 +36,18 @@ pub(crate) struct ControlPlane {
     pub(crate) region: String,
     pub(crate) is_dev: bool,
     pub(crate) samples: Arc<Samples>,
-    /// Apart, so that nobody misses the metrics for the other pages, which can be much longer.
-    pub(crate) metrics_pages: Arc<Pages>,
-    /// Those with another number of queues than the default.
-    pub(crate) sized_pages: Arc<Pages>,
-    pub(crate) cloudwatch_pages: Arc<Pages>,
+    pub(crate) open_pages: Arc<Kinds>,
+    /// For requests with the operator token, so that strangers cannot keep the metrics from operators.
+    pub(crate) operator_pages: Arc<Kinds>,
+}
+
+/// The pages of metrics. Each kind has its own room, so that nobody misses the metrics for the others, which can be much longer.
+#[derive(Debug, Default)]
+pub(crate) struct Kinds {
+    metrics: Arc<Pages>,
+    /// Metrics with another number of queues than the default.
+    sized: Arc<Pages>,
+    cloudwatch: Arc<Pages>,
 }
 
 /// What was known of queues when somebody asked last. One asks at a time, and whoever waited for that has the same answer: however
@@ -49,6 +56,13 @@ pub(crate) struct ControlPlane {
 pub(crate) struct Samples(Mutex<Option<(Instant, Arc<Vec<QueueSample>>)>>);
 
 impl ControlPlane {
+    fn pages(&self, headers: &HeaderMap) -> &Kinds {
+        match self.health.gate.check(authorization(headers)) {
+            Ok(()) => &self.operator_pages,
+            Err(_) => &self.open_pages,
+        }
+    }
+
     pub(crate) fn router(self) -> Router {
         let mut router = Router::new()
             .route("/health", get(health))
@@ -166,18 +180,23 @@ async fn queue_page(
     page.unwrap_or_default()
 }
 
-async fn cloudwatch(State(plane): State<ControlPlane>, Extension(asker): Extension<Asker>) -> Response {
+async fn cloudwatch(
+    State(plane): State<ControlPlane>,
+    Extension(asker): Extension<Asker>,
+    headers: HeaderMap,
+) -> Response {
     let region = plane.region.clone();
     let page = queue_page(&plane, move |samples| {
         telemetry::render_cloudwatch(samples, &region)
     });
-    plane.cloudwatch_pages.answer(asker, 0, page).await
+    plane.pages(&headers).cloudwatch.answer(asker, 0, page).await
 }
 
 async fn metrics(
     State(plane): State<ControlPlane>,
     Extension(asker): Extension<Asker>,
     Query(wanted): Query<Wanted>,
+    headers: HeaderMap,
 ) -> Response {
     let page = async {
         let waiting = plane.health.broker.waiting();
@@ -196,8 +215,8 @@ async fn metrics(
         plane.metrics.render() + &queues
     };
     let pages = match wanted.queues == queues_max() {
-        true => &plane.metrics_pages,
-        false => &plane.sized_pages,
+        true => &plane.pages(&headers).metrics,
+        false => &plane.pages(&headers).sized,
     };
     pages.answer(asker, wanted.queues, page).await
 }

@@ -34,6 +34,8 @@ use crate::visits::{Visit, Visits};
 
 /// Longest that the head of a request may take to come, the time without a request before it included.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(60);
+/// Longest head of a request, and most bytes that are read at a time. One thread reads those of all connections.
+const HEAD_BYTES_MAX: usize = 16 * 1024;
 /// Longest that a client may take to read some of an answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the accept loop rests when the process cannot open another file.
@@ -122,6 +124,7 @@ impl ControlPort {
         http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(HEAD_TIMEOUT)
+            .max_buf_size(HEAD_BYTES_MAX)
             .serve_connection(TokioIo::new(Box::pin(stream)), service)
             .await
             .map_err(io::Error::other)

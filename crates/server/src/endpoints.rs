@@ -18,7 +18,8 @@ pub(crate) struct Endpoints {
 }
 
 /// One of the two ports.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
 pub(crate) enum Port {
     Sqs,
     Control,

@@ -254,8 +254,9 @@ impl DataPlane {
         self.observe(answer, started, last);
         // Whoever was refused because there is too much to do is no stranger.
         let is_stranger = answer.tenant.is_none() && answer.status.is_client_error();
-        let is_throttled = answer.code == sqs_api::THROTTLED;
-        socket.is_refused = is_throttled || (is_stranger && self.asks_for_keys());
+        let is_denied = answer.tenant.is_some() && answer.status == StatusCode::FORBIDDEN;
+        socket.is_refused =
+            is_denied || answer.code == sqs_api::THROTTLED || (is_stranger && self.asks_for_keys());
         socket.connection().show_key(answer.tenant.is_some());
     }
 

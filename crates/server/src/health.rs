@@ -35,6 +35,8 @@ struct Alive<'a> {
     status: &'static str,
     sqs: &'a str,
     control: &'a str,
+    /// Which of the two answers. A client may reach it by another address than the server knows.
+    port: Port,
 }
 
 #[derive(Serialize)]
@@ -64,6 +66,7 @@ impl Health {
             status: "ok",
             sqs,
             control,
+            port,
         };
         (StatusCode::OK, encode(&alive))
     }
@@ -81,6 +84,10 @@ impl Health {
 
     fn has_leader(&self) -> bool {
         matches!(self.deployment, Deployment::Alone) || self.leadership.is_there()
+    }
+
+    fn is_behind(&self) -> bool {
+        !matches!(self.deployment, Deployment::Alone) && !self.leadership.is_followed()
     }
 
     /// Answers on the data port what is the same on both ports; none for any other path.
@@ -139,6 +146,7 @@ impl Health {
             }
             Status::Recovering => (StatusCode::SERVICE_UNAVAILABLE, "recovering"),
             Status::Serving if !self.has_leader() => (StatusCode::SERVICE_UNAVAILABLE, "no leader"),
+            Status::Serving if self.is_behind() => (StatusCode::SERVICE_UNAVAILABLE, "catching up"),
             Status::Serving if !self.queues.get() => (StatusCode::SERVICE_UNAVAILABLE, "making queues"),
             Status::Serving if self.broker.writable() == Writable::Nothing => {
                 (StatusCode::SERVICE_UNAVAILABLE, "disk full")

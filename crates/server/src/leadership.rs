@@ -1,4 +1,4 @@
-//! Whether a node that leads answers this one: what `/ready` and the status of the cluster say.
+//! Whether a node that leads answers this one, and whether this one keeps up with it: what `/ready` and the status of the cluster say.
 //!
 //! A node that is cut off goes on believing in the leader that it knew. So the leader is asked, in the way in which every
 //! request of a client goes to it.
@@ -14,10 +14,20 @@ use tokio::time::{interval, timeout};
 const ASK_EVERY: Duration = Duration::from_millis(250);
 /// How long there may be no answer. An ordinary election is over by then, and no load balancer has to hear of it.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
+/// How long this node may take to apply what the leader has. Reads of jobs wait as long before they are refused.
+const BEHIND_MAX: Duration = Duration::from_secs(2);
 
-/// When a leader has answered last. Clones are the same.
+/// What this node has heard of a leader. Clones are the same.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Leadership(Arc<Mutex<Option<Instant>>>);
+pub(crate) struct Leadership {
+    answered: Last,
+    /// When this node had applied all that the leader had a moment before.
+    caught_up: Last,
+}
+
+/// When something happened last. Clones are the same.
+#[derive(Debug, Clone, Default)]
+struct Last(Arc<Mutex<Option<Instant>>>);
 
 impl Leadership {
     /// Follows the leaders of a cluster on the runtime of its node; a server that is alone has none.
@@ -31,12 +41,12 @@ impl Leadership {
 
     /// Whether a leader answers.
     pub(crate) fn is_there(&self) -> bool {
-        self.is_there_at(Instant::now())
+        self.answered.is_recent(Instant::now())
     }
 
-    fn is_there_at(&self, now: Instant) -> bool {
-        self.last()
-            .is_some_and(|answered| now.saturating_duration_since(answered) < SILENCE_MAX)
+    /// Whether this node keeps up with the leader. One that does not cannot serve peeks, jobs and new topics.
+    pub(crate) fn is_followed(&self) -> bool {
+        self.caught_up.is_recent(Instant::now())
     }
 
     /// Asks again and again, for ever.
@@ -48,13 +58,23 @@ impl Leadership {
             // Not one after the other: one that is lost must not hide that the next is answered.
             tokio::spawn(async move {
                 if timeout(SILENCE_MAX, broker.is_answered()).await == Ok(true) {
-                    *leadership.last() = Some(Instant::now());
+                    *leadership.answered.lock() = Some(Instant::now());
+                    if timeout(BEHIND_MAX, broker.has_caught_up()).await == Ok(Ok(())) {
+                        *leadership.caught_up.lock() = Some(Instant::now());
+                    }
                 }
             });
         }
     }
+}
 
-    fn last(&self) -> MutexGuard<'_, Option<Instant>> {
+impl Last {
+    fn is_recent(&self, now: Instant) -> bool {
+        self.lock()
+            .is_some_and(|last| now.saturating_duration_since(last) < SILENCE_MAX)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<Instant>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -65,13 +85,13 @@ mod tests {
 
     #[test]
     fn an_election_is_no_silence() {
-        let leadership = Leadership::default();
+        let last = Last::default();
         let answered = Instant::now();
-        assert!(!leadership.is_there_at(answered));
-        *leadership.last() = Some(answered);
+        assert!(!last.is_recent(answered));
+        *last.lock() = Some(answered);
         for (millis, is_there) in [(0, true), (2_900, true), (3_000, false), (60_000, false)] {
             let now = answered + Duration::from_millis(millis);
-            assert_eq!(leadership.is_there_at(now), is_there, "{millis} ms");
+            assert_eq!(last.is_recent(now), is_there, "{millis} ms");
         }
     }
 }

@@ -61,7 +61,11 @@ impl Observer for MetricsObserver {
         self.metrics
             .access_keys_unsealed
             .set(i64::try_from(unsealed).unwrap_or(i64::MAX));
-        self.directory.hear(operations);
+        if let Some(rejected) = self.directory.hear(operations) {
+            self.metrics
+                .access_keys_rejected
+                .set(i64::try_from(rejected).unwrap_or(i64::MAX));
+        }
     }
 
     fn delivered(&self, waited_millis: u64) {

@@ -237,9 +237,8 @@ fn control_plane(
         metrics,
         is_dev: options.auth.dev,
         samples: Arc::default(),
-        metrics_pages: Arc::default(),
-        sized_pages: Arc::default(),
-        cloudwatch_pages: Arc::default(),
+        open_pages: Arc::default(),
+        operator_pages: Arc::default(),
     }
 }
 
@@ -414,6 +413,7 @@ fn broker_options(
         },
         in_flight_max: u64::from(options.broker.in_flight_max),
         held: HeldLimits {
+            queues_max: options.broker.queues_max,
             ids_max: options.broker.deduplication_ids_max,
             memory_max: options
                 .broker

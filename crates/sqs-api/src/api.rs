@@ -333,7 +333,7 @@ impl Api {
         let verified = self.long_work.run_in(line, body.len(), verify).await;
         *tenant = match &verified {
             Ok(principal) => Some(principal.tenant),
-            Err(AuthError::Throttled(tenant)) => Some(*tenant),
+            Err(AuthError::Throttled(tenant) | AuthError::Suspended(tenant)) => Some(*tenant),
             Err(_) => None,
         };
         if matches!(verified, Err(AuthError::InvalidClientTokenId)) {

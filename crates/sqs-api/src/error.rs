@@ -406,7 +406,7 @@ impl ApiError {
                 AuthError::InvalidClientTokenId => Code::InvalidClientTokenId,
                 AuthError::SignatureDoesNotMatch(_) => Code::SignatureDoesNotMatch,
                 AuthError::RequestExpired(_) => Code::RequestExpired,
-                AuthError::Suspended => Code::AccessDenied,
+                AuthError::Suspended(_) => Code::AccessDenied,
                 AuthError::Throttled(_) => Code::RequestThrottled,
             },
             Self::Overloaded

@@ -123,6 +123,8 @@ metrics! {
         "1 while the certificate files are unusable and the previous certificate is still served, else 0. Absent without TLS.";
     access_keys_unsealed: Gauge as Gauge, "holdfast_access_keys_unsealed", "keys", [],
         "Access keys whose secrets are stored unencrypted, because `auth.seal_key` was not set when they were created.";
+    access_keys_rejected: Gauge as Gauge, "holdfast_access_keys_rejected", "keys", [],
+        "Access keys that this node rejects because it cannot read them, usually because `auth.seal_key` has changed.";
     long_polls_parked: Gauge as Gauge, "holdfast_long_polls_parked", "requests", [],
         "Receives that wait for a message.";
     messages_sent: Counter as Counter, "holdfast_messages_sent_total", "messages", [],

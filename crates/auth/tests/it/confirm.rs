@@ -43,5 +43,5 @@ fn a_principal_is_good_until_its_key_ends_or_its_account_is_suspended() {
     let unknown = Err(AuthError::InvalidClientTokenId);
     assert_eq!(confirm(&[at(5_000)], false), unknown);
     assert_eq!(confirm(&[], false), unknown);
-    assert_eq!(confirm(&[None], true), Err(AuthError::Suspended));
+    assert!(matches!(confirm(&[None], true), Err(AuthError::Suspended(_))));
 }

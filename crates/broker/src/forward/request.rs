@@ -35,6 +35,8 @@ mod kind {
     pub(super) const CLAIM: u8 = 27;
     pub(super) const FIND_JOB: u8 = 28;
     pub(super) const COUNT_JOBS: u8 = 29;
+    /// From [`BEHIND_LEVEL`](super::BEHIND_LEVEL) on.
+    pub(super) const BEHIND: u8 = 30;
     /// Added to the kind of a command in an entry, for those that have none of their own here.
     pub(super) const COMMAND: u8 = 128;
     /// Never decoded: what a node keeps to itself.
@@ -66,6 +68,8 @@ pub(crate) const NAMED_LEVEL: u32 = 3;
 pub(crate) const CONFIRMED_LEVEL: u32 = 4;
 /// The feature level from which on nodes know which leases were handed out again under the id of an attempt.
 pub(crate) const REPEATED_LEVEL: u32 = 5;
+/// The feature level from which on a follower tells the leader that it is behind.
+pub(crate) const BEHIND_LEVEL: u32 = 9;
 
 /// Returns the feature level from which on nodes understand that an account has its share of this.
 pub(crate) const fn share_level(pool: Pool) -> u32 {
@@ -90,7 +94,8 @@ pub fn encode_request(request: &Request) -> Vec<u8> {
             waiters.iter().for_each(|waiter| put_u64(out, waiter.0));
         }
         Request::AdvanceClock { by } => put_duration(out, by),
-        Request::FollowClock { .. }
+        Request::Behind
+        | Request::FollowClock { .. }
         | Request::Look(_)
         | Request::Cancel { .. }
         | Request::Internal(_)
@@ -109,6 +114,7 @@ fn kind_of(request: &Request) -> u8 {
         Request::Receive(_) => kind::RECEIVE_NAMED,
         Request::Undelivered { .. } => kind::UNDELIVERED,
         Request::Delivered { .. } => kind::DELIVERED,
+        Request::Behind => kind::BEHIND,
         Request::AdvanceClock { .. } => kind::ADVANCE_CLOCK,
         Request::Read(Read::FindQueue { .. }) => kind::FIND_QUEUE,
         Request::Read(Read::ListQueues { .. }) => kind::LIST_QUEUES,
@@ -153,6 +159,7 @@ pub fn decode_request(bytes: &[u8]) -> Result<Request, DecodeError> {
                 ..receive
             })
         }
+        kind::BEHIND => Request::Behind,
         kind::UNDELIVERED => Request::Undelivered {
             waiter: WaiterId(decoder.u64()?),
         },

@@ -1,10 +1,11 @@
 //! Batches: when they close, and what becomes of one that is not committed.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use broker::{Read, Reply, Request};
+use broker::{Look, Read, Receive, Reply, Request, Write};
 use queue_core::{Command, LEVEL, OperatorChange, QueueError};
-use types::TenantId;
+use types::{QueueKey, TenantId};
 
 use crate::node::Node;
 use crate::requests::{create, describe, key, send, send_delayed};
@@ -168,4 +169,83 @@ fn a_neighbour_does_not_wait_for_thousands_of_lists() {
         answered < 20 && node.take_reply(neighbour).is_some(),
         "{answered}"
     );
+}
+
+#[test]
+fn looks_that_come_together_share_one_copy_of_the_state() {
+    let mut node = Node::with(&[create("q", &[])]);
+    let look = |node: &mut Node| {
+        let asked = [(); 2].map(|()| node.submit(Request::Look(Look::State)));
+        node.turn();
+        asked.map(|asked| match node.take_reply(asked) {
+            Some(Reply::State(shown)) => shown.0,
+            other => panic!("a state, not {other:?}"),
+        })
+    };
+    let [first, second] = look(&mut node);
+    assert!(Arc::ptr_eq(&first, &second));
+    node.ask(create("new", &[]));
+    assert!(look(&mut node)[0].queue_id(&key("new")).is_some());
+}
+
+#[test]
+fn a_neighbour_does_not_wait_for_thousands_of_receives() {
+    let theirs = QueueKey {
+        tenant: "000000000001".parse().unwrap(),
+        ..key("q")
+    };
+    let mut node = Node::with(&[create("q", &[]), create("other", &[])]);
+    node.ask(Request::create_queue(theirs.clone(), Vec::new(), Vec::new()));
+    let poll = |node: &mut Node| {
+        let receive = Receive {
+            key: theirs.clone(),
+            ..node.receive("q", 20)
+        };
+        node.submit(Request::Receive(receive))
+    };
+    let Request::Write(delayed) = send_delayed("q", "m", 1) else {
+        panic!("a send is a change");
+    };
+    for _ in 0..4_000 {
+        let (key, command) = (Some(theirs.clone()), delayed.command.clone());
+        node.submit(Request::Write(Write { key, command }));
+    }
+    node.settle();
+    node.ask(send_delayed("q", "due", 1));
+    for _ in 0..2_000 {
+        poll(&mut node);
+    }
+    let waiting = node.poll("q", 20);
+    node.settle();
+    // A tick wakes all that wait, and as many again arrive.
+    node.now += Duration::from_secs(2);
+    node.turn();
+    for _ in 0..2_000 {
+        poll(&mut node);
+    }
+    let sending = node.submit(send("other", &["m"]));
+    let commands = node.turn().commands.len() + node.turn().commands.len();
+    assert!(commands < 1_100, "{commands}");
+    assert_eq!(node.text(waiting).as_deref(), Some("due"));
+    assert!(node.take_reply(sending).is_some());
+}
+
+#[test]
+fn an_account_rests_after_expensive_work_and_its_neighbour_goes_on() {
+    let theirs = |name: &str| {
+        let tenant = "000000000001".parse().unwrap();
+        Request::create_queue(QueueKey { tenant, ..key(name) }, Vec::new(), Vec::new())
+    };
+    let mut node = Node::with(&[create("q", &[])]);
+    node.owner.applying_took(node.now, node.now);
+    node.ask(theirs("expensive"));
+    let (began, took) = (node.now, Duration::from_millis(200));
+    node.now += took;
+    node.owner.applying_took(began, node.now);
+    let resting = node.submit(theirs("next"));
+    assert!(matches!(node.ask(send("q", &["m"])), Reply::Enqueued(_)));
+    node.pass(took / 2);
+    assert_eq!(node.take_reply(resting), None);
+    node.pass(took / 2);
+    assert_eq!(node.take_reply(resting), Some(Reply::Done));
 }

@@ -190,6 +190,7 @@ fn message_request() -> impl Strategy<Value = Request> {
         any::<u64>().prop_map(|waiter| Request::Undelivered {
             waiter: WaiterId(waiter)
         }),
+        Just(Request::Behind),
         vec(any::<u64>().prop_map(WaiterId), 0..5).prop_map(|waiters| Request::Delivered { waiters }),
         (queue_key(), handles())
             .prop_map(|(key, handles)| Request::write(key, |queue| Command::Delete { queue, handles })),
@@ -602,6 +603,7 @@ fn requests() -> Vec<(&'static str, Request)> {
             },
         ),
         ("claim", Request::Receive(claim)),
+        ("behind", Request::Behind),
         ("count-jobs", Request::Read(Read::Jobs { key: key("q") })),
         (
             "find-job",

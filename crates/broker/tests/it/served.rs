@@ -99,6 +99,7 @@ impl Served {
                 ids_max: settings.deduplication_ids_max,
                 memory_max: settings.memory_max,
                 jobs_memory_max: settings.jobs_memory_max,
+                ..HeldLimits::NONE
             },
             kick_on_push: settings.driver != Driver::Reactor,
             inline: settings.driver == Driver::Reactor,

@@ -3,7 +3,7 @@
 use job_core::{Verdict, Word};
 use types::{QueueId, Slot, limits};
 
-use crate::agreement::{BOUNDED_LEVEL, CHANGED_RULES_LEVEL};
+use crate::agreement::{BOUNDED_LEVEL, CHANGED_RULES_LEVEL, SHORT_ENTRIES_LEVEL};
 use crate::attempts::{Attempt, Key};
 use crate::header::Delivery as State;
 use crate::line::Whose;
@@ -74,26 +74,26 @@ pub(super) fn apply(
     }
     let account_room = account_room.and_then(|room| usize::try_from(room).ok());
     let max = request.max.min(room).min(account_room.unwrap_or(usize::MAX));
+    let shares_moves = partition.level >= SHORT_ENTRIES_LEVEL;
+    let moves_max = match shares_moves {
+        true => MOVES_MAX.min(partition.work_left.on_request()),
+        false => MOVES_MAX,
+    };
     let mut take = Take {
         partition,
         context,
         id,
         max,
         timeout,
-        moves_left: MOVES_MAX,
+        moves_left: moves_max,
         taken: Vec::with_capacity(max.min(limits::RECEIVE_MESSAGES_MAX as usize)),
         worker: request.worker,
     };
-    take.run();
-    let mut steps_left = match take.partition.level >= BOUNDED_LEVEL {
-        true => SETTLE_STEPS_MAX,
-        false => u32::MAX,
-    };
-    while steps_left > 0 && take.may_find_more() && take.partition.settle_for(id, SETTLE_STEP) > 0 {
-        take.run();
-        steps_left -= 1;
+    take.run_with_timers();
+    let (taken, partition) = (take.taken, take.partition);
+    if shares_moves {
+        partition.work_left.spend_on_request(moves_max - take.moves_left);
     }
-    let Take { taken, partition, .. } = take;
     let until = partition.ends_after(timeout);
     if let Some(queue) = partition.queues.get_mut(&id) {
         queue.totals.received += taken.len() as u64;
@@ -165,6 +165,19 @@ struct Take<'a> {
 }
 
 impl Take<'_> {
+    /// Takes messages; if there are none, ends due timers and looks again.
+    fn run_with_timers(&mut self) {
+        self.run();
+        let mut steps_left = match self.partition.level >= BOUNDED_LEVEL {
+            true => SETTLE_STEPS_MAX,
+            false => u32::MAX,
+        };
+        while steps_left > 0 && self.may_find_more() && self.partition.settle_for(self.id, SETTLE_STEP) > 0 {
+            self.run();
+            steps_left -= 1;
+        }
+    }
+
     fn run(&mut self) {
         match &self.partition.queues[&self.id].order {
             Order::Standard(_) => self.take_oldest(),

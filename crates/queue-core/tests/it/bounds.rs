@@ -1,6 +1,6 @@
 //! Limits that seeded sequences do not reach: messages in flight, work of one command, moves of one receive.
 
-use queue_core::{AttributeChange, Command, Effect, LEVEL, Outcome, QueueError, TOPICS_LEVEL};
+use queue_core::{AttributeChange, Command, Effect, LEVEL, Outcome, QueueError, RedrivePolicy, TOPICS_LEVEL};
 use types::QueueId;
 
 use crate::node::{Node, counters, redrive};
@@ -93,6 +93,8 @@ fn a_changed_delay_shows_at_most_1_000_messages_at_once_and_the_others_soon() {
     let due = node.partition.next_due().unwrap();
     assert!(due <= node.partition.clock(), "what is left is due now");
     node.apply(&Command::Tick);
+    assert_eq!(node.counters(queue), counters(3_048, 1_952, 0));
+    node.apply(&Command::Tick);
     assert_eq!(node.counters(queue), counters(5_000, 0, 0));
     node.partition.check_invariants();
 }
@@ -154,7 +156,7 @@ fn a_receive_ends_a_bounded_number_of_due_timers_and_the_next_ones_go_on() {
         counters(1_000, 19_000, 0),
         "there is nothing to wait for"
     );
-    for ended in [6_000, 11_000, 16_000] {
+    for ended in (4_052..20_000).step_by(1_000 + 2_048 + 4) {
         assert!(node.receive(one, 30).is_empty());
         assert_eq!(node.counters(many), counters(ended, 20_000 - ended, 0));
     }
@@ -202,26 +204,51 @@ fn the_timers_of_one_account_do_not_delay_those_of_another() {
     }
 }
 
-#[test]
-fn the_receives_of_an_entry_end_a_bounded_number_of_timers_together() {
-    let (mut node, delays, _) = flooded(LEVEL);
-    let waiting = node.create(5, vec![AttributeChange::DelaySeconds(900)]);
-    node.send(waiting, 1, 0, None);
-    let before = node.counters(delays).visible;
-    let receive = Command::Receive {
-        queue: waiting,
+fn short_poll(queue: QueueId) -> Command {
+    Command::Receive {
+        queue,
         max: 1,
         visibility_timeout_seconds: None,
         is_long_poll: false,
         attempt: None,
         name: 0,
         worker: None,
-    };
+    }
+}
+
+#[test]
+fn the_receives_of_an_entry_end_a_bounded_number_of_timers_together() {
+    let (mut node, delays, _) = flooded(LEVEL);
+    let waiting = node.create(5, vec![AttributeChange::DelaySeconds(900)]);
+    node.send(waiting, 1, 0, None);
+    let before = node.counters(delays).visible;
     for _ in 0..100 {
-        node.apply_too(&receive);
+        node.apply_too(&short_poll(waiting));
     }
     let ended = node.counters(delays).visible - before;
-    assert!((8_192..=8_192 + 100 * 32).contains(&ended), "{ended}");
+    assert!((2_048..=2_048 + 1_000 + 100 * 32).contains(&ended), "{ended}");
+}
+
+#[test]
+fn the_receives_of_an_entry_dead_letter_a_bounded_number_of_messages_together() {
+    let mut node = Node::new();
+    node.apply(&Command::RaiseLevel { level: LEVEL });
+    let dead = node.create(0, Vec::new());
+    let policy = RedrivePolicy {
+        dead_letter_queue: key(0),
+        max_receive_count: 1,
+    };
+    let queue = node.create(1, vec![AttributeChange::RedrivePolicy(Some(policy))]);
+    node.send(queue, 20_000, 0, None);
+    node.drain(queue, 1);
+    node.at += 2_000;
+    (0..10).for_each(|_| drop(node.apply(&Command::Tick)));
+    for _ in 0..200 {
+        node.apply_too(&short_poll(queue));
+    }
+    assert_eq!(node.counters(dead).visible, 2_048 + 4 * (200 - 21));
+    node.apply(&short_poll(queue));
+    assert_eq!(node.counters(dead).visible, 2_048 + 4 * (200 - 21) + 100);
 }
 
 /// Stale entries are not stored, so they must decide nothing: not which account goes first, and not who gets how much.

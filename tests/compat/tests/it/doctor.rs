@@ -87,6 +87,24 @@ fn a_doctor_says_which_secrets_are_stored_as_they_are() -> Result<()> {
 }
 
 #[test]
+fn a_doctor_fails_while_the_seal_key_locks_clients_out() -> Result<()> {
+    let mut server = Server::start(Launch::dev().variable("HOLDFAST_SEAL_KEY", "the first"))?;
+    let account = json!({ "account": "111122223333", "name": "shop" });
+    done(&server, "POST", "/tenants", account)?;
+    make_key(&server, "shop", json!({}))?;
+    for (seal_key, rejected) in [("another", 1), ("the first", 0)] {
+        server.stop()?;
+        server.set_variable("HOLDFAST_SEAL_KEY", seal_key);
+        server.restart()?;
+        let series = format!("\nholdfast_access_keys_rejected {rejected}\n");
+        ensure!(server.get("/metrics")?.text().contains(&series), "{seal_key}");
+        let (said, _) = Shell::of(&server).run(&["doctor"])?;
+        ensure!(said.contains("rejects 1 access key") == (rejected == 1), "{said}");
+    }
+    Ok(())
+}
+
+#[test]
 fn a_doctor_says_what_operators_have_closed() -> Result<()> {
     let server = Server::dev()?;
     let shell = Shell::of(&server);

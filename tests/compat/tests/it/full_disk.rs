@@ -256,3 +256,23 @@ fn fill_nodes(trio: &mut Trio) -> Result<()> {
     fs::remove_file(filler)?;
     Ok(())
 }
+
+#[test]
+fn deleted_messages_do_not_fill_the_disks_of_a_cluster() -> Result<()> {
+    let trio = Trio::form_of(|_, launch| launch.small_disk(DISK_MEBIBYTES))?;
+    create_queue(&trio)?;
+    let (mut sqs, large) = (trio.nodes[0].sqs(), "x".repeat(250_000));
+    // Twice the disk, in fewer entries than a node with a large disk keeps for its followers.
+    for _ in 0..8 * DISK_MEBIBYTES {
+        let send = json!({ "QueueUrl": QUEUE, "MessageBody": large });
+        patiently(&mut sqs, "SendMessage", send).with_context(|| trio.logs())?;
+        let received = patiently(&mut sqs, "ReceiveMessage", json!({ "QueueUrl": QUEUE }))?;
+        let handle = &received["Messages"][0]["ReceiptHandle"];
+        patiently(
+            &mut sqs,
+            "DeleteMessage",
+            json!({ "QueueUrl": QUEUE, "ReceiptHandle": handle }),
+        )?;
+    }
+    Ok(())
+}

@@ -127,12 +127,24 @@ fn whoever_does_not_pause_at_a_limit_is_read_more_slowly() -> Result<()> {
     let key = make_key(&server, "flood", json!({}))?;
     let mut connection = server.connect()?;
     let request = key.encode(&connection, "ListQueues", &json!({}))?;
-    let (began, mut refused) = (Instant::now(), 0);
-    while refused < REFUSED {
-        connection.send(&request)?;
-        refused += usize::from(connection.receive()?.status == 403);
-    }
-    // A thousand a second, and the first ones at once.
-    ensure!(began.elapsed() >= Duration::from_secs(1), "{:?}", began.elapsed());
+    let mut insist = || {
+        let (began, mut refused) = (Instant::now(), 0);
+        while refused < REFUSED {
+            connection.send(&request)?;
+            refused += usize::from(connection.receive()?.status == 403);
+        }
+        // A thousand a second, and the first ones at once.
+        ensure!(began.elapsed() >= Duration::from_secs(1), "{:?}", began.elapsed());
+        Ok(())
+    };
+    insist()?;
+    // The same goes for a suspended account, and operators still see it.
+    done(&server, "PATCH", "/tenants/flood", json!({ "suspended": true }))?;
+    insist()?;
+    let series = format!(
+        r#"holdfast_tenant_requests_total{{tenant="{FLOOD}",kind="refused"}} {}"#,
+        2 * REFUSED
+    );
+    ensure!(server.get("/metrics")?.text().contains(&series), "{series}");
     Ok(())
 }

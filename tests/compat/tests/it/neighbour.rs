@@ -379,3 +379,27 @@ fn no_account_stops_its_neighbour_with_topics() -> Result<()> {
 fn no_stranger_stops_an_account() -> Result<()> {
     nobody_stops_the_neighbour(&BY_STRANGERS)
 }
+
+#[test]
+fn an_account_without_quotas_leaves_queues_and_topics_for_others() -> Result<()> {
+    let launch = Launch::without_keys().variable("HOLDFAST_ADMIN_TOKEN", TOKEN);
+    let server = Server::start(launch.variable("HOLDFAST_QUEUES_MAX", "40"))?;
+    for (number, share) in [("300000000001", 20), (CALM, 10)] {
+        let attack = Attack {
+            server: &server,
+            key: &account(&server, number, &json!({}), &[])?,
+            held: Mutex::default(),
+        };
+        let queue = |name: usize| attack.call("CreateQueue", &json!({ "QueueName": format!("q{name}") }));
+        let topic = |name: usize| attack.rest("POST /api/topics", &json!({ "name": format!("t{name}") }));
+        ensure!(!topic(0)? && !queue(0)?, "{number} is refused");
+        for name in 1..share {
+            queue(name)?;
+        }
+        ensure!(queue(share)? && topic(share)?, "{number} has more than its share");
+        ensure!(!queue(0)?, "a queue that exists adds nothing");
+        let shown = done(&server, "GET", &format!("/tenants/{number}"), Value::Null)?;
+        ensure!(shown["usage"]["queues"] == share, "{shown}");
+    }
+    Ok(())
+}

@@ -7,6 +7,8 @@ use compat::{ACCESS_KEY_ID, Connection, Launch, SECRET_ACCESS_KEY, Server, Signe
 use serde_json::json;
 
 use crate::front_door::{refusals, wait_for_metric};
+use crate::operators::{TOKEN, managed};
+use crate::verbs::Shell;
 
 const STRANGERS: usize = 96;
 /// Longest that an answer may take that nothing holds up.
@@ -139,6 +141,32 @@ fn health_is_answered_however_many_stand_at_the_control_port() -> Result<()> {
     for launch in [Launch::with_keys(), Launch::dev()] {
         crowd_the_control_port(&Server::start(launch.open_files_max(1_024))?, None)?;
     }
+    Ok(())
+}
+
+#[test]
+fn the_control_port_reads_no_long_head() -> Result<()> {
+    let server = Server::start(Launch::with_keys())?;
+    for (kibibytes, status) in [(15, 200), (16, 431)] {
+        let mut stranger = Connection::open(server.control_address())?;
+        let long = "x".repeat(kibibytes * 1024);
+        stranger.send(format!("GET /health HTTP/1.1\r\nhost: h\r\nx: {long}").as_bytes())?;
+        if status == 200 {
+            stranger.send(b"\r\n\r\n")?;
+        }
+        ensure!(stranger.receive()?.status == status, "{kibibytes} KiB");
+    }
+    Ok(())
+}
+
+#[test]
+fn operators_find_the_control_port_without_waiting_among_strangers() -> Result<()> {
+    let server = managed()?;
+    let mut shell = Shell::of(&server);
+    shell.variables = vec![("HOLDFAST_ADMIN_TOKEN", TOKEN.to_owned())];
+    shell.done(&["tenant", "list"])?;
+    let metrics = server.get("/metrics")?.text();
+    ensure!(!metrics.contains("MissingAuthenticationToken"), "{metrics}");
     Ok(())
 }
 
