@@ -95,6 +95,8 @@ spec:
           livenessProbe:
             httpGet: { path: /health, port: control }
             periodSeconds: 10
+            # A flood of connections can cost the probe a repeated handshake. That is no reason for a restart.
+            timeoutSeconds: 8
             failureThreshold: 6
           readinessProbe:
             # The port that clients use: strangers who flood the control port do not take the node away from them.

@@ -9,8 +9,6 @@ use crate::share::{self, Pool};
 
 /// How many times their memory the jobs of all accounts can take, if several accounts fill their shares.
 const JOBS_CEILING: u64 = 6;
-/// The storage that a job takes with the longest timeline, error, checkpoint and result: 6 KiB in the last snapshot, and in the next.
-const JOB_STORAGE_BYTES: u64 = 12 << 10;
 /// An account whose state is smaller than this can create and configure queues however full the disk is.
 const SMALL_STATE_BYTES: u64 = 1 << 20;
 /// The same in deduplication ids: 2,048 receives that can be repeated.
@@ -154,22 +152,6 @@ impl<R> Owner<R> {
         }
     }
 
-    /// Whether an account holds more than the disk still takes, while others have queues too: the rest is for them.
-    fn has_its_disk(&self, tenant: TenantId) -> bool {
-        // Jobs grow as they run, and cannot be refused then.
-        let growth = self.partition.open_jobs(tenant) * JOB_STORAGE_BYTES;
-        let own = self.partition.held(tenant).bytes + growth;
-        let others = self.partition.held_by_all().bytes + self.job_growth() - own;
-        // An account leaves room for the jobs of the others, but a small one need not for a large one.
-        let headroom = self.headroom.after(growth + own.min(self.job_growth() - growth));
-        headroom.is_short_for(own, others) && self.has_neighbours(tenant)
-    }
-
-    /// Returns the storage that the jobs of all accounts can come to take.
-    pub(crate) fn job_growth(&self) -> u64 {
-        self.partition.open_jobs_of_all() * JOB_STORAGE_BYTES
-    }
-
     /// Whether an account's part of the next snapshot is more than the disk still takes. Without that snapshot the log is never trimmed.
     fn exceeds_disk(&self, state_bytes: u64) -> bool {
         self.headroom
@@ -209,7 +191,7 @@ impl<R> Owner<R> {
         }
     }
 
-    fn has_neighbours(&self, tenant: TenantId) -> bool {
+    pub(crate) fn has_neighbours(&self, tenant: TenantId) -> bool {
         self.partition.queue_count() as u64 > self.partition.usage(tenant).queues
     }
 }

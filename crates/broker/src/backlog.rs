@@ -1,15 +1,20 @@
 //! What found no room in the last batch: a line for each account, and they take turns. So nobody waits until all that another
 //! account has sent at once is written.
+//!
+//! A line is bounded in time too. An account that brings work faster than it can be applied gets refusals, not an ever longer wait.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
 use types::TenantId;
 
-use crate::allowance::COMMAND_WORK;
+use crate::allowance::{COMMAND_WORK, Work};
 use crate::request::{Input, Request};
 
 /// An account gives so many bytes before it is the next one's turn; one request always goes.
 const TURN_BYTES: u64 = 16 * 1024;
+/// A request that brings work is refused once earlier requests of its account have taken so long to apply.
+const WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// Requests that wait, and the bytes of their contents.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -22,6 +27,11 @@ impl Waiting {
     pub(crate) fn add(&mut self, request: &Request) {
         self.requests += 1;
         self.bytes += request.free_bytes() as u64;
+    }
+
+    fn remove(&mut self, request: &Request) {
+        self.requests -= 1;
+        self.bytes -= request.free_bytes() as u64;
     }
 
     pub(crate) fn plus(self, other: Self) -> Self {
@@ -44,8 +54,11 @@ pub(crate) struct Backlog<R> {
 
 #[derive(Debug)]
 struct Line<R> {
-    inputs: VecDeque<Input<R>>,
+    /// Each with what `applied` was when it came.
+    inputs: VecDeque<(Duration, Input<R>)>,
     waiting: Waiting,
+    /// The time that applying has taken for this line. Time spent waiting for the disk is not in it.
+    applied: Duration,
 }
 
 impl<R> Default for Backlog<R> {
@@ -72,10 +85,11 @@ impl<R> Backlog<R> {
             Line {
                 inputs: VecDeque::new(),
                 waiting: Waiting::default(),
+                applied: Duration::ZERO,
             }
         });
         line.waiting.add(&input.request);
-        line.inputs.push_back(input);
+        line.inputs.push_back((line.applied, input));
     }
 
     /// Returns where the first account stands that is not held back.
@@ -93,10 +107,8 @@ impl<R> Backlog<R> {
         }
         let account = *self.turns.front()?;
         let line = self.lines.get_mut(&account)?;
-        let input = line.inputs.pop_front()?;
-        let bytes = input.request.free_bytes() as u64;
-        line.waiting.requests -= 1;
-        line.waiting.bytes -= bytes;
+        let (_, input) = line.inputs.pop_front()?;
+        line.waiting.remove(&input.request);
         self.given_bytes += (COMMAND_WORK + input.request.weight()) as u64;
         let is_over = line.inputs.is_empty();
         if is_over || self.given_bytes >= TURN_BYTES {
@@ -111,12 +123,48 @@ impl<R> Backlog<R> {
         Some(input)
     }
 
-    /// Takes those out that do not stay.
-    pub(crate) fn retain(&mut self, stays: impl Fn(&Input<R>) -> bool) {
-        let all = std::mem::take(self);
-        for input in all.filter(|input| stays(input)) {
-            self.push(input);
+    /// Hears how long this work took to apply. Each line counts its own part; all of it if the server is stopping, so that many
+    /// lines take no longer than one.
+    pub(crate) fn applied(&mut self, work: &Work, took: Duration, is_stopping: bool) {
+        for (account, line) in &mut self.lines {
+            line.applied += match account {
+                None => Duration::ZERO,
+                Some(_) if is_stopping => took,
+                Some(account) => took.mul_f64(work.of(*account) as f64 / work.total() as f64),
+            };
         }
+    }
+
+    /// Takes the requests out that bring work and have waited too long. Deletes, receives and reads stay.
+    pub(crate) fn take_overdue(&mut self) -> Vec<Input<R>> {
+        let is_long = |line: &Line<R>| {
+            let first = line.inputs.front();
+            first.is_some_and(|(came, _)| line.applied - *came > WAIT_MAX)
+        };
+        if !self.lines.values().any(is_long) {
+            return Vec::new();
+        }
+        self.take_if(|waited, Input { request, .. }| {
+            waited > WAIT_MAX && matches!(request, Request::Write(_)) && request.weight() > 0
+        })
+    }
+
+    /// Takes requests out, by how long they have waited and what they are.
+    pub(crate) fn take_if(&mut self, goes: impl Fn(Duration, &Input<R>) -> bool) -> Vec<Input<R>> {
+        let mut taken = Vec::new();
+        self.lines.retain(|_, line| {
+            for (came, input) in std::mem::take(&mut line.inputs) {
+                if goes(line.applied - came, &input) {
+                    line.waiting.remove(&input.request);
+                    taken.push(input);
+                } else {
+                    line.inputs.push_back((came, input));
+                }
+            }
+            !line.inputs.is_empty()
+        });
+        self.turns.retain(|account| self.lines.contains_key(account));
+        taken
     }
 
     /// Returns what each account has in it.

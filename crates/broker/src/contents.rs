@@ -97,6 +97,8 @@ pub struct Contents {
     column: CowVec<Location>,
     cache: Cache,
     live: BTreeMap<u32, Live>,
+    /// The bytes of all of those.
+    live_bytes: u64,
     /// For a content of several slots, how many there are besides the first. Its bytes count once.
     shared: BTreeMap<Place, u32>,
 }
@@ -173,6 +175,20 @@ impl Contents {
         self.live.values().fold((0, 0), |(contents, bytes), live| {
             (contents + live.contents, bytes + live.bytes)
         })
+    }
+
+    pub(crate) fn live_bytes(&self) -> u64 {
+        self.live_bytes
+    }
+
+    /// Whether several slots have one content.
+    pub(crate) fn has_shared(&self) -> bool {
+        !self.shared.is_empty()
+    }
+
+    /// Returns how many other slots have the content of this one.
+    pub(crate) fn other_sharers(&self, slot: Slot) -> u32 {
+        self.shared.get(&self.location(slot).place).copied().unwrap_or(0)
     }
 
     /// Drops the content of a slot.
@@ -258,6 +274,7 @@ impl Contents {
         if is_added {
             live.contents += 1;
             live.bytes += bytes as u64;
+            self.live_bytes += bytes as u64;
             return;
         }
         if let Some(others) = self.shared.get_mut(&location.place) {
@@ -269,6 +286,7 @@ impl Contents {
         }
         live.contents -= 1;
         live.bytes -= bytes as u64;
+        self.live_bytes -= bytes as u64;
         if live.contents == 0 {
             self.live.remove(&segment);
         }

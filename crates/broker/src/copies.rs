@@ -37,6 +37,9 @@ struct Copy<'a> {
     first: Option<Slot>,
 }
 
+/// A content that a node has already, and where.
+type Found<'a> = (Slot, &'a [u8], Place);
+
 /// Begins the stored form of copies.
 pub(crate) fn begin(out: &mut Vec<u8>) {
     out.clear();
@@ -145,6 +148,32 @@ impl<'a> Copies<'a> {
     /// Returns the slots of the contents, in their order.
     pub(crate) fn slots(&self) -> impl Iterator<Item = Slot> + Clone {
         self.copies.iter().map(|copy| copy.slot)
+    }
+
+    /// Returns the stored form of the copies for which `find` knows no place, and the others with their places.
+    pub(crate) fn split(
+        &self,
+        find: impl Fn(Slot, PayloadId, &[u8]) -> Option<Place>,
+    ) -> (Vec<u8>, Vec<Found<'a>>) {
+        let (mut lacking, mut found) = (Vec::new(), Vec::new());
+        begin(&mut lacking);
+        for &Copy {
+            slot,
+            id,
+            content,
+            first,
+            ..
+        } in &self.copies
+        {
+            if let Some(first) = first {
+                push_reference(&mut lacking, slot, id, first);
+            } else if let Some(place) = find(slot, id, content) {
+                found.push((slot, content, place));
+            } else {
+                push(&mut lacking, slot, id, content);
+            }
+        }
+        (lacking, found)
     }
 
     /// Says of each content that it lies here, whatever its message is. `place` is that of the stored form.

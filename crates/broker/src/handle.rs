@@ -193,6 +193,12 @@ impl Broker {
         self.done_now(Request::EndPolls).await
     }
 
+    /// Refuses further requests of clients, so that calls which take many of them end, and waits for the outcomes of earlier ones.
+    /// Takes can still be given back.
+    pub async fn refuse_clients(&self) {
+        self.shared.drain.close().await;
+    }
+
     /// Refuses every further request; the commit thread ends when it has answered what it accepted.
     pub fn stop(&self) {
         self.shared.advance(Status::Stopping);
@@ -353,6 +359,7 @@ impl Broker {
 
     /// Takes messages, waiting for the first if asked to. Dropping the future gives back what was taken for it.
     pub async fn receive(&self, key: QueueKey, options: ReceiveOptions) -> Result<Received, BrokerError> {
+        self.shared.drain.require_open()?;
         let tenant = key.tenant;
         let receive = Receive {
             waiter: WaiterId::NONE,
@@ -548,6 +555,11 @@ impl Broker {
 
     /// Asks the owner of this node.
     pub(crate) async fn ask_own(&self, request: Request) -> Result<Reply, BrokerError> {
+        // A leader that can only read would pass the probe of `is_answered`.
+        let is_probe = matches!(request, Request::Read(Read::ListQueues { max: 0, .. }));
+        if is_probe && (self.shared.options.leader.as_ref()).is_some_and(|leader| leader.is_stalled()) {
+            return Err(BrokerError::NoLeader);
+        }
         // A lost answer: the owner ended while it held the request.
         self.submit(request)?.await.map_err(|_| BrokerError::Unknown)
     }

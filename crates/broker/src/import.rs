@@ -1,9 +1,15 @@
 //! A state that comes from another node, until it is whole: see [`Export`](crate::Export).
 
-use journal::{JournalError, Place, ReplayError, SnapshotReceipt, SnapshotSink};
+use std::io;
+use std::sync::Arc;
 
-use crate::contents::Contents;
-use crate::copies::Copies;
+use journal::{File, JournalError, Place, Replay, ReplayError, SnapshotReceipt, SnapshotSink};
+use queue_core::PayloadId;
+use types::{LogIndex, Slot};
+
+use crate::contents::{Contents, Stored};
+use crate::copies::{self, Copies};
+use crate::replay::recover;
 use crate::snapshots::store;
 
 /// What was received so far. The state is kept in memory until it takes the place of this node's own; contents lie where
@@ -14,9 +20,30 @@ pub struct Import {
     contents: Contents,
     count: u64,
     next: u64,
+    /// The contents of this node's own snapshot, by slot.
+    own: Vec<Option<(PayloadId, Stored)>>,
 }
 
 impl Import {
+    /// Begins beside a snapshot of this node, whose segments must stay until the import has ended. Contents that both have are
+    /// not stored again: a backlog that takes more than half of the disk would not fit twice.
+    pub fn beside(snapshot: &mut dyn io::Read) -> Result<Self, ReplayError> {
+        let mut recovered = recover();
+        recovered.snapshot(LogIndex(0), snapshot)?;
+        let own = |slot| {
+            let payload = recovered.partition.payload(slot)?;
+            Some((
+                payload.id,
+                recovered.contents.stored(slot, payload.content_bytes)?,
+            ))
+        };
+        let slots = (0..u32::try_from(recovered.partition.slots())?).map(Slot);
+        Ok(Self {
+            own: slots.map(own).collect(),
+            ..Self::default()
+        })
+    }
+
     /// Takes the next bytes of the state.
     pub fn state(&mut self, bytes: &[u8]) {
         self.state.extend_from_slice(bytes);
@@ -37,18 +64,48 @@ impl Import {
         self.count
     }
 
-    /// Takes contents in the stored form of copies, which lie at `place`; those behind them begin at the slot `next`. An
-    /// error if they are not the next ones.
-    pub fn contents(&mut self, copies: &[u8], place: Place, next: u64) -> Result<(), ReplayError> {
-        let copies = Copies::decode(copies)?;
+    /// Takes contents in the stored form of copies; those behind them begin at the slot `next`. Those that this node has in a
+    /// `segment` already stay there, and `write` stores the others. An error if they are not the next ones.
+    pub fn contents(
+        &mut self,
+        copies: &[u8],
+        next: u64,
+        segment: &dyn Fn(u32) -> Option<Arc<dyn File>>,
+        write: impl FnOnce(&[u8]) -> io::Result<Place>,
+    ) -> io::Result<()> {
+        let copies = Copies::decode(copies).map_err(io::Error::other)?;
         let slots = copies.slots().map(|slot| u64::from(slot.0));
         if slots.clone().any(|slot| slot < self.next || slot >= next) || !slots.clone().is_sorted() {
-            return Err("contents out of order".into());
+            return Err(io::Error::other("contents out of order"));
+        }
+        let (lacking, found) = copies.split(|slot, id, content| self.find(slot, id, content, segment));
+        let written = (!copies::is_empty(&lacking))
+            .then(|| write(&lacking))
+            .transpose()?;
+        for (slot, content, place) in found {
+            self.contents.relocate(slot, content, place);
+        }
+        if let Some(place) = written {
+            let lacking = Copies::decode(&lacking).expect("copies are read as they were written");
+            lacking.put(&mut self.contents, place);
         }
         self.count += slots.count() as u64;
-        copies.put(&mut self.contents, place);
         self.next = next;
         Ok(())
+    }
+
+    /// Returns where this node has a content already. The bytes there are compared, so a damaged copy is replaced.
+    fn find(
+        &self,
+        slot: Slot,
+        id: PayloadId,
+        content: &[u8],
+        segment: &dyn Fn(u32) -> Option<Arc<dyn File>>,
+    ) -> Option<Place> {
+        let (own, stored) = self.own.get(slot.0 as usize).copied()??;
+        let file = segment(stored.place.segment).filter(|_| own == id)?;
+        let read = Stored::read_all(&*file, &[stored]).pop()?.ok()?;
+        (read == content).then_some(stored.place)
     }
 
     /// Returns the segments of this node that hold contents of it.
@@ -72,7 +129,6 @@ mod tests {
     use types::{LogIndex, Slot};
 
     use super::*;
-    use crate::copies;
 
     fn contents_of(slots: &[u32]) -> Vec<u8> {
         let mut bytes = Vec::new();
@@ -90,14 +146,18 @@ mod tests {
     #[test]
     fn contents_come_in_the_order_of_their_slots_and_once() {
         let mut import = Import::default();
-        let place = |offset| Place { segment: 3, offset };
-        import.contents(&contents_of(&[1, 4]), place(64), 5).unwrap();
+        let take = |import: &mut Import, slots: &[u32], offset, next| {
+            import.contents(&contents_of(slots), next, &|_| None, |_| {
+                Ok(Place { segment: 3, offset })
+            })
+        };
+        take(&mut import, &[1, 4], 64, 5).unwrap();
         for (slots, next) in [(&[4][..], 6), (&[7, 6], 8), (&[6], 6), (&[1, 4], 5)] {
-            let refused = import.contents(&contents_of(slots), place(512), next);
+            let refused = take(&mut import, slots, 512, next);
             assert!(refused.is_err(), "{slots:?}");
             assert_eq!((import.next(), import.count()), (5, 2));
         }
-        import.contents(&contents_of(&[5, 9]), place(512), 10).unwrap();
+        take(&mut import, &[5, 9], 512, 10).unwrap();
         assert_eq!((import.next(), import.count()), (10, 4));
         assert_eq!(import.segments(), [3]);
     }

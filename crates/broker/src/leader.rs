@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::future::Future;
 use std::pin::{Pin, pin};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +12,7 @@ use tokio::sync::Notify;
 
 use crate::agreement::Checkpoint;
 use crate::arrival::Arrival;
+use crate::error::BrokerError;
 
 /// An answer that is on its way from another node.
 pub type Forwarding = Pin<Box<dyn Future<Output = Result<Bytes, ForwardError>> + Send>>;
@@ -38,8 +39,14 @@ pub trait Leader: Debug + Send + Sync {
     /// as of the level `unheard`. Must not block.
     fn level(&self, unheard: u32) -> u32;
 
-    /// Hears how much room this node's disk has, and whether that is below its reserve. Returns whether a quorum of the nodes has room. Must not block.
-    fn room(&self, space: Space, is_short: bool) -> bool;
+    /// Hears how much room this node's disk has, whether that is below its reserve, and whether it is so near that no log should be kept for
+    /// slow nodes. Returns whether a quorum of the nodes has room. Must not block.
+    fn room(&self, space: Space, is_short: bool, is_tight: bool) -> bool;
+
+    /// Whether this node leads, and yet nothing can be committed. Must not block.
+    fn is_stalled(&self) -> bool {
+        false
+    }
 
     /// Hears that a message could not be shown, because its content is damaged on this node's disk. Another node should lead, as
     /// those of the others are good. Must not block.
@@ -71,14 +78,51 @@ pub enum ForwardError {
     NoLeader,
 }
 
-/// Whether long polls still wait, and who has to know when they do not.
+/// How far a shutdown has come: first long polls end, and later all requests.
 #[derive(Debug, Default)]
 pub(crate) struct Drain {
     is_begun: AtomicBool,
     begun: Notify,
+    is_closed: AtomicBool,
+    /// How many requests wait for their outcome.
+    asked: AtomicUsize,
+    answered: Notify,
+}
+
+/// A request that waits for its outcome.
+pub(crate) struct Asked<'a>(&'a Drain);
+
+impl Drop for Asked<'_> {
+    fn drop(&mut self) {
+        if self.0.asked.fetch_sub(1, Ordering::SeqCst) == 1 && self.0.is_closed.load(Ordering::SeqCst) {
+            self.0.answered.notify_one();
+        }
+    }
 }
 
 impl Drain {
+    /// Counts a request, unless requests are refused.
+    pub(crate) fn ask(&self) -> Result<Asked<'_>, BrokerError> {
+        self.asked.fetch_add(1, Ordering::SeqCst);
+        let asked = Asked(self);
+        self.require_open().map(|()| asked)
+    }
+
+    pub(crate) fn require_open(&self) -> Result<(), BrokerError> {
+        match self.is_closed.load(Ordering::SeqCst) {
+            true => Err(BrokerError::Stopping),
+            false => Ok(()),
+        }
+    }
+
+    /// Refuses further requests, and waits until none is counted.
+    pub(crate) async fn close(&self) {
+        self.is_closed.store(true, Ordering::SeqCst);
+        while self.asked.load(Ordering::SeqCst) > 0 {
+            self.answered.notified().await;
+        }
+    }
+
     pub(crate) fn begin(&self) {
         self.is_begun.store(true, Ordering::Release);
         self.begun.notify_waiters();

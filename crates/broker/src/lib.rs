@@ -26,6 +26,7 @@ mod driver;
 mod error;
 mod export;
 mod fetch;
+mod footprint;
 mod forward;
 mod forwarded;
 mod frozen;

@@ -296,9 +296,11 @@ impl Maintenance {
                 self.room.look(space, self.snapshots.next_bytes(site.owner));
                 let is_short = self.room.is_short();
                 let leader = options.leader.as_deref();
-                let has_quorum = leader.is_none_or(|leader| leader.room(space, is_short));
+                let is_tight = self.room.headroom().is_tight();
+                let has_quorum = leader.is_none_or(|leader| leader.room(space, is_short, is_tight));
                 site.owner.refuse_sends(is_short || !has_quorum);
                 site.owner.headroom = self.room.headroom();
+                site.owner.measure_footprints(now);
                 site.shared.room.refuse_sends(is_short || !has_quorum);
                 options.observer.room(space, is_short);
             }

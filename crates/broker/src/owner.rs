@@ -23,6 +23,7 @@ use crate::backlog::{Backlog, Waiting};
 use crate::batch::{Batch, Batches, Origin, Pending};
 use crate::contents::{Contents, ContentsSnapshot};
 use crate::copies::Copies;
+use crate::footprint::Footprints;
 use crate::forwarded::ForwardedReceives;
 use crate::job_log::JobLog;
 use crate::observer::{Commit, JobCount};
@@ -32,6 +33,7 @@ use crate::repeated::RepeatedLeases;
 use crate::replay::Recovered;
 use crate::request::{Input, Read, Reply, Request, Taken, WaiterId, Write};
 use crate::room::Headroom;
+use crate::share::Pool;
 use crate::shown::LastShown;
 use crate::state_clock::{HeardClock, StateClock};
 use crate::unconfirmed::Unconfirmed;
@@ -214,6 +216,7 @@ pub struct Owner<R> {
     pub(crate) polls_ended: bool,
     pub(crate) sends_refused: bool,
     pub(crate) headroom: Headroom,
+    pub(crate) footprints: Footprints,
     pub(crate) held: HeldLimits,
     /// Queues that have an access policy.
     pub(crate) with_policy: BTreeMap<QueueId, QueueKey>,
@@ -266,6 +269,7 @@ impl<R> Owner<R> {
             polls_ended: false,
             sends_refused: false,
             headroom: Headroom::default(),
+            footprints: Footprints::default(),
             held: HeldLimits::NONE,
             with_policy,
         }
@@ -305,7 +309,9 @@ impl<R> Owner<R> {
     pub fn applying_took(&mut self, began: Duration, now: Duration) {
         let applied = std::mem::take(&mut self.applied);
         if let total @ 1.. = applied.total() {
-            self.allowance.took(total, now.saturating_sub(began));
+            let took = now.saturating_sub(began);
+            self.allowance.took(total, took);
+            self.backlog.applied(&applied, took, self.polls_ended);
             self.pace.applied(&applied, began, now);
         }
     }
@@ -416,6 +422,9 @@ impl<R> Owner<R> {
         }
         let at = self.clock.now(now.monotonic).max(self.partition.clock());
         self.look_at_answers(at);
+        let overdue = self.backlog.take_overdue().into_iter();
+        let throttled = |input: Input<R>| Some((input.reply?, Reply::Throttled(Pool::Requests)));
+        turn.replies.extend(overdue.filter_map(throttled));
         entry.clear();
         let mut encoder = EntryEncoder::begin(entry, at, now.wall);
         let mut work = self.go_on_with_takes(at, &held_back, &mut encoder, turn);
@@ -594,7 +603,7 @@ impl<R> Owner<R> {
             }
         };
         inputs.retain(stays);
-        self.backlog.retain(stays);
+        self.backlog.take_if(|_, input| !stays(input));
         self.batches.cancel(|waiter| gone.contains(&waiter));
         for id in &gone {
             self.waiters.cancel(*id);

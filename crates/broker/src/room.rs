@@ -12,6 +12,8 @@ const RESERVE_BYTES_MAX: u64 = 2 << 30;
 const RESERVE_PERCENT: u64 = 15;
 /// A segment is at most one part in so many of the reserve, so that what is reserved suffices for many.
 const SEGMENTS_IN_RESERVE: u64 = 16;
+/// The disk is tight at most so many bytes before the first account is refused: what is written until space has been freed.
+const TIGHT_BYTES_MAX: u64 = 512 << 20;
 /// How often the room is looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
@@ -91,6 +93,8 @@ pub(crate) struct Room {
 pub(crate) struct Headroom {
     left: u64,
     reserve: u64,
+    /// What is kept free for the next snapshot besides.
+    snapshot: u64,
 }
 
 impl Headroom {
@@ -99,9 +103,14 @@ impl Headroom {
         (self.reserve > 0).then_some(self.left)
     }
 
-    /// Returns what is left, once that is less than the reserve: then nobody may hold more than is left for the others.
+    /// Returns what is left, once that is less than what is kept free: then no account's state may be larger.
     pub(crate) fn last_bytes(self) -> Option<u64> {
-        (self.left < self.reserve).then_some(self.left)
+        (self.left < self.reserve.saturating_add(self.snapshot)).then_some(self.left)
+    }
+
+    /// Whether the last bytes are near: what is only kept for convenience must go now, so that nobody is refused for it.
+    pub(crate) fn is_tight(self) -> bool {
+        self.left < self.reserve.saturating_add(self.reserve.min(TIGHT_BYTES_MAX))
     }
 
     /// Whether the rest is kept from an account that holds more than is left. The largest account is refused first. Smaller ones go on for
@@ -179,7 +188,11 @@ impl Room {
         };
         let is_short = space.available < needed;
         let left = space.available.saturating_sub(reserve);
-        self.headroom = Headroom { left, reserve };
+        self.headroom = Headroom {
+            left,
+            reserve: reserve - state_bytes,
+            snapshot: state_bytes,
+        };
         if is_short && !self.is_short {
             warn!(
                 available_bytes = space.available,
@@ -205,12 +218,42 @@ mod tests {
     #[test]
     fn the_largest_account_is_refused_first() {
         let refused = |left| {
-            [3_000, 1_500, 200].map(|own| Headroom { left, reserve: 1_000 }.is_short_for(own, 4_700 - own))
+            [3_000, 1_500, 200].map(|own| {
+                Headroom {
+                    left,
+                    reserve: 1_000,
+                    snapshot: 0,
+                }
+                .is_short_for(own, 4_700 - own)
+            })
         };
         assert_eq!(refused(1_000), [false; 3]);
         assert_eq!(refused(500), [true, false, false]);
         assert_eq!(refused(200), [true, true, false]);
         assert_eq!(refused(199), [true; 3]);
+    }
+
+    #[test]
+    fn a_disk_is_tight_shortly_before_anybody_is_refused() {
+        for (reserve, from) in [(1_000, 2_000), (2 * GIB, 2 * GIB + GIB / 2), (0, 0)] {
+            assert!(
+                !Headroom {
+                    left: from,
+                    reserve,
+                    snapshot: 0
+                }
+                .is_tight()
+            );
+            assert!(
+                from == 0
+                    || Headroom {
+                        left: from - 1,
+                        reserve,
+                        snapshot: 0
+                    }
+                    .is_tight()
+            );
+        }
     }
 
     #[test]

@@ -288,6 +288,7 @@ impl Broker {
 
     /// Has a request answered by whoever leads.
     pub(crate) async fn route(&self, request: Request) -> Result<Reply, BrokerError> {
+        let _asked = self.shared.drain.ask()?;
         match &self.shared.options.leader {
             None => self.ask_own(request).await,
             // Boxed, so that the requests of a single node do not carry its timers.
@@ -326,6 +327,8 @@ impl Broker {
         if self.shared.status() == Status::Recovering {
             return Err(BrokerError::Recovering);
         }
+        // Once more: it may have waited for its account's window.
+        self.shared.drain.require_open()?;
         let Some(leader) = self
             .shared
             .options

@@ -4,6 +4,7 @@
 const WIDTH_MAX: usize = 1_000;
 
 /// Returns a table: columns as wide as their widest cell, two blanks between them, none at the end of a line.
+/// Cells may come from any account, so control characters are shown as blanks: a terminal would obey them.
 pub(crate) fn table<const N: usize>(header: [&str; N], rows: &[[String; N]]) -> String {
     let mut widths = header.map(|cell| cell.chars().count());
     for row in rows {
@@ -14,7 +15,10 @@ pub(crate) fn table<const N: usize>(header: [&str; N], rows: &[[String; N]]) -> 
     let line = |cells: [&str; N]| {
         let cells = cells.iter().zip(widths);
         let padded: Vec<String> = cells.map(|(cell, width)| format!("{cell:<width$}")).collect();
-        format!("{}\n", padded.join("  ").trim_end())
+        format!(
+            "{}\n",
+            padded.join("  ").replace(char::is_control, " ").trim_end()
+        )
     };
     let rows = rows
         .iter()
@@ -25,6 +29,11 @@ pub(crate) fn table<const N: usize>(header: [&str; N], rows: &[[String; N]]) -> 
 #[cfg(test)]
 mod tests {
     use super::table;
+
+    #[test]
+    fn a_cell_cannot_command_the_terminal() {
+        assert_eq!(table(["A"], &[["a\x1b[2J\nb".to_owned()]]), "A\na [2J b\n");
+    }
 
     #[test]
     fn columns_are_as_wide_as_their_widest_cell() {

@@ -27,7 +27,7 @@ use crate::messages::{
     self, ADOPT, CHANGE, CLOCK, COMPARE, DISCOVER, FORWARD, Found, Founding, JOIN, Place, REVERTED, ROOM,
     STATUS, TELL,
 };
-use crate::node::{ElectionSilence, Node, NodeError, NodeOptions, Role};
+use crate::node::{ElectionSilence, FOLLOWS_WITHIN, Node, NodeError, NodeOptions, Role};
 use crate::raft::codec::CodecError;
 use crate::raft::network::{CallError, Calling, Kind, Peers};
 use crate::room::{self, Rooms};
@@ -485,13 +485,17 @@ impl Leader for Cluster {
         lowest.map_or_else(broker::level_max, |lowest| lowest.min(broker::level_max()))
     }
 
-    fn room(&self, space: Space, is_short: bool) -> bool {
+    fn room(&self, space: Space, is_short: bool, is_tight: bool) -> bool {
         self.0.rooms.measured(space);
         // A start has nobody to tell.
         self.0
             .links
             .get()
-            .map_or(!is_short, |_| room::look(self, space, is_short))
+            .map_or(!is_short, |_| room::look(self, space, is_short, is_tight))
+    }
+
+    fn is_stalled(&self) -> bool {
+        self.started().is_some_and(|node| node.is_stalled())
     }
 
     fn damaged(&self) {
@@ -556,6 +560,11 @@ impl Leader for Cluster {
 }
 
 impl Peers for Cluster {
+    fn is_heard(&self, node: u64) -> bool {
+        let heard = || self.0.links.get()?.last_heard(NodeId::new(node)?);
+        heard().is_some_and(|at| at.elapsed() < FOLLOWS_WITHIN)
+    }
+
     fn reverted(&self, node: u64, address: &str) {
         self.tell_reverted(node, address);
     }

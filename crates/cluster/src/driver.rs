@@ -207,6 +207,8 @@ struct LeadershipState {
     /// Who leads, this node or another.
     leader: Option<u64>,
     leader_since_millis: u64,
+    /// The last entry that a quorum of the voters that answer has, and since when they have lacked a later one.
+    waiting: Option<(u64, Instant)>,
 }
 
 impl Leadership {
@@ -224,6 +226,22 @@ impl Leadership {
             let millis = u64::try_from(since.as_millis()).unwrap_or(u64::MAX);
             state.leader_since_millis = if leader.is_some() { millis } else { 0 };
         }
+    }
+
+    /// Takes note of the last entry that a quorum of the voters that answer has; none if it has them all.
+    pub(crate) fn set_replicated(&self, last: Option<u64>, now: Instant) {
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let unchanged = state.waiting.filter(|(before, _)| Some(*before) >= last);
+        state.waiting = last.map(|last| (last, unchanged.map_or(now, |(_, since)| since)));
+    }
+
+    /// Whether a quorum answers this leader but takes no entries, as when a voter that it needs has a full disk.
+    pub(crate) fn is_stalled(&self, now: Instant) -> bool {
+        const STALLED_AFTER: Duration = Duration::from_secs(1);
+        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        state
+            .waiting
+            .is_some_and(|(_, since)| now - since >= STALLED_AFTER)
     }
 
     pub(crate) fn leader_since_millis(&self) -> u64 {

@@ -28,7 +28,7 @@ use crate::raft::types::{Member, Raft, journal_index};
 /// Entries that stay in the log behind a snapshot, for followers that are a little behind.
 pub const ENTRIES_KEPT: u64 = 1_024;
 /// A follower that has not answered for so long is not waited for before the log is trimmed.
-const FOLLOWS_WITHIN: Duration = Duration::from_secs(2);
+pub(crate) const FOLLOWS_WITHIN: Duration = Duration::from_secs(2);
 /// Most entries of one request; their bytes are limited as well.
 const APPEND_ENTRIES_MAX: u64 = 256;
 /// A node that is not more entries behind has caught up: entries go on coming.
@@ -355,6 +355,11 @@ impl Node {
         }
     }
 
+    /// Whether this node leads a quorum that answers but takes no entries.
+    pub fn is_stalled(&self) -> bool {
+        self.leadership.is_stalled(Instant::now())
+    }
+
     /// Takes note that a content of this node could not be read.
     pub(crate) fn damaged(&self) {
         self.store.shared().outgoings().damaged();
@@ -365,14 +370,14 @@ impl Node {
         self.store.shared().outgoings().take_damaged()
     }
 
-    /// Gives up what is only held for nodes that are far behind.
-    pub(crate) fn give_up(&self) {
-        self.store.shared().outgoings().give_up();
-    }
-
     /// Purges the entries behind the snapshot that take more than so many bytes. Those that a live follower still needs stay, unless
-    /// the disk is short: it would have to get the whole state.
-    pub(crate) fn trim(&self, bytes_max: u64, is_short: bool, runtime: &Handle) {
+    /// the disk is tight: it would have to get the whole state. On a tight disk, a state that is being sent may keep as much.
+    pub fn trim(&self, bytes_max: u64, is_tight: bool, runtime: &Handle) {
+        let outgoings = self.store.shared().outgoings();
+        outgoings.limit_pinned(is_tight.then_some(bytes_max));
+        if is_tight {
+            outgoings.give_up();
+        }
         let metrics = self.raft.data_metrics();
         let metrics = metrics.borrow_watched();
         let [purged, snapshot] = [metrics.purged, metrics.snapshot].map(|id| id.map_or(0, |id| id.index));
@@ -389,7 +394,7 @@ impl Node {
                 .heartbeat
                 .as_ref()
                 .and_then(|answered| answered.get(id)?.as_ref());
-            !is_short && answered.is_some_and(|at| at.elapsed() < FOLLOWS_WITHIN)
+            !is_tight && answered.is_some_and(|at| at.elapsed() < FOLLOWS_WITHIN)
         };
         let followers = metrics
             .replication
@@ -399,10 +404,11 @@ impl Node {
         let matched = followers.map(|(_, matched)| matched.map_or(0, |id| id.index));
         let last = matched.filter(|matched| *matched >= purged).fold(last, u64::min);
         if last > purged {
-            let raft = self.raft.clone();
+            let (raft, store) = (self.raft.clone(), Arc::clone(self.store.shared()));
             runtime.spawn(async move {
-                if let Err(error) = raft.trigger().purge_log(last).await {
-                    warn!(%error, "cannot trim the log");
+                match raft.trigger().purge_log(last).await {
+                    Ok(()) => store.outgoings().purge(last),
+                    Err(error) => warn!(%error, "cannot trim the log"),
                 }
             });
         }
@@ -485,6 +491,7 @@ impl Watcher {
             let lease_until = rest.map(|rest| Instant::now() + rest);
             self.leadership.set(leads, lease_until);
             self.leadership.set_leader(leader);
+            self.leadership.set_replicated(self.replicated(), Instant::now());
             let term = self.leadership.term(Instant::now());
             joint_for = match self.half_changed() {
                 Some(voters) if term.is_some() && joint_for >= LOOKS_AT_JOINT => {
@@ -509,6 +516,23 @@ impl Watcher {
         }
         self.leadership.set(None, None);
         self.deliveries.wake();
+    }
+
+    /// Returns the last entry that a quorum of the voters that answer has; none if it has them all, or this node does not lead.
+    fn replicated(&self) -> Option<u64> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let (replication, heartbeat) = (metrics.replication.as_ref()?, metrics.heartbeat.as_ref()?);
+        let has = |id: u64| {
+            let answered = heartbeat.get(&id).and_then(Option::as_ref);
+            let answers = id == metrics.id || answered.is_some_and(|at| at.elapsed() < FOLLOWS_WITHIN);
+            let matched = replication.get(&id).copied().flatten();
+            matched.filter(|_| answers).map_or(0, |id| id.index)
+        };
+        let mut voters = Vec::from_iter(metrics.membership_config.voter_ids().map(has));
+        voters.sort_unstable();
+        let last = *voters.get(voters.len().checked_sub(1)? / 2)?;
+        (Some(last) < metrics.last_log_index).then_some(last)
     }
 
     /// Returns the voters that are to be, while those before them have a say too.

@@ -151,20 +151,16 @@ impl Rooms {
 }
 
 /// Takes note of whether this node is below its reserve. Returns whether a quorum has room.
-pub(crate) fn look(cluster: &Cluster, space: Space, is_short: bool) -> bool {
+pub(crate) fn look(cluster: &Cluster, space: Space, is_short: bool, is_tight: bool) -> bool {
     let view = cluster.node().view();
     let voters = view.members.iter().filter(|(_, (_, has_vote))| *has_vote);
     let voters: BTreeSet<u64> = voters.map(|(id, _)| *id).collect();
     if voters.is_empty() {
         return !is_short;
     }
-    // Before the largest account is refused, which happens at twice the reserve.
-    if is_short || space.available / 3 < broker::reserve_bytes(None, space.total) {
-        cluster.node().give_up();
-    }
     cluster
         .node()
-        .trim(space.available / KEPT_PARTS, is_short, cluster.runtime());
+        .trim(space.available / KEPT_PARTS, is_tight, cluster.runtime());
     let decision = cluster
         .rooms()
         .state()

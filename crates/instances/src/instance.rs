@@ -495,7 +495,7 @@ impl Leader for Instance {
             .min(broker::level_max())
     }
 
-    fn room(&self, _space: Space, is_short: bool) -> bool {
+    fn room(&self, _space: Space, is_short: bool, _is_tight: bool) -> bool {
         !is_short
     }
 

@@ -86,6 +86,8 @@ pub(crate) struct SegmentLog {
     snapshot_begun_at: u64,
     /// What was written from a position on stays until a snapshot of an entry or a later one is there.
     held: Option<(u64, u64)>,
+    /// The segments that the snapshot named when a hold began. They stay as long as it lasts.
+    lent: BTreeSet<u32>,
     /// Indexes of the snapshot files there are.
     snapshots: Vec<u64>,
     buffer: Vec<u8>,
@@ -217,6 +219,7 @@ impl SegmentLog {
             snapshot_position: recovered.snapshot_position,
             snapshot_begun_at: begins_at,
             held: None,
+            lent: BTreeSet::new(),
             snapshots: recovered.snapshots,
             buffer: Vec::new(),
             counters: Counters::default(),

@@ -47,6 +47,10 @@ use crate::webhook_sender;
 
 /// Longest that accepted work may take to be answered once the server stops.
 const STOP_TIMEOUT: Duration = Duration::from_secs(25);
+/// How long calls in progress may take further steps then. Thousands that each take many would use up the whole timeout.
+const STOP_GRACE: Duration = Duration::from_secs(2);
+/// How long the last answers may take to go out.
+const LAST_ANSWERS: Duration = Duration::from_millis(1_500);
 /// Longest that a killed process is given to let go of its files and ports.
 const LEAVING_MAX: Duration = Duration::from_secs(1);
 /// How often they are tried in that time.
@@ -357,9 +361,14 @@ async fn run(
     let _ = stop.send(true);
     let closed = timeout(STOP_TIMEOUT, async {
         // Ends when the last connection drops its sender; nothing is ever sent.
-        while all_closed.recv().await.is_some() {}
+        if timeout(STOP_GRACE, all_closed.recv()).await.is_err() {
+            broker.refuse_clients().await;
+            // What is still open after that has changed nothing, or its client does not read.
+            timeout(LAST_ANSWERS, all_closed.recv()).await?;
+        }
+        Ok(())
     });
-    if closed.await.is_err() {
+    if closed.await.flatten().is_err() {
         warn!("connections were still open when the shutdown timeout ended");
     }
     accepting.abort();

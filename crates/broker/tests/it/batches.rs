@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::{Look, Read, Receive, Reply, Request, Write};
+use broker::{Look, Pool, Read, Receive, Reply, Request, Write};
 use queue_core::{Command, LEVEL, OperatorChange, QueueError};
 use types::{QueueKey, TenantId};
 
 use crate::node::Node;
-use crate::requests::{create, describe, key, send, send_delayed};
+use crate::requests::{create, describe, entry, key, send, send_delayed};
 
 const BATCH_BYTES: usize = 256 * 1024;
 
@@ -248,4 +248,51 @@ fn an_account_rests_after_expensive_work_and_its_neighbour_goes_on() {
     assert_eq!(node.take_reply(resting), None);
     node.pass(took / 2);
     assert_eq!(node.take_reply(resting), Some(Reply::Done));
+}
+
+/// Returns what becomes of sends that each fill a batch and take 300 ms to apply, if so many accounts bring ten each.
+fn slow_sends(accounts: u64, is_stopping: bool) -> Vec<Reply> {
+    let mut node = Node::with(&[]);
+    let body = "x".repeat(BATCH_BYTES);
+    let queues = (1..=accounts).map(|account| QueueKey {
+        tenant: format!("{account:012}").parse().unwrap(),
+        ..key("q")
+    });
+    let mut sends = Vec::new();
+    for queue in queues {
+        node.ask(Request::create_queue(queue.clone(), Vec::new(), Vec::new()));
+        let send = |queue| Command::Enqueue {
+            queue,
+            entries: vec![entry(&body)],
+        };
+        sends.extend((0..10).map(|_| Request::write(queue.clone(), send)));
+    }
+    if is_stopping {
+        node.ask(Request::EndPolls);
+    }
+    node.owner.applying_took(node.now, node.now);
+    let sends: Vec<u64> = sends.into_iter().map(|send| node.submit(send)).collect();
+    let read = node.submit(describe("none"));
+    for _ in 0..40 {
+        // However long the disk takes, nobody is refused for that.
+        node.now += Duration::from_secs(10);
+        node.turn();
+        let began = node.now;
+        node.now += Duration::from_millis(300);
+        node.owner.applying_took(began, node.now);
+    }
+    assert_eq!(node.take_reply(read), Some(missing()));
+    let replies = sends.into_iter().map(|send| node.take_reply(send).unwrap());
+    replies.collect()
+}
+
+#[test]
+fn requests_are_refused_after_a_second_of_the_work_of_their_own_account() {
+    let is_throttled = |reply: &Reply| *reply == Reply::Throttled(Pool::Requests);
+    for own in slow_sends(3, false).chunks(10) {
+        assert!(own[..4].iter().all(|reply| matches!(reply, Reply::Enqueued(_))));
+        assert!(own[4..].iter().all(is_throttled));
+    }
+    let stopping = slow_sends(3, true);
+    assert_eq!(stopping.iter().filter(|reply| is_throttled(reply)).count(), 26);
 }

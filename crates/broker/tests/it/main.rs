@@ -34,6 +34,8 @@ mod conservation;
 #[cfg(test)]
 mod failing;
 #[cfg(test)]
+mod footprints;
+#[cfg(test)]
 mod forwarded;
 #[cfg(test)]
 mod golden;

@@ -248,6 +248,9 @@ async fn polls_end_with_nothing_when_they_are_ended_and_when_the_broker_stops(dr
     assert!(parked.await.unwrap().unwrap().messages.is_empty());
     assert!(served.receive(20).await.unwrap().messages.is_empty());
     served.send("accepted while it drains").await.unwrap();
+    served.broker.refuse_clients().await;
+    assert_eq!(served.send("late").await.err(), Some(BrokerError::Stopping));
+    assert_eq!(served.receive(0).await.err(), Some(BrokerError::Stopping));
     served.stop();
 
     let served = Served::with_queue(&Settings::of(driver)).await;

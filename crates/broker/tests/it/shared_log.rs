@@ -416,7 +416,7 @@ impl Leader for Way {
         broker::LEVEL
     }
 
-    fn room(&self, _: Space, is_short: bool) -> bool {
+    fn room(&self, _: Space, is_short: bool, _: bool) -> bool {
         !is_short
     }
 

@@ -1,6 +1,6 @@
 //! The state of another node, as it comes.
 //!
-//! Contents are written to this node's log as they come, and the state is kept in memory; both are whole before anything
+//! Contents are written to this node's log as they come, unless it has them already, and the state is kept in memory; both are whole before anything
 //! of this node's own goes. When the way breaks off, what came stays for a sender that begins with the same state.
 
 use std::io;
@@ -8,9 +8,10 @@ use std::sync::Arc;
 
 use broker::{Import, Process};
 use bytes::Bytes;
-use journal::{RaftSnapshot, SnapshotReceipt};
-use tokio::sync::{Mutex, MutexGuard, oneshot};
-use tracing::info;
+use journal::{JournalError, RaftSnapshot, SnapshotReceipt};
+use tokio::sync::{Mutex, oneshot};
+use tracing::{error, info};
+use types::LogIndex;
 
 use super::codec;
 use super::log_store;
@@ -28,6 +29,8 @@ struct Receiving {
     import: Import,
     /// Bytes of contents since the last sync.
     unsynced: u64,
+    /// Whether the log has said that the disk is full.
+    has_lacked_room: bool,
 }
 
 /// What a node receives of another one's state: one at a time, and the last one that began counts. It is locked while a part
@@ -37,14 +40,15 @@ pub(crate) struct Incoming(Arc<Mutex<Option<Receiving>>>);
 
 impl Incoming {
     /// Answers the beginning of a state.
-    pub(crate) async fn begin(&self, store: &log_store::Shared, body: Bytes) -> io::Result<Bytes> {
+    pub(crate) async fn begin(&self, store: &Arc<log_store::Shared>, body: Bytes) -> io::Result<Bytes> {
         let begin = SyncBegin::decode(body)?;
-        let mut receiving = self.0.lock().await;
-        Ok(Self::take_begin(&mut receiving, store, begin)?.encode())
+        let (mut receiving, log) = (Arc::clone(&self.0).lock_owned().await, Arc::clone(store));
+        let take = move || Self::take_begin(&mut receiving, &log, begin);
+        Ok(blocking(&**store.process(), take).await?.encode())
     }
 
     fn take_begin(
-        receiving: &mut MutexGuard<'_, Option<Receiving>>,
+        receiving: &mut Option<Receiving>,
         store: &log_store::Shared,
         begin: SyncBegin,
     ) -> io::Result<SyncAnswer> {
@@ -57,7 +61,7 @@ impl Incoming {
             .last_log_id
             .ok_or_else(|| io::Error::other("a state without a place in the log"))?;
         if journal_index(last.index) <= store.applied() {
-            **receiving = None;
+            *receiving = None;
             // It came by other ways meanwhile: that is as good as taking it.
             let heard = own.filter(|own| *own == begin.vote);
             let unheard = || io::Error::other("the leader that sends this state is not known here yet");
@@ -82,10 +86,10 @@ impl Incoming {
                     bytes = begin.state_bytes,
                     "receiving the state of the leader"
                 );
-                store.log().hold(journal_index(last.index));
-                **receiving = Some(Receiving {
+                *receiving = Some(Receiving {
                     begin,
-                    import: Import::default(),
+                    import: begin_import(store, journal_index(last.index)),
+                    has_lacked_room: false,
                     unsynced: 0,
                 });
             }
@@ -155,10 +159,9 @@ impl Receiving {
             SyncPart::Contents { next, copies } => {
                 self.check_state()?;
                 let index = journal_index(key.index);
-                let place = store.copy(index, &copies)?;
-                self.import
-                    .contents(&copies, place, next)
-                    .map_err(io::Error::other)?;
+                let (reader, write) = (store.reader(), |lacking: &[u8]| store.copy(index, lacking));
+                let taken = self.import.contents(&copies, next, &|id| reader.file(id), write);
+                taken.inspect_err(|error| self.report(error))?;
                 self.unsynced += copies.len() as u64;
                 if self.unsynced >= SYNC_BYTES {
                     store.sync()?;
@@ -167,6 +170,19 @@ impl Receiving {
                 Ok(())
             }
             SyncPart::End { .. } => Err(out_of_order()),
+        }
+    }
+
+    /// Tells the operator once that the disk is too small: nothing but the end of the transfer would free any of it.
+    fn report(&mut self, error: &io::Error) {
+        let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+        if matches!(cause, Some(JournalError::Full { .. }))
+            && !std::mem::replace(&mut self.has_lacked_room, true)
+        {
+            error!(
+                "this node cannot catch up: its disk has no room for the leader's state beside its own; add disk space, or stop \
+                 the node and start it with an empty data directory"
+            );
         }
     }
 
@@ -202,6 +218,20 @@ impl Receiving {
         let sink = begun.map_err(io::Error::other)?;
         self.import.store(sink).map_err(io::Error::other)
     }
+}
+
+/// Begins to take the state after an entry.
+fn begin_import(store: &log_store::Shared, index: LogIndex) -> Import {
+    // Under one lock, so that the segments which stay are those of this snapshot.
+    let own = {
+        let mut log = store.log();
+        log.hold(index);
+        log.stored_snapshot()
+    };
+    let beside = own.map(|own| own.read(Import::beside)).transpose();
+    let beside = beside
+        .inspect_err(|error| info!(%error, "cannot read this node's snapshot: all contents are stored anew"));
+    beside.ok().flatten().unwrap_or_default()
 }
 
 fn out_of_order() -> io::Error {

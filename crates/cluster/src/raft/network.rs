@@ -66,6 +66,11 @@ pub trait Peers: Debug + Send + Sync {
         within: Duration,
     ) -> Calling<'a>;
 
+    /// Whether anything has come from a node lately. Must not block.
+    fn is_heard(&self, _node: u64) -> bool {
+        true
+    }
+
     /// Hears that a node does not have committed entries any more that it had acknowledged: it runs on an older copy of its
     /// data, and its votes cannot be trusted. Must not block.
     fn reverted(&self, node: u64, address: &str);
@@ -116,6 +121,10 @@ impl Peer {
         self.node
     }
 
+    pub(crate) fn is_heard(&self) -> bool {
+        self.peers.is_heard(self.node)
+    }
+
     /// Sends a part of a state.
     pub(crate) async fn ask_sync(&self, kind: Kind, body: Bytes) -> Result<Bytes, RPCError<Types>> {
         self.ask(kind, body, SYNC_TIMEOUT, Ok).await
@@ -148,6 +157,13 @@ impl RaftNetworkV2<Types> for Peer {
         request: AppendEntriesRequest<Types>,
         option: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+        // Raft purges nothing that it is streaming to a node, however slow that is, until the stream fails.
+        if let Some(first) = request.entries.first()
+            && self.store.outgoings().is_purging(first.log_id.index)
+        {
+            let purged = io::Error::other("the entries are being purged");
+            return Err(RPCError::Network(NetworkError::new(&purged)));
+        }
         let body = codec::encode_append(&request);
         // From before it was sent: what is said to a later request proves nothing about this one.
         let acknowledged = self.store.acknowledged(self.node);

@@ -1,12 +1,14 @@
 //! The state that this node sends to others: held for a while, so that a node whose link broke goes on where it was.
 
+use std::cell::RefCell;
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use broker::Export;
 use tokio::time::Instant;
+use tracing::warn;
 
 use super::log_store;
 use super::types::{SnapshotMeta, journal_index};
@@ -20,6 +22,8 @@ pub(crate) struct Outgoing {
     pub(crate) meta: SnapshotMeta,
     pub(crate) export: Export,
     pub(crate) state_crc: u32,
+    /// The segments that it keeps on the disk.
+    segments: Vec<u32>,
 }
 
 #[derive(Debug)]
@@ -36,6 +40,10 @@ pub(crate) struct Outgoings {
     held: Mutex<Option<Held>>,
     /// Whether a content of this node could not be read, for a client or another node.
     is_damaged: AtomicBool,
+    /// Raft was asked to purge the entries up to this one.
+    purging: AtomicU64,
+    /// While the disk is tight, how many bytes of segments may stay only because a state is being sent from them.
+    pinned_bytes_max: Mutex<Option<u64>>,
 }
 
 impl Outgoings {
@@ -56,14 +64,19 @@ impl Outgoings {
                 "a later snapshot has taken the place of this one",
             ));
         }
-        let reader = store.reader();
+        let (reader, segments) = (store.reader(), RefCell::new(Vec::new()));
+        let file = |segment| {
+            segments.borrow_mut().push(segment);
+            reader.file(segment)
+        };
         let export = stored
-            .read(|content| Export::read(content, &|segment| reader.file(segment)))
+            .read(|content| Export::read(content, &file))
             .map_err(io::Error::other)?;
         let state = Arc::new(Outgoing {
             meta: meta.clone(),
             state_crc: crc32c::crc32c(export.state()),
             export,
+            segments: segments.take(),
         });
         *self.lock() = Some(Held {
             state: Arc::clone(&state),
@@ -86,9 +99,46 @@ impl Outgoings {
 
     /// Gives the state up: its log takes room that is needed.
     pub(crate) fn give_up(&self) {
-        if let Some(held) = self.lock().as_mut() {
+        if let Some(held) = self.lock().as_mut().filter(|held| !held.is_given_up) {
             held.is_given_up = true;
+            if Arc::strong_count(&held.state) > 1 {
+                warn!(
+                    "the disk is too full to keep the log for a node that is receiving the state, so that node may have to start \
+                     over; if this repeats, add disk space, or limit or suspend the account that writes most"
+                );
+            }
         }
+    }
+
+    /// Limits the segments that stay only for a state, or lifts the limit.
+    pub(crate) fn limit_pinned(&self, bytes_max: Option<u64>) {
+        *self
+            .pinned_bytes_max
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = bytes_max;
+    }
+
+    /// Whether a state keeps more segments than that. Its transfer has to start over with a later snapshot then.
+    pub(crate) fn pins_too_much(&self, store: &log_store::Shared, state: &Outgoing) -> bool {
+        let bytes_max = *self
+            .pinned_bytes_max
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        bytes_max.is_some_and(|bytes_max| {
+            let reader = store.reader();
+            let pinned = state.segments.iter().filter(|id| reader.file(**id).is_none());
+            pinned.count() as u64 * store.log().segment_bytes() > bytes_max
+        })
+    }
+
+    /// Takes note that Raft was asked to purge the entries up to this one.
+    pub(crate) fn purge(&self, last: u64) {
+        self.purging.fetch_max(last, Ordering::Relaxed);
+    }
+
+    /// Whether an entry is to be purged. Whoever lacks it gets the state instead.
+    pub(crate) fn is_purging(&self, index: u64) -> bool {
+        (1..=self.purging.load(Ordering::Relaxed)).contains(&index)
     }
 
     /// Lets the state go at once: the log that would go on from it was given up for a state of another node.

@@ -50,6 +50,10 @@ fn failed(error: &io::Error) -> StreamingError<Types> {
 }
 
 async fn send_all(peer: &Peer, store: &Arc<log_store::Shared>, vote: Vote, meta: SnapshotMeta) -> Outcome {
+    // An open state keeps the log behind it, which would fill the disk while a node is down.
+    if !peer.is_heard() {
+        return Err(failed(&io::Error::other("the node does not answer")));
+    }
     let shared = Arc::clone(store);
     let state = blocking(&**store.process(), move || {
         shared.outgoings().open(&shared, &meta)
@@ -163,6 +167,11 @@ async fn read(
     state: &Arc<Outgoing>,
     from: u64,
 ) -> Result<Option<ExportedContents>, StreamingError<Types>> {
+    if store.outgoings().pins_too_much(store, state) {
+        return Err(failed(&io::Error::other(
+            "the disk has no room to keep this state",
+        )));
+    }
     let exported = Arc::clone(state);
     let read = move || Ok(exported.export.contents(from, PART_BYTES));
     let read = blocking(&**store.process(), read).await;

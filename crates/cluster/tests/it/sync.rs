@@ -1,7 +1,7 @@
 //! A node that is far behind gets the whole state, over a way that breaks off.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ use journal::{Event, Journal, LocalOptions, ReplicatedLog, Source};
 use queue_core::{Command, EnqueueEntry, EntryEncoder};
 use simulator::SimDisk;
 use tokio::runtime::{Handle, Runtime};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 use types::{LogIndex, MessageId, QueueKey, Slot, TenantId, Term, Timestamp, WallTime};
 
 /// Whether a part of a state gets through: the request is lost, or its answer, or neither.
@@ -35,6 +35,11 @@ struct Way {
     /// The request about a state that waits, by its number, until it may go.
     held: Mutex<Option<usize>>,
     may_go: Notify,
+    /// Whether the other node counts as not heard, and how often that was asked.
+    is_silent: AtomicBool,
+    looks: AtomicUsize,
+    /// If there is one, each long append takes a permit of it.
+    slow: Mutex<Option<Arc<Semaphore>>>,
 }
 
 impl std::fmt::Debug for Way {
@@ -47,6 +52,11 @@ impl std::fmt::Debug for Way {
 struct Port(Arc<Way>);
 
 impl Peers for Port {
+    fn is_heard(&self, _: u64) -> bool {
+        self.0.looks.fetch_add(1, Ordering::Relaxed);
+        !self.0.is_silent.load(Ordering::Relaxed)
+    }
+
     fn reverted(&self, node: u64, _: &str) {
         panic!("node {node} has lost nothing");
     }
@@ -59,6 +69,10 @@ impl Peers for Port {
             };
             let other = self.0.other.lock().unwrap().clone();
             let other = other.ok_or_else(|| lost("nobody is there"))?;
+            let slow = self.0.slow.lock().unwrap().clone();
+            if let Some(slow) = slow.filter(|_| kind == Kind::Append && body.len() > 1_024) {
+                slow.acquire().await.unwrap().forget();
+            }
             let mut loss = Loss::None;
             if matches!(kind, Kind::SyncBegin | Kind::SyncPart) {
                 let begins = usize::from(kind == Kind::SyncBegin);
@@ -412,6 +426,73 @@ fn the_entries_behind_a_state_stay_until_it_has_come() {
 }
 
 #[test]
+fn no_entries_are_kept_for_a_node_that_is_not_heard() {
+    let mut pair = Pair::purged(10, 20_000);
+    let way = Arc::clone(&pair.ways[0]);
+    way.is_silent.store(true, Ordering::Relaxed);
+    pair.join(|first| {
+        first.wait("it tried to send the state", |_| {
+            way.looks.load(Ordering::Relaxed) > 0
+        });
+        first.send([content(1_000, 100)].into_iter());
+        first.purge();
+        assert_eq!(way.begins.load(Ordering::Relaxed), 0);
+        way.is_silent.store(false, Ordering::Relaxed);
+    });
+    pair.check();
+}
+
+#[test]
+fn a_tight_disk_keeps_no_entries_for_a_slow_node() {
+    let mut pair = Pair::new(1, 100);
+    pair.join(|_| ());
+    let slow = Arc::new(Semaphore::new(0));
+    *pair.ways[0].slow.lock().unwrap() = Some(Arc::clone(&slow));
+    for number in 1_000..1_040 {
+        pair.first.send([content(number, 500_000)].into_iter());
+    }
+    pair.first.snapshot();
+    let last = pair.first.state.index.0 - 1;
+    // These take five appends or more, and only three get through.
+    for number in 2_000..2_030 {
+        pair.first.node.trim(0, true, pair.runtime.handle());
+        pair.first.send([content(number, 100)].into_iter());
+        slow.add_permits(usize::from(number % 10 == 9));
+    }
+    pair.first
+        .wait("the log is purged", |owner| owner.node.view().purged >= last);
+    slow.add_permits(100);
+    pair.join(|_| ());
+    pair.check();
+}
+
+#[test]
+fn a_tight_disk_ends_a_transfer_that_keeps_segments_of_deleted_messages() {
+    let mut pair = Pair::purged(300, 20_000);
+    let way = Arc::clone(&pair.ways[0]);
+    *way.held.lock().unwrap() = Some(2);
+    let runtime = pair.runtime.handle().clone();
+    pair.join(|first| {
+        first.wait("contents are on their way", |_| {
+            way.parts.load(Ordering::Relaxed) > 2
+        });
+        first.node.trim(0, true, &runtime);
+        let queue = first.state.partition.queue_id(&key()).unwrap();
+        first.propose(&[Command::PurgeQueue {
+            queue,
+            purge_wait_seconds: 0,
+        }]);
+        while first.state.partition.has_garbage() {
+            first.propose(&[Command::Tick]);
+        }
+        first.purge();
+        way.may_go.notify_one();
+    });
+    pair.check();
+    assert!(pair.parts() < 10, "{} parts", pair.parts());
+}
+
+#[test]
 fn a_snapshot_of_its_own_does_not_cost_a_node_what_came_of_a_state() {
     let mut pair = Pair::new(300, 20_000);
     // This comes by the log. Behind it there is no entry of Raft's own.
@@ -440,6 +521,63 @@ fn a_snapshot_of_its_own_does_not_cost_a_node_what_came_of_a_state() {
         .wait("it has everything", |owner| owner.state.index >= last);
     pair.check();
     assert_eq!(way.begins.load(Ordering::Relaxed), 1);
+}
+
+#[test]
+fn contents_that_a_node_has_already_are_not_stored_again() {
+    let mut pair = Pair::new(300, 20_000);
+    pair.join(|_| ());
+    pair.first.send([content(999, 20_000)].into_iter());
+    let last = pair.first.state.index;
+    pair.second
+        .wait("it has everything", |owner| owner.state.index >= last);
+    pair.second.purge();
+    let before = Vec::from_iter(pair.second.stored());
+    *pair.ways[0].other.lock().unwrap() = None;
+    for number in 1_000..1_020 {
+        pair.first.send([content(number, 20_000)].into_iter());
+    }
+    pair.first.purge();
+    let way = Arc::clone(&pair.ways[0]);
+    let midway = way.parts.load(Ordering::Relaxed) + 12;
+    *way.held.lock().unwrap() = Some(midway);
+    *way.other.lock().unwrap() = Some(pair.second.node.clone());
+    pair.first.wait("half of it has come", |_| {
+        way.parts.load(Ordering::Relaxed) > midway
+    });
+    // As if it had copied them all forward: its own snapshot needs the old segments no more.
+    let sink = pair.second.journal.begin_snapshot(last, &[]).unwrap();
+    let receipt = sink.finish().unwrap();
+    pair.second.journal.complete_snapshot(receipt).unwrap();
+    way.may_go.notify_one();
+    let last = pair.first.state.index;
+    pair.second
+        .wait("it has everything", |owner| owner.state.index >= last);
+    pair.check();
+    assert!(pair.second.stored().take(before.len()).eq(before));
+    let (contents, way) = (pair.first.contents(), Arc::clone(&pair.ways[1]));
+    let disk = pair.second.end(&pair.runtime);
+    let second = Owner::start(2, disk.crash(5), &way, pair.runtime.handle());
+    assert!(second.contents() == contents);
+}
+
+#[test]
+fn a_leader_knows_when_its_quorum_answers_but_takes_no_entries() {
+    let mut pair = Pair::new(1, 100);
+    pair.join(|_| ());
+    let node = pair.first.node.clone();
+    pair.runtime.block_on(node.set_voters([1, 2].into())).unwrap();
+    let slow = Arc::new(Semaphore::new(0));
+    *pair.ways[0].slow.lock().unwrap() = Some(Arc::clone(&slow));
+    pair.runtime.spawn(async move {
+        let mut looks = tokio::time::interval(Duration::from_millis(10));
+        while !node.is_stalled() {
+            looks.tick().await;
+        }
+        slow.add_permits(100);
+    });
+    pair.first.send([content(1_000, 20_000)].into_iter());
+    pair.first.wait("it goes on", |owner| !owner.node.is_stalled());
 }
 
 #[test]

@@ -34,8 +34,8 @@ impl ReplicatedLog {
         Ok(place.plus(APPLIED_BYTES as u32))
     }
 
-    /// Keeps the segments of copies that are written from now on until there is a snapshot of an entry or a later one: they
-    /// belong to a state that is still coming, of that entry. It replaces the hold before.
+    /// Keeps the segments of copies that are written from now on, and those that the last snapshot names, until there is a snapshot
+    /// of an entry or a later one: a state that is still coming, of that entry, needs them. It replaces the hold before.
     pub fn hold(&mut self, until: LogIndex) {
         self.log.hold(until);
     }

@@ -153,9 +153,11 @@ impl SegmentLog {
         }
     }
 
-    /// Keeps what is written from now on until there is a snapshot of an entry or a later one. It replaces the hold before.
+    /// Keeps what is written from now on, and what the snapshot names, until there is a snapshot of an entry or a later one. It
+    /// replaces the hold before.
     pub(crate) fn hold(&mut self, until: LogIndex) {
         self.held = Some((self.position, until.0));
+        self.lent.extend(&self.named);
     }
 
     /// Gives up the segments before the one in which the log can begin that nobody needs entries up to `index` of, but
@@ -188,8 +190,11 @@ impl SegmentLog {
 
     /// Gives up the kept segments that the snapshot does not need contents from.
     pub(super) fn retire_unnamed(&mut self) {
-        let named = &self.named;
-        let obsolete = self.kept.extract_if(.., |id, _| !named.contains(id));
+        if self.held.is_none_or(|(_, until)| self.snapshot_index >= until) {
+            self.lent.clear();
+        }
+        let is_needed = |id: &u32| self.named.contains(id) || self.lent.contains(id);
+        let obsolete = self.kept.extract_if(.., |id, _| !is_needed(id));
         self.retired.extend(obsolete.map(|(_, segment)| segment));
     }
 
