@@ -153,7 +153,7 @@ impl<'a> Copies<'a> {
     /// Returns the stored form of the copies for which `find` knows no place, and the others with their places.
     pub(crate) fn split(
         &self,
-        find: impl Fn(Slot, PayloadId, &[u8]) -> Option<Place>,
+        find: impl Fn(PayloadId, &[u8]) -> Option<Place>,
     ) -> (Vec<u8>, Vec<Found<'a>>) {
         let (mut lacking, mut found) = (Vec::new(), Vec::new());
         begin(&mut lacking);
@@ -167,7 +167,7 @@ impl<'a> Copies<'a> {
         {
             if let Some(first) = first {
                 push_reference(&mut lacking, slot, id, first);
-            } else if let Some(place) = find(slot, id, content) {
+            } else if let Some(place) = find(id, content) {
                 found.push((slot, content, place));
             } else {
                 push(&mut lacking, slot, id, content);

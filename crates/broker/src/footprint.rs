@@ -2,10 +2,9 @@
 //!
 //! That differs from what a quota counts. A published content is stored once however many queues have it, and jobs grow as they run.
 
-use std::cell::Cell;
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use queue_core::Held;
 use tracing::warn;
 use types::{Slot, TenantId};
 
@@ -20,21 +19,22 @@ const SLOTS_PER_LOOK: usize = 16_384;
 /// How often the log says that an account is refused.
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
-/// What was measured lately.
-#[derive(Debug, Default)]
-pub(crate) struct Footprints {
-    /// The bytes that each account counts more than once, by the last pass over all slots.
-    shared: BTreeMap<TenantId, u64>,
-    /// The same of the pass that is under way, and its next slot.
-    counted: BTreeMap<TenantId, u64>,
-    next_slot: usize,
-    /// How much of the growth of all jobs their accounts' quotas rule out.
-    beyond_quotas: u64,
-    refused: Cell<Option<TenantId>>,
-    warn_from: Duration,
+/// Returns about how many bytes of a snapshot so many messages take, with the rest of what is held.
+fn state_bytes(messages: u64, held: Held) -> u64 {
+    // For a message a header, its place in the column of contents, and a little for what stands beside them.
+    const MESSAGE_BYTES: u64 = 136;
+    // What a message counts as in memory. The rest of the memory is ids, groups, jobs, queues and their tags.
+    const MESSAGE_MEMORY: u64 = 256;
+    let rest = held.memory.saturating_sub(messages * MESSAGE_MEMORY);
+    messages * MESSAGE_BYTES + rest.max(held.ids * 64)
 }
 
 impl<R> Owner<R> {
+    /// Returns about how many bytes a snapshot takes.
+    pub(crate) fn state_bytes(&self) -> u64 {
+        state_bytes(self.partition.slots() as u64, self.partition.held_by_all())
+    }
+
     /// Whether an account holds more than the disk still takes, while others have queues too: the rest is for them.
     pub(crate) fn has_its_disk(&self, tenant: TenantId) -> bool {
         let (held, all) = (self.partition.held(tenant), self.partition.held_by_all());
@@ -46,8 +46,9 @@ impl<R> Owner<R> {
         let growth = self.job_growth_of(tenant);
         let their_growth = self.job_growth().saturating_sub(growth);
         // State counts twice: in the last snapshot, and in the next.
-        let own = (held.bytes - held.memory).saturating_sub(shared) + 2 * held.memory + growth;
-        let others = (stored + 2 * all.memory + growth + their_growth).saturating_sub(own);
+        let state = 2 * state_bytes(self.partition.usage(tenant).messages, held);
+        let own = (held.bytes - held.memory).saturating_sub(shared) + state + growth;
+        let others = (stored + 2 * self.state_bytes() + growth + their_growth).saturating_sub(own);
         // An account leaves room for the jobs of the others, but a small one need not for a large one.
         let headroom = self.headroom.after(growth + own.min(their_growth));
         let has_its_disk = headroom.is_short_for(own, others) && self.has_neighbours(tenant);

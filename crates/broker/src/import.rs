@@ -20,8 +20,8 @@ pub struct Import {
     contents: Contents,
     count: u64,
     next: u64,
-    /// The contents of this node's own snapshot, by slot.
-    own: Vec<Option<(PayloadId, Stored)>>,
+    /// The contents of this node's own snapshot, sorted by id: a content can come to another slot.
+    own: Vec<(PayloadId, Stored)>,
 }
 
 impl Import {
@@ -38,8 +38,10 @@ impl Import {
             ))
         };
         let slots = (0..u32::try_from(recovered.partition.slots())?).map(Slot);
+        let mut own = Vec::from_iter(slots.filter_map(own));
+        own.sort_unstable_by_key(|(id, _)| *id);
         Ok(Self {
-            own: slots.map(own).collect(),
+            own,
             ..Self::default()
         })
     }
@@ -78,7 +80,7 @@ impl Import {
         if slots.clone().any(|slot| slot < self.next || slot >= next) || !slots.clone().is_sorted() {
             return Err(io::Error::other("contents out of order"));
         }
-        let (lacking, found) = copies.split(|slot, id, content| self.find(slot, id, content, segment));
+        let (lacking, found) = copies.split(|id, content| self.find(id, content, segment));
         let written = (!copies::is_empty(&lacking))
             .then(|| write(&lacking))
             .transpose()?;
@@ -97,13 +99,12 @@ impl Import {
     /// Returns where this node has a content already. The bytes there are compared, so a damaged copy is replaced.
     fn find(
         &self,
-        slot: Slot,
         id: PayloadId,
         content: &[u8],
         segment: &dyn Fn(u32) -> Option<Arc<dyn File>>,
     ) -> Option<Place> {
-        let (own, stored) = self.own.get(slot.0 as usize).copied()??;
-        let file = segment(stored.place.segment).filter(|_| own == id)?;
+        let (_, stored) = self.own[self.own.binary_search_by_key(&id, |(id, _)| *id).ok()?];
+        let file = segment(stored.place.segment)?;
         let read = Stored::read_all(&*file, &[stored]).pop()?.ok()?;
         (read == content).then_some(stored.place)
     }

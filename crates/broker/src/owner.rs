@@ -23,7 +23,6 @@ use crate::backlog::{Backlog, Waiting};
 use crate::batch::{Batch, Batches, Origin, Pending};
 use crate::contents::{Contents, ContentsSnapshot};
 use crate::copies::Copies;
-use crate::footprint::Footprints;
 use crate::forwarded::ForwardedReceives;
 use crate::job_log::JobLog;
 use crate::observer::{Commit, JobCount};
@@ -32,7 +31,7 @@ use crate::receives::Peek;
 use crate::repeated::RepeatedLeases;
 use crate::replay::Recovered;
 use crate::request::{Input, Read, Reply, Request, Taken, WaiterId, Write};
-use crate::room::Headroom;
+use crate::room::{Footprints, Headroom};
 use crate::share::Pool;
 use crate::shown::LastShown;
 use crate::state_clock::{HeardClock, StateClock};
@@ -366,20 +365,6 @@ impl<R> Owner<R> {
     /// Whether an account may have its share of deduplication ids: with less than half of them held none has.
     fn ids_are_many(&self) -> bool {
         self.partition.held_by_all().ids >= self.held.ids_max / 2
-    }
-
-    /// Returns about how many bytes a snapshot takes.
-    pub(crate) fn state_bytes(&self) -> u64 {
-        // For a message a header, its place in the column of contents, and a little for what stands beside them.
-        const MESSAGE_BYTES: u64 = 136;
-        // What a message counts as in memory. The rest of the memory is ids, groups, jobs, queues and their tags.
-        const MESSAGE_MEMORY: u64 = 256;
-        let (slots, held) = (self.partition.slots() as u64, self.partition.held_by_all());
-        slots * MESSAGE_BYTES
-            + held
-                .memory
-                .saturating_sub(slots * MESSAGE_MEMORY)
-                .max(held.ids * 64)
     }
 
     /// Whether a slot still holds this content, in this segment.

@@ -1,10 +1,13 @@
 //! Room on the disk: below a reserve no message is taken any more, so that receiving and deleting can go on.
 
+use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use journal::Space;
 use tracing::{info, warn};
+use types::TenantId;
 
 /// The reserve is at most this, if nobody chose another.
 const RESERVE_BYTES_MAX: u64 = 2 << 30;
@@ -127,6 +130,20 @@ impl Headroom {
             ..self
         }
     }
+}
+
+/// What `footprint.rs` has measured lately of what each account takes of the disk.
+#[derive(Debug, Default)]
+pub(crate) struct Footprints {
+    /// The bytes that each account counts more than once, by the last pass over all slots.
+    pub(crate) shared: BTreeMap<TenantId, u64>,
+    /// The same of the pass that is under way, and its next slot.
+    pub(crate) counted: BTreeMap<TenantId, u64>,
+    pub(crate) next_slot: usize,
+    /// How much of the growth of all jobs their accounts' quotas rule out.
+    pub(crate) beyond_quotas: u64,
+    pub(crate) refused: Cell<Option<TenantId>>,
+    pub(crate) warn_from: Duration,
 }
 
 impl Room {

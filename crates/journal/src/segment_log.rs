@@ -86,7 +86,7 @@ pub(crate) struct SegmentLog {
     snapshot_begun_at: u64,
     /// What was written from a position on stays until a snapshot of an entry or a later one is there.
     held: Option<(u64, u64)>,
-    /// The segments that the snapshot named when a hold began. They stay as long as it lasts.
+    /// The segments that snapshots have named during a hold. They stay as long as it lasts.
     lent: BTreeSet<u32>,
     /// Indexes of the snapshot files there are.
     snapshots: Vec<u64>,

@@ -1,7 +1,7 @@
 //! The state of another node, as it comes.
 //!
-//! Contents are written to this node's log as they come, unless it has them already, and the state is kept in memory; both are whole before anything
-//! of this node's own goes. When the way breaks off, what came stays for a sender that begins with the same state.
+//! Contents are written to this node's log as they come, unless it has them already, and the state is kept in memory; both are
+//! whole before anything of this node's own goes. When the way breaks off, what came stays for a sender that begins with the same state.
 
 use std::io;
 use std::sync::Arc;

@@ -192,6 +192,9 @@ impl SegmentLog {
     pub(super) fn retire_unnamed(&mut self) {
         if self.held.is_none_or(|(_, until)| self.snapshot_index >= until) {
             self.lent.clear();
+        } else {
+            // The state that is coming may have read this snapshot in place of the one before.
+            self.lent.extend(&self.named);
         }
         let is_needed = |id: &u32| self.named.contains(id) || self.lent.contains(id);
         let obsolete = self.kept.extract_if(.., |id, _| !is_needed(id));
