@@ -4,6 +4,7 @@ use axum::response::{IntoResponse, Response};
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use schemars::JsonSchema;
 use serde::Serialize;
+use serde_json::Value;
 
 /// The content type of documents.
 pub const JSON: &str = "application/json";
@@ -59,6 +60,15 @@ impl AdminAnswer {
             body: encode(&Refusal { error }),
             header: None,
         }
+    }
+
+    /// Returns why a request was refused.
+    pub(crate) fn cause(&self) -> String {
+        let refusal: Value = serde_json::from_str(&self.body).unwrap_or_default();
+        refusal["error"]["cause"]
+            .as_str()
+            .unwrap_or(&self.body)
+            .to_owned()
     }
 
     /// Adds a header.

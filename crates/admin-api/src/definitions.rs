@@ -99,12 +99,31 @@ impl AdminApi {
                     .collect(),
             });
         }
+        let suspended = managed.iter().filter(|(_, tenant)| tenant.is_suspended);
+        let mut warnings = Vec::from_iter(
+            suspended.map(|(id, _)| format!("account {id} is suspended; an import does not suspend it")),
+        );
+        let keys = BTreeSet::from_iter(views.iter().map(|queue| queue.key()));
+        for queue in views.iter() {
+            let (key, attributes) = (queue.key(), queue.attributes());
+            if queue.is_paused {
+                warnings.push(format!("queue {key} is paused; an import does not pause it"));
+            }
+            let target = attributes
+                .redrive_policy
+                .as_ref()
+                .map(|policy| &policy.dead_letter_queue);
+            if let Some(missing) = target.filter(|target| !keys.contains(target)) {
+                warnings.push(format!("the dead-letter queue {missing} of {key} does not exist; an import cannot set that redrive policy"));
+            }
+        }
+        warnings.extend(topics.iter().filter_map(|topic| export_warning(topic)));
         Ok(Definitions {
             schema: SCHEMA.to_owned(),
             tenants: tenants.collect(),
             queues,
             topics: topics.iter().map(|topic| DefinedTopic::of(topic)).collect(),
-            warnings: topics.iter().filter_map(|topic| export_warning(topic)).collect(),
+            warnings,
         })
     }
 }

@@ -101,7 +101,7 @@ impl<R> Owner<R> {
         {
             return Ok(());
         }
-        admitted
+        admitted.inspect(|()| self.count_written(tenant, command))
     }
 
     /// Whether a command that adds something would take storage that is kept for other accounts, or for the next snapshot.
@@ -184,6 +184,9 @@ impl<R> Owner<R> {
             .is_some_and(|max| self.partition.held_by_jobs(tenant) / 2 > max)
         {
             return Err(Reply::Refused(QueueError::QuotaExceeded(Quota::Bytes)));
+        }
+        if self.outgrows_its_disk(tenant) {
+            return Err(Reply::NoRoom);
         }
         match self.partition.held_by_jobs(tenant) > self.jobs_share() {
             true => Err(Reply::Throttled(Pool::Memory)),

@@ -4,16 +4,16 @@
 
 use std::time::Duration;
 
-use queue_core::Held;
+use queue_core::{Command, Held};
 use tracing::warn;
 use types::{Slot, TenantId};
 
 use crate::owner::Owner;
 
-/// The storage that a job takes with the longest timeline, error, checkpoint and result: 6 KiB in the last snapshot, and in the next.
-const JOB_STORAGE_BYTES: u64 = 12 << 10;
-/// Jobs stop growing at twice their account's limit of bytes, and two snapshots hold them.
-const JOB_STORAGE_IN_QUOTAS: u64 = 4;
+/// What a job adds to the last snapshot and the next with a few attempts, an error and a short result. It can add six times as much.
+const JOB_GROWTH_BYTES: u64 = 2 << 10;
+/// However full the disk is, an account can grow by this much before its workers are refused.
+const GROWTH_BYTES_MIN: u64 = 1 << 20;
 /// How many slots one measurement visits: about a millisecond of work.
 const SLOTS_PER_LOOK: usize = 16_384;
 /// How often the log says that an account is refused.
@@ -35,38 +35,65 @@ impl<R> Owner<R> {
         state_bytes(self.partition.slots() as u64, self.partition.held_by_all())
     }
 
-    /// Whether an account holds more than the disk still takes, while others have queues too: the rest is for them.
-    pub(crate) fn has_its_disk(&self, tenant: TenantId) -> bool {
+    /// Returns about how many bytes of the disk an account takes, and how many all others do.
+    fn footprint(&self, tenant: TenantId) -> (u64, u64) {
         let (held, all) = (self.partition.held(tenant), self.partition.held_by_all());
         let stored = self.contents.live_bytes();
         let shared = self.footprints.shared.get(&tenant).copied().unwrap_or(0);
         // The pass may be out of date, but the sum for all accounts is exact.
         let shared = shared.min((all.bytes - all.memory).saturating_sub(stored));
-        // Jobs grow as they run, and cannot be refused then.
-        let growth = self.job_growth_of(tenant);
-        let their_growth = self.job_growth().saturating_sub(growth);
         // State counts twice: in the last snapshot, and in the next.
         let state = 2 * state_bytes(self.partition.usage(tenant).messages, held);
-        let own = (held.bytes - held.memory).saturating_sub(shared) + state + growth;
-        let others = (stored + 2 * self.state_bytes() + growth + their_growth).saturating_sub(own);
-        // An account leaves room for the jobs of the others, but a small one need not for a large one.
-        let headroom = self.headroom.after(growth + own.min(their_growth));
-        let has_its_disk = headroom.is_short_for(own, others) && self.has_neighbours(tenant);
+        let own = (held.bytes - held.memory).saturating_sub(shared) + state;
+        (own, (stored + 2 * self.state_bytes()).saturating_sub(own))
+    }
+
+    /// Whether an account holds more than the disk still takes, while others have queues too: the rest is for them.
+    pub(crate) fn has_its_disk(&self, tenant: TenantId) -> bool {
+        let (own, others) = self.footprint(tenant);
+        // An account that deletes what it sends holds little, but its log can take the last room all the same.
+        let own = own.max(
+            self.footprints
+                .written
+                .borrow()
+                .get(&tenant)
+                .copied()
+                .unwrap_or(0),
+        );
+        // An account leaves room for its own jobs to run. Others need not: they would be refused for bytes that nobody has written.
+        let growth = self.partition.open_jobs(tenant) * JOB_GROWTH_BYTES;
+        let is_short = self.headroom.after(growth).is_short_for(own + growth, others);
+        let has_its_disk = is_short && self.has_neighbours(tenant);
         if has_its_disk {
             self.footprints.refused.set(Some(tenant));
+        } else {
+            self.footprints.marks.borrow_mut().remove(&tenant);
         }
         has_its_disk
     }
 
-    /// Returns the storage that the jobs of all accounts can come to take.
-    pub(crate) fn job_growth(&self) -> u64 {
-        (self.partition.open_jobs_of_all() * JOB_STORAGE_BYTES).saturating_sub(self.footprints.beyond_quotas)
+    /// Takes note of what an account is about to write to the log.
+    pub(crate) fn count_written(&self, tenant: TenantId, command: &Command) {
+        if self.headroom.last_bytes().is_some() {
+            *self.footprints.written.borrow_mut().entry(tenant).or_default() += command.free_bytes() as u64;
+        }
     }
 
-    fn job_growth_of(&self, tenant: TenantId) -> u64 {
-        let quota = self.partition.bytes_max(tenant).unwrap_or(u64::MAX);
-        (self.partition.open_jobs(tenant) * JOB_STORAGE_BYTES)
-            .min(quota.saturating_mul(JOB_STORAGE_IN_QUOTAS))
+    /// Whether an account has its disk and has grown further all the same. Jobs that end make it smaller, jobs that fail larger.
+    pub(crate) fn outgrows_its_disk(&self, tenant: TenantId) -> bool {
+        let (own, others) = self.footprint(tenant);
+        let mut marks = self.footprints.marks.borrow_mut();
+        if !(self.headroom.is_short_for(own, others) && self.has_neighbours(tenant)) {
+            marks.remove(&tenant);
+            return false;
+        }
+        let allowed = (self.headroom.left().unwrap_or(0) / 4).max(GROWTH_BYTES_MIN);
+        own > *marks.entry(tenant).or_insert(own) + allowed
+    }
+
+    /// Returns the room that accounts leave for their jobs to run.
+    pub(crate) fn job_growth(&self) -> u64 {
+        self.partition.open_jobs_of_all() * JOB_GROWTH_BYTES
     }
 
     /// Measures a little further, if the disk is so full that it could matter. To be called with each look at the disk.
@@ -77,20 +104,15 @@ impl<R> Owner<R> {
             self.footprints.warn_from = now + WARN_EVERY;
             warn!(%account, "storage is running short: the sends of an account that holds more than is left are refused");
         }
-        let (all, jobs) = (self.partition.held_by_all(), self.partition.open_jobs_of_all());
-        let most = all.bytes + all.memory + 2 * jobs * JOB_STORAGE_BYTES;
+        if self.headroom.last_bytes().is_none() {
+            self.footprints.written.get_mut().clear();
+        }
+        let all = self.partition.held_by_all();
+        let most = all.bytes + all.memory + 2 * self.job_growth();
         // Twice that, so that the figures are there before they are needed.
         if self.headroom.left().is_none_or(|left| left / 2 > most) {
-            return;
-        }
-        let beyond = |tenant: &TenantId| {
-            self.partition.open_jobs(*tenant) * JOB_STORAGE_BYTES - self.job_growth_of(*tenant)
-        };
-        self.footprints.beyond_quotas = match jobs {
-            0 => 0,
-            _ => self.partition.operations().tenants.keys().map(beyond).sum(),
-        };
-        if self.contents.has_shared() {
+            self.footprints.marks.get_mut().clear();
+        } else if self.contents.has_shared() {
             self.count_shared();
         }
     }

@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 use crate::agreement::Checkpoint;
 use crate::arrival::Arrival;
 use crate::error::BrokerError;
+use crate::room::Fullness;
 
 /// An answer that is on its way from another node.
 pub type Forwarding = Pin<Box<dyn Future<Output = Result<Bytes, ForwardError>> + Send>>;
@@ -39,9 +40,8 @@ pub trait Leader: Debug + Send + Sync {
     /// as of the level `unheard`. Must not block.
     fn level(&self, unheard: u32) -> u32;
 
-    /// Hears how much room this node's disk has, whether that is below its reserve, and whether it is so near that no log should be kept for
-    /// slow nodes. Returns whether a quorum of the nodes has room. Must not block.
-    fn room(&self, space: Space, is_short: bool, is_tight: bool) -> bool;
+    /// Hears how much room this node's disk has. Returns whether a quorum of the nodes has room. Must not block.
+    fn room(&self, space: Space, fullness: Fullness) -> bool;
 
     /// Whether this node leads, and yet nothing can be committed. Must not block.
     fn is_stalled(&self) -> bool {

@@ -110,7 +110,7 @@ pub use request::{
     Submitted, Taken, WaiterId, Write,
 };
 pub use restore::{Incomplete, Restoration};
-pub use room::{Writable, reserve_bytes, segment_bytes_max};
+pub use room::{Fullness, Writable, reserve_bytes, segment_bytes_max};
 pub use route::Asker;
 pub use salvage::Salvage;
 pub use seal::Sealer;

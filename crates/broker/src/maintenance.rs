@@ -126,6 +126,7 @@ pub(crate) struct Maintenance {
     /// When the last record was written, in monotonic time, until the log is sealed.
     unsealed_since: Option<Duration>,
     is_hashing: bool,
+    is_preparing: bool,
     /// The last reading of the clock that was kept.
     clock: Option<ClockReading>,
 }
@@ -144,6 +145,7 @@ impl Maintenance {
             paused_until: Duration::ZERO,
             unsealed_since: None,
             is_hashing: false,
+            is_preparing: false,
             clock: None,
         }
     }
@@ -209,6 +211,7 @@ impl Maintenance {
     }
 
     fn take(&mut self, finished: Finished, site: &mut Site<'_>) -> Result<(), JournalError> {
+        self.is_preparing &= !matches!(finished, Finished::Prepared(_) | Finished::Lost);
         let is_done = match finished {
             Finished::Prepared(prepared) => match site.journal.install(prepared) {
                 Ok(()) => true,
@@ -250,9 +253,11 @@ impl Maintenance {
     pub(crate) fn prepare(&mut self, shared: &Arc<Shared>, journal: &mut dyn Journal) {
         if let Some(preparation) = journal.take_preparation() {
             // Lost if no thread can be started: then segments are made while a proposal waits.
-            self.threads.spawn(shared, "journal-prepare", move || {
+            self.is_preparing = self.threads.spawn(shared, "journal-prepare", move || {
                 Finished::Prepared(preparation.run())
             });
+        } else if !self.is_preparing {
+            self.snapshots.leaving_bytes = 0;
         }
     }
 
@@ -293,11 +298,11 @@ impl Maintenance {
             .ledger(partition.ledger().memory_bytes(), remembered);
         match site.journal.space() {
             Ok(Some(space)) => {
-                self.room.look(space, self.snapshots.next_bytes(site.owner));
+                let next_bytes = self.snapshots.next_bytes(site.owner);
+                self.room.look(space, next_bytes, self.snapshots.leaving_bytes);
                 let is_short = self.room.is_short();
                 let leader = options.leader.as_deref();
-                let is_tight = self.room.headroom().is_tight();
-                let has_quorum = leader.is_none_or(|leader| leader.room(space, is_short, is_tight));
+                let has_quorum = leader.is_none_or(|leader| leader.room(space, self.room.fullness()));
                 site.owner.refuse_sends(is_short || !has_quorum);
                 site.owner.headroom = self.room.headroom();
                 site.owner.measure_footprints(now);

@@ -74,11 +74,8 @@ impl<R> Owner<R> {
         let attempt = waiter.attempt.as_ref();
         let is_known =
             attempt.is_some_and(|attempt| !self.partition.attempted(queue.id(), attempt, at).is_empty());
-        match self.admit_receive(&waiter) {
-            Ok(()) => {}
-            // Only receives bring the room back: it is served, and not remembered.
-            Err(Reply::NoRoom) => waiter.attempt = waiter.attempt.filter(|_| is_known),
-            Err(refused) => return turn.replies.push((waiter.reply, refused)),
+        if let Err(refused) = self.admit_receive(&mut waiter, is_known) {
+            return turn.replies.push((waiter.reply, refused));
         }
         let is_peeked = self.peeks.contains_key(&waiter.queue);
         if !is_peeked && (self.may_find(waiter.queue, at) || is_known || (is_full && wait.is_zero())) {
@@ -102,15 +99,19 @@ impl<R> Owner<R> {
         }
     }
 
-    fn admit_receive(&self, waiter: &Waiter<R>) -> Result<(), Reply> {
+    fn admit_receive(&self, waiter: &mut Waiter<R>, is_repeated: bool) -> Result<(), Reply> {
         if waiter.worker.is_some() && self.partition.level() < JOBS_LEVEL {
             return Err(Reply::Refused(QueueError::LevelTooLow));
         }
         self.admit_growth(waiter.queue)?;
-        match waiter.attempt {
-            Some(_) => self.admit(&self.receive_command(waiter, false)),
-            None => Ok(()),
+        if waiter.attempt.is_some() {
+            match self.admit(&self.receive_command(waiter, false)) {
+                // Only receives bring the room back: it is served, and not remembered.
+                Err(Reply::NoRoom) => waiter.attempt = waiter.attempt.filter(|_| is_repeated),
+                admitted => return admitted,
+            }
         }
+        Ok(())
     }
 
     /// Undoes takes that did not arrive, and takes for receives that were woken: up to the allowance for each account. Returns their work.

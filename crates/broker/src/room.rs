@@ -1,6 +1,6 @@
 //! Room on the disk: below a reserve no message is taken any more, so that receiving and deleting can go on.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -39,6 +39,17 @@ pub enum Writable {
     NoSends,
     /// Nothing: the reserve is used up as well.
     Nothing,
+}
+
+/// How full a disk is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fullness {
+    /// Nobody is close to being refused.
+    Roomy,
+    /// The largest account is refused after so many more bytes. What is only kept for convenience has to fit into them.
+    Tight { spare_bytes: u64 },
+    /// Less is free than the reserve.
+    Short,
 }
 
 /// How long a journal counts as full after it refused an entry. Nobody may ask for another one meanwhile.
@@ -111,9 +122,10 @@ impl Headroom {
         (self.left < self.reserve.saturating_add(self.snapshot)).then_some(self.left)
     }
 
-    /// Whether the last bytes are near: what is only kept for convenience must go now, so that nobody is refused for it.
-    pub(crate) fn is_tight(self) -> bool {
-        self.left < self.reserve.saturating_add(self.reserve.min(TIGHT_BYTES_MAX))
+    /// Returns how many more bytes can be written before an account is refused, once that is near.
+    fn spare_bytes(self) -> Option<u64> {
+        Some(self.left.saturating_sub(self.reserve))
+            .filter(|spare| *spare < self.reserve.min(TIGHT_BYTES_MAX))
     }
 
     /// Whether the rest is kept from an account that holds more than is left. The largest account is refused first. Smaller ones go on for
@@ -140,10 +152,28 @@ pub(crate) struct Footprints {
     /// The same of the pass that is under way, and its next slot.
     pub(crate) counted: BTreeMap<TenantId, u64>,
     pub(crate) next_slot: usize,
-    /// How much of the growth of all jobs their accounts' quotas rule out.
-    pub(crate) beyond_quotas: u64,
+    /// What each account with jobs took when the disk became short for it.
+    pub(crate) marks: RefCell<BTreeMap<TenantId, u64>>,
+    /// What each account has written to the log while the last bytes were near. Only a snapshot frees it, even if it is deleted.
+    pub(crate) written: RefCell<BTreeMap<TenantId, u64>>,
+    /// The part of it that the snapshot under way frees.
+    pub(crate) freeing: BTreeMap<TenantId, u64>,
     pub(crate) refused: Cell<Option<TenantId>>,
     pub(crate) warn_from: Duration,
+}
+
+impl Footprints {
+    pub(crate) fn begin_snapshot(&mut self) {
+        self.freeing.clone_from(self.written.get_mut());
+    }
+
+    pub(crate) fn complete_snapshot(&mut self) {
+        let freed = std::mem::take(&mut self.freeing);
+        self.written.get_mut().retain(|tenant, bytes| {
+            *bytes = bytes.saturating_sub(freed.get(tenant).copied().unwrap_or(0));
+            *bytes > 0
+        });
+    }
 }
 
 impl Room {
@@ -177,6 +207,14 @@ impl Room {
         self.is_short
     }
 
+    pub(crate) fn fullness(&self) -> Fullness {
+        match self.headroom.spare_bytes() {
+            _ if self.is_short => Fullness::Short,
+            Some(spare_bytes) => Fullness::Tight { spare_bytes },
+            None => Fullness::Roomy,
+        }
+    }
+
     /// Returns when somebody has to look, in monotonic time: at once when much was written, and now and then although nothing happens
     /// while room is short, as it can come back by itself.
     pub(crate) fn next_look(&self, written_bytes: u64, segment_bytes: u64) -> Option<Duration> {
@@ -192,14 +230,23 @@ impl Room {
     }
 
     /// Takes a look into account. `state_bytes` is what the next snapshot takes, without which nothing is given back.
-    pub(crate) fn look(&mut self, space: Space, state_bytes: u64) {
+    /// `leaving_bytes` is the length of a replaced snapshot, whose file may still be there.
+    pub(crate) fn look(&mut self, mut space: Space, state_bytes: u64, leaving_bytes: u64) {
         if self.chosen == Some(0) {
             return;
         }
-        let reserve = reserve_bytes(self.chosen, space.total).saturating_add(state_bytes);
+        let kept_free = reserve_bytes(self.chosen, space.total);
+        let reserve = kept_free.saturating_add(state_bytes);
+        if !self.is_short {
+            // If the file has gone already, it must not count twice: it only keeps the room from shrinking.
+            let missing = reserve
+                .saturating_add(self.headroom.left)
+                .saturating_sub(space.available);
+            space.available += leaving_bytes.min(missing);
+        }
         // A little more than the reserve to begin again, so that it does not go to and fro with every segment.
         let needed = if self.is_short {
-            reserve.saturating_add(2 * segment_bytes_max(reserve))
+            reserve.saturating_add(2 * segment_bytes_max(kept_free))
         } else {
             reserve
         };
@@ -207,7 +254,7 @@ impl Room {
         let left = space.available.saturating_sub(reserve);
         self.headroom = Headroom {
             left,
-            reserve: reserve - state_bytes,
+            reserve: kept_free,
             snapshot: state_bytes,
         };
         if is_short && !self.is_short {
@@ -252,24 +299,19 @@ mod tests {
 
     #[test]
     fn a_disk_is_tight_shortly_before_anybody_is_refused() {
-        for (reserve, from) in [(1_000, 2_000), (2 * GIB, 2 * GIB + GIB / 2), (0, 0)] {
-            assert!(
-                !Headroom {
-                    left: from,
-                    reserve,
-                    snapshot: 0
-                }
-                .is_tight()
-            );
-            assert!(
-                from == 0
-                    || Headroom {
-                        left: from - 1,
-                        reserve,
-                        snapshot: 0
-                    }
-                    .is_tight()
-            );
+        let tight = |spare_bytes| Fullness::Tight { spare_bytes };
+        for (reserve, available, expected) in [
+            (1_000, 3_000, Fullness::Roomy),
+            (1_000, 2_999, tight(999)),
+            (1_000, 1_000, tight(0)),
+            (1_000, 999, Fullness::Short),
+            (2 * GIB, 4 * GIB + GIB / 2, Fullness::Roomy),
+            (2 * GIB, 4 * GIB + GIB / 4, tight(GIB / 4)),
+            (0, 0, Fullness::Roomy),
+        ] {
+            let (mut room, total) = (Room::new(Some(reserve)), 100 * GIB);
+            room.look(Space { total, available }, 0, 0);
+            assert_eq!(room.fullness(), expected, "{available} beside {reserve}");
         }
     }
 
@@ -288,7 +330,7 @@ mod tests {
                 total: 1_000,
                 available,
             };
-            room.look(space, state_bytes);
+            room.look(space, state_bytes, 0);
             room.is_short()
         };
         assert!(!look(160, 0));
@@ -296,14 +338,39 @@ mod tests {
         assert!(look(179, 0), "it does not begin again at once");
         assert!(!look(180, 0));
         assert!(look(180, 100), "the next snapshot needs room too");
+        assert!(
+            !look(1_180, 1_000),
+            "a large state does not delay the new beginning"
+        );
 
         let mut room = Room::new(Some(0));
         let space = Space {
             total: 1_000,
             available: 0,
         };
-        room.look(space, 100);
+        room.look(space, 100, 0);
         assert!(!room.is_short(), "without a reserve the disk is used up");
+    }
+
+    #[test]
+    fn a_replaced_snapshot_neither_takes_room_nor_counts_twice() {
+        let mut room = Room::new(Some(100));
+        let mut left = |available, leaving_bytes| {
+            room.look(
+                Space {
+                    total: 1_000,
+                    available,
+                },
+                300,
+                leaving_bytes,
+            );
+            room.headroom().left
+        };
+        assert_eq!(left(450, 0), 50);
+        assert_eq!(left(250, 200), 50, "its file is still there");
+        assert_eq!(left(240, 200), 40, "and more was written");
+        assert_eq!(left(440, 200), 40, "it has gone");
+        assert_eq!(left(470, 200), 70, "and so has the log");
     }
 
     #[test]
@@ -318,7 +385,7 @@ mod tests {
             total: 1_000,
             available: 0,
         };
-        room.look(space, 0);
+        room.look(space, 0, 0);
         assert!(!room.is_due(now, 24, 100));
         assert!(room.is_due(now, 25, 100) && !room.is_due(now, 26, 100));
         assert_eq!(room.next_look(25, 100), Some(now + LOOK_EVERY));

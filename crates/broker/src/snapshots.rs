@@ -29,6 +29,8 @@ pub(crate) struct Snapshots {
     applying: Duration,
     /// How long the last one is.
     bytes: u64,
+    /// How long the one before is, until its file has been removed.
+    pub(crate) leaving_bytes: u64,
     /// What the last one was begun with: the entry, and how many contents had been copied. Another one of the same would free
     /// nothing.
     of: Option<(LogIndex, u64)>,
@@ -42,6 +44,7 @@ impl Snapshots {
             took: Duration::ZERO,
             applying: Duration::ZERO,
             bytes,
+            leaving_bytes: 0,
             of: None,
         }
     }
@@ -143,6 +146,7 @@ impl Snapshots {
         });
         self.of = of.filter(|_| self.is_running);
         self.applying = Duration::ZERO;
+        site.owner.footprints.begin_snapshot();
         // Once in a while is enough, and a snapshot stands for so much work anyway.
         if site.shared.options.leader.is_some() && site.owner.leads {
             let request = Request::Internal(Command::Compare);
@@ -162,6 +166,8 @@ impl Snapshots {
         self.written.store(0, Ordering::Relaxed);
         match result {
             Ok(receipt) => {
+                self.leaving_bytes = self.bytes;
+                site.owner.footprints.complete_snapshot();
                 (self.bytes, self.took) = (receipt.bytes(), Duration::from_secs_f64(seconds));
                 site.shared.options.observer.snapshot(receipt.bytes(), seconds);
                 info!(index = %receipt.index(), bytes = receipt.bytes(), seconds, "snapshot");

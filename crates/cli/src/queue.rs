@@ -541,7 +541,18 @@ impl End {
         let item = item(&url, &attributes);
         let messages = messages_of(&item);
         let meant = meant(name, &counted(messages, "message"));
-        let question = format!("This will delete {meant}");
+        let mut question = format!("This will delete {meant}");
+        if action == Action::DeleteQueue {
+            // Only for a hint, so a key that may not ask is no failure.
+            let sources = session.call(
+                "",
+                Action::ListDeadLetterSourceQueues,
+                &json!({ "QueueUrl": url }),
+            );
+            if let Some(source) = sources.unwrap_or_default()["queueUrls"][0].as_str() {
+                question = format!("{question}, the dead-letter queue of {}", name_of(source));
+            }
+        }
         let mut document = json!({ "schema": format!("holdfast.queue.{verb}/v1"), "name": name, "messages": messages, "done": !dry_run });
         if dry_run {
             return Ok(text_or_json(

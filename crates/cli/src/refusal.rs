@@ -133,7 +133,7 @@ pub(crate) fn hint_of(code: &str, message: &str, input: &Value) -> String {
             "delete queues, or ask an operator to raise the limit: holdfast tenant set-quota --max-queues, or the server's broker.queues_max"
         }
         _ if is_denied(code) => {
-            "use a key that may do this; operators can see the scopes with `holdfast key list`"
+            "use a key that may do this; operators can see the scopes with `holdfast key list --tenant ACCOUNT`"
         }
         _ if code == "RequestThrottled" || code == "Throttled" => {
             "delete messages or wait, or ask an operator to raise the limit: holdfast tenant set-quota"

@@ -139,6 +139,9 @@ enum KeyVerb {
         /// How long the old key stays valid.
         #[arg(long, default_value = "1d", value_parser = seconds, value_name = "TIME")]
         grace: u64,
+        /// How long the new key is valid, such as 90d. By default, it expires when the old one would have.
+        #[arg(long, value_parser = seconds, value_name = "TIME")]
+        expires: Option<u64>,
     },
     /// Revokes a key at once.
     Revoke {
@@ -344,10 +347,11 @@ fn key(operator: &Operator, verb: KeyVerb, as_json: bool) -> Result<String, Fail
             body.extend(expires.map(|expires| ("expires_in_seconds".to_owned(), expires.into())));
             operator.post(&format!("/tenants/{}/keys", part(&tenant)), body.into())?
         }
-        KeyVerb::Rotate { key, grace } => operator.post(
-            &format!("/keys/{}/rotate", part(&key)),
-            json!({ "grace_seconds": grace }),
-        )?,
+        KeyVerb::Rotate { key, grace, expires } => {
+            let mut body = Map::from_iter([("grace_seconds".to_owned(), json!(grace))]);
+            body.extend(expires.map(|expires| ("expires_in_seconds".to_owned(), expires.into())));
+            operator.post(&format!("/keys/{}/rotate", part(&key)), body.into())?
+        }
         KeyVerb::List { tenant } => {
             let document = operator.get(&format!("/tenants/{}/keys", part(&tenant)))?;
             return Ok(match as_json {
@@ -377,9 +381,10 @@ fn key(operator: &Operator, verb: KeyVerb, as_json: bool) -> Result<String, Fail
         return Ok(with_schema("key", made));
     }
     Ok(format!(
-        "access key  {}\nsecret      {}    (shown this once)\n",
+        "access key  {}\nsecret      {}    (shown this once)\nexpires     {}\n",
         text(&made, "access_key_id"),
-        text(&made, "secret_access_key")
+        text(&made, "secret_access_key"),
+        made["expires"].as_str().unwrap_or("never")
     ))
 }
 

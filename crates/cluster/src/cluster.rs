@@ -5,7 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use broker::{Asker, Broker, Checkpoint, Clock, ForwardError, Forwarding, Leader, Process, Random, Reply};
+use broker::{
+    Asker, Broker, Checkpoint, Clock, ForwardError, Forwarding, Fullness, Leader, Process, Random, Reply,
+};
 use bytes::Bytes;
 use journal::{Disk, JournalError, LocalOptions, Lock, ReplicatedLog, RestoreSnapshot, Space};
 use link::{
@@ -485,13 +487,13 @@ impl Leader for Cluster {
         lowest.map_or_else(broker::level_max, |lowest| lowest.min(broker::level_max()))
     }
 
-    fn room(&self, space: Space, is_short: bool, is_tight: bool) -> bool {
+    fn room(&self, space: Space, fullness: Fullness) -> bool {
         self.0.rooms.measured(space);
         // A start has nobody to tell.
         self.0
             .links
             .get()
-            .map_or(!is_short, |_| room::look(self, space, is_short, is_tight))
+            .map_or(fullness != Fullness::Short, |_| room::look(self, space, fullness))
     }
 
     fn is_stalled(&self) -> bool {

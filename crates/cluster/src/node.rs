@@ -5,7 +5,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::Process;
+use broker::{Fullness, Process};
 use bytes::Bytes;
 use journal::{ReplicatedLog, StoredCopies};
 use link::Shown;
@@ -23,7 +23,7 @@ use crate::raft::incoming::Incoming;
 use crate::raft::log_store::{self, LogStore};
 use crate::raft::machine::Machine;
 use crate::raft::network::{self, Kind, Network, Peers};
-use crate::raft::types::{Member, Raft, journal_index};
+use crate::raft::types::{Member, Raft, from_journal, journal_index};
 
 /// Entries that stay in the log behind a snapshot, for followers that are a little behind.
 pub const ENTRIES_KEPT: u64 = 1_024;
@@ -370,23 +370,35 @@ impl Node {
         self.store.shared().outgoings().take_damaged()
     }
 
-    /// Purges the entries behind the snapshot that take more than so many bytes. Those that a live follower still needs stay, unless
-    /// the disk is tight: it would have to get the whole state. On a tight disk, a state that is being sent may keep as much.
-    pub fn trim(&self, bytes_max: u64, is_tight: bool, runtime: &Handle) {
-        let outgoings = self.store.shared().outgoings();
-        outgoings.limit_pinned(is_tight.then_some(bytes_max));
-        if is_tight {
-            outgoings.give_up();
-        }
-        let metrics = self.raft.data_metrics();
-        let metrics = metrics.borrow_watched();
-        let [purged, snapshot] = [metrics.purged, metrics.snapshot].map(|id| id.map_or(0, |id| id.index));
-        let (reader, mut bytes) = (self.store.shared().reader(), 0);
-        let exceeds = |index: &u64| {
-            bytes += u64::from(reader.entry_bytes(journal_index(*index)).unwrap_or(0));
-            bytes > bytes_max
+    /// Purges the entries behind the snapshot that take more than so many bytes. Those that a live follower still needs stay, or it would
+    /// have to get the whole state; so do those that follow a state which is being sent. On a tight disk they may take only half of what
+    /// can be spared besides.
+    pub fn trim(&self, bytes_max: u64, fullness: Fullness, runtime: &Handle) {
+        let (store, metrics) = (self.store.shared(), self.raft.data_metrics());
+        let kept_max = match fullness {
+            Fullness::Roomy => None,
+            Fullness::Tight { spare_bytes } => Some(bytes_max + spare_bytes / 2),
+            Fullness::Short => Some(bytes_max),
         };
-        let Some(last) = (purged + 1..=snapshot).rev().find(exceeds) else {
+        store.outgoings().limit_pinned(kept_max);
+        // While a state is being sent, Raft knows of no later snapshot.
+        let latest = store.log().snapshot().and_then(|latest| from_journal(latest.id));
+        let metrics = metrics.borrow_watched();
+        let [purged, snapshot, latest] =
+            [metrics.purged, metrics.snapshot, latest].map(|id| id.map_or(0, |id| id.index));
+        // The last entry that does not fit into so many bytes with those after it.
+        let beyond = |bytes_max, end| {
+            let (reader, mut bytes) = (store.reader(), 0);
+            (purged + 1..=end).rev().find(|index| {
+                bytes += u64::from(reader.entry_bytes(journal_index(*index)).unwrap_or(0));
+                bytes > bytes_max
+            })
+        };
+        let keeps_too_much = kept_max.is_some_and(|kept_max| beyond(kept_max, latest).is_some());
+        if keeps_too_much && latest > snapshot {
+            store.outgoings().give_up();
+        }
+        let Some(last) = beyond(bytes_max, snapshot) else {
             return;
         };
         let is_waited_for = |id: &u64| {
@@ -394,7 +406,7 @@ impl Node {
                 .heartbeat
                 .as_ref()
                 .and_then(|answered| answered.get(id)?.as_ref());
-            !is_tight && answered.is_some_and(|at| at.elapsed() < FOLLOWS_WITHIN)
+            !keeps_too_much && answered.is_some_and(|at| at.elapsed() < FOLLOWS_WITHIN)
         };
         let followers = metrics
             .replication

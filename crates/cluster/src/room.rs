@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use broker::Fullness;
 use bytes::Bytes;
 use journal::Space;
 use link::Request;
@@ -151,7 +152,8 @@ impl Rooms {
 }
 
 /// Takes note of whether this node is below its reserve. Returns whether a quorum has room.
-pub(crate) fn look(cluster: &Cluster, space: Space, is_short: bool, is_tight: bool) -> bool {
+pub(crate) fn look(cluster: &Cluster, space: Space, fullness: Fullness) -> bool {
+    let is_short = fullness == Fullness::Short;
     let view = cluster.node().view();
     let voters = view.members.iter().filter(|(_, (_, has_vote))| *has_vote);
     let voters: BTreeSet<u64> = voters.map(|(id, _)| *id).collect();
@@ -160,7 +162,7 @@ pub(crate) fn look(cluster: &Cluster, space: Space, is_short: bool, is_tight: bo
     }
     cluster
         .node()
-        .trim(space.available / KEPT_PARTS, is_tight, cluster.runtime());
+        .trim(space.available / KEPT_PARTS, fullness, cluster.runtime());
     let decision = cluster
         .rooms()
         .state()

@@ -293,7 +293,12 @@ pub fn load_from_process(flags: &Flags) -> Result<Options, ConfigError> {
 fn find_file(raw: &Raw, read_file: ReadFile<'_>) -> Result<File, ConfigError> {
     let refuse = |path: &Path, error: &io::Error, origin| {
         let what = format!("the configuration file {} cannot be read", path.display());
-        Err(ConfigError::new(what, error.to_string(), "choose a file that the server can read").at(origin))
+        Err(ConfigError::new(
+            what,
+            error.to_string(),
+            "check the path, and that the server's user owns the file; under systemd, use LoadCredential",
+        )
+        .at(origin))
     };
     if let Some(path) = raw.text(&table::CONFIG).map(Path::new) {
         return match read_file(path) {

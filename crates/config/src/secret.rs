@@ -91,8 +91,12 @@ pub(crate) fn read(
         ConfigError::new(format!("{name} cannot be read"), cause, hint).at(origin.clone())
     };
     let text = if let Some(path) = text.strip_prefix(FILE) {
-        read_file(Path::new(path))
-            .map_err(|error| refuse(format!("{path}: {error}"), "make the file readable to the server"))?
+        read_file(Path::new(path)).map_err(|error| {
+            refuse(
+                format!("{path}: {error}"),
+                "check the path, and that the server's user owns the file; under systemd, use LoadCredential",
+            )
+        })?
     } else if let Some(variable) = text.strip_prefix(VARIABLE) {
         environment(variable).ok_or_else(|| {
             refuse(

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
-use broker::{Asker, Broker, Checkpoint, Clock, ForwardError, Forwarding, Leader, OsRandom, Reply};
+use broker::{Asker, Broker, Checkpoint, Clock, ForwardError, Forwarding, Fullness, Leader, OsRandom, Reply};
 use bytes::Bytes;
 use journal::{Disk, Space};
 use journal_redis::{
@@ -495,8 +495,8 @@ impl Leader for Instance {
             .min(broker::level_max())
     }
 
-    fn room(&self, _space: Space, is_short: bool, _is_tight: bool) -> bool {
-        !is_short
+    fn room(&self, _space: Space, fullness: Fullness) -> bool {
+        fullness != Fullness::Short
     }
 
     /// Another owner would read the same bytes.

@@ -1,5 +1,7 @@
 //! `POST /api/v1/definitions`: creates what is missing and changes what differs. It deletes nothing.
 
+use std::collections::BTreeMap;
+
 use queue_core::{OperatorChange, Quotas};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -13,6 +15,8 @@ use crate::refusals::invalid;
 
 /// Named by other queues, which may come later: set when all are there.
 const REDRIVE: &str = "RedrivePolicy";
+/// Most refusals that an error names.
+const CAUSES_MAX: usize = 10;
 
 pub(crate) struct ImportDefinitions;
 
@@ -66,11 +70,15 @@ impl Endpoint for ImportDefinitions {
             actor: &call.actor,
             is_dry: dry_run,
             differences: Vec::new(),
+            refused: BTreeMap::new(),
         };
         import.tenants(&wanted, &there).await?;
+        import.quotas(&wanted, &there, false).await?;
         import.queues(&wanted, &there).await?;
         import.topics(&wanted).await?;
-        let differences = import.differences;
+        // Last for a new account: it can have more than its limits allow, if they were lowered.
+        import.quotas(&wanted, &there, true).await?;
+        let (differences, refused) = (import.differences, import.refused);
         if !dry_run && !differences.is_empty() {
             let said = Said {
                 action: "definitions.import",
@@ -78,6 +86,18 @@ impl Endpoint for ImportDefinitions {
                 detail: &format!("{} differences", differences.len()),
             };
             api.note(&call.actor, said).await?;
+        }
+        if !refused.is_empty() {
+            let causes = refused.iter().take(CAUSES_MAX);
+            let causes = causes.map(|(target, cause)| format!("{target}: {cause}"));
+            return Err(invalid(
+                format!(
+                    "{} of the queues and topics are missing or incomplete; all else was imported",
+                    refused.len()
+                ),
+                Vec::from_iter(causes).join(" "),
+                "remove the causes, on the server or in the file, and import again; `holdfast definitions diff` shows what is left",
+            ));
         }
         Ok(Differences { dry_run, differences })
     }
@@ -88,9 +108,23 @@ struct Import<'a> {
     actor: &'a str,
     is_dry: bool,
     differences: Vec<Difference>,
+    /// The first reason why each queue or topic was refused.
+    refused: BTreeMap<String, String>,
 }
 
 impl Import<'_> {
+    /// Returns whether a call succeeded. A refusal is reported at the end, so that one account's queue does not keep the others' out.
+    fn note<T>(&mut self, target: &str, answer: Result<T, AdminAnswer>) -> Result<bool, AdminAnswer> {
+        match answer {
+            Ok(_) => Ok(true),
+            Err(refusal) if refusal.status.is_client_error() => {
+                self.refused.entry(target.to_owned()).or_insert(refusal.cause());
+                Ok(false)
+            }
+            Err(failure) => Err(failure),
+        }
+    }
+
     fn differs(&mut self, action: &'static str, target: &str, changes: Map<String, Value>) {
         let target = target.to_owned();
         self.differences.push(Difference {
@@ -119,9 +153,23 @@ impl Import<'_> {
                     self.api.change(self.actor, said, change).await?;
                 }
             }
+        }
+        Ok(())
+    }
+
+    /// Sets the limits of the accounts that are new, or of the others.
+    async fn quotas(
+        &mut self,
+        wanted: &Definitions,
+        there: &Definitions,
+        of_new: bool,
+    ) -> Result<(), AdminAnswer> {
+        for tenant in &wanted.tenants {
+            let id = account_number(&tenant.account)?;
+            let old = there.tenants.iter().find(|old| old.account == tenant.account);
             let quotas = Quotas::from(tenant.quotas);
             let old_quotas = old.map(|old| Quotas::from(old.quotas)).unwrap_or_default();
-            if quotas != old_quotas {
+            if old.is_none() == of_new && quotas != old_quotas {
                 let changes = Map::from_iter([("quotas".to_owned(), json!(tenant.quotas))]);
                 self.differs("set_quotas", &tenant.account, changes);
                 if !self.is_dry {
@@ -149,8 +197,9 @@ impl Import<'_> {
             let old = self.api.broker.topics().get(&key);
             let arn = key.arn(&self.api.sqs.options().region);
             for step in topic.steps(&arn, old.as_deref().map(|known| &**known)) {
-                if !self.is_dry {
-                    self.api.call_sns(key.tenant, step.action, &step.input).await?;
+                let call = self.api.call_sns(key.tenant, step.action, &step.input);
+                if !self.is_dry && !self.note(&key.to_string(), call.await)? {
+                    continue;
                 }
                 let changes = step.changes.into_iter().map(|(name, value)| (name, value.into()));
                 self.differs(step.difference, &key.to_string(), changes.collect());
@@ -169,7 +218,6 @@ impl Import<'_> {
             if there.queues.iter().any(|old| is_same(&old, queue)) {
                 continue;
             }
-            self.differs("create_queue", &target, Map::new());
             if !self.is_dry {
                 let mut attributes = queue.attributes.clone();
                 attributes.remove(REDRIVE);
@@ -177,8 +225,11 @@ impl Import<'_> {
                     attributes.insert("FifoQueue".to_owned(), "true".to_owned());
                 }
                 let input = json!({ "QueueName": queue.name, "Attributes": attributes, "tags": queue.tags });
-                self.api.call(tenant, "CreateQueue", &input).await?;
+                if !self.note(&target, self.api.call(tenant, "CreateQueue", &input).await)? {
+                    continue;
+                }
             }
+            self.differs("create_queue", &target, Map::new());
         }
         // Dead-letter queues are there now, whatever their place in the document.
         for queue in &wanted.queues {
@@ -198,7 +249,9 @@ impl Import<'_> {
             let target = format!("{}/{}", queue.account, queue.name);
             if !self.is_dry {
                 let input = json!({ "QueueUrl": queue.name, "Attributes": changes });
-                self.api.call(tenant, "SetQueueAttributes", &input).await?;
+                if !self.note(&target, self.api.call(tenant, "SetQueueAttributes", &input).await)? {
+                    continue;
+                }
             }
             self.differs("set_attributes", &target, changes);
         }

@@ -161,6 +161,8 @@ The `holdfast` command line uses this API on the control port, and your programs
 field; a server sends its own at `/api/v1/openapi.json`. Send `Authorization: Bearer` with `admin.token`, and `X-Holdfast-Actor` with a
 name for the audit log. With `--dev`, no token is needed.
 
+`GET /api/v1/queues` answers in pages of `?max=` queues. Pass `next` as `?after=` for the following page, even if that queue was deleted.
+
 The [calls about jobs](jobs.md) and [`/api/groups`](rest.md) are served here too, below `/api/v1/tenants/{tenant}`.
 
 | request | what it does |

@@ -5,6 +5,7 @@ use serde::Deserialize;
 
 use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, StatusCode};
 use crate::keys::{KeyPath, NewKey};
+use crate::refusals::invalid;
 
 pub(crate) struct RotateKey;
 
@@ -14,6 +15,8 @@ pub(crate) struct Rotation {
     /// How long the old key stays valid
     #[serde(default = "a_day")]
     grace_seconds: u64,
+    /// How long the new key is valid; by default, it expires when the old one would have
+    expires_in_seconds: Option<u64>,
 }
 
 const fn a_day() -> u64 {
@@ -35,10 +38,21 @@ impl Endpoint for RotateKey {
         let id = call.path.key;
         let (tenant, old) = api.find_key(&id)?;
         let grace = api.after(Some(call.body.grace_seconds))?;
+        let expires = api.after(call.body.expires_in_seconds)?.or(old.expires);
+        if let Some(end) = expires.filter(|end| Some(*end) <= grace) {
+            return Err(invalid(
+                "the key cannot be rotated",
+                format!(
+                    "the new key would expire at {}, before the grace period ends",
+                    end.to_rfc3339()
+                ),
+                "give the new key a longer life: --expires 90d, or expires_in_seconds in the API",
+            ));
+        }
         // Never later than before.
         let until = [grace, old.expires].into_iter().flatten().min();
         // The new key first: nobody is left without one if the second change fails.
-        let made = api.make_key(&call.actor, tenant, old.scopes, old.expires).await?;
+        let made = api.make_key(&call.actor, tenant, old.scopes, expires).await?;
         api.expire(&call.actor, tenant, &id, until).await?;
         Ok(made)
     }

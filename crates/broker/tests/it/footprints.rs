@@ -1,21 +1,26 @@
 //! On a disk that runs short, accounts are refused by what they take of it, not by what a quota counts.
 
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use broker::BrokerError;
+use broker::{BrokerError, ReceiveOptions, Received, Take};
+use job_core::{Failure, FailureClass};
 use queue_core::{
-    OperatorChange, Publish, PublishEntry, Quotas, SharedContent, Subscription, Texts, TopicStep,
+    JobCall, JobStep, Publish, PublishEntry, SharedContent, Subscription, Texts, TopicStep, WorkStep,
 };
 use types::{QueueKey, TopicKey};
 
 use crate::requests::{entry, key};
 use crate::served::{Driver, Served, Settings};
-use crate::store::{job_entry, small};
+use crate::store::{consume, job_entry, small};
 
 by_both_drivers!(
     a_published_message_counts_once,
-    jobs_count_no_more_than_their_quota_lets_them_grow,
+    only_its_own_account_leaves_room_for_a_job,
+    workers_finish_the_jobs_of_an_account_that_has_its_disk,
+    jobs_that_outgrow_the_disk_are_not_handed_out,
     state_counts_for_the_account_that_has_it,
+    an_account_that_deletes_what_it_sends_is_refused_before_the_others,
 );
 
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -126,32 +131,77 @@ async fn a_published_message_counts_once(driver: Driver) {
     is_served(served).await;
 }
 
-async fn jobs_count_no_more_than_their_quota_lets_them_grow(driver: Driver) {
-    let (served, theirs) = with_neighbour(driver).await;
-    let (broker, tenant, name) = (&served.broker, theirs.tenant, "small".into());
-    let quotas = Quotas {
-        bytes_max: Some(300_000),
-        ..Quotas::default()
-    };
-    broker
-        .operate(OperatorChange::CreateTenant { tenant, name })
-        .await
-        .unwrap();
-    broker
-        .operate(OperatorChange::SetQuotas { tenant, quotas })
-        .await
-        .unwrap();
-    store(&served, 6 << 20).await;
-    let (began, mut jobs) = (Instant::now(), 0);
-    loop {
-        match broker.enqueue(theirs.clone(), vec![job_entry(jobs)]).await {
-            Ok(_) => jobs += 1,
-            Err(BrokerError::Queue(_)) => break,
-            // Until the next measurement, its latest jobs count in full.
-            Err(refusal) => assert!(began.elapsed() < PATIENCE, "{refusal} after {jobs}"),
+/// Submits jobs until the account has its disk, and returns their number.
+async fn fill_with_jobs(served: &Served, queue: &QueueKey) -> usize {
+    for jobs in (0..10_000).step_by(10) {
+        let entries = (jobs..jobs + 10).map(job_entry).collect();
+        if let Err(refusal) = served.broker.enqueue(queue.clone(), entries).await {
+            assert_eq!(refusal, BrokerError::NoRoom);
+            return jobs;
         }
     }
-    assert!(jobs > 500, "{jobs} jobs fill the quota");
+    panic!("these jobs have no room to run");
+}
+
+/// Claims some jobs and says the same of each. Returns how many there were.
+async fn work(served: &Served, queue: &QueueKey, step: &WorkStep) -> Result<usize, BrokerError> {
+    let options = ReceiveOptions {
+        max: 10,
+        visibility_timeout_seconds: Some(600),
+        wait_seconds: Some(0),
+        attempt: None,
+        worker: Some("w".repeat(64).parse().unwrap()),
+    };
+    let Received { messages, take } = served.broker.receive(queue.clone(), options).await?;
+    take.into_iter().for_each(Take::delivered);
+    for delivery in messages.iter().map(|message| &message.delivery) {
+        let job = delivery.claim.as_ref().unwrap().job.as_ref().unwrap();
+        let call = JobCall {
+            id: job.spec.id.clone(),
+            step: JobStep::Work(delivery.handle, step.clone()),
+        };
+        assert_eq!(served.broker.tell_job(queue.clone(), call).await?.refused, None);
+    }
+    Ok(messages.len())
+}
+
+async fn only_its_own_account_leaves_room_for_a_job(driver: Driver) {
+    let (served, theirs) = with_neighbour(driver).await;
+    store(&served, 5 << 20).await;
+    let jobs = fill_with_jobs(&served, &theirs).await;
+    assert!(jobs > 500, "refused after {jobs}");
+    store(&served, 1 << 20).await;
+    served.stop();
+}
+
+async fn workers_finish_the_jobs_of_an_account_that_has_its_disk(driver: Driver) {
+    let (served, theirs) = with_neighbour(driver).await;
+    let mut jobs = fill_with_jobs(&served, &theirs).await;
+    // The neighbour takes the room that was left for them.
+    while served.send(&"x".repeat(20_000)).await.is_ok() {}
+    while jobs > 0 {
+        jobs -= work(&served, &theirs, &WorkStep::Succeed(None)).await.unwrap();
+    }
+    served.stop();
+}
+
+async fn jobs_that_outgrow_the_disk_are_not_handed_out(driver: Driver) {
+    let (served, theirs) = with_neighbour(driver).await;
+    let jobs = fill_with_jobs(&served, &theirs).await;
+    // Something else takes the room that was left for them.
+    served.disk.set_capacity(Some((16 << 20) - jobs as u64 * 2_048));
+    let code = "c".repeat(64).parse().unwrap();
+    let step = WorkStep::Fail {
+        failure: Failure::new(FailureClass::Transient, code, &"m".repeat(256)),
+        retry_after_seconds: Some(600),
+    };
+    let refused = loop {
+        match work(&served, &theirs, &step).await {
+            Ok(claimed) => assert!(claimed > 0, "all {jobs} have grown"),
+            Err(refusal) => break refusal,
+        }
+    };
+    assert_eq!(refused, BrokerError::NoRoom);
     is_served(served).await;
 }
 
@@ -167,5 +217,16 @@ async fn state_counts_for_the_account_that_has_it(driver: Driver) {
             break;
         }
     }
+    is_served(served).await;
+}
+
+async fn an_account_that_deletes_what_it_sends_is_refused_before_the_others(driver: Driver) {
+    let (served, theirs) = with_neighbour(driver).await;
+    served.gate.bars_snapshots.store(true, Ordering::Relaxed);
+    while served.send(&"x".repeat(20_000)).await.is_ok() {
+        assert_eq!(consume(&served, "q", 1).await.len(), 1);
+    }
+    served.broker.enqueue(theirs, vec![entry("small")]).await.unwrap();
+    served.gate.bars_snapshots.store(false, Ordering::Relaxed);
     is_served(served).await;
 }

@@ -4,6 +4,7 @@ use std::fmt;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, mpsc};
 use std::task::{Context, Poll, Waker};
 use std::thread::JoinHandle;
@@ -324,6 +325,8 @@ impl Observer for Counts {
 /// Holds commits back before their sync.
 #[derive(Debug, Default)]
 pub(crate) struct Gate {
+    /// Whether no snapshot can begin.
+    pub(crate) bars_snapshots: AtomicBool,
     state: Mutex<Held>,
     changed: Condvar,
 }
@@ -454,6 +457,10 @@ impl Journal for GatedJournal {
         index: LogIndex,
         segments: &[u32],
     ) -> Result<Box<dyn SnapshotSink>, JournalError> {
+        if self.gate.bars_snapshots.load(Ordering::Relaxed) {
+            let file = "snapshot".to_owned();
+            return Err(JournalError::Full { file });
+        }
         self.inner.begin_snapshot(index, segments)
     }
 

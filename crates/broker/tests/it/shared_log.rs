@@ -416,8 +416,8 @@ impl Leader for Way {
         broker::LEVEL
     }
 
-    fn room(&self, _: Space, is_short: bool, _: bool) -> bool {
-        !is_short
+    fn room(&self, _: Space, fullness: broker::Fullness) -> bool {
+        fullness != broker::Fullness::Short
     }
 
     fn damaged(&self) {}

@@ -22,7 +22,6 @@ by_both_drivers!(
     below_the_reserve_only_sends_are_refused,
     queues_with_tags_leave_room_for_the_neighbours,
     an_account_that_has_its_disk_grows_the_state_in_no_other_way,
-    unfinished_jobs_count_with_the_room_that_they_can_grow_to,
     contents_of_an_earlier_version_are_moved_to_the_disk,
     contents_in_flight_are_bounded_and_a_refused_receive_takes_nothing,
     deduplication_ids_are_bounded_and_none_is_forgotten_early,
@@ -313,46 +312,6 @@ pub(crate) fn job_entry(number: usize) -> queue_core::EnqueueEntry {
         via: job_core::Via::Message,
     }));
     entry
-}
-
-async fn unfinished_jobs_count_with_the_room_that_they_can_grow_to(driver: Driver) {
-    let settings = Settings {
-        reserve_bytes: Some(2 << 20),
-        has_real_time: true,
-        ..small(driver)
-    };
-    let served = Served::with_queue(&settings).await;
-    served.disk.set_capacity(Some(16 << 20));
-    let queue = QueueKey {
-        tenant: "000000000001".parse().unwrap(),
-        ..key("q")
-    };
-    served
-        .broker
-        .create_queue(queue.clone(), Vec::new(), Vec::new())
-        .await
-        .unwrap();
-    let submit = |number| served.broker.enqueue(queue.clone(), vec![job_entry(number)]);
-    let mut jobs = 0;
-    while submit(jobs).await != Err(BrokerError::NoRoom) {
-        jobs += 1;
-        assert!(jobs < 2_000, "these can grow beyond the disk");
-    }
-    assert!(jobs > 800, "refused after {jobs}");
-    served.send("of the neighbour").await.unwrap();
-    served.broker.purge_queue(queue.clone()).await.unwrap();
-    // Messages of others leave that room too.
-    for number in 0..300 {
-        submit(number).await.unwrap();
-    }
-    let body = "x".repeat(20_000);
-    while served.send(&body).await.is_ok() {}
-    assert!(
-        served.disk.bytes_used() < 11 << 20,
-        "{}",
-        served.disk.bytes_used()
-    );
-    served.stop();
 }
 
 async fn an_account_that_has_its_disk_grows_the_state_in_no_other_way(driver: Driver) {

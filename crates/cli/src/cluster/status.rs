@@ -24,10 +24,12 @@ pub(super) fn table(document: &Value) -> String {
     ];
     let nodes = document["nodes"].as_array().into_iter().flatten();
     let rows: Vec<_> = nodes.map(|node| fields.map(|field| text(&node[field]))).collect();
+    let has_leader = rows.iter().any(|[_, _, role, ..]| role == "leader");
     format!(
-        "cluster {}, term {}\n{}",
+        "cluster {}, term {}{}\n{}",
         text(&document["cluster"]),
         text(&document["term"]),
+        if has_leader { "" } else { ", no leader" },
         crate::table::table(header, &rows)
     )
 }
@@ -55,5 +57,7 @@ mod tests {
              aa    10.0.0.1:7901  leader       -       2     10       10   7\n\
              b     10.0.0.1:7901  unreachable  -       2     -        -    7\n"
         );
+        let document = json!({ "cluster": "cc", "term": 2, "nodes": [nodes[1]] });
+        assert!(table(&document).starts_with("cluster cc, term 2, no leader\n"));
     }
 }

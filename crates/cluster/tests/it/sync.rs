@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use broker::{Held, OsProcess, Recovered, Restoring, Stored, recover, write_snapshot};
+use broker::{Fullness, Held, OsProcess, Recovered, Restoring, Stored, recover, write_snapshot};
 use bytes::Bytes;
 use cluster::{CallError, Calling, ClusterJournal, ElectionSilence, Kind, Node, NodeOptions, Peers};
 use journal::{Event, Journal, LocalOptions, ReplicatedLog, Source};
@@ -402,27 +402,39 @@ fn a_way_that_breaks_off_costs_the_part_that_was_lost() {
 }
 
 #[test]
-fn the_entries_behind_a_state_stay_until_it_has_come() {
-    let mut pair = Pair::purged(100, 20_000);
-    let way = Arc::clone(&pair.ways[0]);
-    *way.held.lock().unwrap() = Some(2);
-    pair.join(|first| {
-        first.wait("contents are on their way", |_| {
-            way.parts.load(Ordering::Relaxed) > 2
+fn the_entries_behind_a_state_stay_until_it_has_come_if_the_disk_can_spare_them() {
+    let tight = |spare_bytes| Fullness::Tight { spare_bytes };
+    for (fullness, stay) in [
+        (Fullness::Roomy, true),
+        (tight(1 << 20), true),
+        (tight(1_000), false),
+    ] {
+        let mut pair = Pair::purged(100, 20_000);
+        let (way, runtime) = (Arc::clone(&pair.ways[0]), pair.runtime.handle().clone());
+        *way.held.lock().unwrap() = Some(2);
+        pair.join(|first| {
+            first.wait("contents are on their way", |_| {
+                way.parts.load(Ordering::Relaxed) > 2
+            });
+            let purged = first.node.view().purged;
+            // Each snapshot would let the log before it go, and the node would never catch up.
+            for number in 1_000..1_010 {
+                first.send([content(number, 100)].into_iter());
+                first.snapshot();
+                first.node.trim(0, fullness, &runtime);
+            }
+            // Raft has heard of the last one when it has done something else.
+            for number in 2_000..2_010 {
+                first.send([content(number, 100)].into_iter());
+            }
+            first.wait("the log is purged", |owner| {
+                stay || owner.node.view().purged > purged
+            });
+            way.may_go.notify_one();
         });
-        // Each snapshot would let the log before it go, and the node would never catch up.
-        for number in 1_000..1_010 {
-            first.send([content(number, 100)].into_iter());
-            first.snapshot();
-        }
-        // Raft has heard of the last one when it has done something else.
-        for number in 2_000..2_010 {
-            first.send([content(number, 100)].into_iter());
-        }
-        way.may_go.notify_one();
-    });
-    pair.check();
-    assert_eq!(way.begins.load(Ordering::Relaxed), 1);
+        assert!(pair.second.contents() == pair.first.contents());
+        assert_eq!(way.begins.load(Ordering::Relaxed) == 1, stay, "{fullness:?}");
+    }
 }
 
 #[test]
@@ -455,7 +467,7 @@ fn a_tight_disk_keeps_no_entries_for_a_slow_node() {
     let last = pair.first.state.index.0 - 1;
     // These take five appends or more, and only three get through.
     for number in 2_000..2_030 {
-        pair.first.node.trim(0, true, pair.runtime.handle());
+        pair.first.node.trim(0, Fullness::Short, pair.runtime.handle());
         pair.first.send([content(number, 100)].into_iter());
         slow.add_permits(usize::from(number % 10 == 9));
     }
@@ -476,7 +488,6 @@ fn a_tight_disk_ends_a_transfer_that_keeps_segments_of_deleted_messages() {
         first.wait("contents are on their way", |_| {
             way.parts.load(Ordering::Relaxed) > 2
         });
-        first.node.trim(0, true, &runtime);
         let queue = first.state.partition.queue_id(&key()).unwrap();
         first.propose(&[Command::PurgeQueue {
             queue,
@@ -485,7 +496,10 @@ fn a_tight_disk_ends_a_transfer_that_keeps_segments_of_deleted_messages() {
         while first.state.partition.has_garbage() {
             first.propose(&[Command::Tick]);
         }
-        first.purge();
+        first.snapshot();
+        first.node.trim(0, Fullness::Short, &runtime);
+        let last = first.state.index.0 - 1;
+        first.wait("the log is purged", |owner| owner.node.view().purged >= last);
         way.may_go.notify_one();
     });
     pair.check();

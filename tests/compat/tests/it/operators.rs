@@ -174,7 +174,19 @@ fn no_key_lives_longer_than_somebody_said() -> Result<()> {
     let path = format!("/keys/{}", key.id);
     let (status, refused) = call(&server, "PATCH", &path, &json!({}))?;
     ensure!(status == 400 && end()? == before, "{refused}");
-    done(&server, "POST", &format!("{path}/rotate"), json!({}))?;
+    let rotate = format!("{path}/rotate");
+    let (status, refused) = call(&server, "POST", &rotate, &json!({}))?;
+    ensure!(
+        status == 400,
+        "the new key would end within the grace period: {refused}"
+    );
+    let kept = done(
+        &server,
+        "POST",
+        &rotate,
+        json!({ "grace_seconds": 900, "expires_in_seconds": 1_000 }),
+    )?;
+    ensure!(kept["expires"].as_str() > before.as_str(), "{kept}");
     ensure!(end()? == before, "a rotation keeps the end of the old key");
     done(&server, "PATCH", &path, json!({ "expires_in_seconds": null }))?;
     ensure!(end()?.is_null());
@@ -415,6 +427,30 @@ fn definitions_make_the_same_queues_elsewhere() -> Result<()> {
     ensure!(done(&other, "GET", "/definitions", Value::Null)? == definitions);
     let again = done(&other, "POST", "/definitions", definitions)?;
     ensure!(again["differences"] == json!([]), "{again}");
+
+    // A redrive policy outlives its dead-letter queue, but cannot be set without it.
+    act(&one, "DeleteQueue", json!({ "QueueUrl": "z-dead" }))?;
+    done(&one, "PATCH", "/tenants/acme", json!({ "suspended": true }))?;
+    done(&one, "POST", &format!("/queues/{ACME}/a.fifo/pause"), Value::Null)?;
+    let mut definitions = done(&one, "GET", "/definitions", Value::Null)?;
+    let warnings = definitions["warnings"].to_string();
+    ensure!(
+        ["suspended", "paused", "z-dead"]
+            .iter()
+            .all(|word| warnings.contains(word)),
+        "{warnings}"
+    );
+    // A limit can be lower than what the account has already.
+    definitions["tenants"][0]["quotas"]["queues"] = 1.into();
+    definitions["topics"] = json!([{ "account": ACME, "name": "news" }]);
+    let third = managed()?;
+    let (status, refused) = call(&third, "POST", "/definitions", &definitions)?;
+    let cause = refused["error"]["cause"].as_str().unwrap_or_default();
+    ensure!(
+        status == 400 && cause.starts_with(&format!("{ACME}/orders: ")),
+        "{refused}"
+    );
+    ensure!(done(&third, "GET", "/definitions", Value::Null)?["topics"][0]["name"] == "news");
     Ok(())
 }
 
