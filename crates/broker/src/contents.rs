@@ -89,6 +89,8 @@ pub(crate) enum Unread {
 pub(crate) struct Live {
     pub(crate) contents: u64,
     pub(crate) bytes: u64,
+    /// The slots that have one of those contents besides its first.
+    pub(crate) sharers: u64,
 }
 
 /// Contents by slot.
@@ -150,7 +152,7 @@ impl Contents {
             self.cache.remove(slot);
         }
         if location != Location::NONE {
-            *self.shared.entry(location.place).or_default() += 1;
+            self.count_sharer(location.place);
         }
         self.count(old, content_bytes, false);
         self.put(slot, location);
@@ -264,6 +266,11 @@ impl Contents {
         }
     }
 
+    fn count_sharer(&mut self, place: Place) {
+        *self.shared.entry(place).or_default() += 1;
+        self.live.entry(place.segment).or_default().sharers += 1;
+    }
+
     /// Counts a content among those that its segment is needed for, or no longer.
     fn count(&mut self, location: Location, bytes: usize, is_added: bool) {
         let segment = location.place.segment;
@@ -279,6 +286,7 @@ impl Contents {
         }
         if let Some(others) = self.shared.get_mut(&location.place) {
             *others -= 1;
+            live.sharers -= 1;
             if *others == 0 {
                 self.shared.remove(&location.place);
             }
@@ -368,7 +376,7 @@ impl Contents {
                 let bytes =
                     content_bytes(Slot(slot)).ok_or_else(|| invalid("a content without a message"))?;
                 if may_share && !seen.insert((location.place.segment, location.place.offset)) {
-                    *contents.shared.entry(location.place).or_default() += 1;
+                    contents.count_sharer(location.place);
                 } else {
                     contents.count(location, bytes as usize, true);
                 }
