@@ -5,13 +5,12 @@ use types::{QueueId, TenantId};
 
 use crate::owner::Owner;
 use crate::request::Reply;
+use crate::room::SMALL_ACCOUNT_BYTES;
 use crate::share::{self, Pool};
 
 /// How many times their memory the jobs of all accounts can take, if several accounts fill their shares.
 const JOBS_CEILING: u64 = 6;
-/// An account whose state is smaller than this can create and configure queues however full the disk is.
-const SMALL_STATE_BYTES: u64 = 1 << 20;
-/// The same in deduplication ids: 2,048 receives that can be repeated.
+/// The deduplication ids of an account that still counts as small: 2,048 receives that can be repeated.
 const FEW_IDS: u64 = 16_384;
 /// From this length on, a change of settings takes disk space as a message does, even if it changes nothing.
 const LONG_CHANGE_BYTES: usize = 1_024;
@@ -123,7 +122,7 @@ impl<R> Owner<R> {
         if matches!(command, Command::Receive { .. }) {
             return has_its_disk && held.ids > FEW_IDS;
         }
-        (has_its_disk && held.bytes > SMALL_STATE_BYTES) || self.exceeds_disk(held.memory)
+        (has_its_disk && held.bytes > SMALL_ACCOUNT_BYTES) || self.exceeds_disk(held.memory)
     }
 
     /// Refuses a checkpoint or a result that would take the last disk space of other accounts. The job can still end.
@@ -154,9 +153,8 @@ impl<R> Owner<R> {
 
     /// Whether an account's part of the next snapshot is more than the disk still takes. Without that snapshot the log is never trimmed.
     fn exceeds_disk(&self, state_bytes: u64) -> bool {
-        self.headroom
-            .last_bytes()
-            .is_some_and(|left| state_bytes > left.max(SMALL_STATE_BYTES))
+        self.headroom.last_bytes().is_some()
+            && state_bytes > self.headroom.left_for(state_bytes).max(SMALL_ACCOUNT_BYTES)
     }
 
     /// Whether new jobs of an account are refused: jobs take twice their memory, and this account has half of its share.

@@ -13,7 +13,9 @@ use crate::owner::Owner;
 /// What a job adds to the last snapshot and the next with a few attempts, an error and a short result. It can add six times as much.
 const JOB_GROWTH_BYTES: u64 = 2 << 10;
 /// However full the disk is, an account can grow by this much before its workers are refused.
-const GROWTH_BYTES_MIN: u64 = 1 << 20;
+const GROWTH_BYTES_MIN: u64 = 256 << 10;
+/// What a slot takes of a snapshot after its message has gone.
+const FREE_SLOT_BYTES: u64 = 24;
 /// How many slots one measurement visits: about a millisecond of work.
 const SLOTS_PER_LOOK: usize = 16_384;
 /// How often the log says that an account is refused.
@@ -32,7 +34,8 @@ fn state_bytes(messages: u64, held: Held) -> u64 {
 impl<R> Owner<R> {
     /// Returns about how many bytes a snapshot takes.
     pub(crate) fn state_bytes(&self) -> u64 {
-        state_bytes(self.partition.slots() as u64, self.partition.held_by_all())
+        let (slots, free) = (self.partition.slots() as u64, self.partition.free_slots() as u64);
+        state_bytes(slots - free, self.partition.held_by_all()) + free * FREE_SLOT_BYTES
     }
 
     /// Returns about how many bytes of the disk an account takes, and how many all others do.
@@ -52,16 +55,12 @@ impl<R> Owner<R> {
     pub(crate) fn has_its_disk(&self, tenant: TenantId) -> bool {
         let (own, others) = self.footprint(tenant);
         // An account that deletes what it sends holds little, but its log can take the last room all the same.
-        let own = own.max(
-            self.footprints
-                .written
-                .borrow()
-                .get(&tenant)
-                .copied()
-                .unwrap_or(0),
-        );
+        let written = self.footprints.written.borrow().get(&tenant).copied();
+        let own = own.max(written.unwrap_or(0).saturating_sub(self.headroom.log_bytes_min()));
         // An account leaves room for its own jobs to run. Others need not: they would be refused for bytes that nobody has written.
-        let growth = self.partition.open_jobs(tenant) * JOB_GROWTH_BYTES;
+        // So it leaves less the more of the disk is theirs, or it would be refused before a much larger one.
+        let percent = 100 * own / (own + others).max(1);
+        let growth = self.partition.open_jobs(tenant) * JOB_GROWTH_BYTES * percent / 100;
         let is_short = self.headroom.after(growth).is_short_for(own + growth, others);
         let has_its_disk = is_short && self.has_neighbours(tenant);
         if has_its_disk {
@@ -87,7 +86,7 @@ impl<R> Owner<R> {
             marks.remove(&tenant);
             return false;
         }
-        let allowed = (self.headroom.left().unwrap_or(0) / 4).max(GROWTH_BYTES_MIN);
+        let allowed = (self.headroom.left_for(own) / 4).max(GROWTH_BYTES_MIN);
         own > *marks.entry(tenant).or_insert(own) + allowed
     }
 

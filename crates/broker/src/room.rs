@@ -17,6 +17,8 @@ const RESERVE_PERCENT: u64 = 15;
 const SEGMENTS_IN_RESERVE: u64 = 16;
 /// The disk is tight at most so many bytes before the first account is refused: what is written until space has been freed.
 const TIGHT_BYTES_MAX: u64 = 512 << 20;
+/// An account that takes no more than this can go on however full the disk is, until all sends are refused.
+pub(crate) const SMALL_ACCOUNT_BYTES: u64 = 1 << 20;
 /// How often the room is looked at.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
@@ -129,10 +131,30 @@ impl Headroom {
     }
 
     /// Whether the rest is kept from an account that holds more than is left. The largest account is refused first. Smaller ones go on for
-    /// longer, down to a quarter of the reserve, so that the log's garbage does not get them refused with it.
+    /// longer, so that the log's garbage does not get them refused with it.
     pub(crate) fn is_short_for(self, own: u64, others: u64) -> bool {
         let percent = (own.saturating_mul(100) / others.max(1)).clamp(25, 100);
-        own > self.left && self.left < self.reserve / 100 * percent
+        let left = self.left_for(own);
+        own > left && left < (self.reserve - self.kept_from(own)) / 100 * percent
+    }
+
+    /// Returns what is left for an account of this size.
+    pub(crate) const fn left_for(self, own: u64) -> u64 {
+        self.left.saturating_sub(self.kept_from(own))
+    }
+
+    /// The last bytes are for small accounts, and for what cannot be refused. Many larger accounts would halve them again and again.
+    const fn kept_from(self, own: u64) -> u64 {
+        if own > SMALL_ACCOUNT_BYTES {
+            self.reserve / 4
+        } else {
+            0
+        }
+    }
+
+    /// Returns how long the log can be without a snapshot becoming due.
+    pub(crate) fn log_bytes_min(self) -> u64 {
+        2 * segment_bytes_max(self.reserve)
     }
 
     /// Returns what it will be after so many more bytes.
@@ -295,6 +317,24 @@ mod tests {
         assert_eq!(refused(500), [true, false, false]);
         assert_eq!(refused(200), [true, true, false]);
         assert_eq!(refused(199), [true; 3]);
+    }
+
+    #[test]
+    fn however_many_accounts_fill_the_disk_they_leave_the_last_bytes_to_small_ones() {
+        let (reserve, step) = (80 << 20, 64 << 10);
+        let mut headroom = Headroom {
+            left: 400 << 20,
+            reserve,
+            snapshot: 0,
+        };
+        for _ in 0..16 {
+            let (mut own, others) = (0, (400 << 20) - headroom.left);
+            while !headroom.is_short_for(own, others) {
+                (own, headroom) = (own + step, headroom.after(step));
+            }
+        }
+        assert!(headroom.left > reserve / 16, "{headroom:?}");
+        assert!(!headroom.is_short_for(SMALL_ACCOUNT_BYTES, 400 << 20));
     }
 
     #[test]

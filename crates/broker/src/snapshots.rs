@@ -29,6 +29,8 @@ pub(crate) struct Snapshots {
     applying: Duration,
     /// How long the last one is.
     bytes: u64,
+    /// How long it was expected to be.
+    expected_bytes: u64,
     /// How long the one before is, until its file has been removed.
     pub(crate) leaving_bytes: u64,
     /// What the last one was begun with: the entry, and how many contents had been copied. Another one of the same would free
@@ -44,6 +46,7 @@ impl Snapshots {
             took: Duration::ZERO,
             applying: Duration::ZERO,
             bytes,
+            expected_bytes: bytes,
             leaving_bytes: 0,
             of: None,
         }
@@ -75,7 +78,7 @@ impl Snapshots {
         site.shared.options.snapshot_log_bytes.min(latest).max(self.bytes)
     }
 
-    /// Whether a snapshot would free enough: of the log, and of segments that were emptied since the last one.
+    /// Whether a snapshot would free enough: of the log, of segments that were emptied since the last one, and of that one itself.
     pub(crate) fn is_worthwhile(&self, site: &Site<'_>, is_short: bool) -> bool {
         let log_bytes = site.journal.log_bytes_since_snapshot();
         let kept = site.journal.kept().into_iter();
@@ -100,7 +103,11 @@ impl Snapshots {
             let early = early.max(self.bytes).max(2 * site.journal.segment_bytes());
             self.log_bytes_max(site).min(last_room).min(early)
         };
-        log_bytes > 0 && log_bytes + empty_bytes >= worthwhile
+        let shrunk_bytes = self
+            .bytes
+            .min(self.expected_bytes)
+            .saturating_sub(site.owner.state_bytes());
+        log_bytes > 0 && log_bytes + empty_bytes + shrunk_bytes >= worthwhile
     }
 
     /// Begins a snapshot, unless it would free nothing. `copied` counts contents that were copied forward. Returns false if it cannot
@@ -146,6 +153,7 @@ impl Snapshots {
         });
         self.of = of.filter(|_| self.is_running);
         self.applying = Duration::ZERO;
+        self.expected_bytes = site.owner.state_bytes();
         site.owner.footprints.begin_snapshot();
         // Once in a while is enough, and a snapshot stands for so much work anyway.
         if site.shared.options.leader.is_some() && site.owner.leads {

@@ -339,6 +339,11 @@ impl Partition {
         self.slab.len()
     }
 
+    /// Returns how many of them are free.
+    pub fn free_slots(&self) -> usize {
+        self.slab.free.len()
+    }
+
     /// Returns the seal keys, the one in use last.
     pub fn seal_keys(&self) -> &[[u8; 32]] {
         &self.seal_keys

@@ -49,7 +49,7 @@ pub(crate) struct ControlPort {
     pub(crate) tls: Option<Tls>,
     pub(crate) gate: Gate,
     pub(crate) refused: Arc<Refused>,
-    /// Addresses that were answered before.
+    /// Addresses that were answered before: their TLS handshakes go first.
     pub(crate) known: Arc<KnownAddresses>,
 }
 
@@ -75,7 +75,7 @@ impl ControlPort {
                 }
             };
             let port = self.clone();
-            let (visit, ends) = visits.begin(client.ip(), self.known.has(client.ip()));
+            let (visit, ends) = visits.begin(client.ip());
             tokio::spawn(async move {
                 let _place = place;
                 tokio::select! {
@@ -112,6 +112,7 @@ impl ControlPort {
                     self.refused.wait_for_page(Some(client)).await;
                 }
                 let mut answer = answer.await?;
+                visit.answered();
                 self.known.add(client);
                 // Without it the library would go on with the latest date that it knew, although the clock was put back.
                 let date = HeaderValue::from_bytes(&date()).expect("a date is text");

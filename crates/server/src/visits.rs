@@ -1,8 +1,8 @@
 //! Who is connected to the control port, and whose connection ends when another needs its place.
 //!
 //! Somebody always has to get in: an orchestrator that is not answered kills the process. So nobody is refused; instead the
-//! connection ends that is missed least. Those of operators stay longest, of the others one of the address that has most of
-//! them ends, and of these the one that has been quiet for longest.
+//! connection ends that is missed least. Those of operators stay longest, then those of addresses that come regularly. Of the others one
+//! of the address that has most of them ends, if possible one that has had an answer, and of these the one that has been quiet for longest.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
@@ -13,15 +13,19 @@ use tokio::sync::oneshot;
 use tracing::debug;
 
 use crate::admission::counted_as;
+use crate::known_addresses::KnownAddresses;
 
 /// Connections of one address from which on it has many.
 const FEW: usize = 8;
+/// Most connections of a regular address that are preferred. All regulars together must leave room for an address that is new.
+const PREFERRED_MAX: usize = 3;
 
 /// The open connections, of which there are only so many.
 #[derive(Debug)]
 pub(crate) struct Visits {
     max: usize,
     open: Mutex<Open>,
+    regulars: KnownAddresses,
 }
 
 #[derive(Debug, Default)]
@@ -34,8 +38,9 @@ struct Open {
 #[derive(Debug)]
 struct Visitor {
     address: IpAddr,
-    /// Whether the address was answered before.
-    is_known: bool,
+    /// Whether the address comes regularly.
+    is_regular: bool,
+    is_answered: bool,
     /// Whether the last request was one of an operator, who may wait long for its answer.
     is_operator: bool,
     /// The number of the last request, or of the connection if there was none.
@@ -49,6 +54,7 @@ struct Visitor {
 pub(crate) struct Visit {
     visits: Arc<Visits>,
     id: u64,
+    address: IpAddr,
 }
 
 impl Visits {
@@ -56,12 +62,13 @@ impl Visits {
         Self {
             max,
             open: Mutex::default(),
+            regulars: KnownAddresses::default(),
         }
     }
 
     /// Counts a connection as open, for which another may end. It is to end itself when the receiver hears that its place is
     /// needed.
-    pub(crate) fn begin(self: &Arc<Self>, address: IpAddr, is_known: bool) -> (Visit, oneshot::Receiver<()>) {
+    pub(crate) fn begin(self: &Arc<Self>, address: IpAddr) -> (Visit, oneshot::Receiver<()>) {
         let mut open = self.lock();
         while open.by_id.len() >= self.max
             && let Some(id) = open.least_missed()
@@ -74,14 +81,15 @@ impl Visits {
         let (stays, ends) = oneshot::channel();
         let visitor = Visitor {
             address: counted_as(address),
-            is_known,
+            is_regular: self.regulars.has(address),
+            is_answered: false,
             is_operator: false,
             last: id,
             _stays: stays,
         };
         open.by_id.insert(id, visitor);
         let visits = self.clone();
-        (Visit { visits, id }, ends)
+        (Visit { visits, id, address }, ends)
     }
 
     fn lock(&self) -> MutexGuard<'_, Open> {
@@ -98,9 +106,15 @@ impl Open {
         }
         let rank = |visitor: &Visitor| {
             // A few of one address are as good as one: health checks come together.
-            let neighbours = of_address.get(&visitor.address).map(|count| count / FEW);
-            let is_known = visitor.is_known && neighbours == Some(0);
-            (visitor.is_operator, is_known, Reverse(neighbours), visitor.last)
+            let count = of_address[&visitor.address];
+            let is_preferred = visitor.is_regular && count <= PREFERRED_MAX;
+            (
+                visitor.is_operator,
+                is_preferred,
+                Reverse(count / FEW),
+                !visitor.is_answered,
+                visitor.last,
+            )
         };
         let least = self.by_id.iter().min_by_key(|(_, visitor)| rank(visitor));
         least.map(|(id, _)| *id)
@@ -115,6 +129,14 @@ impl Visit {
         let last = open.last;
         if let Some(visitor) = open.by_id.get_mut(&self.id) {
             (visitor.is_operator, visitor.last) = (is_operator, last);
+        }
+    }
+
+    /// A request has been answered.
+    pub(crate) fn answered(&self) {
+        self.visits.regulars.add_regular(self.address);
+        if let Some(visitor) = self.visits.lock().by_id.get_mut(&self.id) {
+            visitor.is_answered = true;
         }
     }
 }
@@ -135,7 +157,7 @@ mod tests {
     }
 
     fn visit(visits: &Arc<Visits>, address: &str) -> Visited {
-        let (visit, ends) = visits.begin(address.parse().unwrap(), false);
+        let (visit, ends) = visits.begin(address.parse().unwrap());
         Visited { visit, ends }
     }
 
@@ -167,6 +189,25 @@ mod tests {
         assert_eq!(ended(&visits, before), Some(0), "all are of operators");
         drop((first, second, third, fourth, fifth));
         assert!(visits.lock().by_id.is_empty());
+    }
+
+    #[test]
+    fn a_flood_from_many_addresses_ends_neither_a_regular_nor_a_newcomer_that_waits() {
+        let visits = Arc::new(Visits::new(512));
+        visit(&visits, "10.0.0.1").visit.answered();
+        let (mut flood, mut probes) = (Vec::new(), Vec::new());
+        for number in 0..4_000 {
+            flood.push(visit(
+                &visits,
+                &format!("10.1.{}.{}", number % 4, number % 1_000 / 4),
+            ));
+            flood[number].visit.answered();
+            if number == 3_000 {
+                probes.extend(["10.0.0.1", "10.0.0.2"].map(|address| visit(&visits, address)));
+                probes[0].visit.answered();
+            }
+        }
+        assert_eq!(ended(&visits, &mut Vec::from_iter(&mut probes)), None);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! On a disk that runs short, accounts are refused by what they take of it, not by what a quota counts.
 
+use std::ops::Range;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -17,8 +18,10 @@ use crate::store::{consume, job_entry, small};
 by_both_drivers!(
     a_published_message_counts_once,
     only_its_own_account_leaves_room_for_a_job,
+    a_small_account_with_jobs_is_not_refused_before_a_large_one,
     workers_finish_the_jobs_of_an_account_that_has_its_disk,
     jobs_that_outgrow_the_disk_are_not_handed_out,
+    a_purge_gives_the_room_of_many_small_messages_back,
     state_counts_for_the_account_that_has_it,
     an_account_that_deletes_what_it_sends_is_refused_before_the_others,
 );
@@ -167,10 +170,24 @@ async fn work(served: &Served, queue: &QueueKey, step: &WorkStep) -> Result<usiz
 
 async fn only_its_own_account_leaves_room_for_a_job(driver: Driver) {
     let (served, theirs) = with_neighbour(driver).await;
-    store(&served, 5 << 20).await;
     let jobs = fill_with_jobs(&served, &theirs).await;
-    assert!(jobs > 500, "refused after {jobs}");
-    store(&served, 1 << 20).await;
+    assert!(jobs > 2_000, "refused after {jobs}");
+    store(&served, 3 << 20).await;
+    served.stop();
+}
+
+async fn a_small_account_with_jobs_is_not_refused_before_a_large_one(driver: Driver) {
+    let (served, theirs) = with_neighbour(driver).await;
+    let submit = |numbers: Range<usize>| {
+        served
+            .broker
+            .enqueue(theirs.clone(), numbers.map(job_entry).collect())
+    };
+    for from in (0..1_500).step_by(10) {
+        submit(from..from + 10).await.unwrap();
+    }
+    while served.send(&"x".repeat(10_000)).await.is_ok() {}
+    submit(1_500..1_510).await.unwrap();
     served.stop();
 }
 
@@ -203,6 +220,23 @@ async fn jobs_that_outgrow_the_disk_are_not_handed_out(driver: Driver) {
     };
     assert_eq!(refused, BrokerError::NoRoom);
     is_served(served).await;
+}
+
+async fn a_purge_gives_the_room_of_many_small_messages_back(driver: Driver) {
+    let (served, theirs) = with_neighbour(driver).await;
+    while served
+        .broker
+        .enqueue(theirs.clone(), vec![entry("x"); 100])
+        .await
+        .is_ok()
+    {}
+    served.broker.purge_queue(theirs).await.unwrap();
+    let (began, mut bytes) = (Instant::now(), 0);
+    while bytes < 6 << 20 {
+        bytes += served.send(&"x".repeat(10_000)).await.map_or(0, |()| 10_000);
+        assert!(began.elapsed() < PATIENCE, "only {bytes} bytes fit");
+    }
+    served.stop();
 }
 
 async fn state_counts_for_the_account_that_has_it(driver: Driver) {
