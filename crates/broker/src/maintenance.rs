@@ -298,8 +298,7 @@ impl Maintenance {
             .ledger(partition.ledger().memory_bytes(), remembered);
         match site.journal.space() {
             Ok(Some(space)) => {
-                let next_bytes = self.snapshots.next_bytes(site.owner);
-                self.room.look(space, next_bytes, self.snapshots.leaving_bytes);
+                self.room.look(space, self.snapshots.room(site.owner));
                 let is_short = self.room.is_short();
                 let leader = options.leader.as_deref();
                 let has_quorum = leader.is_none_or(|leader| leader.room(space, self.room.fullness()));

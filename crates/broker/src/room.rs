@@ -166,6 +166,16 @@ impl Headroom {
     }
 }
 
+/// What snapshots take of the disk.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct SnapshotRoom {
+    /// What the next one still takes. Without it nothing is given back.
+    pub(crate) next_bytes: u64,
+    /// The length of a replaced one, whose file may still be there.
+    pub(crate) leaving_bytes: u64,
+    pub(crate) is_running: bool,
+}
+
 /// What `footprint.rs` has measured lately of what each account takes of the disk.
 #[derive(Debug, Default)]
 pub(crate) struct Footprints {
@@ -251,20 +261,23 @@ impl Room {
         written_bytes - self.written_bytes >= segment_bytes / 4
     }
 
-    /// Takes a look into account. `state_bytes` is what the next snapshot takes, without which nothing is given back.
-    /// `leaving_bytes` is the length of a replaced snapshot, whose file may still be there.
-    pub(crate) fn look(&mut self, mut space: Space, state_bytes: u64, leaving_bytes: u64) {
+    /// Takes a look into account.
+    pub(crate) fn look(&mut self, mut space: Space, snapshots: SnapshotRoom) {
         if self.chosen == Some(0) {
             return;
         }
         let kept_free = reserve_bytes(self.chosen, space.total);
-        let reserve = kept_free.saturating_add(state_bytes);
+        let reserve = kept_free.saturating_add(snapshots.next_bytes);
+        let as_before = reserve.saturating_add(self.headroom.left);
         if !self.is_short {
             // If the file has gone already, it must not count twice: it only keeps the room from shrinking.
-            let missing = reserve
-                .saturating_add(self.headroom.left)
-                .saturating_sub(space.available);
-            space.available += leaving_bytes.min(missing);
+            space.available += snapshots
+                .leaving_bytes
+                .min(as_before.saturating_sub(space.available));
+        }
+        if snapshots.is_running && self.headroom.left().is_some() {
+            // It frees nothing before its end, even if it looks so: a store may compress it, or report its memory late.
+            space.available = space.available.min(as_before);
         }
         // A little more than the reserve to begin again, so that it does not go to and fro with every segment.
         let needed = if self.is_short {
@@ -277,7 +290,7 @@ impl Room {
         self.headroom = Headroom {
             left,
             reserve: kept_free,
-            snapshot: state_bytes,
+            snapshot: snapshots.next_bytes,
         };
         if is_short && !self.is_short {
             warn!(
@@ -300,6 +313,13 @@ mod tests {
     use super::*;
 
     const GIB: u64 = 1 << 30;
+
+    fn next(next_bytes: u64) -> SnapshotRoom {
+        SnapshotRoom {
+            next_bytes,
+            ..SnapshotRoom::default()
+        }
+    }
 
     #[test]
     fn the_largest_account_is_refused_first() {
@@ -350,7 +370,7 @@ mod tests {
             (0, 0, Fullness::Roomy),
         ] {
             let (mut room, total) = (Room::new(Some(reserve)), 100 * GIB);
-            room.look(Space { total, available }, 0, 0);
+            room.look(Space { total, available }, next(0));
             assert_eq!(room.fullness(), expected, "{available} beside {reserve}");
         }
     }
@@ -370,7 +390,7 @@ mod tests {
                 total: 1_000,
                 available,
             };
-            room.look(space, state_bytes, 0);
+            room.look(space, next(state_bytes));
             room.is_short()
         };
         assert!(!look(160, 0));
@@ -388,29 +408,31 @@ mod tests {
             total: 1_000,
             available: 0,
         };
-        room.look(space, 100, 0);
+        room.look(space, next(100));
         assert!(!room.is_short(), "without a reserve the disk is used up");
     }
 
     #[test]
-    fn a_replaced_snapshot_neither_takes_room_nor_counts_twice() {
+    fn a_snapshot_neither_takes_nor_gives_room_before_it_has_replaced_the_last() {
         let mut room = Room::new(Some(100));
-        let mut left = |available, leaving_bytes| {
-            room.look(
-                Space {
-                    total: 1_000,
-                    available,
+        let mut left = |available, next_bytes, leaving_bytes, is_running| {
+            let (total, snapshots) = (
+                1_000,
+                SnapshotRoom {
+                    next_bytes,
+                    leaving_bytes,
+                    is_running,
                 },
-                300,
-                leaving_bytes,
             );
+            room.look(Space { total, available }, snapshots);
             room.headroom().left
         };
-        assert_eq!(left(450, 0), 50);
-        assert_eq!(left(250, 200), 50, "its file is still there");
-        assert_eq!(left(240, 200), 40, "and more was written");
-        assert_eq!(left(440, 200), 40, "it has gone");
-        assert_eq!(left(470, 200), 70, "and so has the log");
+        assert_eq!(left(450, 300, 0, false), 50);
+        assert_eq!(left(440, 200, 0, true), 50, "it takes less than was written");
+        assert_eq!(left(250, 300, 200, false), 50, "the last one is still there");
+        assert_eq!(left(240, 300, 200, false), 40, "and more was written");
+        assert_eq!(left(440, 300, 200, false), 40, "it has gone");
+        assert_eq!(left(470, 300, 200, false), 70, "and so has the log");
     }
 
     #[test]
@@ -425,7 +447,7 @@ mod tests {
             total: 1_000,
             available: 0,
         };
-        room.look(space, 0, 0);
+        room.look(space, next(0));
         assert!(!room.is_due(now, 24, 100));
         assert!(room.is_due(now, 25, 100) && !room.is_due(now, 26, 100));
         assert_eq!(room.next_look(25, 100), Some(now + LOOK_EVERY));

@@ -15,6 +15,7 @@ use crate::maintenance::{Finished, Site, Threads};
 use crate::owner::Owner;
 use crate::replay::write_snapshot;
 use crate::request::{Input, Request};
+use crate::room::SnapshotRoom;
 
 /// A start applies the log since the last snapshot again. It is to take no longer than this, or than a few snapshots if those take long.
 const APPLYING_MAX: Duration = Duration::from_secs(5);
@@ -61,10 +62,15 @@ impl Snapshots {
         self.of = None;
     }
 
-    /// Returns how much room the next snapshot takes while the last one is still there, beyond what that will give back.
-    pub(crate) fn next_bytes<R>(&self, owner: &Owner<R>) -> u64 {
+    pub(crate) fn room<R>(&self, owner: &Owner<R>) -> SnapshotRoom {
         let next = owner.state_bytes();
-        (next + next.saturating_sub(self.bytes)).saturating_sub(self.written.load(Ordering::Relaxed))
+        // It is written while the last one is still there, which may give back less than the one after it takes.
+        let both = next + next.saturating_sub(self.bytes);
+        SnapshotRoom {
+            next_bytes: both.saturating_sub(self.written.load(Ordering::Relaxed)),
+            leaving_bytes: self.leaving_bytes,
+            is_running: self.is_running,
+        }
     }
 
     /// Whether a start would take long: much of the log was written, or little that is much work.
