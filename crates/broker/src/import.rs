@@ -126,7 +126,9 @@ impl Import {
 
 #[cfg(test)]
 mod tests {
+    use journal::Disk;
     use queue_core::PayloadId;
+    use simulator::SimDisk;
     use types::{LogIndex, Slot};
 
     use super::*;
@@ -142,6 +144,37 @@ mod tests {
             copies::push(&mut bytes, Slot(*slot), id, b"content");
         }
         bytes
+    }
+
+    #[test]
+    fn a_content_that_the_node_has_is_reused_in_any_slot_unless_it_is_damaged() {
+        let file = SimDisk::new(1).create("segment").unwrap();
+        file.write_at(b"contentcontenT", 0).unwrap();
+        let own = [(1, 0), (4, 7)].map(|(ordinal, offset)| {
+            let (index, place) = (LogIndex(1), Place { segment: 2, offset });
+            let crc = crc32c::crc32c(b"content");
+            (PayloadId { index, ordinal }, Stored { place, bytes: 7, crc })
+        });
+        let mut import = Import {
+            own: own.into(),
+            ..Import::default()
+        };
+        let mut copies = Vec::new();
+        copies::begin(&mut copies);
+        for (slot, (id, _)) in [Slot(8), Slot(9)].into_iter().zip(own) {
+            copies::push(&mut copies, slot, id, b"content");
+        }
+        let write = |_: &[u8]| {
+            Ok(Place {
+                segment: 3,
+                offset: 0,
+            })
+        };
+        import
+            .contents(&copies, 10, &|_| Some(Arc::clone(&file)), write)
+            .unwrap();
+        let segment = |slot| import.contents.stored(Slot(slot), 7).unwrap().place.segment;
+        assert_eq!([8, 9].map(segment), [2, 3]);
     }
 
     #[test]
