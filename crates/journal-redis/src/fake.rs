@@ -62,6 +62,8 @@ pub struct Servers {
     pub replica: Option<Data>,
     /// Whether the replica has stopped doing so.
     pub is_replica_stalled: bool,
+    /// How far behind it is said to be, until it catches up.
+    pub replica_lag_bytes: u64,
     /// Raising it breaks all connections.
     pub restarts: u64,
     /// The planted mistake.
@@ -172,7 +174,7 @@ impl Servers {
     fn wait(&mut self, replicas: u32) -> u32 {
         let answers = replicas > 0 && self.replica.is_some() && !self.is_replica_stalled;
         if answers {
-            self.replica = Some(self.primary.clone());
+            (self.replica, self.replica_lag_bytes) = (Some(self.primary.clone()), 0);
         }
         answers.into()
     }
@@ -195,6 +197,7 @@ impl Store for FakeRedis {
                 version: "7.0.0".to_owned(),
                 persistence: Persistence::Off,
                 replicas: servers.replica.is_some().into(),
+                replica_lag_bytes: servers.replica_lag_bytes,
                 space: None,
                 eviction: None,
                 local_address: [127, 0, 0, 1].into(),

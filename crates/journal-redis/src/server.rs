@@ -16,6 +16,8 @@ pub struct Server {
     pub persistence: Persistence,
     /// Replicas that are connected and answer.
     pub replicas: u32,
+    /// How many bytes the best of them has not acknowledged; 0 without any.
+    pub replica_lag_bytes: u64,
     /// Its memory, if it names a limit.
     pub space: Option<Space>,
     /// Its `maxmemory-policy`, if that may evict the log.
@@ -83,6 +85,9 @@ impl Server {
             .saturating_sub(number("mem_not_counted_for_evict").unwrap_or(0));
         let total = number("maxmemory").or(number("total_system_memory"));
         let evicts = |policy: &&str| policy.starts_with("allkeys") && number("maxmemory").is_some();
+        let replicas = fields().filter(|(name, value)| name.starts_with("slave") && answers(value));
+        let offsets = Vec::from_iter(replicas.map(|(_, replica)| number_of(replica, "offset=")));
+        let lag = |best: &u64| number("master_repl_offset").unwrap_or(0).saturating_sub(*best);
         Ok(Self {
             version: version.to_owned(),
             persistence: match (appendfsync, field("aof_enabled")) {
@@ -92,9 +97,8 @@ impl Server {
                 (Some("no"), _) => Persistence::Unsynced,
                 (_, _) => Persistence::Unknown,
             },
-            replicas: fields()
-                .filter(|(name, value)| name.starts_with("slave") && answers(value))
-                .count() as u32,
+            replicas: offsets.len() as u32,
+            replica_lag_bytes: offsets.iter().flatten().max().map_or(0, lag),
             space: total.map(|total| Space {
                 total,
                 available: total.saturating_sub(used),
@@ -131,11 +135,14 @@ impl Server {
     }
 }
 
-fn answers(replica: &str) -> bool {
-    let lag = replica
+fn number_of(replica: &str, prefix: &str) -> Option<u64> {
+    replica
         .split(',')
-        .find_map(|part| part.strip_prefix("lag=")?.parse::<u64>().ok());
-    replica.contains("state=online") && lag.is_none_or(|lag| lag <= LAG_SECONDS_MAX)
+        .find_map(|part| part.strip_prefix(prefix)?.parse().ok())
+}
+
+fn answers(replica: &str) -> bool {
+    replica.contains("state=online") && number_of(replica, "lag=").is_none_or(|lag| lag <= LAG_SECONDS_MAX)
 }
 
 #[cfg(test)]
@@ -160,6 +167,23 @@ mod tests {
             let promise = parse(info, appendfsync).unwrap().promise(waits_for);
             assert!(promise.contains(says), "{info}: {promise}");
         }
+    }
+
+    #[test]
+    fn the_lag_is_that_of_the_best_replica_that_answers() {
+        let lag = |replicas| {
+            parse(&format!("master_repl_offset:100 {replicas}"), None)
+                .unwrap()
+                .replica_lag_bytes
+        };
+        assert_eq!(
+            lag("slave0:state=online,offset=10,lag=0 slave1:state=online,offset=30,lag=1"),
+            70
+        );
+        assert_eq!(
+            lag("slave0:state=online,offset=10,lag=9 slave1:state=wait_bgsave,offset=0,lag=0"),
+            0
+        );
     }
 
     #[test]

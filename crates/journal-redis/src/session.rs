@@ -236,9 +236,11 @@ impl Session {
         };
         let server = store.server()?;
         self.writer.adapt(&server);
+        let is_near = !matches!(self.role, Role::Owner { .. }) || self.writer.pace(store, &server)?;
         self.shared.lock().status.server = Some(server);
         self.shared.lock().garbage_bytes = garbage_bytes;
-        self.inspected = Some((self.shared.now(), self.shared.lock().tail.cursor().bytes));
+        // While a replica is far behind, every step inspects and waits.
+        self.inspected = is_near.then(|| (self.shared.now(), self.shared.lock().tail.cursor().bytes));
         self.register(store)
     }
 

@@ -20,6 +20,8 @@ const INLINE_BYTES_MAX: usize = 32 << 10;
 const INLINE_WAIT: Duration = Duration::from_millis(3);
 /// How long a silent replica is not waited for. After that, the primary reports its silence too.
 const SILENT_FOR: Duration = Duration::from_secs(3);
+/// A replica may lack one part in so many of the log that is kept in memory.
+const LAGS_IN_TAIL: u64 = 4;
 
 #[derive(Debug)]
 pub(crate) struct Writer {
@@ -46,6 +48,13 @@ impl Writer {
             Replicas::Exactly(count) => count,
             Replicas::Auto => u32::from(server.replicas > 0 && self.shared.now() >= self.silent_until),
         });
+    }
+
+    /// Waits a moment for a replica that is far behind, although writes do not wait for one: after a failover, only what is still in
+    /// memory can be written again. Returns whether it is near enough to go on at full speed.
+    pub(crate) fn pace(&self, store: &mut dyn Store, server: &Server) -> Result<bool, StoreError> {
+        let is_near = server.replica_lag_bytes <= self.shared.options.tail_bytes / LAGS_IN_TAIL;
+        Ok(self.waits_for > 0 || is_near || store.wait(1)? > 0)
     }
 
     fn wait_for(&mut self, replicas: u32) {

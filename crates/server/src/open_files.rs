@@ -28,11 +28,11 @@ impl OpenFiles {
         let files = Self {
             max: getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX),
         };
-        let for_clients = files.for_clients();
-        if for_clients < u64::from(connections_max) {
+        let connections = files.for_connections(connections_max);
+        if connections < connections_max {
             warn!(
                 open_files_max = files.max,
-                "the limit on open files allows only about {for_clients} connections, fewer than server.connections_max: raise \
+                "the limit on open files allows only {connections} connections, fewer than server.connections_max: raise \
                  it (ulimit -n, LimitNOFILE)"
             );
         }
@@ -51,6 +51,11 @@ impl OpenFiles {
     /// free, so its number tells how many are open at least, whatever for.
     pub(crate) fn has_room_for(self, connection: &impl AsRawFd) -> bool {
         u64::try_from(connection.as_raw_fd()).is_ok_and(|number| number < self.for_clients())
+    }
+
+    /// Returns how many of the wanted connections there can be. Segments need files too, and so does a connection that replaces another.
+    pub(crate) fn for_connections(self, wanted: u32) -> u32 {
+        u32::try_from(self.for_clients() / 8 * 7).map_or(wanted, |files| files.min(wanted))
     }
 
     /// Returns how many requests to webhooks may be in flight, out of the files that are kept back.

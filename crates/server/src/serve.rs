@@ -128,7 +128,7 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
         gate: Gate::new(options.admin.token.clone(), options.auth.dev),
         queues: AreTried::new(&options.queues, &options.declared_topics),
     };
-    let api = api(options, &broker, verifier.clone());
+    let api = api(options, &broker, verifier.clone(), open_files);
     let host = sqs.local_addr()?.to_string();
     let control_plane = control_plane(options, &api, directory, host, health.clone(), metrics.clone());
     let control_runtime = control_runtime(control, control_plane, tls.clone(), open_files)?;
@@ -453,13 +453,16 @@ fn directory(options: &Options) -> (Arc<Verifier>, Arc<Directory>) {
     (verifier, Arc::new(directory))
 }
 
-fn api(options: &Options, broker: &Broker, verifier: Arc<Verifier>) -> Api {
+fn api(options: &Options, broker: &Broker, verifier: Arc<Verifier>, open_files: OpenFiles) -> Api {
     let api_options = ApiOptions {
         region: options.server.region.clone(),
         public_url: options.server.public_url.clone(),
         is_https: options.server.tls.is_some(),
         requests_per_tenant_max: options.server.requests_per_tenant_max,
-        requests_max: options.server.requests_max,
+        requests_max: options
+            .server
+            .requests_max
+            .map(|max| open_files.for_connections(max)),
         is_dev: options.auth.dev,
         topics: topics::TopicOptions {
             signs_all: options.delivery.signs_all,
@@ -479,7 +482,7 @@ fn data_plane(
     tls: Option<Tls>,
 ) -> DataPlane {
     let admission = Admission::new(
-        options.server.connections_max,
+        open_files.for_connections(options.server.connections_max),
         options.server.connections_per_address_max,
         open_files,
         metrics.clone(),

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use journal_redis::fake::{Data, Fate};
-use journal_redis::{AcceptError, Key, Options};
+use journal_redis::{AcceptError, Key, Options, Replicas};
 
 use crate::world::{Node, TICK, World};
 
@@ -37,6 +37,22 @@ fn every_cut_of_a_log_is_written_again_by_the_owner_or_a_follower() {
         survivor.commit([201]);
         assert_eq!(world.stored(), Vec::from_iter(1..=201));
         assert_eq!(survivor.log.status().entries_written_again, 200 - cut);
+    }
+}
+
+#[test]
+fn the_owner_waits_for_a_replica_that_falls_far_behind() {
+    for (lag_bytes, is_waited_for) in [(1_000, false), (1_001, true)] {
+        let world = World::new(1);
+        world.redis.servers().replica = Some(Data::default());
+        let mut owner = world.owner(Options {
+            tail_bytes: 4_000,
+            replicas: Replicas::Exactly(0),
+            ..world.options("a")
+        });
+        world.redis.servers().replica_lag_bytes = lag_bytes;
+        owner.commit(1..=20);
+        assert_eq!(world.redis.servers().replica_lag_bytes == 0, is_waited_for);
     }
 }
 

@@ -98,7 +98,7 @@ fn d32_clients_that_use_up_the_files_leave_some_to_the_journal_and_to_operators(
     let mut sqs = server.sqs();
     let url = sqs.create_queue("files", json!({}))?;
     let mut connections = (0..400).map(|_| server.connect()).collect::<Result<Vec<_>>>()?;
-    let refused = refusals("open_files");
+    let refused = refusals("connections");
     wait_for_metric(&server, &refused, |refused| refused >= 200)?;
     wait_for_rest(&server)?;
     // Files of the journal are opened as they are needed.

@@ -10,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Launch, Server, Signer};
+use compat::{Connection, Launch, Server, Signer, wait_for};
 use serde_json::{Value, json};
 
 use crate::job_api::{basic, call_as};
@@ -401,5 +401,26 @@ fn an_account_without_quotas_leaves_queues_and_topics_for_others() -> Result<()>
         let shown = done(&server, "GET", &format!("/tenants/{number}"), Value::Null)?;
         ensure!(shown["usage"]["queues"] == share, "{shown}");
     }
+    Ok(())
+}
+
+#[test]
+fn the_share_of_requests_follows_a_low_limit_on_open_files() -> Result<()> {
+    let launch = Launch::without_keys().variable("HOLDFAST_ADMIN_TOKEN", TOKEN);
+    let server = Server::start(launch.open_files_max(256))?;
+    let greedy = account(&server, "300000000001", &json!({}), &["empty"])?;
+    let calm = account(&server, CALM, &json!({}), &[])?;
+    let input = json!({ "QueueUrl": "empty", "WaitTimeSeconds": 20 });
+    let mut polls = Vec::new();
+    for _ in 0..100 {
+        let mut poll = server.connect()?;
+        poll.send(&greedy.encode(&poll, "ReceiveMessage", &input)?)?;
+        polls.push(poll);
+    }
+    let list = |key: &Signer| key.call(server.sqs_address(), "ListQueues", &json!({}));
+    wait_for("the account to be throttled", Duration::from_secs(15), || {
+        Ok((list(&greedy)?.0 == 403).then_some(()))
+    })?;
+    ensure!(list(&calm)?.0 == 200);
     Ok(())
 }
