@@ -5,9 +5,13 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use turns::Turns;
 use types::TenantId;
 
 use crate::share::{self, Shortage};
+
+/// Most reads of contents that wait for storage at once. Each takes a thread, and the allocator keeps megabytes for each thread.
+const READS_MAX: usize = 16;
 
 /// Most bytes that may be in flight.
 #[derive(Debug, Clone, Copy)]
@@ -32,6 +36,7 @@ impl Default for BudgetLimits {
 pub(crate) struct Budget {
     limits: BudgetLimits,
     held: Mutex<Held>,
+    reads: Turns,
 }
 
 #[derive(Debug, Default)]
@@ -50,6 +55,15 @@ pub(crate) struct Reserved {
 }
 
 impl Reserved {
+    /// Returns a future that runs a read when it is the account's turn.
+    pub(crate) fn in_turn<F: Future>(&self, read: F) -> impl Future<Output = F::Output> + use<F> {
+        let (budget, tenant) = (Arc::clone(&self.budget), self.tenant);
+        async move {
+            let _turn = budget.reads.next(tenant.as_u64()).await;
+            read.await
+        }
+    }
+
     /// Takes all of it over.
     pub(crate) fn take(&mut self) -> Self {
         Self {
@@ -65,6 +79,7 @@ impl Budget {
         Self {
             limits,
             held: Mutex::default(),
+            reads: Turns::new(READS_MAX),
         }
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use queue_core::content::Content as Decoded;
 use tokio::runtime::Handle;
+use tokio::task::spawn_blocking;
 use tracing::error;
 
 use crate::budget::Reserved;
@@ -40,11 +41,16 @@ pub(crate) async fn fetch(
         let held = reserved.as_deref_mut().map(Reserved::take);
         let read = move || (read_slowly(&slow), held);
         let (read, held) = match Handle::try_current() {
-            // A thread that panicked has read nothing: those messages are left out of the answer.
-            Ok(runtime) => runtime
-                .spawn_blocking(read)
-                .await
-                .unwrap_or((Ok(Vec::new()), None)),
+            Ok(runtime) => {
+                let reading = async move { spawn_blocking(read).await };
+                let read = match &reserved {
+                    // A task of its own, so that nobody waits for the turn of a caller that is paused.
+                    Some(reserved) => runtime.spawn(reserved.in_turn(reading)).await.flatten(),
+                    None => reading.await,
+                };
+                // A thread that panicked has read nothing: those messages are left out of the answer.
+                read.unwrap_or((Ok(Vec::new()), None))
+            }
             Err(_) => read(),
         };
         if let (Some(reserved), Some(held)) = (reserved, held) {

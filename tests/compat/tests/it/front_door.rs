@@ -98,8 +98,11 @@ fn d32_clients_that_use_up_the_files_leave_some_to_the_journal_and_to_operators(
     let mut sqs = server.sqs();
     let url = sqs.create_queue("files", json!({}))?;
     let mut connections = (0..400).map(|_| server.connect()).collect::<Result<Vec<_>>>()?;
-    let refused = refusals("connections");
-    wait_for_metric(&server, &refused, |refused| refused >= 200)?;
+    // Which limit is reached first depends on how many files the server has open itself.
+    wait_for("connections to be refused", LIMIT, || {
+        let refused = metric(&server, &refusals("open_files"))? + metric(&server, &refusals("connections"))?;
+        Ok((refused >= 200).then_some(()))
+    })?;
     wait_for_rest(&server)?;
     // Files of the journal are opened as they are needed.
     let body = "x".repeat(250_000);
