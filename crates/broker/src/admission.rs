@@ -61,10 +61,8 @@ impl<R> Owner<R> {
         if self.lacks_storage(command, tenant) {
             return Err(Reply::NoRoom);
         }
-        if creates(command) {
-            let (all, own) = self.partition.queues_and_topics(tenant);
-            share::check(self.held.queues_max, all, own, 1)
-                .map_err(|_| Reply::Refused(QueueError::QuotaExceeded(Quota::Queues)))?;
+        if self.exceeds_queues(command, tenant, added.webhooks) {
+            return Err(Reply::Refused(QueueError::QuotaExceeded(Quota::Queues)));
         }
         let (all, own) = (self.partition.held_by_all(), self.partition.held(tenant));
         let share_of = |pool, max, all, own, more| match more {
@@ -101,6 +99,20 @@ impl<R> Owner<R> {
             return Ok(());
         }
         admitted.inspect(|()| self.count_written(tenant, command))
+    }
+
+    /// Whether a command adds a queue, a topic or a webhook beyond the account's share. `apply` checks the quota for queues and topics.
+    fn exceeds_queues(&self, command: &Command, tenant: TenantId, webhooks: u64) -> bool {
+        let exceeds = |(all, own)| share::check(self.held.queues_max, all, own, 1).is_err();
+        if webhooks > 0 {
+            // A webhook outlives its queue, so an account could otherwise add any number by deleting their queues.
+            let own = self.partition.held(tenant).webhooks;
+            let has_its_quota = self.partition.queues_max(tenant).is_some_and(|max| own >= max);
+            if has_its_quota || exceeds((self.partition.held_by_all().webhooks, own)) {
+                return true;
+            }
+        }
+        (webhooks > 0 || creates(command)) && exceeds(self.partition.queues_and_topics(tenant))
     }
 
     /// Whether a command that adds something would take storage that is kept for other accounts, or for the next snapshot.
@@ -203,7 +215,6 @@ fn creates(command: &Command) -> bool {
         return matches!(command, Command::CreateQueue { .. });
     };
     matches!(change.step, TopicStep::Create { .. })
-        || matches!(&change.step, TopicStep::Subscribe { subscription, .. } if subscription.owns_queue)
 }
 
 fn has_id(entries: &[queue_core::EnqueueEntry]) -> bool {

@@ -79,7 +79,7 @@ impl Partition {
         self.check_names();
         let all = |queue: &Queue| held.get(&queue.id()).copied().unwrap_or_default();
         let queues = self.queues.values().map(|queue| (queue, all(queue)));
-        self.accounts.check_invariants(queues, self.topics.sizes());
+        self.accounts.check_invariants(queues, self.topics.held());
         self.check_timers();
         self.check_histories();
         self.check_groups(&groups);

@@ -28,7 +28,7 @@ use crate::queue::{Queue, Record, Settings};
 use crate::slab::Slab;
 use crate::task::{MoveTask, Moving, TaskStatus};
 use crate::topic_table::{TopicTable, TopicsSnapshot};
-use crate::usage::{Accounts, Held};
+use crate::usage::Accounts;
 use crate::vectors::{RestoreError, read_vec, write_all, write_vec};
 use crate::{JOBS_LEVEL, OPERATOR_LEVEL, Operations, Partition, PayloadId, RunningHash};
 use crate::{sections, stored_header};
@@ -283,9 +283,8 @@ impl Partition {
         }
         self.relist_groups();
         self.mark_jobs()?;
-        for (tenant, bytes, ids) in self.topics.sizes() {
-            self.accounts
-                .recount_topic(tenant, None, Some(Held::of_topic(bytes, ids)));
+        for (tenant, held) in self.topics.held() {
+            self.accounts.recount_topic(tenant, None, Some(held));
         }
         Ok(self)
     }

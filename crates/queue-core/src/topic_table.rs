@@ -11,6 +11,7 @@ use types::{TenantId, Timestamp, TopicKey};
 use crate::codec::{Decoder, postcard, put_postcard, read_block, write_block};
 use crate::deduplication::{Accepted, Memory, accepted, put_accepted};
 use crate::topic::Topic;
+use crate::usage::Held;
 use crate::vectors::{RestoreError, read_vec, write_all};
 
 /// The topics.
@@ -62,11 +63,13 @@ impl TopicTable {
         self.ids_over.first()
     }
 
-    /// Returns the account, the bytes and the ids of each topic.
-    pub(crate) fn sizes(&self) -> impl Iterator<Item = (TenantId, u64, u64)> {
-        self.by_key
-            .iter()
-            .map(|(key, (topic, ids))| (key.tenant, topic.held_bytes(), ids.len() as u64))
+    /// Returns the account of each topic, and what the topic takes with its ids.
+    pub(crate) fn held(&self) -> impl Iterator<Item = (TenantId, Held)> {
+        self.by_key.iter().map(|(key, (topic, ids))| {
+            let mut held = Held::of_topic(topic);
+            held += Held::of_ids(ids.len() as u64);
+            (key.tenant, held)
+        })
     }
 
     pub(crate) fn snapshot(&self) -> TopicsSnapshot {

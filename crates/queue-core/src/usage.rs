@@ -11,6 +11,7 @@ use crate::attributes::QueueAttributes;
 use crate::header::{Delivery, Header, NO_GROUP};
 use crate::queue::{Counters, Queue, Settings};
 use crate::tenant::{Quota, Quotas};
+use crate::topic::Topic;
 use crate::{Partition, QueueError, Tenants};
 
 /// What an account uses now.
@@ -35,13 +36,19 @@ pub struct Held {
     pub memory: u64,
     /// Deduplication ids. A receive that can be repeated counts as eight.
     pub ids: u64,
+    /// Subscriptions that own a queue, even if that queue was deleted.
+    pub webhooks: u64,
 }
 
 impl Held {
     /// What takes so much memory.
     pub(crate) const fn of_memory(bytes: u64) -> Self {
-        let (memory, ids) = (bytes, 0);
-        Self { bytes, memory, ids }
+        Self {
+            bytes,
+            memory: bytes,
+            ids: 0,
+            webhooks: 0,
+        }
     }
 
     /// Returns what so many deduplication ids take.
@@ -50,11 +57,13 @@ impl Held {
         Self { ids, ..held }
     }
 
-    /// Returns what a topic takes with its ids.
-    pub(crate) fn of_topic(bytes: u64, ids: u64) -> Self {
-        let mut held = Self::of_ids(ids);
-        held += Self::of_memory(bytes);
-        held
+    /// Returns what a topic takes without its ids.
+    pub(crate) fn of_topic(topic: &Topic) -> Self {
+        let webhooks = topic.subscriptions.values().filter(|one| one.owns_queue);
+        Self {
+            webhooks: webhooks.count() as u64,
+            ..Self::of_memory(topic.held_bytes())
+        }
     }
 
     /// Returns what a message of a queue takes, with a content of this length.
@@ -64,11 +73,9 @@ impl Held {
             (true, true) => FIFO_MESSAGE_BYTES,
             (true, false) => GROUPED_MESSAGE_BYTES,
         };
-        let bytes = memory + content_bytes;
         Self {
-            bytes,
-            memory,
-            ids: 0,
+            bytes: memory + content_bytes,
+            ..Self::of_memory(memory)
         }
     }
 }
@@ -78,6 +85,7 @@ impl AddAssign for Held {
         self.bytes += more.bytes;
         self.memory += more.memory;
         self.ids += more.ids;
+        self.webhooks += more.webhooks;
     }
 }
 
@@ -86,6 +94,7 @@ impl SubAssign for Held {
         self.bytes -= less.bytes;
         self.memory -= less.memory;
         self.ids -= less.ids;
+        self.webhooks -= less.webhooks;
     }
 }
 
@@ -353,7 +362,7 @@ impl Accounts {
     pub(crate) fn check_invariants<'a>(
         &self,
         queues: impl Iterator<Item = (&'a Queue, Held)>,
-        topics: impl Iterator<Item = (TenantId, u64, u64)>,
+        topics: impl Iterator<Item = (TenantId, Held)>,
     ) {
         let (mut counted, mut together): (BTreeMap<TenantId, (Usage, Held)>, Held) = Default::default();
         let mut with_ids = 0;
@@ -380,9 +389,9 @@ impl Accounts {
             *all += held;
             together += held;
         }
-        for (tenant, bytes, ids) in topics {
-            counted.entry(tenant).or_default().1 += Held::of_topic(bytes, ids);
-            together += Held::of_topic(bytes, ids);
+        for (tenant, held) in topics {
+            counted.entry(tenant).or_default().1 += held;
+            together += held;
         }
         let used = self
             .by_tenant
@@ -467,6 +476,11 @@ impl Partition {
     /// Returns how many bytes an account may hold.
     pub fn bytes_max(&self, tenant: TenantId) -> Option<u64> {
         self.accounts.by_tenant.get(&tenant)?.quotas.bytes_max
+    }
+
+    /// Returns how many queues and topics an account may have.
+    pub fn queues_max(&self, tenant: TenantId) -> Option<u64> {
+        self.accounts.by_tenant.get(&tenant)?.quotas.queues_max
     }
 
     /// Returns what the jobs of an account take.

@@ -107,10 +107,10 @@ fn store(partition: &mut Partition, topic: Topic) -> Result<Outcome, QueueError>
         return Err(TopicError::TooLarge.into());
     }
     let (before, ids) = partition.topics.by_key.remove(&topic.key).unzip();
-    let held = |topic: &Topic| Held::of_memory(topic.held_bytes());
+    let before = before.as_deref().map(Held::of_topic);
     partition
         .accounts
-        .recount_topic(topic.key.tenant, before.as_deref().map(held), Some(held(&topic)));
+        .recount_topic(topic.key.tenant, before, Some(Held::of_topic(&topic)));
     partition.topics.root.last_revision = topic.revision;
     partition
         .topics
@@ -127,7 +127,7 @@ fn delete(partition: &mut Partition, topic: &Topic) -> Result<Outcome, QueueErro
     partition.topics.by_key.remove(&topic.key);
     partition
         .accounts
-        .recount_topic(topic.key.tenant, Some(Held::of_memory(topic.held_bytes())), None);
+        .recount_topic(topic.key.tenant, Some(Held::of_topic(topic)), None);
     Ok(Outcome::Done)
 }
 
@@ -331,11 +331,11 @@ impl Partition {
             TopicStep::SetAttribute { .. } => texts,
             TopicStep::Tag { set, .. } => TEXT_COPIES * text_bytes(set),
             TopicStep::Subscribe { subscription, .. } => {
-                let queue = QUEUE_BYTES * u64::from(subscription.owns_queue);
-                topic?
-                    .find(subscription)
-                    .is_none()
-                    .then_some(SUBSCRIPTION_BYTES + queue + texts)?
+                let webhooks = u64::from(subscription.owns_queue);
+                return topic?.find(subscription).is_none().then_some(Held {
+                    webhooks,
+                    ..Held::of_memory(SUBSCRIPTION_BYTES + QUEUE_BYTES * webhooks + texts)
+                });
             }
             TopicStep::Update { number, .. } => {
                 texts.saturating_sub(TEXT_COPIES * topic?.subscriptions.get(number)?.text_bytes())

@@ -405,6 +405,34 @@ fn an_account_without_quotas_leaves_queues_and_topics_for_others() -> Result<()>
 }
 
 #[test]
+fn a_webhook_counts_even_if_its_queue_was_deleted() -> Result<()> {
+    // With strict limits, the server cannot create a deleted queue again for a minute.
+    let launch = Launch::without_keys().variable("HOLDFAST_ADMIN_TOKEN", TOKEN);
+    let launch = launch.variable("HOLDFAST_LIMITS", "strict");
+    let server = Server::start(launch.variable("HOLDFAST_QUEUES_MAX", "24"))?;
+    for (number, quotas, allowed) in [
+        ("300000000001", json!({ "queues": 4 }), 4),
+        ("300000000002", json!({}), 10),
+        (CALM, json!({}), 5),
+    ] {
+        let key = account(&server, number, &quotas, &[])?;
+        let call = |action, input| key.call(server.sqs_address(), action, &input);
+        let topic = json!({ "name": "events", "default_queue": false });
+        call_as(&server, &key, "POST /api/topics", &topic)?;
+        for hook in 0..=allowed {
+            let url = json!({ "url": format!("http://192.0.2.1/{hook}") });
+            let (status, answer) = call_as(&server, &key, "POST /webhook/events", &url)?;
+            ensure!((status < 400) == (hook < allowed), "{number}, {hook}: {answer}");
+            let queues = call("ListQueues", json!({}))?.1;
+            if let Some(queue) = queues["QueueUrls"][0].as_str() {
+                ensure!(call("DeleteQueue", json!({ "QueueUrl": queue }))?.0 == 200);
+            }
+        }
+    }
+    Ok(())
+}
+
+#[test]
 fn the_share_of_requests_follows_a_low_limit_on_open_files() -> Result<()> {
     let launch = Launch::without_keys().variable("HOLDFAST_ADMIN_TOKEN", TOKEN);
     let server = Server::start(launch.open_files_max(256))?;
