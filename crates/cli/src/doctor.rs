@@ -162,6 +162,10 @@ fn server(access: &Access, common: &Common, findings: &mut Vec<Finding>) {
         findings.extend(remembered(metrics.metric("holdfast_jobs_remembered_seconds")));
     }
     findings.extend(credentials(access, &called));
+    if called.is_err_and(|failure| failure.kind == Kind::Unavailable) {
+        // The calls for queues and topics would wait for a leader too.
+        return;
+    }
     findings.extend(closed(common));
     findings.extend(missing_queues(common));
 }
