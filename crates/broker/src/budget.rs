@@ -172,6 +172,26 @@ mod tests {
         assert_eq!((held.bytes, held.by_tenant.len()), (0, 0));
     }
 
+    #[tokio::test]
+    async fn few_reads_wait_for_storage_at_once_and_accounts_take_turns() {
+        let budget = Arc::new(Budget::new(BudgetLimits::default()));
+        let ends = Arc::new(tokio::sync::Semaphore::new(0));
+        let (begin, mut begun) = tokio::sync::mpsc::unbounded_channel();
+        let (busy, quiet) = (tenant("000000000001"), tenant("000000000002"));
+        for who in [busy; 10 * READS_MAX].into_iter().chain([quiet]) {
+            let (ends, begin) = (ends.clone(), begin.clone());
+            tokio::spawn(budget.reserve(who, 1).unwrap().in_turn(async move {
+                begin.send(who).unwrap();
+                ends.acquire().await.unwrap().forget();
+            }));
+            tokio::task::yield_now().await;
+        }
+        let mut order = Vec::new();
+        assert_eq!(begun.recv_many(&mut order, usize::MAX).await, READS_MAX);
+        ends.add_permits(2);
+        assert!([begun.recv().await, begun.recv().await].contains(&Some(quiet)));
+    }
+
     #[test]
     fn what_is_larger_than_the_limit_passes_alone() {
         let limits = BudgetLimits {

@@ -310,6 +310,8 @@ impl Room {
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
 
     const GIB: u64 = 1 << 30;
@@ -318,6 +320,54 @@ mod tests {
         SnapshotRoom {
             next_bytes,
             ..SnapshotRoom::default()
+        }
+    }
+
+    /// Sizes of every magnitude, from bytes to gigabytes.
+    fn size() -> impl Strategy<Value = u64> {
+        (0..34_u32).prop_flat_map(|bits| 0..=1_u64 << bits)
+    }
+
+    /// Returns how much is left when an account is first refused, and checks that it is refused with any less.
+    fn refused_below(reserve: u64, own: u64, others: u64, probe: u64) -> u64 {
+        let is_short = |left| {
+            let snapshot = 0;
+            Headroom {
+                left,
+                reserve,
+                snapshot,
+            }
+            .is_short_for(own, others)
+        };
+        let (mut low, mut high) = (0, 2 * reserve);
+        while low < high {
+            let middle = low.midpoint(high);
+            (low, high) = if is_short(middle) {
+                (middle + 1, high)
+            } else {
+                (low, middle)
+            };
+        }
+        assert_eq!(is_short(probe), probe < low);
+        low
+    }
+
+    proptest! {
+        #[test]
+        fn accounts_are_refused_in_the_order_of_their_sizes(
+            megabytes in 8..2_000_u64, one in size(), other in size(), rest in size(), probe in size(),
+        ) {
+            let (reserve, small, large) = (megabytes * 1_000_000, one.min(other), one.max(other));
+            let small_below = refused_below(reserve, small, large + rest, probe);
+            let large_below = refused_below(reserve, large, small + rest, probe);
+            prop_assert!(small_below <= large_below);
+            prop_assert!(large_below <= reserve, "nobody is refused while more than the reserve is left");
+            if small <= SMALL_ACCOUNT_BYTES {
+                prop_assert!(small_below <= small, "a small account goes on while it could double");
+            }
+            if large > SMALL_ACCOUNT_BYTES {
+                prop_assert!(large_below > reserve / 4, "the last quarter is for small accounts");
+            }
         }
     }
 

@@ -436,6 +436,9 @@ fn a_node_that_is_cut_off_says_so() -> Result<()> {
         status["has_quorum"] == false && status["leader"].is_null(),
         "{status}"
     );
+    wait_for("the log to say it", LIMIT, || {
+        Ok(node.logged("this node cannot reach a majority").then_some(()))
+    })?;
     others().try_for_each(Server::resume)?;
     patiently(&mut node.sqs(), "ListQueues", json!({}))?;
     wait_for("/ready to be 200 again", LIMIT, || {

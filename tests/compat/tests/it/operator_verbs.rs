@@ -206,6 +206,8 @@ fn the_token_alone_is_enough_for_the_queues_of_an_account() -> Result<()> {
     ensure!(moved.starts_with("moved 1 message "), "{moved}");
     on("redrive start dead --to orders --yes")?;
     on("queue purge dead --yes")?;
+    let planned = on("queue delete dead --dry-run")?;
+    ensure!(planned.contains("the dead-letter queue of orders"), "{planned}");
     let misspelt = ["queue", "show", "ordres", "--tenant", "acme"];
     shell.fails(&misspelt, 4, "did you mean orders?")?;
     shell.fails(&["queue", "list", "--tenant", "acne"], 4, "did you mean acme?")?;
