@@ -64,8 +64,7 @@ impl std::fmt::Debug for Committer {
 impl Committer {
     /// Takes one turn.
     pub(crate) fn take_turn(&mut self) {
-        let turned = self.turn();
-        self.survive(turned);
+        self.watched(Self::turn);
     }
 
     pub(crate) fn turn(&mut self) -> Result<(), JournalError> {
@@ -313,9 +312,20 @@ impl Committer {
 
     /// Does what is due for the log and the disk. Not for a reactor: its clients wait meanwhile.
     pub(crate) fn maintain(&mut self) {
-        let (maintenance, mut site) = self.maintained();
-        let maintained = maintenance.run(&mut site);
-        self.survive(maintained);
+        self.watched(|committer| {
+            let (maintenance, mut site) = committer.maintained();
+            maintenance.run(&mut site)
+        });
+    }
+
+    /// Does work that waits for the journal, so that others can see if it stalls.
+    fn watched(&mut self, work: impl FnOnce(&mut Self) -> Result<(), JournalError>) {
+        self.shared
+            .stall
+            .begin_turn(self.shared.options.clock.monotonic());
+        let done = work(self);
+        self.survive(done);
+        self.shared.stall.end_turn(self.shared.options.clock.monotonic());
     }
 
     /// Returns the maintenance, and what it works on.

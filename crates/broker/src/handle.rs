@@ -164,6 +164,12 @@ impl Broker {
         self.shared.room.writable(self.shared.options.clock.monotonic())
     }
 
+    /// Whether a commit turn has been under way for seconds, so that nothing is answered.
+    pub fn is_stalled(&self) -> bool {
+        let now = self.shared.options.clock.monotonic();
+        self.shared.stall.lasted(now).is_some()
+    }
+
     /// Returns how far the start has come with reading the log.
     pub fn progress(&self) -> &Progress {
         &self.shared.progress

@@ -67,6 +67,7 @@ mod share;
 mod shared;
 mod shown;
 mod snapshots;
+mod stall;
 mod state_clock;
 mod take;
 mod taps;

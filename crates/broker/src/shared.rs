@@ -30,6 +30,7 @@ use crate::request::{Input, Reply, Request, WaiterId};
 use crate::rights::Rights;
 use crate::room::Found;
 use crate::seal::Seals;
+use crate::stall::Stall;
 use crate::state_clock::SharedClock;
 use crate::taps::Taps;
 use crate::topic_table::TopicTable;
@@ -118,6 +119,7 @@ pub(crate) struct Shared {
     pub(crate) progress: Arc<Progress>,
     pub(crate) budget: Arc<Budget>,
     pub(crate) room: Found,
+    pub(crate) stall: Stall,
     /// Whether requests are this owner's to answer, as far as the commit thread knew last.
     leads: AtomicBool,
     /// Hears when `leads` has changed.
@@ -153,6 +155,7 @@ impl Shared {
             progress: Arc::default(),
             budget: Arc::new(Budget::new(options.budget)),
             room: Found::default(),
+            stall: Stall::default(),
             drivers: Drivers::new(options.inline),
             ended: Notify::new(),
             leads: AtomicBool::new(false),

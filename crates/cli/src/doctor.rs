@@ -6,6 +6,8 @@ use std::fs::{self, File};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::{self, ExitCode, Stdio};
+use std::sync::mpsc;
+use std::thread;
 use std::time::{Duration, SystemTime};
 
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser};
@@ -35,6 +37,8 @@ Exit codes: 0 no check failed (there may be warnings), 1 a check failed.";
 /// A clock that differs by more is said, and one that differs by more than the second makes signatures invalid.
 const SKEW_NOTED: Duration = Duration::from_secs(5);
 const SKEW_MAX: Duration = Duration::from_secs(900);
+/// Longer than a node waits for a leader before it refuses a call.
+const CALL_PATIENCE: Duration = Duration::from_secs(8);
 /// Files that a server may have open: its connections, and some of its own.
 const FILES: u64 = 10_200;
 /// Below this much free room a server soon refuses to take messages.
@@ -172,10 +176,17 @@ fn server(access: &Access, common: &Common, findings: &mut Vec<Finding>) {
 
 /// Makes a call as clients do: what comes of it goes before all that the server says of itself.
 fn call(common: &Common) -> Result<(), Failure> {
-    let mut session = Session::open(common)?;
-    let what = "the server refuses requests";
-    session.call(what, Action::ListQueues, &json!({ "MaxResults": 1 }))?;
-    Ok(())
+    let (common, what) = (common.clone(), "the server refuses requests");
+    let (answer, answered) = mpsc::channel();
+    // If the call hangs, its thread ends with the process.
+    thread::spawn(move || {
+        let list = |mut session: Session| session.call(what, Action::ListQueues, &json!({ "MaxResults": 1 }));
+        answer.send(Session::open(&common).and_then(list).map(drop))
+    });
+    answered.recv_timeout(CALL_PATIENCE).unwrap_or_else(|_| {
+        let cause = format!("no answer within {} s", CALL_PATIENCE.as_secs());
+        Err(Failure::new(Kind::Unavailable, what, cause, probe::NO_ANSWER))
+    })
 }
 
 /// Whether the SDKs of this shell ask another server.
@@ -220,6 +231,7 @@ fn ready(page: &Page, called: &Result<(), Failure>) -> Finding {
     let (says, is_redis) = (says.trim_end_matches(": "), text("durability") == "redis");
     let next = match text("status").as_str() {
         "draining" => "it was drained: restart it when maintenance is over",
+        "stalled" => "look for a disk that hangs or is overloaded: dmesg, iostat -x 1",
         _ if is_redis => "do not restart it; see `holdfast redis status` and docs/operations/redis.md",
         _ => "wait, or check its log and `holdfast cluster status URL`",
     };

@@ -71,8 +71,9 @@ impl Health {
         (StatusCode::OK, encode(&alive))
     }
 
-    fn lack_of_room(&self) -> Option<&'static str> {
+    fn storage_trouble(&self) -> Option<&'static str> {
         match self.broker.writable() {
+            _ if self.is_stalled() => Some("a write has not finished for 3 s or more: check the disk"),
             Writable::All => None,
             Writable::NoSends if self.deployment.redis().is_some() => Some(
                 "Redis is almost full: sends are refused, everything else works; consume messages, or raise maxmemory",
@@ -80,6 +81,11 @@ impl Health {
             Writable::NoSends => Some("the disk is almost full: sends are refused, everything else works"),
             Writable::Nothing => Some("the disk is full: nothing can be written"),
         }
+    }
+
+    /// In a cluster or over Redis, a stall shows as a leader that does not answer.
+    fn is_stalled(&self) -> bool {
+        matches!(self.deployment, Deployment::Alone) && self.broker.is_stalled()
     }
 
     fn has_leader(&self) -> bool {
@@ -146,6 +152,7 @@ impl Health {
             }
             Status::Recovering => (StatusCode::SERVICE_UNAVAILABLE, "recovering"),
             Status::Serving if !self.has_leader() => (StatusCode::SERVICE_UNAVAILABLE, "no leader"),
+            Status::Serving if self.is_stalled() => (StatusCode::SERVICE_UNAVAILABLE, "stalled"),
             Status::Serving if self.is_behind() => (StatusCode::SERVICE_UNAVAILABLE, "catching up"),
             Status::Serving if !self.queues.get() => (StatusCode::SERVICE_UNAVAILABLE, "making queues"),
             Status::Serving if self.broker.writable() == Writable::Nothing => {
@@ -170,7 +177,7 @@ impl Health {
                 redis: redis.as_ref(),
                 reason: halted
                     .or(refusal.map(|(_, reason)| &**reason))
-                    .or_else(|| self.lack_of_room()),
+                    .or_else(|| self.storage_trouble()),
             }),
         )
     }

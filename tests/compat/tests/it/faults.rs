@@ -9,6 +9,7 @@ use compat::{Launch, Scratch, Server, Sqs, wait_for};
 use serde_json::{Value, json};
 
 use crate::job_api::call;
+use crate::verbs::Shell;
 
 const LIMIT: Duration = Duration::from_secs(30);
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -40,6 +41,24 @@ impl Faulty {
 
 fn send(sqs: &mut Sqs, queue: &str, body: &str) -> Result<std::result::Result<Value, compat::Refusal>> {
     sqs.try_call("SendMessage", &json!({ "QueueUrl": queue, "MessageBody": body }))
+}
+
+#[test]
+fn a_server_whose_disk_hangs_is_not_ready() -> Result<()> {
+    let faulty = Faulty::start()?;
+    let (server, mut sqs) = (&faulty.server, faulty.server.sqs());
+    let queue = sqs.create_queue("hung", json!({}))?;
+    faulty.say("stall_sync_millis = 600000")?;
+    // These sends end with the server.
+    std::thread::spawn(move || while send(&mut sqs, &queue, "m").is_ok() {});
+    wait_for("/ready to say so", LIMIT, || {
+        let ready = server.get("/ready")?;
+        Ok((ready.status == 503 && ready.text().contains("stalled")).then_some(()))
+    })?;
+
+    let (text, code) = Shell::of(server).run(&["doctor", "--endpoint", &server.control_url()])?;
+    ensure!(code == 1 && text.contains("a disk that hangs"), "{code}: {text}");
+    Ok(())
 }
 
 #[test]
