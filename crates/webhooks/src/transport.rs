@@ -1,8 +1,9 @@
 //! One POST to an untrusted endpoint, over a connection of its own. Redirects and proxies are never used.
 
 use std::net::{IpAddr, ToSocketAddrs};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll};
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -30,6 +31,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long an endpoint may go on reading and writing after its status.
 const LINGER: Duration = Duration::from_millis(500);
+/// How long an endpoint has to close first. Whoever does keeps the port for a minute, and all accounts share this machine's ports.
+const CLOSE_WAIT: Duration = Duration::from_millis(20);
 /// Most addresses of a name that are tried.
 const ADDRESSES_MAX: usize = 8;
 /// Most bytes that are read from a connection, including the TLS handshake.
@@ -105,16 +108,18 @@ impl Transport {
         let url: Uri = url.parse().map_err(io::Error::other)?;
         let (host, port, request) =
             prepare(&url, post).ok_or_else(|| io::Error::other("the URL or a header is not valid"))?;
-        let (reader, writer) = connect(&self.resolve(host, slot.clone()).await?, port)
-            .await?
-            .into_split();
-        let stream = tokio::io::join(reader.take(READ_BYTES_MAX), writer);
+        let mut tcp = connect(&self.resolve(host, slot.clone()).await?, port).await?;
+        let (reader, writer) = tcp.split();
+        let mut reader = reader.take(READ_BYTES_MAX);
+        let stream = tokio::io::join(&mut reader, KeptOpen(writer));
         let status = if url.scheme_str() == Some("https") {
             let name = certificates::name_of(host).map_err(io::Error::other)?;
             exchange(self.tls()?.connect(name, stream).await?, request).await
         } else {
             exchange(stream, request).await
         };
+        // The status counts, however the connection ends.
+        drop(timeout(CLOSE_WAIT, tokio::io::copy(&mut reader, &mut tokio::io::sink())).await);
         Ok(status.map_err(io::Error::other)?)
     }
 
@@ -159,6 +164,27 @@ impl Transport {
             .with_root_certificates(trusted)
             .with_no_client_auth();
         Ok(self.tls.get_or_init(|| Arc::new(config).into()))
+    }
+}
+
+/// A writer that ignores a shutdown, so that its connection closes only when it is dropped.
+struct KeptOpen<W>(W);
+
+impl<W: AsyncWrite + Unpin> AsyncWrite for KeptOpen<W> {
+    fn poll_write(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        Pin::new(&mut self.0).poll_write(context, bytes)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Pin::new(&mut self.0).poll_flush(context)
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.poll_flush(context)
     }
 }
 
@@ -231,4 +257,26 @@ async fn exchange(
     let discard = async { while let Some(Ok(_)) = answer.frame().await {} };
     drop(timeout(LINGER, async { tokio::join!(connection, discard) }).await);
     Ok(answer.status())
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::AsyncWriteExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_connection_is_still_open_after_the_answer() {
+        let (near, mut far) = tokio::io::duplex(4_096);
+        let (mut reader, mut writer) = tokio::io::split(near);
+        let (_, _, request) = prepare(&Uri::from_static("http://a/"), Post::default()).unwrap();
+        let answer = async {
+            far.read_u8().await.unwrap();
+            far.write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await.unwrap();
+        };
+        let stream = tokio::io::join(&mut reader, KeptOpen(&mut writer));
+        let (status, ()) = tokio::join!(exchange(stream, request), answer);
+        assert_eq!(status.unwrap(), StatusCode::NO_CONTENT);
+        writer.write_all(b"open").await.unwrap();
+    }
 }
