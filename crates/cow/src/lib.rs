@@ -4,8 +4,12 @@
 
 #![forbid(unsafe_code)]
 
+mod index;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
+
+pub use index::Index;
 
 const CHUNK: usize = 64;
 

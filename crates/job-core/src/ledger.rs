@@ -9,12 +9,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use cow::{CowDeque, CowVec};
+use cow::{CowDeque, CowVec, Index};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use types::{Slot, Timestamp, WallTime};
 
-use crate::index::{Index, Places};
+use crate::places::Places;
 use crate::row::{Head, Mark};
 use crate::{Home, Job, Moment, Picture, Replay, ReplayPlan, ReplayStatus, Row, RowId, State};
 

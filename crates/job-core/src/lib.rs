@@ -7,12 +7,12 @@
 
 #![forbid(unsafe_code)]
 
-mod index;
 mod job;
 mod ledger;
 pub mod limits;
 mod name;
 mod picture;
+mod places;
 mod replay;
 mod row;
 mod timeline;

@@ -9,12 +9,11 @@ use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use foldhash::fast::FixedState;
-use hashbrown::HashTable;
 use types::{QueueId, Slot};
 
 use crate::line::Line;
 use crate::slab::{NO_SLOT, Slab};
-use cow::CowVec;
+use cow::{CowVec, Index};
 
 /// One message group. Free if `queue` is 0.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -61,7 +60,7 @@ pub(crate) struct Groups {
     pub(crate) groups: CowVec<Group>,
     pub(crate) free: CowVec<u32>,
     members: Vec<Members>,
-    index: HashTable<u32>,
+    index: Index,
 }
 
 impl Groups {
@@ -72,7 +71,7 @@ impl Groups {
                 .collect(),
             groups,
             free,
-            index: HashTable::default(),
+            index: Index::default(),
         };
         for at in 0..restored.groups.len() {
             let index = u32::try_from(at).expect("group indexes are 32 bits");
@@ -107,12 +106,12 @@ impl Groups {
         let found = self.index.find(hash(queue, generation, name), |index| {
             let group = self
                 .groups
-                .get(*index as usize)
+                .get(index as usize)
                 .expect("group indexes come from this table");
             group.queue == queue && group.generation == generation && *group.name == *name
         });
         if let Some(index) = found {
-            return *index;
+            return index;
         }
         let group = Group {
             queue,
@@ -141,13 +140,13 @@ impl Groups {
         let Self {
             groups, index: table, ..
         } = self;
-        let hash_of = |index: &u32| {
+        let hash_of = |index: u32| {
             let group = groups
-                .get(*index as usize)
+                .get(index as usize)
                 .expect("group indexes come from this table");
             hash(group.queue, group.generation, &group.name)
         };
-        table.insert_unique(hash_of(&index), index, hash_of);
+        table.insert(hash_of(index), index, hash_of);
     }
 
     /// Returns a standard queue's share of this group.
@@ -213,9 +212,7 @@ impl Groups {
             ticket: 0,
             messages: 0,
         };
-        if let Ok(entry) = self.index.find_entry(hash, |other| *other == index) {
-            entry.remove();
-        }
+        self.index.remove(hash, index);
         self.members[index as usize] = Members::NONE;
         self.free.push(index);
     }
