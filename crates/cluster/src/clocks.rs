@@ -48,6 +48,7 @@ pub(crate) async fn run(cluster: Cluster) {
         sleep_until(Instant::now() + LOOK_EVERY).await;
         room::leave_damaged(&cluster);
         room::leave_unheard(&cluster);
+        room::leave_hung(&cluster);
         let (view, now) = (cluster.node().view(), Instant::now());
         warn_if_cut_off(&cluster, &view, &mut warn_at, now);
         // One that has served in its term, and hears too little of the others to go on, may hand over: its clock counts.

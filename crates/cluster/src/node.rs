@@ -360,6 +360,11 @@ impl Node {
         self.leadership.is_stalled(Instant::now())
     }
 
+    /// Returns the number of the write to the log that is under way, if one is.
+    pub(crate) fn write_under_way(&self) -> Option<u64> {
+        self.store.shared().write_under_way()
+    }
+
     /// Takes note that a content of this node could not be read.
     pub(crate) fn damaged(&self) {
         self.store.shared().outgoings().damaged();

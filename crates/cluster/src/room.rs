@@ -2,7 +2,8 @@
 //!
 //! A node that is below its reserve says so to the others every second, and once more when it has room again; one that is
 //! not heard for a while counts as having room, as it may be gone for another reason. A leader below its reserve hands over
-//! to a voter that has room, if a quorum has. So does one that could not send its state because contents of it are damaged.
+//! to a voter that has room, if a quorum has. So does one that could not send its state because contents of it are damaged, or whose
+//! disk hangs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -33,6 +34,8 @@ const LEAVE_DAMAGED_EVERY: Duration = Duration::from_secs(60);
 const UNHEARD_MAX: Duration = Duration::from_secs(2);
 /// How long it does not ask to lead again after that, even if it is preferred.
 const UNHEARD_COUNTS_FOR: Duration = Duration::from_secs(600);
+/// How long one write to its log may take before a leader lets another node lead.
+const WRITE_MAX: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Default)]
 struct State {
@@ -47,6 +50,8 @@ struct State {
     /// Since when it leads and serves nobody, or when it gave up for that.
     unheard_since: Option<Instant>,
     left_unheard_at: Option<Instant>,
+    /// The write to the log that is under way, and since when it has been seen.
+    write: Option<(u64, Instant)>,
 }
 
 /// What this node knows of the disks of all.
@@ -110,6 +115,15 @@ impl State {
             (self.unheard_since, self.left_unheard_at) = (Some(now), Some(now));
         }
         must_leave
+    }
+
+    /// Whether the same write has been under way for too long. It says so again after as long.
+    fn is_hung(&mut self, write: Option<u64>, now: Instant) -> bool {
+        let since = self.write.filter(|(seen, _)| Some(*seen) == write);
+        let since = since.map_or(now, |(_, since)| since);
+        let is_hung = now - since >= WRITE_MAX;
+        self.write = write.map(|write| (write, if is_hung { now } else { since }));
+        is_hung
     }
 
     fn hear(&mut self, node: u64, is_short: bool, now: Instant) {
@@ -208,6 +222,16 @@ pub(crate) fn leave_unheard(cluster: &Cluster) {
     }
 }
 
+/// Lets another node lead if this one's disk hangs: its heartbeats go on, so the others elect nobody. To be called every now and then.
+pub(crate) fn leave_hung(cluster: &Cluster) {
+    let write = cluster.node().write_under_way();
+    if cluster.rooms().state().is_hung(write, Instant::now()) {
+        let reason =
+            "a write to the log has not finished for 3 s: handing leadership to another node; check the disk";
+        hand_over(cluster, reason, |_| true);
+    }
+}
+
 /// Hands leadership over, if this node has it, to one that is wanted.
 fn hand_over(cluster: &Cluster, reason: &'static str, is_wanted: impl Fn(u64) -> bool + Send + 'static) {
     if cluster.node().view().role != Role::Leader
@@ -263,6 +287,27 @@ mod tests {
                 state.must_leave_unheard(is_unheard, at(millis)),
                 must_leave,
                 "{millis}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_disk_hangs_if_one_write_takes_long_and_not_if_many_do_together() {
+        let (mut state, now) = (State::default(), Instant::now());
+        for (seconds, write, is_hung) in [
+            (0, Some(1), false),
+            (2, Some(3), false),
+            (4, Some(3), false),
+            (5, Some(3), true),
+            (6, Some(3), false),
+            (8, Some(3), true),
+            (9, None, false),
+            (20, None, false),
+        ] {
+            assert_eq!(
+                state.is_hung(write, now + Duration::from_secs(seconds)),
+                is_hung,
+                "{seconds}"
             );
         }
     }

@@ -156,6 +156,8 @@ pub(crate) struct Shared {
     applied: AtomicU64,
     /// The last entry that came after the end of the term in which it was proposed.
     late: AtomicU64,
+    /// Counts each beginning and each end of a write with its sync, so it is odd during one.
+    writes: AtomicU64,
     mark: Mutex<Mark>,
     own: Mutex<Own>,
     outgoings: Outgoings,
@@ -234,6 +236,11 @@ impl Shared {
             self.process.abort();
         }
         result.map_err(io::Error::other)
+    }
+
+    /// Returns the number of the write that is under way, if one is.
+    pub(crate) fn write_under_way(&self) -> Option<u64> {
+        Some(self.writes.load(Ordering::Relaxed)).filter(|number| number % 2 == 1)
     }
 
     /// Returns the vote of this node.
@@ -366,6 +373,7 @@ impl LogStore {
             written: Notify::new(),
             applied: AtomicU64::new(0),
             late: AtomicU64::new(0),
+            writes: AtomicU64::new(0),
             mark: Mutex::new(mark),
             own: Mutex::default(),
             outgoings: Outgoings::default(),
@@ -518,10 +526,12 @@ impl Writer {
         while let Some(first) = asked.recv().await {
             let rest = std::iter::from_fn(|| asked.try_recv().ok()).take(BATCH_MAX - 1);
             let batch: Vec<Write> = std::iter::once(first).chain(rest).collect();
+            self.0.writes.fetch_add(1, Ordering::Relaxed);
             if let Err(failure) = self.write(&batch).await {
                 error!(error = %failure, "the log has failed: aborting, so that nothing counts that may not be stored");
                 self.0.process.abort();
             }
+            self.0.writes.fetch_add(1, Ordering::Relaxed);
             batch.into_iter().for_each(report);
         }
     }

@@ -10,7 +10,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use compat::{Launch, Refusal, Server, Sqs, wait_for};
+use compat::{Launch, Refusal, Scratch, Server, Sqs, wait_for};
 use serde_json::{Value, json};
 
 use crate::cluster_admin;
@@ -444,6 +444,33 @@ fn a_node_that_is_cut_off_says_so() -> Result<()> {
     wait_for("/ready to be 200 again", LIMIT, || {
         Ok((node.get("/ready")?.status == 200).then_some(()))
     })
+}
+
+#[test]
+fn a_leader_whose_disk_hangs_hands_over() -> Result<()> {
+    let home = Scratch::new("hung")?;
+    let faults = |number: usize| home.path().join(number.to_string());
+    let trio = Trio::form_of(|number, launch| {
+        launch.variable("HOLDFAST_FAULTS", &faults(number).display().to_string())
+    })?;
+    create_queue(&trio)?;
+    let first = trio.leader()?;
+    fs::write(faults(first), "stall_sync_millis = 600000")?;
+    let other = &trio.nodes[(first + 1) % 3];
+    let send = || {
+        patiently(
+            &mut other.sqs(),
+            "SendMessage",
+            json!({ "QueueUrl": QUEUE, "MessageBody": "m" }),
+        )
+    };
+    wait_for("the leader to hand over", LIMIT, || {
+        send()?;
+        Ok(trio.nodes[first]
+            .logged("a write to the log has not finished")
+            .then_some(()))
+    })?;
+    send().map(drop)
 }
 
 #[test]
