@@ -74,6 +74,7 @@ mod taps;
 mod topic_table;
 mod topics;
 mod unconfirmed;
+mod unreplicated;
 mod waiters;
 mod windows;
 mod written;

@@ -296,6 +296,7 @@ impl Maintenance {
         options
             .observer
             .ledger(partition.ledger().memory_bytes(), remembered);
+        site.owner.unreplicated.look(site.journal.lag());
         match site.journal.space() {
             Ok(Some(space)) => {
                 self.room.look(space, self.snapshots.room(site.owner));

@@ -36,6 +36,7 @@ use crate::share::Pool;
 use crate::shown::LastShown;
 use crate::state_clock::{HeardClock, StateClock};
 use crate::unconfirmed::Unconfirmed;
+use crate::unreplicated::Unreplicated;
 use crate::waiters::{Waiter, Waiters};
 
 /// A reading of both clocks of the machine.
@@ -201,6 +202,7 @@ pub struct Owner<R> {
     pub(crate) batches: Batches<R>,
     pub(crate) allowance: Allowance,
     pub(crate) pace: Pace,
+    pub(crate) unreplicated: Unreplicated,
     /// The work that was applied since the owner last heard how long that took.
     pub(crate) applied: Work,
     /// When the owner was last told the time.
@@ -259,6 +261,7 @@ impl<R> Owner<R> {
             batches: Batches::new(1),
             allowance: Allowance::default(),
             pace: Pace::default(),
+            unreplicated: Unreplicated::default(),
             applied: Work::default(),
             monotonic: now.monotonic,
             cleanup_from: Timestamp::ZERO,
@@ -320,12 +323,19 @@ impl<R> Owner<R> {
         if !self.leads || self.polls_ended {
             return BTreeSet::new();
         }
-        let resting = self.pace.rests(self.monotonic).map(|(account, _)| account);
+        let resting = self.rests().map(|(account, _)| account);
         let heavy = self.batches.work().filter(|(_, work)| *work > HEAVY_WORK);
         resting
             .chain(heavy.map(|(account, _)| account))
             .flatten()
             .collect()
+    }
+
+    /// Returns who rests, for its work or for a replica, and until when. `None` stands for ticks.
+    fn rests(&self) -> impl Iterator<Item = (Option<TenantId>, Duration)> {
+        let for_replica = self.unreplicated.rests(self.monotonic);
+        let for_replica = for_replica.map(|(account, end)| (Some(account), end));
+        self.pace.rests(self.monotonic).chain(for_replica)
     }
 
     /// Whether another step is possible: it may make a batch, or refuses everything.
@@ -420,9 +430,11 @@ impl<R> Owner<R> {
             && let Some(input) = self.backlog.pop(&held_back).or_else(|| inputs.next())
         {
             page_bytes += input.request.page_bytes();
-            let (account, before) = (input.request.tenant(), self.work(&encoder));
+            let (account, before, len) = (input.request.tenant(), self.work(&encoder), encoder.len());
             self.accept(input, now, at, &mut encoder, turn);
             work.add(account, self.work(&encoder) - before);
+            let written = (encoder.len() - len) as u64;
+            self.unreplicated.wrote(account, written, now.monotonic);
         }
         self.backlog.extend(inputs);
         self.end_waits(now, turn);
@@ -495,7 +507,7 @@ impl<R> Owner<R> {
         let own = has_work.then_some(self.quiet_until).into_iter();
         let own = own.chain(self.next_tick().map(|at| at.max(self.ticks_from())));
         own.chain(self.next_look())
-            .chain(self.pace.rests(self.monotonic).map(|(_, end)| end))
+            .chain(self.rests().map(|(_, end)| end))
             .chain(self.waiters.next_deadline())
             .min()
     }

@@ -7,7 +7,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use journal::{
-    ClockFile, Counters, Event, File, Journal, JournalError, Kept, Place, ProposeError, Replay,
+    ClockFile, Counters, Event, File, Journal, JournalError, Kept, Lag, Place, ProposeError, Replay,
     SnapshotReceipt, SnapshotSink, Space, Ticket, Waker,
 };
 use tracing::error;
@@ -273,6 +273,13 @@ impl Journal for RedisJournal {
             ..space
         };
         Ok(space.map(with_garbage))
+    }
+
+    fn lag(&self) -> Option<Lag> {
+        let state = self.shared.lock();
+        let (lag, measured_at) = state.lag?;
+        let bytes = lag.bytes + state.tail.cursor().bytes.saturating_sub(measured_at);
+        Some(Lag { bytes, ..lag })
     }
 
     /// Redis has no torn writes.

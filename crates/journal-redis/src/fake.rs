@@ -13,7 +13,7 @@ use crate::key::Key;
 use crate::options::Machine;
 use crate::record::{End, TRAILER_BYTES};
 use crate::server::{Persistence, Server};
-use crate::store::{Append, Connect, Fence, Head, Holder, Identity, Store, StoreError};
+use crate::store::{Append, Connect, Fence, Head, Holder, Identity, REPLICA_WAIT, Store, StoreError};
 
 /// Everything that a server stores. A clone is a replica or a backup.
 #[derive(Debug, Clone, Default)]
@@ -62,7 +62,7 @@ pub struct Servers {
     pub replica: Option<Data>,
     /// Whether the replica has stopped doing so.
     pub is_replica_stalled: bool,
-    /// How far behind it is said to be, until it catches up.
+    /// How far behind it is said to be. It catches up only in a wait of the full length.
     pub replica_lag_bytes: u64,
     /// Raising it breaks all connections.
     pub restarts: u64,
@@ -288,8 +288,11 @@ impl Store for FakeRedis {
         Ok((self.network)("send_ahead") == Fate::Answered)
     }
 
-    fn wait(&mut self, replicas: u32) -> Result<u32, StoreError> {
-        self.call("wait", |servers| Ok(servers.wait(replicas)))
+    fn wait(&mut self, replicas: u32, within: Duration) -> Result<u32, StoreError> {
+        self.call("wait", |servers| match servers.replica_lag_bytes {
+            1.. if within < REPLICA_WAIT => Ok(0),
+            _ => Ok(servers.wait(replicas)),
+        })
     }
 
     fn read(&mut self, key: Key, ranges: &[Range<u32>]) -> Result<Vec<Vec<u8>>, StoreError> {

@@ -13,12 +13,10 @@ use crate::key::{Key, Names};
 use crate::record::End;
 use crate::resp::{Command, Connection, Reply, is_timeout};
 use crate::server::Server;
-use crate::store::{Append, Fence, Head, Holder, Identity, Store, StoreError};
+use crate::store::{Append, Fence, Head, Holder, Identity, REPLICA_WAIT, Store, StoreError};
 
 /// The version of everything in `docs/formats/redis.md`.
 const FORMAT: &str = "1";
-/// How long replicas may take to acknowledge a write.
-const WAIT_MILLIS: u32 = 1_000;
 
 /// A script that writes. Without the flag, a full Redis would refuse deletes of messages too.
 macro_rules! writing {
@@ -229,7 +227,7 @@ impl Redis {
             .text(segment);
         match replicas {
             0 => self.send(&[script]),
-            _ => self.send(&[script, wait(replicas)]),
+            _ => self.send(&[script, wait(replicas, REPLICA_WAIT)]),
         }
     }
 
@@ -351,11 +349,11 @@ impl Store for Redis {
             .map_err(|error| unreachable(&self.address, &error))
     }
 
-    fn wait(&mut self, replicas: u32) -> Result<u32, StoreError> {
+    fn wait(&mut self, replicas: u32, within: Duration) -> Result<u32, StoreError> {
         if replicas == 0 {
             return Ok(0);
         }
-        let waited = self.call(wait(replicas))?;
+        let waited = self.call(wait(replicas, within))?;
         self.number(waited)
     }
 
@@ -436,8 +434,8 @@ impl Store for Redis {
     }
 }
 
-fn wait(replicas: u32) -> Command {
-    Command::new("WAIT").texts([replicas, WAIT_MILLIS])
+fn wait(replicas: u32, within: Duration) -> Command {
+    Command::new("WAIT").texts([replicas.into(), within.as_millis()])
 }
 
 fn parse_head(parts: Vec<Reply>) -> Option<Head> {

@@ -236,11 +236,11 @@ impl Session {
         };
         let server = store.server()?;
         self.writer.adapt(&server);
-        let is_near = !matches!(self.role, Role::Owner { .. }) || self.writer.pace(store, &server)?;
+        let is_owner = matches!(self.role, Role::Owner { .. });
+        let may_go_on = self.writer.pace(store, &server, is_owner)?;
         self.shared.lock().status.server = Some(server);
         self.shared.lock().garbage_bytes = garbage_bytes;
-        // While a replica is far behind, every step inspects and waits.
-        self.inspected = is_near.then(|| (self.shared.now(), self.shared.lock().tail.cursor().bytes));
+        self.inspected = may_go_on.then(|| (self.shared.now(), self.shared.lock().tail.cursor().bytes));
         self.register(store)
     }
 

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
-use journal::{Counters, Event, File, Source, Ticket, Waker};
+use journal::{Counters, Event, File, Lag, Source, Ticket, Waker};
 use types::{LogIndex, Term};
 
 use crate::manifest::Manifest;
@@ -120,6 +120,8 @@ pub(crate) struct State {
     pub(crate) needs_snapshot: bool,
     /// Bytes in Redis that nothing needs, and that are removed within a moment when memory is short.
     pub(crate) garbage_bytes: u64,
+    /// The lag of a replica that writes do not wait for, and how long the log was when it was measured.
+    pub(crate) lag: Option<(Lag, u64)>,
     /// The names of snapshots that are being stored.
     pub(crate) uploads: BTreeSet<u64>,
     /// The segments that somebody may be reading.
@@ -262,6 +264,7 @@ impl Shared {
             manifest: Manifest::NONE,
             needs_snapshot: false,
             garbage_bytes: 0,
+            lag: None,
             uploads: BTreeSet::new(),
             files: BTreeMap::new(),
             counters: Counters::default(),

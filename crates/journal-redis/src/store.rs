@@ -12,6 +12,9 @@ use crate::key::Key;
 use crate::record::End;
 use crate::server::Server;
 
+/// How long replicas may take to acknowledge a write.
+pub(crate) const REPLICA_WAIT: Duration = Duration::from_secs(1);
+
 /// Finds the primary.
 pub trait Connect: Debug + Send + Sync {
     /// Opens a connection to it.
@@ -43,8 +46,8 @@ pub trait Store: Debug + Send {
         replicas: u32,
         within: Duration,
     ) -> Result<bool, StoreError>;
-    /// Waits a moment for so many replicas to have what this connection wrote. Returns how many do.
-    fn wait(&mut self, replicas: u32) -> Result<u32, StoreError>;
+    /// Waits for so many replicas to have what this connection wrote. Returns how many do.
+    fn wait(&mut self, replicas: u32, within: Duration) -> Result<u32, StoreError>;
     /// Reads parts of a string; less where it ends.
     fn read(&mut self, key: Key, ranges: &[Range<u32>]) -> Result<Vec<Vec<u8>>, StoreError>;
     /// Returns the lengths of strings; 0 for one that is missing.

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use journal::Place;
+use journal::{Lag, Place};
 use tracing::warn;
 
 use crate::options::Replicas;
 use crate::record::{End, Record};
 use crate::server::Server;
 use crate::shared::{Pending, Shared};
-use crate::store::{Append, Fence, Store, StoreError};
+use crate::store::{Append, Fence, REPLICA_WAIT, Store, StoreError};
 
 /// How much is appended at a time, unless one record is longer.
 const APPEND_BYTES: usize = 1 << 20;
@@ -22,12 +22,16 @@ const INLINE_WAIT: Duration = Duration::from_millis(3);
 const SILENT_FOR: Duration = Duration::from_secs(3);
 /// A replica may lack one part in so many of the log that is kept in memory.
 const LAGS_IN_TAIL: u64 = 4;
+/// How long a replica is waited for only to make it report where it is.
+const GLANCE: Duration = Duration::from_millis(10);
 
 #[derive(Debug)]
 pub(crate) struct Writer {
     shared: Arc<Shared>,
     waits_for: u32,
     silent_until: Duration,
+    /// The least lag of the replica since it has been far behind.
+    least_lag: Option<u64>,
     /// When the first pending record was sent ahead, until its answer is read.
     sent_ahead: Option<Duration>,
 }
@@ -38,23 +42,49 @@ impl Writer {
             shared,
             waits_for: 0,
             silent_until: Duration::ZERO,
+            least_lag: None,
             sent_ahead: None,
         }
     }
 
     /// Decides how many replicas to wait for.
     pub(crate) fn adapt(&mut self, server: &Server) {
+        // One that is far behind would only let each wait run out.
+        let is_back = self.shared.now() >= self.silent_until && self.least_lag.is_none();
         self.wait_for(match self.shared.options.replicas {
             Replicas::Exactly(count) => count,
-            Replicas::Auto => u32::from(server.replicas > 0 && self.shared.now() >= self.silent_until),
+            Replicas::Auto => u32::from(server.replicas > 0 && is_back),
         });
     }
 
-    /// Waits a moment for a replica that is far behind, although writes do not wait for one: after a failover, only what is still in
-    /// memory can be written again. Returns whether it is near enough to go on at full speed.
-    pub(crate) fn pace(&self, store: &mut dyn Store, server: &Server) -> Result<bool, StoreError> {
-        let is_near = server.replica_lag_bytes <= self.shared.options.tail_bytes / LAGS_IN_TAIL;
-        Ok(self.waits_for > 0 || is_near || store.wait(1)? > 0)
+    /// Keeps a replica that writes do not wait for within the log in memory: after a failover, only that can be written again.
+    /// The owner slows down the heaviest writers when [`Journal::lag`](journal::Journal::lag) says so. If the lag grows all the same,
+    /// everybody waits here; the result is then false, and this must be called again before the next write.
+    pub(crate) fn pace(
+        &mut self,
+        store: &mut dyn Store,
+        server: &Server,
+        is_owner: bool,
+    ) -> Result<bool, StoreError> {
+        let (bytes, max) = (
+            server.replica_lag_bytes,
+            self.shared.options.tail_bytes / LAGS_IN_TAIL,
+        );
+        let before = self.least_lag.take();
+        let runs_away = before.is_some_and(|least| bytes > least + 2 * max);
+        let has_lag = is_owner && self.waits_for == 0 && server.replicas > 0;
+        if has_lag && bytes > max && store.wait(1, if runs_away { REPLICA_WAIT } else { GLANCE })? == 0 {
+            self.least_lag = Some(before.unwrap_or(bytes).min(bytes));
+        }
+        // Unless it is asked, a replica reports once a second. So the first figure may only be old.
+        let exceeds = before.and(self.least_lag).map(|_| max);
+        let mut state = self.shared.lock();
+        if !is_owner && bytes > max && self.shared.options.replicas == Replicas::Auto {
+            // The owner has stopped waiting for it, so this instance must not promise more.
+            state.status.waits_for = 0;
+        }
+        state.lag = has_lag.then(|| (Lag { bytes, exceeds }, state.tail.cursor().bytes));
+        Ok(!runs_away || self.least_lag.is_none())
     }
 
     fn wait_for(&mut self, replicas: u32) {
@@ -64,7 +94,7 @@ impl Writer {
 
     /// Waits until the replicas have all that was written before.
     pub(crate) fn wait(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        let acknowledged = store.wait(self.waits_for)?;
+        let acknowledged = store.wait(self.waits_for, REPLICA_WAIT)?;
         self.check(acknowledged)
     }
 

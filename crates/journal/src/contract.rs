@@ -137,6 +137,15 @@ impl From<JournalError> for ProposeError {
     }
 }
 
+/// How far a replica is behind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Lag {
+    /// It lacks at most so many bytes.
+    pub bytes: u64,
+    /// How many it may lack, if it is known to lack more. Whoever writes much should slow down then.
+    pub exceeds: Option<u64>,
+}
+
 /// Makes entries durable and ordered.
 pub trait Journal: Debug + Send {
     /// Returns the present term, or none while this process may not propose. The owner answers from its state only
@@ -246,6 +255,11 @@ pub trait Journal: Debug + Send {
     /// Returns how much room there is where the journal writes, if that is a file system.
     fn space(&self) -> io::Result<Option<Space>> {
         Ok(None)
+    }
+
+    /// Returns how far a replica is behind that commits do not wait for; `None` if there is no such replica.
+    fn lag(&self) -> Option<Lag> {
+        None
     }
 
     /// Returns work that should run on another thread and come back through [`Journal::install`]: the next segment,

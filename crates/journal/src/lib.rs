@@ -40,8 +40,8 @@ mod visit;
 pub use aside::keep_aside;
 pub use clock_file::{ClockFile, ClockReading};
 pub use contract::{
-    Counters, Event, Journal, Kept, ProposeError, Replay, ReplayError, SnapshotReceipt, SnapshotSink, Source,
-    Ticket, Waker,
+    Counters, Event, Journal, Kept, Lag, ProposeError, Replay, ReplayError, SnapshotReceipt, SnapshotSink,
+    Source, Ticket, Waker,
 };
 pub use disk::{Disk, File, Lock, LockError, Space};
 pub use error::{Corruption, JournalError};

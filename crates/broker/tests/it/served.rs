@@ -15,8 +15,9 @@ use broker::{
     Observer, OsClock, ReceiveOptions, Received, Recovered, SeededRandom,
 };
 use journal::{
-    ClockFile, Counters, Disk, Event, File, Fsync, Journal, JournalError, Kept, LocalJournal, LocalOptions,
-    Place, Preparation, Prepared, ProposeError, RecoveryReport, SnapshotReceipt, SnapshotSink, Space, Ticket,
+    ClockFile, Counters, Disk, Event, File, Fsync, Journal, JournalError, Kept, Lag, LocalJournal,
+    LocalOptions, Place, Preparation, Prepared, ProposeError, RecoveryReport, SnapshotReceipt, SnapshotSink,
+    Space, Ticket,
 };
 use journal_redis::fake::{FakeRedis, Fate};
 use journal_redis::{OsMachine, RedisLog};
@@ -327,6 +328,8 @@ impl Observer for Counts {
 pub(crate) struct Gate {
     /// Whether no snapshot can begin.
     pub(crate) bars_snapshots: AtomicBool,
+    /// How far a replica is said to be behind.
+    pub(crate) lag: Mutex<Option<Lag>>,
     state: Mutex<Held>,
     changed: Condvar,
 }
@@ -486,6 +489,10 @@ impl Journal for GatedJournal {
 
     fn space(&self) -> io::Result<Option<Space>> {
         self.inner.space()
+    }
+
+    fn lag(&self) -> Option<Lag> {
+        *self.gate.lag.lock().unwrap()
     }
 
     fn complete_snapshot(&mut self, receipt: SnapshotReceipt) -> Result<(), JournalError> {

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use journal::Journal;
 use journal_redis::fake::{Data, Fate};
 use journal_redis::{AcceptError, Key, Options, Replicas};
 
@@ -41,17 +42,24 @@ fn every_cut_of_a_log_is_written_again_by_the_owner_or_a_follower() {
 }
 
 #[test]
-fn the_owner_waits_for_a_replica_that_falls_far_behind() {
-    for (lag_bytes, is_waited_for) in [(1_000, false), (1_001, true)] {
-        let world = World::new(1);
-        world.redis.servers().replica = Some(Data::default());
-        let mut owner = world.owner(Options {
-            tail_bytes: 4_000,
-            replicas: Replicas::Exactly(0),
-            ..world.options("a")
-        });
+fn the_owner_reports_a_replica_that_is_far_behind_and_waits_if_it_falls_further() {
+    let world = World::new(1);
+    world.redis.servers().replica = Some(Data::default());
+    let mut owner = world.owner(Options {
+        tail_bytes: 4_000,
+        replicas: Replicas::Exactly(0),
+        ..world.options("a")
+    });
+    for (round, (lag_bytes, exceeds, is_waited_for)) in (0..).zip([
+        (1_000, None, false),
+        (1_500, Some(1_000), false),
+        (1_001, Some(1_000), false),
+        (3_001, Some(1_000), false),
+        (3_002, None, true),
+    ]) {
         world.redis.servers().replica_lag_bytes = lag_bytes;
-        owner.commit(1..=20);
+        owner.commit(40 * round + 1..=40 * round + 40);
+        assert_eq!(owner.journal.lag().unwrap().exceeds, exceeds, "{lag_bytes}");
         assert_eq!(world.redis.servers().replica_lag_bytes == 0, is_waited_for);
     }
 }

@@ -227,8 +227,8 @@ fn appends(pair: &mut Pair) -> Result<()> {
     for key in keys {
         pair.call(|store| store.read(key, &[0..0, 0..1, 5..5, 19..21, 20..21, 40..50, 90..99]))?;
     }
-    ensure!(pair.call(|store| store.wait(0))? == 0);
-    ensure!(pair.call(|store| store.wait(1))? == 0);
+    ensure!(pair.call(|store| store.wait(0, Duration::from_millis(10)))? == 0);
+    ensure!(pair.call(|store| store.wait(1, Duration::from_millis(10)))? == 0);
     Ok(())
 }
 
