@@ -18,8 +18,8 @@ use crate::record::{Cursor, Kind, Record};
 use crate::segment::{Segment, away};
 use crate::session::Session;
 use crate::shared::{Handover, Pending, Shared, State};
-use crate::snapshot::Upload;
-use crate::store::{Fence, Store, StoreError};
+use crate::snapshot::{PIECE_BYTES, Upload};
+use crate::store::{Fence, REPLICA_WAIT, Store, StoreError};
 
 /// The journal of an instance. Dropping it releases the lease.
 #[derive(Debug)]
@@ -324,6 +324,15 @@ impl Sink {
         }
     }
 
+    fn has_replica(&self) -> bool {
+        let state = self.shared.lock();
+        state
+            .status
+            .server
+            .as_ref()
+            .is_some_and(|server| server.replicas > 0)
+    }
+
     fn connect(&mut self) -> Result<Box<dyn Store>, JournalError> {
         self.store
             .take()
@@ -333,10 +342,17 @@ impl Sink {
 
 impl SnapshotSink for Sink {
     fn write(&mut self, bytes: &[u8]) -> Result<(), JournalError> {
-        let store = self.connect()?;
-        self.upload
-            .write(&mut **self.store.insert(store), bytes)
-            .map_err(failed)
+        let mut store = self.connect()?;
+        for part in bytes.chunks(PIECE_BYTES) {
+            let pieces = self.upload.manifest.pieces;
+            self.upload.write(&mut *store, part).map_err(failed)?;
+            // Commits reach a replica over the same link, so they would wait behind the whole snapshot.
+            if self.upload.manifest.pieces > pieces && self.has_replica() {
+                store.wait(1, REPLICA_WAIT).map_err(failed)?;
+            }
+        }
+        self.store = Some(store);
+        Ok(())
     }
 
     fn finish(mut self: Box<Self>) -> Result<SnapshotReceipt, JournalError> {

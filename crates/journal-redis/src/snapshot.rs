@@ -13,7 +13,7 @@ use crate::record::{Cursor, End, TRAILER_BYTES};
 use crate::store::{Fence, Store, StoreError};
 
 /// The length of a piece before it is compressed.
-const PIECE_BYTES: usize = 1 << 20;
+pub(crate) const PIECE_BYTES: usize = 1 << 20;
 
 /// A snapshot that is being stored.
 #[derive(Debug)]

@@ -7,6 +7,7 @@ use std::time::Duration;
 use journal::Journal;
 use journal_redis::fake::{Data, Fate};
 use journal_redis::{AcceptError, Key, Options, Replicas};
+use types::LogIndex;
 
 use crate::world::{Node, TICK, World};
 
@@ -62,6 +63,18 @@ fn the_owner_reports_a_replica_that_is_far_behind_and_waits_if_it_falls_further(
         assert_eq!(owner.journal.lag().unwrap().exceeds, exceeds, "{lag_bytes}");
         assert_eq!(world.redis.servers().replica_lag_bytes == 0, is_waited_for);
     }
+}
+
+#[test]
+fn a_snapshot_goes_no_faster_than_the_replica() {
+    let world = World::new(1);
+    world.redis.servers().replica = Some(Data::default());
+    let mut owner = world.owner(world.options("a"));
+    owner.commit(1..=3);
+    let mut sink = owner.journal.begin_snapshot(LogIndex(3), &[]).unwrap();
+    world.redis.servers().replica_lag_bytes = 1;
+    sink.write(&vec![0; 2 << 20]).unwrap();
+    assert_eq!(world.redis.servers().replica_lag_bytes, 0);
 }
 
 #[test]
