@@ -440,14 +440,21 @@ fn the_share_of_requests_follows_a_low_limit_on_open_files() -> Result<()> {
     let calm = account(&server, CALM, &json!({}), &[])?;
     let input = json!({ "QueueUrl": "empty", "WaitTimeSeconds": 20 });
     let mut polls = Vec::new();
-    for _ in 0..100 {
+    let mut add_poll = || {
         let mut poll = server.connect()?;
         poll.send(&greedy.encode(&poll, "ReceiveMessage", &input)?)?;
         polls.push(poll);
-    }
+        anyhow::Ok(())
+    };
+    (0..100).try_for_each(|_| add_poll())?;
     let list = |key: &Signer| key.call(server.sqs_address(), "ListQueues", &json!({}));
     wait_for("the account to be throttled", Duration::from_secs(15), || {
-        Ok((list(&greedy)?.0 == 403).then_some(()))
+        let is_throttled = list(&greedy)?.0 == 403;
+        if !is_throttled {
+            // That call may have held the last place while the remaining polls were refused.
+            add_poll()?;
+        }
+        Ok(is_throttled.then_some(()))
     })?;
     ensure!(list(&calm)?.0 == 200);
     Ok(())
