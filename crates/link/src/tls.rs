@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use certificates::{CertificateError, name_of, unusable};
 use tokio_rustls::rustls::pki_types::ServerName;
-use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use tokio_rustls::rustls::server::NoServerSessionStorage;
 use tokio_rustls::rustls::{ClientConfig, ServerConfig, client, version};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
@@ -44,9 +44,7 @@ impl Tls {
         let roots = Arc::new(certificates::roots(ca)?);
         let chain = certificates::chain("certificate", certificate)?;
         let key = certificates::private_key(key)?;
-        let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
-            .build()
-            .map_err(unusable)?;
+        let verifier = certificates::client_verifier(roots.clone(), provider.clone())?;
         let mut accepting = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&version::TLS13])
             .map_err(unusable)?

@@ -21,7 +21,6 @@ use tokio::net::TcpStream;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use tokio_rustls::TlsAcceptor;
-use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::{Error as RustlsError, ServerConfig, version};
 use tokio_rustls::server::TlsStream;
 use tracing::{info, warn};
@@ -237,8 +236,7 @@ impl Texts {
             None => builder.with_no_client_auth(),
             Some(text) => {
                 let roots = Arc::new(certificates::roots(text)?);
-                let verifier = WebPkiClientVerifier::builder_with_provider(roots, provider).build();
-                builder.with_client_cert_verifier(verifier.map_err(unusable)?)
+                builder.with_client_cert_verifier(certificates::client_verifier(roots, provider)?)
             }
         };
         let chain = certificates::chain("certificate", &self.cert)?;

@@ -158,10 +158,13 @@ impl Transport {
                     .roots,
             );
         }
-        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let provider = Arc::new(ring::default_provider());
+        let verifier = certificates::server_verifier(Arc::new(trusted), provider.clone());
+        let config = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(io::Error::other)?
-            .with_root_certificates(trusted)
+            .dangerous()
+            .with_custom_certificate_verifier(verifier.map_err(io::Error::other)?)
             .with_no_client_auth();
         Ok(self.tls.get_or_init(|| Arc::new(config).into()))
     }
