@@ -6,7 +6,7 @@ use std::time::Duration;
 use journal::Lag;
 use types::TenantId;
 
-/// How fast an account may write that is slowed down.
+/// How fast the accounts that are slowed down may write together.
 const BYTES_PER_SECOND: f64 = 256.0 * 1024.0;
 /// How soon the commit thread looks again whether the replica has caught up.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -18,8 +18,8 @@ pub(crate) struct Unreplicated {
     by_account: Option<BTreeMap<TenantId, u64>>,
     /// How much of the lag one account may have; none while the replica is near.
     share: Option<u64>,
-    /// Until when accounts wait that have written beyond their share, in monotonic time.
-    rests: BTreeMap<TenantId, Duration>,
+    /// Until when all accounts wait that are beyond their share, in monotonic time.
+    rest_end: Duration,
 }
 
 impl Unreplicated {
@@ -41,7 +41,7 @@ impl Unreplicated {
             .exceeds
             .map(|max| share_of(max, parts.values().copied().collect()));
         if self.share.is_none() {
-            self.rests.clear();
+            self.rest_end = Duration::ZERO;
         }
     }
 
@@ -53,15 +53,20 @@ impl Unreplicated {
         let part = parts.entry(account).or_default();
         *part += bytes;
         if self.share.is_some_and(|share| *part > share) {
-            let end = self.rests.entry(account).or_default();
-            *end = now.max(*end) + Duration::from_secs_f64(bytes as f64 / BYTES_PER_SECOND);
+            let rest = Duration::from_secs_f64(bytes as f64 / BYTES_PER_SECOND);
+            self.rest_end = self.rest_end.max(now) + rest;
         }
     }
 
     /// Returns who rests now, and when to look again.
     pub(crate) fn rests(&self, now: Duration) -> impl Iterator<Item = (TenantId, Duration)> {
-        let resting = self.rests.iter().filter(move |(_, end)| **end > now);
-        resting.map(move |(account, end)| (*account, (*end).min(now + LOOK_EVERY)))
+        let parts = self
+            .by_account
+            .iter()
+            .filter(move |_| self.rest_end > now)
+            .flatten();
+        let resting = parts.filter(|(_, part)| self.share.is_some_and(|share| **part > share));
+        resting.map(move |(account, _)| (*account, self.rest_end.min(now + LOOK_EVERY)))
     }
 }
 
@@ -119,5 +124,11 @@ mod tests {
         assert_eq!(resting(23 * MIB, far, &[], at(6)), [], "it is slow, not stopped");
         assert_eq!(resting(23 * MIB, far, &[(heavy, MIB)], at(6)), [heavy]);
         assert_eq!(resting(15 * MIB, None, &[(heavy, MIB)], at(7)), []);
+        assert_eq!(resting(15 * MIB, None, &[(light, 15 * MIB)], at(8)), []);
+        assert_eq!(
+            resting(31 * MIB, far, &[(heavy, MIB)], at(9)),
+            [heavy, light],
+            "heavy writers share one rate"
+        );
     }
 }
