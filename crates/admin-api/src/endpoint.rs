@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) use crate::answer::{AdminAnswer, AdminError};
 use crate::answer::{JSON, answer, authorization, encode, json};
 pub(crate) use crate::api::{AdminApi, Said};
-use crate::refusals::{read, too_large, unreadable};
+use crate::refusals::{read, refused, too_large, unreadable};
 
 /// Who asks, in the words of the client; written into the notes beside how they proved themselves.
 const ACTOR: &str = "x-holdfast-actor";
@@ -28,6 +28,8 @@ pub(crate) trait Endpoint: Sized + 'static {
     /// The status of an answer that is no refusal.
     const STATUS: StatusCode = StatusCode::OK;
     const ACCESS: Access = Access::Operator;
+    /// Whether a `GET` shows queues, accounts or other stored state. A node that has not loaded it yet must not answer that there is none.
+    const SHOWS_STATE: bool = true;
     /// The variables of the path.
     type Path: DeserializeOwned + JsonSchema + Send;
     type Query: DeserializeOwned + JsonSchema + Send;
@@ -131,6 +133,9 @@ async fn serve<E: Endpoint>(State(api): State<AdminApi>, request: Request) -> Re
     let replied = async {
         if E::ACCESS == Access::Operator {
             api.gate.check_slowly(authorization(request.headers())).await?;
+        }
+        if E::METHOD == Method::GET && E::SHOWS_STATE {
+            api.broker.has_state().await.map_err(|error| refused(&error))?;
         }
         E::run(&api, read_call::<E>(&api, request).await?).await
     };

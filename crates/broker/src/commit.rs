@@ -213,7 +213,7 @@ impl Committer {
 
     /// Hears that another process may propose from now on, or this one.
     fn change_term(&mut self, term: Option<Term>, now: Now) {
-        info!(?term, "the term has changed");
+        info!(term = term.map(|term| term.0), "the term has changed");
         self.term = term;
         if let Some(term) = term {
             debug_assert!(

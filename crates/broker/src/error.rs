@@ -71,6 +71,7 @@ pub(crate) fn refusal(reply: Reply) -> BrokerError {
         | Reply::Description(_)
         | Reply::Queues(_)
         | Reply::State(_)
+        | Reply::Messages(_)
         | Reply::LastEntry(_) => BrokerError::Unknown,
     }
 }

@@ -97,7 +97,7 @@ pub use jobs::JobContent;
 pub use leader::{ForwardError, Forwarding, Leader};
 pub use listing::Listing;
 pub use observer::{Commit, JobCount, NoObserver, Observer};
-pub use operators::{PeekOptions, Peeked};
+pub use operators::Peeked;
 pub use owner::{HeldLimits, Limits, Now, Owner, Turn};
 pub use permitted::Right;
 pub use policies::QueuePolicy;
@@ -108,7 +108,7 @@ pub use random::{OsRandom, Random, SeededRandom};
 pub use repair::{Dropped, Repair, repair};
 pub use replay::{Recovered, Restoring, recover, write_snapshot};
 pub use request::{
-    Input, Look, QueueDescription, QueuePage, Read, Receive, ReceivedMessage, Reply, Request, Shown,
+    Input, Look, Named, QueueDescription, QueuePage, Read, Receive, ReceivedMessage, Reply, Request, Shown,
     Submitted, Taken, WaiterId, Write,
 };
 pub use restore::{Incomplete, Restoration};

@@ -4,30 +4,19 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use queue_core::{MessageState, MessageView, OperatorChange, Page, PartitionSnapshot, QueueError, QueueView};
+use queue_core::{MessageView, OperatorChange, PartitionSnapshot, PeekOptions, QueueError, QueueView};
 use tokio::time::timeout;
 use turns::aside;
-use types::{QueueId, QueueKey, Sequence, TenantId};
+use types::{QueueId, QueueKey, QueueName, Sequence, TenantId};
 
 use crate::budget::Reserved;
 use crate::error::{BrokerError, refusal, refusal_of_contents};
 use crate::fetch::{Fetched, fetch};
 use crate::handle::Broker;
-use crate::request::{Answer, Look, Read, Request, Shown};
+use crate::request::{Answer, Look, Named, QueuePage, Read, Request, Shown};
 
 /// How long a look waits for a follower to have what the leader has.
 const CATCH_UP: Duration = Duration::from_millis(250);
-
-/// Which messages of a queue are looked at.
-#[derive(Debug, Clone, Copy)]
-pub struct PeekOptions {
-    /// Only those in this state.
-    pub state: Option<MessageState>,
-    /// Which of them.
-    pub page: Page,
-    /// Most messages.
-    pub max: usize,
-}
 
 /// A message that was looked at.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,6 +39,14 @@ impl Broker {
     /// Makes a change of an operator.
     pub async fn operate(&self, change: OperatorChange) -> Result<(), BrokerError> {
         self.ask(Request::operate(change)).await
+    }
+
+    /// Fails on a node that has never caught up since it started: it has only its last snapshot, or nothing.
+    pub async fn has_state(&self) -> Result<(), BrokerError> {
+        if self.knows_keys().is_err() {
+            self.current_topics().await?;
+        }
+        Ok(())
     }
 
     /// Returns all queues as this node knows them, in the order of tenant and name.
@@ -98,22 +95,23 @@ impl Broker {
         ))
     }
 
+    /// Returns the name of one of an account's queues, if this node knows it.
+    pub async fn queue_name(&self, tenant: TenantId, id: QueueId) -> Result<Option<QueueName>, BrokerError> {
+        let QueuePage { mut names, .. } = self.look(Look::QueueName(tenant, id)).await?;
+        Ok(names.pop())
+    }
+
     async fn find_messages(
         &self,
         key: QueueKey,
         options: PeekOptions,
     ) -> Result<(QueueId, Vec<MessageView>), BrokerError> {
-        let PeekOptions {
-            state: only,
-            page,
-            max,
-        } = options;
-        let found = self.search(key.tenant, move |state| {
-            state
-                .queue_id(&key)
-                .map(|queue| (queue, state.messages(queue, only, page, max)))
-        });
-        Ok(found.await?.ok_or(QueueError::NoSuchQueue)?)
+        let queue = Named::Key(key);
+        self.settle().await;
+        match self.look(Look::Messages(queue.clone(), options)).await? {
+            Some(found) => Ok(found),
+            None => self.scan(&queue, options).await,
+        }
     }
 
     async fn with_contents(
@@ -136,16 +134,19 @@ impl Broker {
         Ok(messages.into_iter().map(with_content).collect())
     }
 
-    /// Goes through the whole state beside other requests. That may take a while, so one search runs at a time, accounts in turn.
-    pub async fn search<T>(
+    /// Goes through all messages of the server beside other requests. That may take a while, so one scan runs at a time, accounts
+    /// in turn.
+    pub(crate) async fn scan(
         &self,
-        tenant: TenantId,
-        search: impl FnOnce(&PartitionSnapshot) -> T,
-    ) -> Result<T, BrokerError> {
-        self.settle().await;
-        let _turn = self.shared.searches.next(tenant.as_u64()).await;
+        queue: &Named,
+        options: PeekOptions,
+    ) -> Result<(QueueId, Vec<MessageView>), BrokerError> {
+        let _turn = self.shared.scans.next(queue.tenant().as_u64()).await;
         let Shown(state): Shown<PartitionSnapshot> = self.look(Look::State).await?;
-        Ok(aside(|| search(&state)))
+        let id = queue
+            .id(|key| state.queue_id(key))
+            .ok_or(QueueError::NoSuchQueue)?;
+        Ok((id, aside(move || state.messages(id, options))))
     }
 
     /// Shows something of the state of this node.

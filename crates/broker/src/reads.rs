@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use job_core::JobId;
-use queue_core::{Delivery, Handle, JobAnswer, QueueError};
+use queue_core::{Delivery, Handle, JobAnswer, Queue, QueueError};
 use types::{LeaseToken, QueueKey, QueueName, Slot, Timestamp, WallTime};
 
 use crate::owner::{Owner, Turn, missing};
@@ -11,6 +11,8 @@ use crate::request::{Look, QueueDescription, QueuePage, Read, Reply, Taken};
 
 /// How long a look at all accounts waits for their timers. One account may have millions that are due.
 const SETTLE_MAX: Duration = Duration::from_millis(100);
+/// How many of a queue's messages the commit thread goes through for one page.
+const PAGE_ENTRIES_MAX: usize = 16_384;
 
 impl<R> Owner<R> {
     /// Answers a question about the state.
@@ -139,6 +141,19 @@ impl<R> Owner<R> {
                 }))
             }
             Look::State => Reply::State(self.shown.state.at(self.index, || self.partition.snapshot())),
+            Look::Messages(queue, options) => {
+                let Some(id) = queue.id(|key| self.partition.queue_id(key)) else {
+                    return missing();
+                };
+                let may = self.shown.pages.admit(queue.tenant(), self.monotonic);
+                let messages = may.then(|| self.partition.messages(id, options, PAGE_ENTRIES_MAX));
+                Reply::Messages(messages.flatten().map(|messages| (id, messages)))
+            }
+            Look::QueueName(tenant, id) => {
+                let key = self.partition.queue(id).map(Queue::key);
+                let own = key.filter(|key| key.tenant == tenant);
+                Reply::Page(page(own.map(|key| &key.name).into_iter(), 1))
+            }
             Look::Contents(messages) => {
                 let there = messages.into_iter().filter_map(|(queue, seen)| {
                     let is_same = |Taken { delivery, .. }: &Taken| {

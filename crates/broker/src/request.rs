@@ -7,7 +7,7 @@ use job_core::{Job, JobId, Picture, Word};
 use journal::File;
 use queue_core::{
     AttributeChange, Command, Counters, Delivery, Enqueued, JobAnswer, JobSummary, MessageView, MoveTask,
-    OperatorChange, PartitionSnapshot, Published, QueueAttributes, QueueError, QueueView,
+    OperatorChange, PartitionSnapshot, PeekOptions, Published, QueueAttributes, QueueError, QueueView,
 };
 use types::{LogIndex, QueueId, QueueKey, QueueName, TenantId, Term, Timestamp, WallTime, limits};
 
@@ -187,7 +187,7 @@ impl Request {
             | Self::Behind
             | Self::AdvanceClock { .. }
             | Self::FollowClock { .. }
-            | Self::Look(Look::Queues | Look::State | Look::Contents(_) | Look::Jobs)
+            | Self::Look(_)
             | Self::Internal(_)
             | Self::EndPolls => None,
         }
@@ -243,12 +243,40 @@ pub enum Look {
     Queues,
     /// All of it.
     State,
+    /// A page of a queue's messages, if it can be found without a scan.
+    Messages(Named, PeekOptions),
+    /// The name of an account's queue, as a page with that name or none.
+    QueueName(TenantId, QueueId),
     /// The contents of messages, as far as they are still there; in the form of a receive, with handles that prove nothing.
     Contents(Vec<(QueueId, MessageView)>),
     /// All jobs.
     Jobs,
     /// The content of a job's message, in the same form as [`Look::Contents`].
     JobContent(QueueKey, JobId),
+}
+
+/// Names a queue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Named {
+    /// Whichever queue has this name.
+    Key(QueueKey),
+    /// One incarnation, and the account that asks.
+    Id(TenantId, QueueId),
+}
+
+impl Named {
+    pub(crate) const fn tenant(&self) -> TenantId {
+        match self {
+            Self::Key(QueueKey { tenant, .. }) | Self::Id(tenant, _) => *tenant,
+        }
+    }
+
+    pub(crate) fn id(&self, find: impl FnOnce(&QueueKey) -> Option<QueueId>) -> Option<QueueId> {
+        match self {
+            Self::Key(key) => find(key),
+            Self::Id(_, id) => Some(*id),
+        }
+    }
 }
 
 /// What is shown of a state. Two are the same only if they are the same one.
@@ -316,6 +344,8 @@ pub enum Reply {
     Description(Box<QueueDescription>),
     Queues(Shown<Vec<QueueView>>),
     State(Shown<PartitionSnapshot>),
+    /// `None` if only a scan can find them.
+    Messages(Option<(QueueId, Vec<MessageView>)>),
     LastEntry(LogIndex),
     Refused(QueueError),
     /// It may have happened or not, and may still happen: the client has to ask again.
@@ -370,6 +400,7 @@ answers! {
     Description: Box<QueueDescription>,
     Queues: Shown<Vec<QueueView>>,
     State: Shown<PartitionSnapshot>,
+    Messages: Option<(QueueId, Vec<MessageView>)>,
     LastEntry: LogIndex,
 }
 

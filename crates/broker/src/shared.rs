@@ -111,7 +111,7 @@ pub(crate) struct Shared {
     pub(crate) policies: Policies,
     pub(crate) topics: TopicTable,
     pub(crate) taps: Taps,
-    pub(crate) searches: Turns,
+    pub(crate) scans: Turns,
     pub(crate) rights: Rights,
     pub(crate) windows: Windows,
     /// Calls that describe many queues.
@@ -148,7 +148,7 @@ impl Shared {
             policies: Policies::default(),
             topics: TopicTable::default(),
             taps: Taps::default(),
-            searches: Turns::new(1),
+            scans: Turns::new(1),
             rights: Rights::default(),
             windows: Windows::default(),
             listings: Windows::default(),

@@ -5,22 +5,22 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use queue_core::{
-    Command, Page, Publish, Published, QueueError, TOPICS_LEVEL, TopicChange, TopicError, TopicStep,
+    Command, PeekOptions, Publish, Published, QueueError, TOPICS_LEVEL, TopicChange, TopicError, TopicStep,
 };
 use tokio::time::timeout;
 use types::{TopicKey, limits};
 
 use crate::error::{BrokerError, refusal, refusal_of_contents};
 use crate::handle::Broker;
-use crate::request::{Answer, Reply, Request, Write};
+use crate::request::{Answer, Look, Named, Reply, Request, Write};
 use crate::share::Pool;
 use crate::taps::Tap;
 use crate::topic_table::{KnownTopic, TopicTable};
 
 /// How long a follower may take to apply what the leader has.
 const CATCH_UP: Duration = Duration::from_secs(5);
-/// Messages of a backfill that one search of the state finds.
-const BACKFILL_PAGE: usize = 100_000;
+/// Messages of a backfill that one scan finds.
+const BACKFILL_SCAN: usize = 100_000;
 
 impl Broker {
     /// Returns the topics as this node has applied them.
@@ -70,18 +70,25 @@ impl Broker {
             let Some(backfill) = subscription.backfill else {
                 return Ok(());
             };
-            let older = self.search(key.tenant, |state| {
-                let found = state.messages(backfill.source, None, Page::After(backfill.after), BACKFILL_PAGE);
-                let older = found.iter().filter(|message| message.sequence < backfill.before);
-                Vec::from_iter(older.map(|message| (message.sequence, message.slot)))
-            });
-            let older = older.await?;
+            let source = Named::Id(key.tenant, backfill.source);
+            let mut options = PeekOptions::after(backfill.after, limits::SUBSCRIPTIONS_MAX);
+            let (_, found) = match self.look(Look::Messages(source.clone(), options)).await? {
+                Some(found) => found,
+                None => {
+                    options.max = BACKFILL_SCAN;
+                    self.scan(&source, options).await?
+                }
+            };
+            let older = found
+                .into_iter()
+                .filter(|message| message.sequence < backfill.before);
+            let older: Vec<_> = older.map(|message| (message.sequence, message.slot)).collect();
             let _in_flight = self
                 .shared
                 .budget
                 .reserve(key.tenant, size_of_val(&*older) as u64)
                 .map_err(refusal_of_contents)?;
-            let end = (older.len() < BACKFILL_PAGE).then_some(&[][..]);
+            let end = (older.len() < options.max).then_some(&[][..]);
             for messages in older.chunks(limits::SUBSCRIPTIONS_MAX).chain(end) {
                 let messages = messages.to_vec();
                 self.change_topic(key, TopicStep::Backfill { number, messages })

@@ -176,7 +176,7 @@ fn server(access: &Access, common: &Common, findings: &mut Vec<Finding>) {
 
 /// Makes a call as clients do: what comes of it goes before all that the server says of itself.
 fn call(common: &Common) -> Result<(), Failure> {
-    let (common, what) = (common.clone(), "the server refuses requests");
+    let (common, what) = (common.clone(), "the server does not serve requests");
     let (answer, answered) = mpsc::channel();
     // If the call hangs, its thread ends with the process.
     thread::spawn(move || {
@@ -240,7 +240,7 @@ fn ready(page: &Page, called: &Result<(), Failure>) -> Finding {
             level: Level::Failure,
             ..Finding::warning(
                 "ready",
-                format!("the server refuses requests ({says}): {}", failure.cause),
+                format!("the server does not serve requests ({says}): {}", failure.cause),
                 next,
             )
         },

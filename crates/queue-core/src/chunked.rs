@@ -98,11 +98,19 @@ impl<T: Copy> ChunkedDeque<T> {
         }
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &T> {
-        self.chunks
-            .iter()
-            .flat_map(|chunk| chunk.iter())
-            .skip(self.popped)
+    pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &T> {
+        self.slices().flatten()
+    }
+
+    /// Returns the elements after those for which `is_before` holds, which must all be at the front.
+    pub(crate) fn iter_from(&self, is_before: impl Fn(&T) -> bool) -> impl Iterator<Item = &T> {
+        self.slices()
+            .flat_map(move |slice| &slice[slice.partition_point(&is_before)..])
+    }
+
+    fn slices(&self) -> impl DoubleEndedIterator<Item = &[T]> {
+        let chunks = self.chunks.iter().enumerate();
+        chunks.map(|(at, chunk)| &chunk[if at == 0 { self.popped } else { 0 }..])
     }
 
     /// Keeps the elements of which `keeps` says so, in order.
@@ -141,6 +149,11 @@ mod tests {
                 deque.retain(|value| value % 3 > 0);
                 plain.retain(|value| value % 3 > 0);
                 assert!(deque.iter().eq(plain.iter()));
+            }
+            if n % 97 == 0 {
+                let rest = plain.iter().filter(|value| **value >= n / 2);
+                assert!(deque.iter_from(|value| *value < n / 2).eq(rest));
+                assert!(deque.iter().rev().eq(plain.iter().rev()));
             }
             assert_eq!(deque.len(), plain.len());
         }

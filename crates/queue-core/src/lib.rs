@@ -43,6 +43,7 @@ mod memory;
 mod operator;
 mod order;
 mod outcome;
+mod page;
 mod partition;
 mod publish;
 mod queue;
@@ -72,13 +73,16 @@ pub use handle::Handle;
 pub use job_call::{JobAnswer, JobCall, JobStep, JobSummary, WorkStep};
 pub use operator::{KEYS_MAX, NOTES_MAX, Note, OPERATOR_LEVEL, Operations, OperatorChange, Tenants};
 pub use outcome::{Applied, Claim, Delivery, Effect, Enqueued, Outcome, Payload, PayloadId};
+pub use page::Page;
 pub use partition::{Context, Partition};
 pub use publish::{Publish, PublishEntry, Published, SharedContent};
 pub use queue::{Counters, Queue, Totals};
 pub use snapshot::PartitionSnapshot;
 pub use task::{MoveTask, TaskFailure, TaskId, TaskStatus};
 pub use tenant::{AccessKey, Quota, Quotas, Tenant};
-pub use topic::{Backfill, Subscription, Texts, Topic, TopicChange, TopicError, TopicStep, Via};
+pub use topic::{
+    Backfill, Subscription, Texts, Topic, TopicChange, TopicError, TopicStep, Via, WEBHOOK_QUEUE_PREFIX,
+};
 pub use usage::{Held, Usage};
 pub use vectors::RestoreError;
-pub use view::{MessageState, MessageView, Page, QueueView};
+pub use view::{MessageState, MessageView, PeekOptions, QueueView};

@@ -16,6 +16,7 @@ use crate::header::{Delivery, Header};
 use crate::history::History;
 use crate::line::{Entry, Whose};
 use crate::order::Order;
+use crate::page::Page;
 use crate::partition::ends_after;
 use crate::slab::Slab;
 use crate::task::Moving;
@@ -130,7 +131,7 @@ pub struct Queue {
     pub(crate) attempts: Attempts,
     /// In which order its messages are served.
     pub(crate) order: Order,
-    /// All messages in the order of age, but for the late ones.
+    /// All messages but the late ones, in the order of age, which is also that of their sequence numbers.
     ages: ChunkedDeque<Entry>,
     /// Messages that came with an age: dead-letter moves.
     late_ages: BinaryHeap<Reverse<(Timestamp, Sequence, Slot)>>,
@@ -144,6 +145,8 @@ pub struct Queue {
 
 /// Stale entries below which the list of ages is never cleaned.
 const CLEAN_FLOOR: usize = 1_024;
+/// Most late messages that a look at a page goes through.
+const LATE_SORTED_MAX: usize = 100_000;
 
 impl Queue {
     pub(crate) fn new(record: Record) -> Self {
@@ -299,6 +302,31 @@ impl Queue {
             self.late_ages.pop();
         }
         oldest.map(|(age_from, _, slot)| (age_from, slot))
+    }
+
+    /// Returns the first `max` entries that a page can begin with, in its order. Some may be of messages that have left. `None` if
+    /// too many messages are late to sort them now.
+    pub(crate) fn entries(&self, page: Page, max: usize) -> Option<Vec<(Sequence, Slot)>> {
+        if self.late_ages.len() > LATE_SORTED_MAX {
+            return None;
+        }
+        let pair = |entry: &Entry| (entry.sequence, entry.slot);
+        let mut entries: Vec<_> = match page {
+            Page::After(after) => {
+                let later = self.ages.iter_from(|entry| pair(entry).0 <= after);
+                later.take(max).map(pair).collect()
+            }
+            Page::Newest => self.ages.iter().rev().take(max).map(pair).collect(),
+        };
+        let late = self.late_ages.iter();
+        let late = late.map(|Reverse((_, sequence, slot))| (*sequence, *slot));
+        entries.extend(late.filter(|(sequence, _)| page.rank(*sequence).is_some()));
+        if entries.len() > max {
+            entries.select_nth_unstable_by_key(max, |(sequence, _)| page.rank(*sequence));
+            entries.truncate(max);
+        }
+        entries.sort_unstable_by_key(|(sequence, _)| page.rank(*sequence));
+        Some(entries)
     }
 
     /// Returns the bytes that the lists of messages take.

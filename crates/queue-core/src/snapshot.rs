@@ -252,17 +252,9 @@ impl Partition {
             }
         }
         live.sort_unstable();
-        for (_, slot) in &live {
-            self.relist(*slot);
-        }
-        // Ages in order, so that only messages that came with an age are late again.
-        let mut ages: Vec<_> = live
-            .iter()
-            .map(|(_, slot)| (self.slab.header(*slot).age_from, *slot))
-            .collect();
-        ages.sort_by_key(|(age_from, slot)| (*age_from, self.slab.header(*slot).sequence));
-        for (age_from, slot) in ages {
-            let (id, sequence) = (self.slab.header(slot).queue, self.slab.header(slot).sequence);
+        for (sequence, slot) in live {
+            self.relist(slot);
+            let (id, age_from) = (self.slab.header(slot).queue, self.slab.header(slot).age_from);
             let queue = self.queues.get_mut(&id).expect("a live message has a queue");
             queue.push_age(&self.slab, age_from, sequence, slot);
         }

@@ -13,6 +13,9 @@ use types::{MessageId, QueueId, QueueName, Sequence, Slot, TopicKey, WallTime};
 /// Attributes or tags by name.
 pub type Texts = BTreeMap<Box<str>, Box<str>>;
 
+/// The queue of a webhook is named by this and the id of its subscription, which must stay secret.
+pub const WEBHOOK_QUEUE_PREFIX: &str = "sns-hook-";
+
 /// What a topic, and a subscription, count as besides their texts.
 pub(crate) const TOPIC_BYTES: u64 = 8_192;
 pub(crate) const SUBSCRIPTION_BYTES: u64 = 2_048;

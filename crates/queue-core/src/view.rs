@@ -4,12 +4,15 @@ use std::collections::BinaryHeap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cow::CowVec;
 use job_core::{Counts, Home, State};
-use types::{MessageId, QueueId, QueueKey, Sequence, Slot, WallTime};
+use types::{MessageId, QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime};
 
 use crate::attributes::QueueAttributes;
-use crate::header::{Delivery, NO_GROUP};
-use crate::history;
+use crate::group::Group;
+use crate::header::{Delivery, Header, NO_GROUP};
+use crate::history::{self, History};
+use crate::page::Page;
 use crate::queue::{Counters, Record, Settings, Totals};
 use crate::{MoveTask, Partition, PartitionSnapshot, PayloadId, Via};
 
@@ -31,16 +34,35 @@ pub struct QueueView {
     pub is_paused: bool,
     /// The age of its oldest message.
     pub oldest: Option<Duration>,
+    /// What that age is counted from.
+    pub oldest_from: Option<Timestamp>,
     jobs: Counts,
 }
 
-/// Which messages of a queue are looked at when not all can be.
+/// Which messages of a queue are looked at.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Page {
-    /// The first behind a sequence number.
-    After(Sequence),
-    /// Those that came last.
-    Newest,
+pub struct PeekOptions {
+    /// Only those in this state.
+    pub state: Option<MessageState>,
+    /// Which of them.
+    pub page: Page,
+    /// Most messages.
+    pub max: usize,
+}
+
+impl PeekOptions {
+    /// Asks for the first messages after a sequence number, in any state.
+    pub const fn after(sequence: Sequence, max: usize) -> Self {
+        Self {
+            state: None,
+            page: Page::After(sequence),
+            max,
+        }
+    }
+
+    fn wants(&self, header: &Header) -> bool {
+        self.state.is_none_or(|state| state == header.delivery.into())
+    }
 }
 
 impl QueueView {
@@ -159,9 +181,38 @@ impl Partition {
                 }),
                 is_paused: queue.is_paused,
                 oldest: oldest.map(|(age_from, _)| clock.since(age_from)),
+                oldest_from: oldest.map(|(age_from, _)| age_from),
             })
         };
         names.values().filter_map(view).collect()
+    }
+
+    /// Returns what [`PartitionSnapshot::messages`] would, from the queue's own lists. `None` if the page is not among the first
+    /// `entries_max` entries there.
+    pub fn messages(
+        &self,
+        id: QueueId,
+        options: PeekOptions,
+        entries_max: usize,
+    ) -> Option<Vec<MessageView>> {
+        let Some(queue) = self.queue(id) else {
+            return Some(Vec::new());
+        };
+        let entries = queue.entries(options.page, entries_max)?;
+        let wanted = entries.iter().filter_map(|&(sequence, slot)| {
+            options.wants(self.slab.find(id, sequence, slot)?).then_some(slot)
+        });
+        let slots: Vec<_> = wanted.take(options.max).collect();
+        let tables = Tables {
+            level: self.level,
+            clock: self.clock,
+            headers: &self.slab.headers,
+            histories: &self.slab.histories.records,
+            groups: &self.groups.groups,
+        };
+        let origin = |id| self.origins.get(&id).map(|origin| origin.key.clone());
+        let is_whole = slots.len() == options.max || entries.len() < entries_max;
+        is_whole.then(|| tables.messages(&queue.record, slots.into_iter(), origin))
     }
 }
 
@@ -174,51 +225,38 @@ impl PartitionSnapshot {
             .map(|record| record.id)
     }
 
-    /// Returns the tenant and name of a queue.
-    pub fn queue_key(&self, id: QueueId) -> Option<QueueKey> {
-        let found = self.queues.iter().find(|(record, ..)| record.id == id);
-        found.map(|(record, ..)| record.settings.key.clone())
-    }
-
-    /// Returns a page of the messages of a queue, in order; only those in one state if one is named. Goes through all messages of
-    /// the partition: not for the thread of the owner.
-    pub fn messages(
-        &self,
-        queue: QueueId,
-        state: Option<MessageState>,
-        page: Page,
-        max: usize,
-    ) -> Vec<MessageView> {
+    /// Returns a page of the messages of a queue, in order. Goes through all messages of the partition: not for the thread of the
+    /// owner.
+    pub fn messages(&self, queue: QueueId, options: PeekOptions) -> Vec<MessageView> {
         let mut records = self.queues.iter().map(|(record, ..)| record);
         let Some(record) = records.find(|record| record.id == queue) else {
             return Vec::new();
         };
-        let after = match page {
-            Page::After(after) => after,
-            Page::Newest => Sequence(0),
-        };
         // The largest is the one that has to go when there are too many.
-        let rank = |sequence: Sequence| match page {
-            Page::After(_) => sequence.0,
-            Page::Newest => u64::MAX - sequence.0,
-        };
-        let mut kept: BinaryHeap<(u64, usize)> = BinaryHeap::with_capacity(max + 1);
-        for (at, header) in self.headers.iter().enumerate() {
-            let is_wanted = header.queue == queue
-                && header.sequence >= record.floor
-                && header.sequence > after
-                && state.is_none_or(|state| state == header.delivery.into());
-            if is_wanted {
-                kept.push((rank(header.sequence), at));
-                if kept.len() > max {
-                    kept.pop();
-                }
+        let mut kept: BinaryHeap<(u64, u32)> = BinaryHeap::with_capacity(options.max);
+        for (at, header) in (0..).zip(self.headers.iter()) {
+            let is_wanted = header.queue == queue && header.sequence >= record.floor && options.wants(header);
+            let Some(rank) = options.page.rank(header.sequence).filter(|_| is_wanted) else {
+                continue;
+            };
+            if kept.len() < options.max {
+                kept.push((rank, at));
+            } else if let Some(mut last) = kept.peek_mut().filter(|last| rank < last.0) {
+                *last = (rank, at);
             }
         }
-        let places = kept.into_iter();
-        let mut messages: Vec<_> = places.filter_map(|(_, at)| self.message(record, at)).collect();
-        messages.sort_unstable_by_key(|message| message.sequence);
-        messages
+        let tables = Tables {
+            level: self.level,
+            clock: self.root.clock,
+            headers: &self.headers,
+            histories: &self.histories,
+            groups: &self.groups,
+        };
+        let origin = |id| {
+            let found = self.root.origins.iter().find(|(origin, ..)| *origin == id);
+            found.map(|(_, key, _)| key.clone())
+        };
+        tables.messages(record, kept.into_iter().map(|(_, at)| Slot(at)), origin)
     }
 
     /// Returns the move tasks with the names of their sources.
@@ -232,30 +270,49 @@ impl PartitionSnapshot {
         let tasks = self.root.tasks.iter();
         tasks.filter_map(move |(_, task)| Some((key(task.source)?, task)))
     }
+}
 
-    fn message(&self, record: &Record, at: usize) -> Option<MessageView> {
-        let header = self.headers.get(at)?;
-        let history = history::read(&self.histories, header.history);
-        let group = (header.group != NO_GROUP).then(|| self.groups.get(header.group as usize));
-        let origin = self.root.origins.iter().find(|(id, ..)| *id == history.origin);
-        let is_hidden = header.delivery != Delivery::Available;
-        Some(MessageView {
-            slot: Slot(u32::try_from(at).ok()?),
-            sequence: header.sequence,
-            state: header.delivery.into(),
-            visible_in: is_hidden.then(|| {
-                let until = record.hidden_until(self.level, header, history);
-                until.since(self.root.clock)
-            }),
-            receive_count: history.receive_count,
-            sent: header.sent,
-            first_received: (history.receive_count > 0).then_some(history.first_received),
-            group: group.flatten().map(|group| Arc::clone(&group.name)),
-            dead_letter_source: origin.map(|(_, key, _)| key.clone()),
-            payload: header.payload(),
-            content_bytes: header.content_bytes,
-            message_id: history.message_id,
-            via: header.via,
-        })
+/// What messages are described from. A partition and its snapshot both have it.
+struct Tables<'a> {
+    level: u32,
+    clock: Timestamp,
+    headers: &'a CowVec<Header>,
+    histories: &'a CowVec<History>,
+    groups: &'a CowVec<Group>,
+}
+
+impl Tables<'_> {
+    /// Describes messages of one queue, in the order in which they came.
+    fn messages(
+        &self,
+        record: &Record,
+        slots: impl Iterator<Item = Slot>,
+        origin: impl Fn(QueueId) -> Option<QueueKey>,
+    ) -> Vec<MessageView> {
+        let describe = |slot: Slot| {
+            let header = self.headers.get(slot.0 as usize)?;
+            let history = history::read(self.histories, header.history);
+            let group = (header.group != NO_GROUP).then(|| self.groups.get(header.group as usize));
+            let is_hidden = header.delivery != Delivery::Available;
+            Some(MessageView {
+                slot,
+                sequence: header.sequence,
+                state: header.delivery.into(),
+                visible_in: is_hidden
+                    .then(|| record.hidden_until(self.level, header, history).since(self.clock)),
+                receive_count: history.receive_count,
+                sent: header.sent,
+                first_received: (history.receive_count > 0).then_some(history.first_received),
+                group: group.flatten().map(|group| Arc::clone(&group.name)),
+                dead_letter_source: origin(history.origin),
+                payload: header.payload(),
+                content_bytes: header.content_bytes,
+                message_id: history.message_id,
+                via: header.via,
+            })
+        };
+        let mut messages: Vec<_> = slots.filter_map(describe).collect();
+        messages.sort_unstable_by_key(|message| message.sequence);
+        messages
     }
 }

@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get, post};
 use axum::{Extension, Router};
 use broker::KnownTopic;
-use queue_core::QueueView;
+use queue_core::{QueueView, WEBHOOK_QUEUE_PREFIX};
 use serde::Deserialize;
 use telemetry::{Metrics, QueueSample, TopicSample};
 use tokio::sync::Mutex;
@@ -27,6 +27,8 @@ use crate::web_pages;
 
 /// How long the metrics wait for those of queues.
 const QUEUES_WITHIN: Duration = Duration::from_millis(500);
+/// How many characters of a subscription's id are in metrics: 48 of its 122 random bits.
+const ID_SHOWN: usize = 13;
 
 #[derive(Debug, Clone)]
 pub(crate) struct ControlPlane {
@@ -126,7 +128,7 @@ async fn queue_samples(plane: &ControlPlane) -> Vec<QueueSample> {
     };
     let sample = |queue: &QueueView| QueueSample {
         tenant: queue.key().tenant.to_string(),
-        queue: queue.key().name.to_string(),
+        queue: label_of(queue.key().name.as_str()),
         visible: queue.counters.visible,
         in_flight: queue.counters.in_flight,
         delayed: queue.counters.delayed,
@@ -140,7 +142,18 @@ async fn queue_samples(plane: &ControlPlane) -> Vec<QueueSample> {
         deduplicated: queue.totals.deduplicated,
         jobs: queue.jobs().collect(),
     };
-    queues.iter().map(sample).collect()
+    let mut samples: Vec<_> = queues.iter().map(sample).collect();
+    // An account can make queues with one label, and Prometheus refuses a page that repeats a series.
+    samples.dedup_by(|one, other| (&one.tenant, &one.queue) == (&other.tenant, &other.queue));
+    samples
+}
+
+/// Shortens the name of a webhook's queue. Metrics need no token, and the whole name is enough to unsubscribe.
+fn label_of(queue: &str) -> String {
+    match queue.strip_prefix(WEBHOOK_QUEUE_PREFIX) {
+        Some(id) if id.len() > ID_SHOWN => format!("{WEBHOOK_QUEUE_PREFIX}{}*", &id[..ID_SHOWN]),
+        Some(_) | None => queue.to_owned(),
+    }
 }
 
 fn topic_sample(topic: &KnownTopic) -> TopicSample {

@@ -76,6 +76,19 @@ impl Context<'_> {
         context.check(&self.principal, key)
     }
 
+    /// Waits until this node has what the leader has, and checks the caller's right again. For what is answered from this node's state:
+    /// a node that is cut off would serve a revoked key.
+    pub(crate) async fn confirm(&self, key: &QueueKey) -> Result<(), ApiError> {
+        self.broker.current_topics().await?;
+        let Some(entrance) = self.entrance else {
+            return Ok(());
+        };
+        let principal = entrance
+            .verifier
+            .confirm(&self.principal, self.broker.wall_now())?;
+        self.check(&principal, key)
+    }
+
     /// Returns the topic and the number of the subscription, if a queue is that of a consumer group.
     pub(crate) fn group_of(&self, queue: &QueueKey) -> Option<(TopicKey, u32)> {
         let (name, suffix) = (

@@ -36,6 +36,7 @@ impl Endpoint for ListActivity {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/activity";
     const SUMMARY: &'static str = "Lists the request rates of accounts on this node, busiest first";
+    const SHOWS_STATE: bool = false;
     type Path = Nothing;
     type Query = ActivityQuery;
     type Body = Nothing;

@@ -36,6 +36,7 @@ impl Endpoint for ListNodes {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/cluster/nodes";
     const SUMMARY: &'static str = "Lists the nodes of the cluster with their state";
+    const SHOWS_STATE: bool = false;
     type Path = Nothing;
     type Query = Nothing;
     type Body = Nothing;

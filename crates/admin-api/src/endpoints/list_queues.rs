@@ -1,7 +1,6 @@
 //! `GET /api/v1/queues`: queues of all accounts, page by page.
 
 use std::cmp::Reverse;
-use std::time::Duration;
 
 use queue_core::QueueView;
 use schemars::JsonSchema;
@@ -59,13 +58,12 @@ enum Sort {
 impl Sort {
     /// Returns what a queue stands by, before its account and name.
     fn rank(self, queue: &QueueView) -> Reverse<u64> {
-        let age = |age: Duration| u64::try_from(age.as_millis()).unwrap_or(u64::MAX);
         Reverse(match self {
             Self::Name => 0,
             Self::Visible => queue.counters.visible,
             Self::InFlight => queue.counters.in_flight,
-            // One without messages stands behind one whose message has just come.
-            Self::Oldest => queue.oldest.map_or(0, |oldest| age(oldest).saturating_add(1)),
+            // Not the age, which grows between pages. A queue without messages comes last.
+            Self::Oldest => queue.oldest_from.map_or(0, |from| u64::MAX - from.as_millis()),
             Self::Bytes => queue.bytes,
         })
     }
@@ -96,14 +94,10 @@ impl PageEnd {
         })
     }
 
-    /// Returns how many queues of a sorted list were on earlier pages: those up to the one at which the last page ended, or
-    /// up to where that stood if it is gone.
+    /// Returns how many queues of a sorted list were on earlier pages: those up to where the last page ended. Its last queue may
+    /// have moved or gone since.
     fn passed(&self, queues: &[&QueueView], sort: Sort) -> usize {
-        let there = queues.iter().position(|queue| *queue.key() == self.key);
-        there.map_or_else(
-            || queues.partition_point(|queue| (sort.rank(queue), queue.key()) <= (self.rank, &self.key)),
-            |at| at + 1,
-        )
+        queues.partition_point(|queue| (sort.rank(queue), queue.key()) <= (self.rank, &self.key))
     }
 }
 
@@ -172,7 +166,7 @@ mod tests {
 
     fn apply(partition: &mut Partition, command: &Command) -> Outcome {
         let context = Context {
-            at: Timestamp::from_millis(1_000),
+            at: Timestamp::from_millis(partition.clock().as_millis() + 1_000),
             wall: WallTime::from_millis(1),
             index: LogIndex(1),
             ordinal: 0,
@@ -209,6 +203,25 @@ mod tests {
             apply(&mut partition, &Command::Enqueue { queue, entries });
         }
         partition
+    }
+
+    #[test]
+    fn a_list_goes_on_where_a_page_ended_although_that_queue_has_moved() {
+        let (mut partition, sort) = (partition(), Sort::Oldest);
+        let sorted = |partition: &mut Partition| {
+            let mut views = partition.queue_views();
+            views.sort_by_key(|queue| sort.rank(queue));
+            views
+        };
+        let before = sorted(&mut partition);
+        let purge = Command::PurgeQueue {
+            queue: before[1].id,
+            purge_wait_seconds: 0,
+        };
+        apply(&mut partition, &purge);
+        let now = sorted(&mut partition);
+        let passed = PageEnd::at(&before[1], sort).passed(&Vec::from_iter(&now), sort);
+        assert_eq!(now[passed].key(), before[2].key());
     }
 
     #[test]

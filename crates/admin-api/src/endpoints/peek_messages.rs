@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use broker::{PeekOptions, Peeked};
+use broker::Peeked;
 use queue_core::content::{Attribute, AttributeValue, Content};
-use queue_core::{MessageState, Page};
+use queue_core::{MessageState, Page, PeekOptions};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use topics::Recipient;

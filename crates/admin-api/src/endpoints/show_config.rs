@@ -35,6 +35,7 @@ impl Endpoint for ShowConfig {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/config";
     const SUMMARY: &'static str = "Shows the settings in force and where each comes from; secrets are masked";
+    const SHOWS_STATE: bool = false;
     type Path = Nothing;
     type Query = Nothing;
     type Body = Nothing;

@@ -40,6 +40,7 @@ impl Endpoint for ShowRedis {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/redis";
     const SUMMARY: &'static str = "Shows Redis and the instances that share it";
+    const SHOWS_STATE: bool = false;
     type Path = Nothing;
     type Query = Nothing;
     type Body = Nothing;

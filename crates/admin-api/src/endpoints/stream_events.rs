@@ -74,6 +74,7 @@ impl Endpoint for StreamEvents {
     const PATH: &'static str = "/api/v1/events";
     const SUMMARY: &'static str =
         "Streams changes as server-sent events: queue.stats, op.progress, job.stats, job.event, gap";
+    const SHOWS_STATE: bool = false;
     type Path = Nothing;
     type Query = EventsQuery;
     type Body = Nothing;

@@ -59,6 +59,7 @@ impl Endpoint for TakeBackup {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/backup";
     const SUMMARY: &'static str = "Sends a backup: the current state with its message bodies";
+    const SHOWS_STATE: bool = false;
     type Path = Nothing;
     type Query = BackupQuery;
     type Body = Nothing;

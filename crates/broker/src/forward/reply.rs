@@ -68,7 +68,7 @@ fn kind_of(reply: &Reply) -> u8 {
         Reply::Tasks(_) => kind::TASKS,
         Reply::Page(_) => kind::PAGE,
         Reply::Description(_) => kind::DESCRIPTION,
-        Reply::Queues(_) | Reply::State(_) | Reply::Picture(_) => kind::NONE,
+        Reply::Queues(_) | Reply::State(_) | Reply::Messages(_) | Reply::Picture(_) => kind::NONE,
         Reply::Refused(_) => kind::REFUSED,
         Reply::Unknown => kind::UNKNOWN,
         Reply::NotTaken => kind::NOT_TAKEN,
@@ -141,6 +141,7 @@ pub fn encode_reply(reply: &Reply) -> Vec<u8> {
         | Reply::NoRoom
         | Reply::Queues(_)
         | Reply::State(_)
+        | Reply::Messages(_)
         | Reply::Picture(_) => {}
     }
     bytes

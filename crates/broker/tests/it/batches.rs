@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::{Look, Pool, Read, Receive, Reply, Request, Write};
-use queue_core::{Command, LEVEL, OperatorChange, QueueError};
-use types::{QueueKey, TenantId};
+use broker::{Look, Named, Pool, Read, Receive, Reply, Request, Write};
+use queue_core::{Command, LEVEL, OperatorChange, PeekOptions, QueueError};
+use types::{QueueKey, Sequence, TenantId};
 
 use crate::node::Node;
 use crate::requests::{create, describe, entry, key, send, send_delayed};
@@ -186,6 +186,28 @@ fn looks_that_come_together_share_one_copy_of_the_state() {
     assert!(Arc::ptr_eq(&first, &second));
     node.ask(create("new", &[]));
     assert!(look(&mut node)[0].queue_id(&key("new")).is_some());
+}
+
+#[test]
+fn a_neighbours_page_needs_no_scan_however_many_another_account_asks_for() {
+    let theirs = QueueKey {
+        tenant: "000000000001".parse().unwrap(),
+        ..key("q")
+    };
+    let create_theirs = Request::create_queue(theirs.clone(), Vec::new(), Vec::new());
+    let mut node = Node::with(&[create("q", &[]), create_theirs]);
+    let page = |key| {
+        Request::Look(Look::Messages(
+            Named::Key(key),
+            PeekOptions::after(Sequence(0), 10),
+        ))
+    };
+    let flood: Vec<_> = (0..100).map(|_| node.submit(page(key("q")))).collect();
+    let neighbour = node.submit(page(theirs));
+    node.turn();
+    let mut is_found = |asked| matches!(node.take_reply(asked), Some(Reply::Messages(Some(_))));
+    assert!(is_found(neighbour));
+    assert_eq!(flood.into_iter().filter(|asked| is_found(*asked)).count(), 4);
 }
 
 #[test]

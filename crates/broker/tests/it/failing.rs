@@ -8,7 +8,7 @@ use broker::{BrokerError, ReceiveOptions, Status};
 use simulator::Fault;
 
 use crate::requests::key;
-use crate::served::{Driver, Served, Settings, until};
+use crate::served::{Driver, PATIENCE, Served, Settings, until};
 
 by_both_drivers!(
     a_full_disk_refuses_and_serving_goes_on_when_there_is_room,
@@ -133,7 +133,14 @@ async fn a_backlog_leaves_room_for_all_receives_that_follow(driver: Driver) {
             attempt: None,
             worker: None,
         };
-        let received = served.broker.receive(key("q"), options).await;
+        // The snapshot that gives room back has its own thread, which receives can outrun.
+        let began = std::time::Instant::now();
+        let received = loop {
+            match served.broker.receive(key("q"), options.clone()).await {
+                Err(BrokerError::Overloaded) if began.elapsed() < PATIENCE => tokio::task::yield_now().await,
+                received => break received,
+            }
+        };
         let received = received.unwrap_or_else(|refusal| panic!("receive {number}: {refusal}"));
         received.take.expect("a message is there").delivered();
     }

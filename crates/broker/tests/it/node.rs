@@ -259,6 +259,7 @@ pub(crate) fn received(reply: Reply) -> Vec<Taken> {
         | Reply::Submitted(_)
         | Reply::Jobs(_)
         | Reply::Picture(_)
+        | Reply::Messages(_)
         | Reply::Tasks(_)
         | Reply::Page(_)
         | Reply::Description(_)

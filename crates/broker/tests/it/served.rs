@@ -28,7 +28,7 @@ use crate::node::text_of;
 use crate::requests::{entry, key};
 
 /// Longest that a test waits for something that has to happen.
-const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
 /// Who takes the commit turns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

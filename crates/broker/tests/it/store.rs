@@ -494,7 +494,7 @@ async fn contents_in_flight_are_bounded_and_a_refused_receive_takes_nothing(driv
     assert!(held.iter().all(|received| received.messages.len() == 1));
     let throttled = BrokerError::Throttled(Pool::Contents);
     assert_eq!(served.receive(0).await.err(), Some(throttled.clone()));
-    let first = broker::PeekOptions {
+    let first = queue_core::PeekOptions {
         state: None,
         page: queue_core::Page::Newest,
         max: 1,

@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use broker::{Held, Recovered, Reply, Taken, decode_reply, encode_reply, recover, write_snapshot};
 use journal::{Place, Replay};
 use queue_core::{
-    AttributeChange, Command, Content, Context, EntryEncoder, MessageView, OperatorChange, Outcome, Page,
-    Partition, Publication, Publish, PublishEntry, QueueError, Quota, Quotas, SharedContent, Subscription,
-    TOPICS_LEVEL, Texts, TopicChange, TopicError, TopicStep, entry_hash,
+    AttributeChange, Command, Content, Context, EntryEncoder, MessageView, OperatorChange, Outcome,
+    Partition, PeekOptions, Publication, Publish, PublishEntry, QueueError, Quota, Quotas, SharedContent,
+    Subscription, TOPICS_LEVEL, Texts, TopicChange, TopicError, TopicStep, entry_hash,
 };
 use simulator::Random;
 use types::{LogIndex, MessageId, Slot, TenantId, Timestamp, WallTime, limits};
@@ -150,9 +150,7 @@ impl Twins {
     fn messages(&self, queue: &str) -> Vec<MessageView> {
         self.twin.partition.snapshot().messages(
             self.partition.queue_id(&key(queue)).unwrap(),
-            None,
-            Page::Newest,
-            1_000,
+            PeekOptions::after(types::Sequence(0), 1_000),
         )
     }
 

@@ -25,7 +25,7 @@ pub(crate) static FOREIGN: &[(&str, &str)] = &[
     ),
     (
         "TINYMQ_MAX_TOPICS",
-        "there is no server-wide limit on topics or queues",
+        "use `broker.queues_max`, which counts topics and queues",
     ),
     (
         "TINYMQ_RATE_LIMIT",

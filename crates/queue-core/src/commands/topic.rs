@@ -9,7 +9,7 @@ use super::{create_queue, delete_queue};
 use crate::deduplication::Memory;
 use crate::header::{Delivery, Header, NO_GROUP};
 use crate::history::NO_HISTORY;
-use crate::topic::{SUBSCRIPTION_BYTES, TEXT_COPIES, TOPIC_BYTES, text_bytes};
+use crate::topic::{SUBSCRIPTION_BYTES, TEXT_COPIES, TOPIC_BYTES, WEBHOOK_QUEUE_PREFIX, text_bytes};
 use crate::usage::QUEUE_BYTES;
 use crate::{
     Backfill, Context, Effect, Held, Outcome, Partition, QueueError, Quota, Subscription, Topic, TopicChange,
@@ -158,7 +158,7 @@ fn subscribe(
         ..new.clone()
     };
     if new.owns_queue {
-        let name = format!("sns-hook-{}", topic.subscription_id(last + 1))
+        let name = format!("{WEBHOOK_QUEUE_PREFIX}{}", topic.subscription_id(last + 1))
             .parse()
             .expect("that is a queue name");
         create_queue::apply(partition, context, &topic.key.queue(&name), &[], &[], 0)?;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use queue_core::{
     Command, Effect, KEYS_MAX, MessageState, NOTES_MAX, Note, OPERATOR_LEVEL, OperatorChange, Outcome, Page,
-    QueueError, Quota, Quotas, Usage,
+    PeekOptions, QueueError, Quota, Quotas, Usage,
 };
 use types::{QueueId, Sequence, TenantId, WallTime};
 
@@ -286,7 +286,13 @@ fn looking_at_messages_changes_nothing() {
     let taken = node.take(queue, 2, 600);
     let before = node.partition.state_hash();
     let snapshot = node.partition.snapshot();
-    let all = snapshot.messages(queue, None, Page::After(Sequence(0)), 100);
+    let peek = |queue, state, page, max| {
+        let options = PeekOptions { state, page, max };
+        let scanned = snapshot.messages(queue, options);
+        assert_eq!(node.partition.messages(queue, options, 5), Some(scanned.clone()));
+        scanned
+    };
+    let all = peek(queue, None, Page::After(Sequence(0)), 100);
     assert_eq!(
         all.iter().map(|message| message.sequence.0).collect::<Vec<_>>(),
         [1, 2, 3, 4]
@@ -295,7 +301,7 @@ fn looking_at_messages_changes_nothing() {
     assert_eq!(all[0].visible_in, Some(std::time::Duration::from_secs(600)));
     assert_eq!((all[0].receive_count, all[2].receive_count), (1, 0));
     assert_eq!(all[3].group.as_deref(), Some("a"));
-    let visible = snapshot.messages(queue, Some(MessageState::Visible), Page::After(Sequence(0)), 1);
+    let visible = peek(queue, Some(MessageState::Visible), Page::After(Sequence(0)), 1);
     assert_eq!(
         visible
             .iter()
@@ -303,17 +309,11 @@ fn looking_at_messages_changes_nothing() {
             .collect::<Vec<_>>(),
         [3]
     );
-    assert_eq!(
-        snapshot.messages(queue, None, Page::After(Sequence(3)), 10).len(),
-        1
-    );
-    let newest = snapshot.messages(queue, None, Page::Newest, 2);
+    assert_eq!(peek(queue, None, Page::After(Sequence(3)), 10).len(), 1);
+    let newest = peek(queue, None, Page::Newest, 2);
     assert_eq!(newest, all[all.len() - 2..], "in the order in which they came");
-    assert_eq!(snapshot.messages(queue, None, Page::Newest, 100), all);
-    assert_eq!(
-        snapshot.messages(QueueId(99), None, Page::After(Sequence(0)), 10),
-        []
-    );
+    assert_eq!(peek(queue, None, Page::Newest, 100), all);
+    assert_eq!(peek(QueueId(99), None, Page::After(Sequence(0)), 10), []);
     let views = node.partition.queue_views();
     assert_eq!(
         views.iter().map(|view| view.id).collect::<Vec<_>>(),

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 
 use queue_core::{
-    Applied, Command, Context, Counters, Effect, Entry, EntryEncoder, MoveTask, Outcome, Partition,
+    Applied, Command, Context, Counters, Effect, Entry, EntryEncoder, MessageState, MoveTask, Outcome, Page,
+    Partition, PeekOptions,
 };
-use types::{MessageId, QueueId, Slot, Timestamp};
+use types::{MessageId, QueueId, Sequence, Slot, Timestamp};
 
 use crate::model::check::must_be;
 use crate::model::{Coverage, Model, Verdict};
@@ -176,6 +177,7 @@ impl<S: Subject> Run<S> {
                 &known.map(|(tag, value)| (&**tag, &**value)).collect(),
             )?;
             self.compare_tasks(want.id)?;
+            self.compare_pages(want.id)?;
         }
         self.compare_timers()?;
         match &self.twin {
@@ -184,6 +186,27 @@ impl<S: Subject> Run<S> {
             }
             Some(_) | None => Ok(()),
         }
+    }
+
+    /// A page that is found in a queue's own lists is the one that a scan finds, and the lists have every page.
+    fn compare_pages(&self, queue: QueueId) -> Verdict {
+        let partition = self.subject.partition();
+        let snapshot = partition.snapshot();
+        let all = snapshot.messages(queue, PeekOptions::after(Sequence(0), 1_000));
+        let middle = all
+            .get(all.len() / 2)
+            .map_or(Sequence(0), |message| message.sequence);
+        for (state, page) in [
+            (None, Page::Newest),
+            (None, Page::After(middle)),
+            (Some(MessageState::Visible), Page::After(Sequence(0))),
+        ] {
+            let options = PeekOptions { state, page, max: 2 };
+            let scanned = Some(snapshot.messages(queue, options));
+            let listed = |entries_max| partition.messages(queue, options, entries_max);
+            must_be("a page", &listed(3).or_else(|| listed(usize::MAX)), &scanned)?;
+        }
+        Ok(())
     }
 
     /// Every message that is there names its content, and no other slot that a content is kept for does.

@@ -46,6 +46,9 @@ impl Action for Unsubscribe {
                     result?;
                 }
             }
+            if context.account().is_err() {
+                tracing::info!(topic = %key, "an unsigned request has deleted a subscription");
+            }
         }
         context.reply(&())
     }

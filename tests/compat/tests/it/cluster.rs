@@ -424,7 +424,7 @@ fn a_node_that_is_cut_off_says_so() -> Result<()> {
     // Whatever /ready says in these moments.
     let (text, code) = Shell::of(node).run(&["doctor"])?;
     ensure!(
-        code == 1 && text.contains("the server refuses requests"),
+        code == 1 && text.contains("the server does not serve requests"),
         "{code}: {text}"
     );
     wait_for("/ready to say that there is no leader", LIMIT, || {
@@ -436,6 +436,11 @@ fn a_node_that_is_cut_off_says_so() -> Result<()> {
         status["has_quorum"] == false && status["leader"].is_null(),
         "{status}"
     );
+    // It does not know whether the caller's key has been revoked.
+    let peek = node
+        .connect()?
+        .request("GET", &format!("/consume/{QUEUE}?peek=true"), &[], b"")?;
+    ensure!(peek.status == 503, "{}", peek.text());
     wait_for("the log to say it", LIMIT, || {
         Ok(node.logged("this node cannot reach a majority").then_some(()))
     })?;
@@ -444,6 +449,22 @@ fn a_node_that_is_cut_off_says_so() -> Result<()> {
     wait_for("/ready to be 200 again", LIMIT, || {
         Ok((node.get("/ready")?.status == 200).then_some(()))
     })
+}
+
+#[test]
+fn a_node_that_starts_alone_does_not_show_an_empty_server() -> Result<()> {
+    let mut trio = Trio::form()?;
+    create_queue(&trio)?;
+    trio.nodes.iter_mut().try_for_each(Server::kill)?;
+    let node = &mut trio.nodes[0];
+    node.restart_unready()?;
+    node.wait_until_it_listens()?;
+    wait_for("/ready to say that there is no leader", LIMIT, || {
+        Ok(node.get("/ready")?.text().contains("no leader").then_some(()))
+    })?;
+    let (text, code) = Shell::of(node).run(&["definitions", "export"])?;
+    ensure!(code == 7, "{code}: {text}");
+    Ok(())
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! Takes messages, or looks at them.
 
-use broker::{PeekOptions, Peeked, ReceiveOptions, Received, ReceivedMessage, Take};
+use broker::{Peeked, ReceiveOptions, Received, ReceivedMessage, Take};
 use bytes::Bytes;
 use http::StatusCode;
-use queue_core::{MessageState, Page};
+use queue_core::{MessageState, Page, PeekOptions};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use topics::Recipient;
@@ -290,6 +290,7 @@ async fn peek(
     topic: &str,
     limit: Option<usize>,
 ) -> Result<Reply, ApiError> {
+    context.confirm(queue).await?;
     let options = PeekOptions {
         state: Some(MessageState::Visible),
         page: Page::After(Sequence(0)),

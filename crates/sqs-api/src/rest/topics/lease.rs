@@ -100,6 +100,7 @@ async fn settle(
     })?;
     let mut is_done = change(context, queue, handle, hidden_seconds).await;
     if let Err(BrokerError::Queue(QueueError::ForeignReceipt | QueueError::NoSuchQueue)) = is_done
+        && options.group.is_none()
         && let Some(queue) = group_of(context, &name, handle).await?
     {
         is_done = change(context, context.authorise(queue)?, handle, hidden_seconds).await;
@@ -111,7 +112,7 @@ async fn settle(
             QueueError::NoSuchJob | QueueError::ReceiptExpired | QueueError::VisibilityNotChangeable,
         )) => Err(ApiError::LeaseOver),
         Err(BrokerError::Queue(QueueError::ForeignReceipt)) => {
-            Err(invalid("The message was consumed from another topic."))
+            Err(invalid("The message was consumed from another topic or group."))
         }
         Err(error) => Err(error.into()),
     }
@@ -165,9 +166,7 @@ async fn group_of(
     let Some(topic) = context.broker.current_topics().await?.get(&name.topic) else {
         return Ok(None);
     };
-    let found = context
-        .broker
-        .search(name.topic.tenant, |state| state.queue_key(handle.queue))
-        .await?;
-    Ok(found.filter(|found| groups(&topic).any(|(_, queue)| *queue == found.name)))
+    let found = context.broker.queue_name(name.topic.tenant, handle.queue).await?;
+    let group = groups(&topic).find(|(_, queue)| Some(*queue) == found.as_ref());
+    Ok(group.map(|(_, queue)| name.topic.queue(queue)))
 }

@@ -70,6 +70,8 @@ fn only_a_running_lease_can_be_settled() -> Result<()> {
     api.post(200, &format!("/nack/t--g/{new}"), "")?;
     let last = take()?;
     assert_eq!(last["retry_count"], 2);
+    api.get(204, "/consume/t?group=other")?;
+    api.post(400, &format!("/ack/t/{}?group=other", text(&last, "id")), "")?;
     api.post(200, &format!("/ack/t/{}", text(&last, "id")), "")?;
     assert_eq!(server.sqs().counters("t--g")?, [0, 0, 0]);
 

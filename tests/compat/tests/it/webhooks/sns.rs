@@ -133,6 +133,27 @@ impl Subscription {
 }
 
 #[test]
+fn metrics_do_not_give_away_the_arn_that_unsubscribes() -> Result<()> {
+    let (server, endpoint) = (Server::dev()?, Endpoint::new()?);
+    let Subscription { queue, .. } = Subscription::raw(&server, &endpoint)?;
+    let (shown, hidden) = queue.split_at(22);
+    let twin = json!({ "QueueName": format!("{shown}-twin") });
+    server.sqs().call("CreateQueue", twin)?;
+    for path in ["/metrics", "/metrics/cloudwatch"] {
+        let page = server.get(path)?;
+        let page = page.text();
+        assert!(
+            page.contains(&format!("{shown}*")) && !page.contains(hidden),
+            "{page}"
+        );
+        let mut series: Vec<_> = page.lines().filter(|line| line.contains(shown)).collect();
+        series.sort_unstable();
+        assert!(series.is_sorted_by(|one, other| one < other), "{page}");
+    }
+    Ok(())
+}
+
+#[test]
 fn an_endpoint_confirms_and_gets_signed_and_raw_messages() -> Result<()> {
     let (server, endpoint) = (
         Server::start(Launch::dev().variable("HOLDFAST_TOPICS_SIGN", "webhooks"))?,
