@@ -2,7 +2,11 @@
 //! messages, no keys.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
+use broker::KnownTopic;
+use http::StatusCode;
+use queue_core::{QueueView, Tenants};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -35,7 +39,6 @@ pub(crate) struct Definitions {
     pub(crate) tenants: Vec<DefinedAccount>,
     #[serde(default)]
     pub(crate) queues: Vec<DefinedQueue>,
-    // Left out if there are none, so that versions without topics can read the document.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) topics: Vec<DefinedTopic>,
     /// What an export leaves out; an import ignores this
@@ -65,46 +68,93 @@ pub(crate) struct DefinedQueue {
     pub(crate) tags: BTreeMap<String, String>,
 }
 
+/// All accounts, queues and topics at one moment. It shares their settings with the state.
+pub(crate) struct Inventory {
+    managed: Arc<Tenants>,
+    views: Arc<Vec<QueueView>>,
+    pub(crate) topics: Vec<Arc<KnownTopic>>,
+}
+
 impl AdminApi {
-    pub(crate) async fn definitions(&self) -> Result<Definitions, AdminAnswer> {
-        let managed = self.directory.said().tenants;
-        let tenants = managed.iter().map(|(id, tenant)| DefinedAccount {
+    pub(crate) async fn inventory(&self) -> Result<Inventory, AdminAnswer> {
+        let topics = self.broker.current_topics().await;
+        Ok(Inventory {
+            topics: topics.map_err(|error| refused(&error))?.all(),
+            managed: self.directory.said().tenants,
+            views: self.broker.queues().await.map_err(|error| refused(&error))?,
+        })
+    }
+
+    /// Returns the accounts, and those queues that other definitions name.
+    pub(crate) async fn counterpart(&self, other: &Definitions) -> Result<Definitions, AdminAnswer> {
+        let named = BTreeSet::from_iter(other.queues.iter().map(|queue| (&*queue.account, &*queue.name)));
+        let (inventory, mut queues) = (self.inventory().await?, Vec::new());
+        for queue in inventory.queues() {
+            if named.contains(&(&*queue.key().tenant.to_string(), queue.key().name.as_str())) {
+                queues.extend(self.defined_queue(queue).await?);
+            }
+        }
+        Ok(Definitions {
+            schema: SCHEMA.to_owned(),
+            tenants: inventory.tenants(),
+            queues,
+            topics: Vec::new(),
+            warnings: Vec::new(),
+        })
+    }
+
+    /// Returns the definition of a queue, unless it has been deleted meanwhile.
+    pub(crate) async fn defined_queue(&self, queue: &QueueView) -> Result<Option<DefinedQueue>, AdminAnswer> {
+        let key = queue.key();
+        let input = json!({ "QueueUrl": key.name.as_str(), "AttributeNames": ["All"] });
+        let output = match self.call(key.tenant, "GetQueueAttributes", &input).await {
+            Err(refusal) if refusal.status == StatusCode::NOT_FOUND => return Ok(None),
+            output => output?,
+        };
+        let attributes = output["Attributes"].as_object().into_iter().flatten();
+        let settable = attributes.filter(|(name, _)| !STATE.contains(&name.as_str()));
+        Ok(Some(DefinedQueue {
+            account: key.tenant.to_string(),
+            name: key.name.to_string(),
+            attributes: settable
+                .filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned())))
+                .collect(),
+            tags: queue
+                .tags()
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .collect(),
+        }))
+    }
+}
+
+impl Inventory {
+    pub(crate) fn tenants(&self) -> Vec<DefinedAccount> {
+        let tenants = self.managed.iter().map(|(id, tenant)| DefinedAccount {
             account: id.to_string(),
             name: tenant.name.to_string(),
             quotas: tenant.quotas.into(),
         });
-        let views = self.broker.queues().await.map_err(|error| refused(&error))?;
-        let mut queues = Vec::with_capacity(views.len());
-        let topics = self.broker.topics().all();
-        // The queue of a webhook is created with its subscription, under a new name.
-        let of_webhooks = BTreeSet::from_iter(topics.iter().flat_map(|topic| {
+        tenants.collect()
+    }
+
+    /// Returns all queues but those of webhooks, which are created with their subscription, under a new name.
+    pub(crate) fn queues(&self) -> Vec<&QueueView> {
+        let of_webhooks = BTreeSet::from_iter(self.topics.iter().flat_map(|topic| {
             let webhooks = topic.subscriptions.values().filter(|one| one.owns_queue);
             webhooks.filter_map(|one| Some(topic.key.queue(one.queue.as_ref()?)))
         }));
-        for queue in views.iter().filter(|queue| !of_webhooks.contains(queue.key())) {
-            let key = queue.key();
-            let input = json!({ "QueueUrl": key.name.as_str(), "AttributeNames": ["All"] });
-            let output = self.call(key.tenant, "GetQueueAttributes", &input).await?;
-            let attributes = output["Attributes"].as_object().into_iter().flatten();
-            let settable = attributes.filter(|(name, _)| !STATE.contains(&name.as_str()));
-            queues.push(DefinedQueue {
-                account: key.tenant.to_string(),
-                name: key.name.to_string(),
-                attributes: settable
-                    .filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned())))
-                    .collect(),
-                tags: queue
-                    .tags()
-                    .map(|(key, value)| (key.to_owned(), value.to_owned()))
-                    .collect(),
-            });
-        }
-        let suspended = managed.iter().filter(|(_, tenant)| tenant.is_suspended);
+        let views = self.views.iter();
+        views.filter(|queue| !of_webhooks.contains(queue.key())).collect()
+    }
+
+    /// Says what an export leaves out.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let suspended = self.managed.iter().filter(|(_, tenant)| tenant.is_suspended);
         let mut warnings = Vec::from_iter(
             suspended.map(|(id, _)| format!("account {id} is suspended; an import does not suspend it")),
         );
-        let keys = BTreeSet::from_iter(views.iter().map(|queue| queue.key()));
-        for queue in views.iter() {
+        let keys = BTreeSet::from_iter(self.views.iter().map(|queue| queue.key()));
+        for queue in self.views.iter() {
             let (key, attributes) = (queue.key(), queue.attributes());
             if queue.is_paused {
                 warnings.push(format!("queue {key} is paused; an import does not pause it"));
@@ -117,13 +167,7 @@ impl AdminApi {
                 warnings.push(format!("the dead-letter queue {missing} of {key} does not exist; an import cannot set that redrive policy"));
             }
         }
-        warnings.extend(topics.iter().filter_map(|topic| export_warning(topic)));
-        Ok(Definitions {
-            schema: SCHEMA.to_owned(),
-            tenants: tenants.collect(),
-            queues,
-            topics: topics.iter().map(|topic| DefinedTopic::of(topic)).collect(),
-            warnings,
-        })
+        warnings.extend(self.topics.iter().filter_map(|topic| export_warning(topic)));
+        warnings
     }
 }

@@ -17,6 +17,8 @@ use crate::pem::{CertificateError, unusable};
 
 /// How many certificates are read beside the peer's own.
 const INTERMEDIATES_MAX: usize = 10;
+/// How many it may send. The session keeps them all, and copies them for each session ticket.
+const SENT_MAX: usize = 32;
 
 /// Returns a verifier that requires a client certificate from one of these authorities.
 pub fn client_verifier(
@@ -37,7 +39,12 @@ pub fn server_verifier(
 }
 
 /// Keeps the first certificates, of which only one may repeat the subject of another. Leaving some out never makes a chain valid.
-fn prune<'a>(intermediates: &[CertificateDer<'a>]) -> Vec<CertificateDer<'a>> {
+fn prune<'a>(intermediates: &[CertificateDer<'a>]) -> Result<Vec<CertificateDer<'a>>, Error> {
+    if intermediates.len() > SENT_MAX {
+        return Err(Error::General(format!(
+            "the chain has more than {SENT_MAX} certificates"
+        )));
+    }
     // The store only parses subjects here.
     let (mut kept, mut parsed, mut has_repeat) = (Vec::new(), RootCertStore::empty(), false);
     for certificate in intermediates.iter().take(INTERMEDIATES_MAX) {
@@ -52,7 +59,7 @@ fn prune<'a>(intermediates: &[CertificateDer<'a>]) -> Vec<CertificateDer<'a>> {
             kept.push(certificate.clone());
         }
     }
-    kept
+    Ok(kept)
 }
 
 /// Shows a verifier what [`prune`] keeps.
@@ -99,7 +106,7 @@ impl ClientCertVerifier for Pruned<dyn ClientCertVerifier> {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.0.verify_client_cert(own, &prune(intermediates), now)
+        self.0.verify_client_cert(own, &prune(intermediates)?, now)
     }
 
     handshake_signatures!();
@@ -115,7 +122,7 @@ impl ServerCertVerifier for Pruned<WebPkiServerVerifier> {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         self.0
-            .verify_server_cert(own, &prune(intermediates), name, ocsp, now)
+            .verify_server_cert(own, &prune(intermediates)?, name, ocsp, now)
     }
 
     handshake_signatures!();
@@ -165,6 +172,8 @@ mod tests {
         let (lower, other) = (authority("lower", Some(&upper)), authority("lower", None));
         let sent = [&upper, &upper, &other, &root, &lower];
         assert_eq!(verdicts(&root, &lower, &sent), [Ok(()), Ok(())]);
+        let padded = [&sent[..], &[&other; SENT_MAX]].concat();
+        assert!(verdicts(&root, &lower, &padded).iter().all(Result::is_err));
     }
 
     #[test]
@@ -176,7 +185,9 @@ mod tests {
         let sent = Vec::from_iter(&loops);
         assert_eq!(verdicts(&root, &loops[0], &sent), [unknown.clone(), unknown]);
         assert_eq!(
-            prune(&Vec::from_iter(loops.iter().map(|one| one.der().clone()))).len(),
+            prune(&Vec::from_iter(loops.iter().map(|one| one.der().clone())))
+                .unwrap()
+                .len(),
             2
         );
     }

@@ -64,7 +64,7 @@ impl Endpoint for ImportDefinitions {
                 "export them with holdfast definitions export",
             ));
         }
-        let there = api.definitions().await?;
+        let there = api.counterpart(&wanted).await?;
         let mut import = Import {
             api,
             actor: &call.actor,
