@@ -198,7 +198,13 @@ impl<R> Owner<R> {
         if self.outgrows_its_disk(tenant) {
             return Err(Reply::NoRoom);
         }
-        match self.partition.held_by_jobs(tenant) > self.jobs_share() {
+        // Jobs count for the memory of the state too, which can be the smaller limit. An account with few of them is not to blame.
+        let free = self
+            .held
+            .memory_max
+            .saturating_sub(self.partition.held_by_all().memory);
+        let of_state = free.saturating_mul(2).max(self.held.memory_max / 16);
+        match self.partition.held_by_jobs(tenant) > self.jobs_share().min(of_state) {
             true => Err(Reply::Throttled(Pool::Memory)),
             false => Ok(()),
         }

@@ -78,10 +78,8 @@ impl Partition {
 fn messages(queue: &Queue, entries: &[EnqueueEntry]) -> Held {
     let ids = entries.iter().filter(|entry| entry.deduplication.is_some());
     let mut held = Held::of_ids(ids.count() as u64);
-    // Once a standard queue has groups, messages without one share a group of their own.
-    let has_groups = queue.record.is_fair || entries.iter().any(|entry| entry.group.is_some());
     for entry in entries {
-        held += Held::of_message(queue, has_groups, entry.content.len() as u64);
+        held += Held::of_message(queue, entry.group.is_some(), entry.content.len() as u64);
     }
     held
 }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use foldhash::fast::FixedState;
 use types::{QueueId, Slot};
 
+use crate::header::NO_GROUP;
 use crate::line::Line;
 use crate::slab::{NO_SLOT, Slab};
 use cow::{CowVec, Index};
@@ -86,6 +87,12 @@ impl Groups {
         self.groups
             .get(index as usize)
             .expect("group indexes come from this table")
+    }
+
+    /// Whether a message's sender has named its group. Only then does it count as larger: otherwise moving messages to a queue with
+    /// groups would take an account far beyond its share of memory.
+    pub(crate) fn is_named(&self, index: u32) -> bool {
+        index != NO_GROUP && !self.get(index).name.is_empty()
     }
 
     pub(crate) fn get_mut(&mut self, index: u32) -> &mut Group {

@@ -47,7 +47,11 @@ impl Partition {
                 continue;
             }
             *counters.entry(header.queue).or_default().of(header.delivery) += 1;
-            *held.entry(header.queue).or_default() += held_by(&self.queues[&header.queue], header);
+            *held.entry(header.queue).or_default() += held_by(
+                &self.queues[&header.queue],
+                header,
+                self.groups.is_named(header.group),
+            );
             if header.delivery != Delivery::Available {
                 hidden += 1;
             }

@@ -41,7 +41,8 @@ impl Partition {
             .queues
             .get_mut(&header.queue)
             .expect("the caller found the queue");
-        self.accounts.add(queue, &header);
+        self.accounts
+            .add(queue, &header, self.groups.is_named(header.group));
         queue.push_age(&self.slab, header.age_from, header.sequence, slot);
         if header.group != NO_GROUP {
             self.groups.get_mut(header.group).messages += 1;
@@ -143,7 +144,8 @@ impl Partition {
             .get_mut(&header.queue)
             .expect("a live message has a queue");
         let was_at_limit = queue.is_at_limit();
-        self.accounts.remove(queue, &header);
+        self.accounts
+            .remove(queue, &header, self.groups.is_named(header.group));
         if was_at_limit && !queue.is_at_limit() {
             self.effects.push(Effect::Available(header.queue));
         }

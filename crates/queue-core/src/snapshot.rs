@@ -287,7 +287,8 @@ impl Partition {
             .queues
             .get_mut(&header.queue)
             .expect("a live message has a queue");
-        self.accounts.add(queue, &header);
+        self.accounts
+            .add(queue, &header, self.groups.is_named(header.group));
         self.enter_order(slot, &header);
         if header.delivery != Delivery::Available {
             self.hidden += 1;

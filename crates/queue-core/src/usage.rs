@@ -8,7 +8,7 @@ use types::{QueueId, TenantId, Timestamp};
 
 use crate::agreement::ATTEMPTS_LEVEL;
 use crate::attributes::QueueAttributes;
-use crate::header::{Delivery, Header, NO_GROUP};
+use crate::header::{Delivery, Header};
 use crate::queue::{Counters, Queue, Settings};
 use crate::tenant::{Quota, Quotas};
 use crate::topic::Topic;
@@ -291,10 +291,10 @@ impl Accounts {
     }
 
     /// Counts a message that has come to a queue, there and for its account.
-    pub(crate) fn add(&mut self, queue: &mut Queue, header: &Header) {
+    pub(crate) fn add(&mut self, queue: &mut Queue, header: &Header, has_group: bool) {
         *queue.counters.of(header.delivery) += 1;
         queue.bytes += u64::from(header.content_bytes);
-        let held = held_by(queue, header);
+        let held = held_by(queue, header, has_group);
         queue.held += held;
         self.held += held;
         let account = self.of(queue.key().tenant);
@@ -305,10 +305,10 @@ impl Accounts {
     }
 
     /// Counts a message that leaves a queue, there and for its account.
-    pub(crate) fn remove(&mut self, queue: &mut Queue, header: &Header) {
+    pub(crate) fn remove(&mut self, queue: &mut Queue, header: &Header, has_group: bool) {
         *queue.counters.of(header.delivery) -= 1;
         queue.bytes -= u64::from(header.content_bytes);
-        let held = held_by(queue, header);
+        let held = held_by(queue, header, has_group);
         queue.held -= held;
         self.held -= held;
         let account = self.of(queue.key().tenant);
@@ -407,8 +407,8 @@ impl Accounts {
 }
 
 /// Returns what a message of a queue takes.
-pub(crate) fn held_by(queue: &Queue, header: &Header) -> Held {
-    Held::of_message(queue, header.group != NO_GROUP, header.content_bytes.into())
+pub(crate) fn held_by(queue: &Queue, header: &Header, has_group: bool) -> Held {
+    Held::of_message(queue, has_group, header.content_bytes.into())
 }
 
 impl Settings {

@@ -170,11 +170,7 @@ impl Partition {
         let mut held = Held::of_ids(ids.count() as u64);
         let has_groups = publish.messages.iter().any(|message| message.group.is_some());
         for (_, content, queue) in self.copies(publish) {
-            held += Held::of_message(
-                queue,
-                has_groups || queue.record.is_fair,
-                content.bytes.len() as u64,
-            );
+            held += Held::of_message(queue, has_groups, content.bytes.len() as u64);
         }
         (held.bytes > 0).then_some(held)
     }

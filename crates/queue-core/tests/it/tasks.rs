@@ -16,6 +16,21 @@ fn pair(node: &mut Node, dlq: usize) -> (QueueId, QueueId) {
 }
 
 #[test]
+fn messages_count_as_no_larger_after_a_move_to_a_queue_with_groups() {
+    let mut node = Node::new();
+    let (source, target) = pair(&mut node, 0);
+    node.send_to(target, Some("a"));
+    for _ in 0..100 {
+        node.send_to(source, None);
+    }
+    let before = node.partition.held_by_all().memory;
+    node.start(source, Some(1), None);
+    node.tick(1_000);
+    assert_eq!(node.counters(target).visible, 101);
+    assert_eq!(node.partition.held_by_all().memory, before);
+}
+
+#[test]
 fn a_task_moves_each_message_once_whenever_the_server_starts_again() {
     for dlq in [0, 2] {
         let mut node = Node::new();
