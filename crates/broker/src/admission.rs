@@ -203,7 +203,7 @@ impl<R> Owner<R> {
             .held
             .memory_max
             .saturating_sub(self.partition.held_by_all().memory);
-        let of_state = free.saturating_mul(2).max(self.held.memory_max / 16);
+        let of_state = free.saturating_mul(2).max(self.held.memory_max / 256);
         match self.partition.held_by_jobs(tenant) > self.jobs_share().min(of_state) {
             true => Err(Reply::Throttled(Pool::Memory)),
             false => Ok(()),
