@@ -47,11 +47,7 @@ impl Partition {
                 continue;
             }
             *counters.entry(header.queue).or_default().of(header.delivery) += 1;
-            *held.entry(header.queue).or_default() += held_by(
-                &self.queues[&header.queue],
-                header,
-                self.groups.is_named(header.group),
-            );
+            *held.entry(header.queue).or_default() += self.held_by(header);
             if header.delivery != Delivery::Available {
                 hidden += 1;
             }
@@ -88,6 +84,11 @@ impl Partition {
         self.check_histories();
         self.check_groups(&groups);
         self.check_tasks();
+    }
+
+    fn held_by(&self, header: &Header) -> Held {
+        let has_group = self.groups.is_named(header.group);
+        held_by(&self.queues[&header.queue], header, has_group)
     }
 
     /// Checks that jobs and their messages name each other.

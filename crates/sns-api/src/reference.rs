@@ -29,7 +29,8 @@ const TAIL: &str = "
 - A topic's policy can allow `sns:Publish` and `sns:GetTopicAttributes` to other accounts, and deny `sns:Publish` and `sns:Subscribe`
   to the owner. It is evaluated like a [queue's policy](actions.md#access). It can never stop the owner from changing it.
 - **The ARN of a subscription is enough to delete it.** Only the owner's keys without scopes can list subscriptions. But every
-  envelope has the ARN in its `UnsubscribeURL`: use raw delivery for receivers that must not be able to unsubscribe.
+  envelope has the ARN in its `UnsubscribeURL`: use raw delivery for queues whose receivers must not be able to unsubscribe. An HTTP
+  endpoint always learns the ARN, and whoever reads its dead-letter queue learns the id in it: confirm with `AuthenticateOnUnsubscribe`.
 
 ## Known differences from AWS
 
