@@ -26,6 +26,15 @@ use crate::signer::{Signer, SigningKey, Vault, signature_version};
 
 /// Most attributes that a receive shows.
 const RAW_ATTRIBUTES_MAX: usize = 10;
+/// Most bytes of filters that a quick turn compiles.
+const QUICK_FILTER_BYTES_MAX: usize = 256 << 10;
+
+/// How long the filters may take for a message. It gets a slow turn only if a quick one was not enough.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Pace {
+    Quick,
+    Slow,
+}
 
 /// How a server treats topics.
 #[derive(Debug, Clone)]
@@ -228,16 +237,21 @@ impl Publisher {
                 Some(_) => usize::MAX,
                 None => work_bytes(&*current()?, message),
             };
-            let work = || {
+            let work = |pace| {
                 let topic = current()?;
                 let lacks_key = signing_key.is_none()
                     && !key.name.is_fifo()
                     && receivers(&topic).any(|(_, one)| self.signs_for(one));
                 (!lacks_key)
-                    .then(|| self.entry(&topic, message, signing_key.as_deref()))
+                    .then(|| self.entry(&topic, message, signing_key.as_deref(), pace))
                     .transpose()
             };
-            match self.long_work.run(|| Some(key.tenant), bytes, work).await? {
+            let quick = || work(Pace::Quick);
+            let mut entry = self.long_work.run(|| Some(key.tenant), bytes, quick).await;
+            if matches!(entry, Err(PublishError::TooExpensive(_))) {
+                entry = Box::pin(self.long_work.run_slow(key.tenant, || work(Pace::Slow))).await;
+            }
+            match entry? {
                 Some(entry) => entries.push(entry),
                 None => signing_key = Some(Box::pin(self.signer.key(key)).await?),
             }
@@ -250,10 +264,11 @@ impl Publisher {
         topic: &KnownTopic,
         message: &Message<'_>,
         key: Option<&SigningKey>,
+        pace: Pace,
     ) -> Result<PublishEntry, PublishError> {
         let (deduplication_id, deduplication) = message.deduplication(topic).map_err(BrokerError::from)?;
         let (message_id, mut contents) = (self.broker.new_message_id(), Vec::new());
-        for (body, subscriptions) in message.all_bodies().zip(choose(topic, message)?) {
+        for (body, subscriptions) in message.all_bodies().zip(choose(topic, message, pace)?) {
             if subscriptions.is_empty() {
                 continue;
             }
@@ -333,8 +348,12 @@ impl Publisher {
 
 /// Estimates the work for a message. In the worst case each value of a filter is compared with each value of the message.
 fn work_bytes(topic: &KnownTopic, message: &Message<'_>) -> usize {
+    message.bytes() + filter_bytes(topic) * (1 + message.bytes() / 256)
+}
+
+fn filter_bytes(topic: &Topic) -> usize {
     let filters = receivers(topic).filter_map(|(_, one)| one.attributes.get(FILTER_POLICY));
-    message.bytes() + filters.map(|text| text.len()).sum::<usize>() * (1 + message.bytes() / 256)
+    filters.map(|text| text.len()).sum()
 }
 
 /// Returns the subscriptions that get messages at all.
@@ -346,15 +365,20 @@ fn receivers(topic: &Topic) -> impl Iterator<Item = (&u32, &Arc<Subscription>)> 
 }
 
 /// Returns, for each body of a message, the subscriptions that get it.
-fn choose(topic: &KnownTopic, message: &Message<'_>) -> Result<Vec<Vec<u32>>, TooExpensive> {
+fn choose(topic: &KnownTopic, message: &Message<'_>, pace: Pace) -> Result<Vec<Vec<u32>>, TooExpensive> {
     let filters = topic.filters();
+    if pace == Pace::Quick && filters.get().is_none() && filter_bytes(topic) > QUICK_FILTER_BYTES_MAX {
+        return Err(TooExpensive);
+    }
     let filters = filters.get_or_init(|| Box::new(compile(topic)));
     let filters: &HashMap<u32, Filter> = filters.downcast_ref().expect("only this function sets them");
-    let candidates = Vec::from_iter(
-        message
-            .all_bodies()
-            .map(|body| Candidate::new(body, &message.attributes)),
-    );
+    let candidates = Vec::from_iter(message.all_bodies().map(|body| {
+        let candidate = Candidate::new(body, &message.attributes);
+        match pace {
+            Pace::Quick => candidate.quick(),
+            Pace::Slow => candidate,
+        }
+    }));
     let mut chosen = vec![Vec::new(); candidates.len()];
     for (number, subscription) in receivers(topic) {
         let own = message

@@ -9,6 +9,7 @@ use serde_json::value::RawValue;
 
 /// Comparisons that all filters together may make for one message: a few tenths of a second at worst.
 const STEPS_MAX: usize = 4_000_000;
+const QUICK_STEPS_MAX: usize = STEPS_MAX / 20;
 
 /// The filters would take too long for a message with so many values.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -66,6 +67,13 @@ impl<'a> Candidate<'a> {
             attribute_fields: OnceCell::new(),
             steps_left: Cell::new(STEPS_MAX),
         }
+    }
+
+    /// Allows only as many comparisons as take a few milliseconds.
+    #[must_use]
+    pub fn quick(self) -> Self {
+        self.steps_left.set(QUICK_STEPS_MAX);
+        self
     }
 
     /// Returns the fields of the body; `None` if that is no JSON object.
