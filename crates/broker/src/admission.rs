@@ -48,6 +48,14 @@ impl<R> Owner<R> {
         {
             return self.admit_checkpoint(*queue);
         }
+        if let Some(tenant) = command
+            .queue_of_jobs()
+            .and_then(|queue| self.owner_of_jobs(queue))
+            && let Err(refusal) = self.admit_job_memory(tenant)
+            && self.partition.grows_jobs(command)
+        {
+            return Err(refusal);
+        }
         if command.free_bytes() >= LONG_CHANGE_BYTES
             && self
                 .configurer(command)
@@ -184,19 +192,26 @@ impl<R> Owner<R> {
     /// Refuses what makes the jobs of a queue grow, once they are far beyond the limits at which new jobs are refused. Until then
     /// workers are never refused: only they can empty the queue.
     pub(crate) fn admit_growth(&self, queue: QueueId) -> Result<(), Reply> {
-        let Some(queue) = self.partition.queue(queue).filter(|queue| queue.has_jobs()) else {
-            return Ok(());
-        };
-        let tenant = queue.key().tenant;
+        match self.owner_of_jobs(queue) {
+            Some(tenant) if self.outgrows_its_disk(tenant) => Err(Reply::NoRoom),
+            Some(tenant) => self.admit_job_memory(tenant),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the account of a queue that has jobs.
+    fn owner_of_jobs(&self, queue: QueueId) -> Option<TenantId> {
+        let queue = self.partition.queue(queue).filter(|queue| queue.has_jobs())?;
+        Some(queue.key().tenant)
+    }
+
+    fn admit_job_memory(&self, tenant: TenantId) -> Result<(), Reply> {
         if self
             .partition
             .bytes_max(tenant)
             .is_some_and(|max| self.partition.held_by_jobs(tenant) / 2 > max)
         {
             return Err(Reply::Refused(QueueError::QuotaExceeded(Quota::Bytes)));
-        }
-        if self.outgrows_its_disk(tenant) {
-            return Err(Reply::NoRoom);
         }
         // Jobs count for the memory of the state too, which can be the smaller limit. An account with few of them is not to blame.
         let free = self

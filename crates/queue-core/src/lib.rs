@@ -34,6 +34,7 @@ mod header;
 mod history;
 mod invariants;
 mod job_call;
+mod job_growth;
 mod job_timers;
 mod jobs;
 mod leases;

@@ -39,6 +39,7 @@ mod footprints;
 mod forwarded;
 #[cfg(test)]
 mod golden;
+mod job_growth;
 mod jobs;
 #[cfg(test)]
 mod leading;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use broker::{BrokerError, Pool, ReceiveOptions, Received};
 use job_core::{NewJob, Spec};
 use journal::{Journal, LocalJournal, LocalOptions, Replay, ReplayError};
-use queue_core::{Content, EnqueueEntry, JobCall, JobStep, WorkStep};
+use queue_core::{Content, EnqueueEntry};
 use simulator::{Random, SimDisk};
 use types::{LogIndex, MessageId, QueueKey};
 
@@ -26,7 +26,6 @@ by_both_drivers!(
     contents_in_flight_are_bounded_and_a_refused_receive_takes_nothing,
     deduplication_ids_are_bounded_and_none_is_forgotten_early,
     no_account_takes_all_the_memory,
-    jobs_that_grow_leave_memory_for_other_accounts,
     jobs_that_ended_are_forgotten_when_memory_is_short,
 );
 
@@ -43,7 +42,7 @@ pub(crate) fn small(driver: Driver) -> Settings {
     }
 }
 
-async fn take(served: &Served, queue: &str, max: u32) -> Received {
+pub(crate) async fn take(served: &Served, queue: &str, max: u32) -> Received {
     let options = ReceiveOptions {
         max,
         visibility_timeout_seconds: None,
@@ -608,48 +607,6 @@ async fn no_account_takes_all_the_memory(driver: Driver) {
     );
     assert_eq!(served.broker.tag_queue(key("q"), tag(1)).await, throttled);
     served.take().await.unwrap();
-    served.stop();
-}
-
-async fn jobs_that_grow_leave_memory_for_other_accounts(driver: Driver) {
-    let settings = Settings {
-        memory_max: 100_000,
-        ..small(driver)
-    };
-    let served = Served::with_queue(&settings).await;
-    let mut jobs = 0;
-    while served
-        .broker
-        .enqueue(key("q"), vec![job_entry(jobs)])
-        .await
-        .is_ok()
-    {
-        jobs += 1;
-    }
-    let Received { messages, take } = take(&served, "q", 1_000).await;
-    take.into_iter().for_each(broker::Take::delivered);
-    let mut told = Ok(());
-    for (number, message) in messages.iter().enumerate() {
-        let step = WorkStep::Heartbeat {
-            seconds: None,
-            checkpoint: Some(job_core::Checkpoint("c".repeat(1_024).into())),
-        };
-        let call = JobCall {
-            id: format!("job-{number}").parse().unwrap(),
-            step: JobStep::Work(message.delivery.handle, step),
-        };
-        told = served.broker.tell_job(key("q"), call).await.map(drop);
-    }
-    assert_eq!(told, Err(BrokerError::Throttled(Pool::Memory)), "{jobs} jobs");
-    let theirs = QueueKey {
-        tenant: "000000000001".parse().unwrap(),
-        ..key("q")
-    };
-    served
-        .broker
-        .create_queue(theirs, Vec::new(), Vec::new())
-        .await
-        .unwrap();
     served.stop();
 }
 

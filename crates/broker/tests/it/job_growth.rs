@@ -1,0 +1,141 @@
+//! An account fills its share of memory with tiny jobs, receives them all, and then makes them grow in every way that it can.
+
+use broker::{BrokerError, Pool, Received};
+use job_core::{Checkpoint, Failure, FailureClass, ResultRef};
+use queue_core::{Handle, JobCall, JobStep, WorkStep};
+use types::QueueKey;
+
+use crate::requests::key;
+use crate::served::{Driver, Served, Settings};
+use crate::store::{job_entry, small, take};
+
+by_both_drivers!(
+    jobs_that_grow_leave_memory_for_other_accounts,
+    jobs_that_may_not_grow_can_still_run_and_end,
+);
+
+const THROTTLED: Result<(), BrokerError> = Err(BrokerError::Throttled(Pool::Memory));
+
+struct Full {
+    served: Served,
+    handles: Vec<Handle>,
+}
+
+impl Full {
+    async fn new(driver: Driver) -> Self {
+        let settings = Settings {
+            memory_max: 100_000,
+            ..small(driver)
+        };
+        let (served, mut jobs) = (Served::with_queue(&settings).await, 0);
+        while served
+            .broker
+            .enqueue(key("q"), vec![job_entry(jobs)])
+            .await
+            .is_ok()
+        {
+            jobs += 1;
+        }
+        let Received { messages, take } = take(&served, "q", 1_000).await;
+        take.into_iter().for_each(broker::Take::delivered);
+        assert_eq!(messages.len(), jobs);
+        let handles = Vec::from_iter(messages.iter().map(|message| message.delivery.handle));
+        Self { served, handles }
+    }
+
+    async fn tell(&self, number: usize, step: JobStep) -> Result<(), BrokerError> {
+        let id = format!("job-{number}").parse().unwrap();
+        let answer = self
+            .served
+            .broker
+            .tell_job(key("q"), JobCall { id, step })
+            .await?;
+        assert_eq!(answer.refused, None);
+        Ok(())
+    }
+
+    async fn work(&self, number: usize, step: WorkStep) -> Result<(), BrokerError> {
+        self.tell(number, JobStep::Work(self.handles[number], step)).await
+    }
+
+    /// Says the same of all jobs, and returns the last answer.
+    async fn work_on_all(&self, step: &WorkStep) -> Result<(), BrokerError> {
+        let mut last = Ok(());
+        for number in 0..self.handles.len() {
+            last = self.work(number, step.clone()).await;
+        }
+        last
+    }
+
+    async fn change_visibility(&self, number: usize, seconds: u32) -> Result<(), BrokerError> {
+        let entries = vec![(self.handles[number], seconds)];
+        self.served
+            .broker
+            .change_visibility(key("q"), entries)
+            .await
+            .map(drop)
+    }
+}
+
+fn heartbeat(checkpoint_bytes: Option<usize>) -> WorkStep {
+    WorkStep::Heartbeat {
+        seconds: None,
+        checkpoint: checkpoint_bytes.map(|bytes| Checkpoint("c".repeat(bytes).into())),
+    }
+}
+
+fn result(key_bytes: usize) -> ResultRef {
+    ResultRef {
+        key: "k".repeat(key_bytes).into(),
+        saved: Some(([7; 32], u64::MAX)),
+    }
+}
+
+fn fail(class: FailureClass) -> WorkStep {
+    WorkStep::Fail {
+        failure: Failure::new(class, "c".repeat(64).parse().unwrap(), &"m".repeat(256)),
+        retry_after_seconds: None,
+    }
+}
+
+async fn jobs_that_grow_leave_memory_for_other_accounts(driver: Driver) {
+    for step in [
+        heartbeat(Some(1_024)),
+        WorkStep::SetResult(result(512)),
+        fail(FailureClass::Transient),
+        fail(FailureClass::Permanent),
+        WorkStep::Succeed(Some(result(512))),
+    ] {
+        let full = Full::new(driver).await;
+        assert_eq!(full.work_on_all(&step).await, THROTTLED, "{step:?}");
+        let theirs = QueueKey {
+            tenant: "000000000001".parse().unwrap(),
+            ..key("q")
+        };
+        let created = full.served.broker.create_queue(theirs, Vec::new(), Vec::new());
+        assert!(created.await.is_ok(), "{step:?}");
+        full.served.stop();
+    }
+}
+
+async fn jobs_that_may_not_grow_can_still_run_and_end(driver: Driver) {
+    let full = Full::new(driver).await;
+    assert_eq!(full.work_on_all(&heartbeat(Some(1_024))).await, THROTTLED);
+    assert_eq!(full.work(0, heartbeat(None)).await, Ok(()));
+    assert_eq!(full.change_visibility(0, 60).await, Ok(()));
+    assert_eq!(full.work(1, WorkStep::Snooze { seconds: 60 }).await, Ok(()));
+    // To give a job up and take it back adds to its timeline.
+    assert_eq!(full.change_visibility(0, 0).await, Ok(()));
+    assert_eq!(full.change_visibility(0, 60).await, THROTTLED);
+    assert_eq!(full.work(0, heartbeat(None)).await, THROTTLED);
+    assert_eq!(full.tell(0, JobStep::Replay).await, THROTTLED);
+    assert_eq!(full.tell(1, JobStep::Cancel { is_forced: true }).await, Ok(()));
+    for number in 2..full.handles.len() {
+        assert_eq!(
+            full.work(number, WorkStep::Succeed(Some(result(40)))).await,
+            Ok(())
+        );
+    }
+    assert_eq!(full.work(0, heartbeat(None)).await, Ok(()));
+    full.served.stop();
+}
