@@ -1,5 +1,8 @@
 //! What an endpoint is, and how a request gets to it.
 
+use std::future::poll_fn;
+use std::pin::pin;
+
 use axum::body::Bytes;
 use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request, State};
 use axum::response::Response;
@@ -8,6 +11,7 @@ pub(crate) use http::{Method, StatusCode};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use turns::aside;
 
 pub(crate) use crate::answer::{AdminAnswer, AdminError};
 use crate::answer::{JSON, answer, authorization, encode, json};
@@ -130,19 +134,24 @@ impl Entry {
 }
 
 async fn serve<E: Endpoint>(State(api): State<AdminApi>, request: Request) -> Response {
-    let replied = async {
-        if E::ACCESS == Access::Operator {
-            api.gate.check_slowly(authorization(request.headers())).await?;
-        }
+    if E::ACCESS == Access::Operator
+        && let Err(refused) = api.gate.check_slowly(authorization(request.headers())).await
+    {
+        return answer(refused);
+    }
+    let mut replied = pin!(async {
         if E::METHOD == Method::GET && E::SHOWS_STATE {
             api.broker.has_state().await.map_err(|error| refused(&error))?;
         }
-        E::run(&api, read_call::<E>(&api, request).await?).await
+        let reply = E::run(&api, read_call::<E>(&api, request).await?).await?;
+        Ok(reply.respond(E::STATUS))
+    });
+    let replied = match E::ACCESS == Access::Operator && E::METHOD == Method::GET {
+        // Accounts decide how much there is to read, and this thread also answers `/health` and `/ready`.
+        true => poll_fn(|context| aside(|| replied.as_mut().poll(context))).await,
+        false => replied.await,
     };
-    match replied.await {
-        Ok(reply) => reply.respond(E::STATUS),
-        Err(refused) => answer(refused),
-    }
+    replied.unwrap_or_else(answer)
 }
 
 async fn read_call<E: Endpoint>(api: &AdminApi, request: Request) -> Result<Call<E>, AdminAnswer> {

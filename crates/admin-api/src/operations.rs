@@ -5,11 +5,15 @@ use std::cmp::Reverse;
 use queue_core::{MoveTask, TaskFailure, TaskStatus};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use types::QueueKey;
+use turns::aside;
+use types::{QueueKey, TenantId};
 
 use crate::answer::AdminAnswer;
 use crate::api::AdminApi;
 use crate::refusals::{not_found, refused};
+
+/// Most operations in a list. Each queue keeps its last ten, so there can be a million.
+const LISTED_MAX: usize = 1_000;
 
 /// The operation that a path names.
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -85,21 +89,43 @@ impl Operation {
     }
 }
 
-impl AdminApi {
-    /// Returns all operations, the newest first.
-    pub(crate) async fn operations(&self) -> Result<Vec<(QueueKey, MoveTask)>, AdminAnswer> {
-        let state = self.broker.state().await.map_err(|error| refused(&error))?;
-        let tasks = state
-            .move_tasks()
-            .map(|(source, task)| (source.clone(), task.clone()));
-        let mut tasks: Vec<_> = tasks.collect();
+/// Operations, newest first
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct OperationList {
+    /// At most 1,000: those that are running, and then the newest of the others
+    pub(crate) operations: Vec<Operation>,
+    /// How many there are in all
+    total: usize,
+}
+
+impl OperationList {
+    fn new(mut tasks: Vec<(&QueueKey, &MoveTask)>) -> Self {
+        let total = tasks.len();
+        tasks.sort_by_key(|(_, task)| Reverse((task.status == TaskStatus::Running, task.started)));
+        tasks.truncate(LISTED_MAX);
         tasks.sort_by_key(|(_, task)| Reverse(task.started));
-        Ok(tasks)
+        let operations = tasks.iter().map(|(source, task)| Operation::new(source, task));
+        Self {
+            operations: operations.collect(),
+            total,
+        }
+    }
+}
+
+impl AdminApi {
+    /// Returns the operations of one account, or of all.
+    pub(crate) async fn operations(&self, tenant: Option<TenantId>) -> Result<OperationList, AdminAnswer> {
+        let state = self.broker.state().await.map_err(|error| refused(&error))?;
+        let is_wanted = |(source, _): &(&QueueKey, _)| tenant.is_none_or(|tenant| tenant == source.tenant);
+        Ok(aside(|| {
+            OperationList::new(state.move_tasks().filter(is_wanted).collect())
+        }))
     }
 
     pub(crate) async fn operation(&self, id: &str) -> Result<(QueueKey, MoveTask), AdminAnswer> {
-        let mut tasks = self.operations().await?.into_iter();
-        let found = tasks.find(|(_, task)| task.id.to_string() == id);
-        found.ok_or_else(|| not_found("operation", id, None))
+        let state = self.broker.state().await.map_err(|error| refused(&error))?;
+        let found = aside(|| state.move_tasks().find(|(_, task)| task.id.to_string() == id));
+        let (source, task) = found.ok_or_else(|| not_found("operation", id, None))?;
+        Ok((source.clone(), task.clone()))
     }
 }

@@ -63,7 +63,7 @@ pub(crate) fn check_address(flag: &str, address: &str, place: &Path) -> Result<(
 /// machine reaches it.
 pub(crate) fn listen_for(advertise: &str) -> String {
     match advertise.parse::<SocketAddr>() {
-        Ok(address) if address.ip().is_loopback() => advertise.to_owned(),
+        Ok(address) if address.ip().to_canonical().is_loopback() => advertise.to_owned(),
         Ok(_) | Err(_) => format!("0.0.0.0:{}", port(advertise).unwrap_or(7901)),
     }
 }

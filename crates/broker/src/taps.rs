@@ -83,7 +83,7 @@ impl Tap {
 pub(crate) struct Taps(Mutex<HashMap<TopicKey, Vec<Weak<Tap>>>>);
 
 impl Taps {
-    pub(crate) fn open(&self, key: TopicKey) -> Result<Arc<Tap>, Shortage> {
+    pub(crate) fn open(&self, key: TopicKey, own_max: Option<u32>) -> Result<Arc<Tap>, Shortage> {
         let (mut by_topic, mut all, mut own) = (lock(&self.0), 0, 0);
         by_topic.retain(|other, taps| {
             taps.retain(|tap| tap.strong_count() > 0);
@@ -95,6 +95,9 @@ impl Taps {
             };
             !taps.is_empty()
         });
+        if own_max.is_some_and(|max| own >= max.into()) {
+            return Err(Shortage::Own);
+        }
         share::check(TAPS_MAX, all, own, 1)?;
         let tap = Arc::default();
         by_topic.entry(key).or_default().push(Arc::downgrade(&tap));
@@ -131,7 +134,7 @@ mod tests {
     #[test]
     fn a_slow_reader_is_told_what_it_missed_and_gets_the_newest() {
         let (taps, key) = (Taps::default(), key("000000000001"));
-        let tap = taps.open(key.clone()).unwrap();
+        let tap = taps.open(key.clone(), None).unwrap();
         let content = |number| Arc::from(vec![number; TAP_BYTES / 3]);
         (0..5).for_each(|number| taps.push(&key, &content(number)));
         let expected = [
@@ -151,10 +154,18 @@ mod tests {
     #[test]
     fn an_account_leaves_taps_for_the_others() {
         let taps = Taps::default();
-        let mut open = Vec::from_iter(std::iter::from_fn(|| taps.open(key("000000000001")).ok()));
+        let mut open = Vec::from_iter(std::iter::from_fn(|| taps.open(key("000000000001"), None).ok()));
         assert_eq!(open.len() as u64, TAPS_MAX / 2);
-        assert!(taps.open(key("000000000002")).is_ok());
+        assert!(taps.open(key("000000000002"), None).is_ok());
         open.pop();
-        assert!(taps.open(key("000000000001")).is_ok());
+        assert!(taps.open(key("000000000001"), None).is_ok());
+    }
+
+    #[test]
+    fn an_account_has_no_more_taps_than_its_limit() {
+        let taps = Taps::default();
+        let open = |tenant| Vec::from_iter(std::iter::from_fn(|| taps.open(key(tenant), Some(3)).ok()));
+        let (first, second) = (open("000000000001"), open("000000000002"));
+        assert_eq!((first.len(), second.len()), (3, 3));
     }
 }

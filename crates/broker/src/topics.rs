@@ -97,11 +97,11 @@ impl Broker {
         }
     }
 
-    /// Begins to watch what the subscriptions of a topic get.
-    pub fn tap(&self, key: TopicKey) -> Result<Arc<Tap>, BrokerError> {
+    /// Begins to watch what the subscriptions of a topic get, unless its account has `own_max` taps.
+    pub fn tap(&self, key: TopicKey, own_max: Option<u32>) -> Result<Arc<Tap>, BrokerError> {
         self.shared
             .taps
-            .open(key)
+            .open(key, own_max)
             .map_err(|shortage| refusal(Reply::of_shortage(shortage, Pool::Polls)))
     }
 

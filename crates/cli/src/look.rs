@@ -90,8 +90,12 @@ struct Definitions {
 
 #[derive(Debug, Subcommand)]
 enum OpsVerb {
-    /// Lists operations, newest first.
-    List,
+    /// Lists up to 1,000 operations, newest first. Running ones are left out last.
+    List {
+        /// Only operations of this account.
+        #[arg(long, value_name = "ACCOUNT")]
+        tenant: Option<String>,
+    },
     /// Shows an operation.
     Show {
         /// Id of the operation.
@@ -396,7 +400,10 @@ fn watch(operator: &Operator, id: &str, is_silent: bool) -> Result<Value, Failur
 
 fn ops(operator: &Operator, verb: OpsVerb, as_json: bool) -> Result<String, Failure> {
     let document = match verb {
-        OpsVerb::List => operator.get("/operations")?,
+        OpsVerb::List { tenant: None } => operator.get("/operations")?,
+        OpsVerb::List { tenant: Some(tenant) } => {
+            operator.get(&format!("/operations?tenant={}", part(&tenant)))?
+        }
         OpsVerb::Show { id } => {
             json!({ "operations": [operator.get(&format!("/operations/{}", part(&id)))?] })
         }
@@ -422,6 +429,15 @@ fn ops(operator: &Operator, verb: OpsVerb, as_json: bool) -> Result<String, Fail
         ]
     };
     let rows: Vec<_> = items(&document, "operations").map(row).collect();
+    if let Some(total) = document["total"]
+        .as_u64()
+        .filter(|total| *total > rows.len() as u64)
+    {
+        complain(format_args!(
+            "{} of {total} operations are shown; --tenant shows those of one account",
+            rows.len()
+        ));
+    }
     Ok(table(
         [
             "ID",

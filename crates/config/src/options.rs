@@ -116,8 +116,8 @@ pub struct BrokerOptions {
     pub inbox_commands_max: u32,
     /// How many messages of one queue may be in flight.
     pub in_flight_max: u32,
-    /// How many queues and topics there may be.
-    pub queues_max: u64,
+    /// How many queues and topics there may be; depends on the machine if `None`.
+    pub queues_max: Option<u64>,
     /// How many deduplication ids are held.
     pub deduplication_ids_max: u64,
     /// How much memory queues and messages may take; depends on the machine if `None`.
@@ -330,7 +330,7 @@ fn broker_options(raw: &Raw) -> Result<BrokerOptions, ConfigError> {
     Ok(BrokerOptions {
         inbox_commands_max: raw.number(&table::INBOX_COMMANDS_MAX)?,
         in_flight_max: raw.number(&table::IN_FLIGHT_MAX)?,
-        queues_max: raw.number(&table::QUEUES_MAX)?,
+        queues_max: raw.optional_number(&table::QUEUES_MAX)?,
         deduplication_ids_max: raw.number(&table::DEDUPLICATION_IDS_MAX)?,
         state_memory_max: raw.optional_number(&table::STATE_MEMORY_MAX)?,
         jobs_memory_bytes: raw.number(&table::JOBS_MEMORY_BYTES)?,

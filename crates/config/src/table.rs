@@ -201,7 +201,7 @@ pub(crate) static REQUESTS_PER_TENANT_MAX: Declared = Declared {
     doc: "The maximum number of concurrent requests of one tenant, including waiting long polls. Further requests \
           get 403 `RequestThrottled`, and clients retry them. By default, a tenant can use at most as much of \
           `server.connections_max` as it leaves free, so at most half; with `--dev` there is no limit. 0 means no \
-          limit.",
+          limit. A tenant can also have no more open streams than this.",
     ..Declared::BLANK
 };
 
@@ -315,11 +315,11 @@ pub(crate) static QUEUES_MAX: Declared = Declared {
         unit: "of queues and topics",
         range: 1..=1_000_000_000,
     },
-    default: Some("100000"),
     variable: Some("HOLDFAST_QUEUES_MAX"),
     doc: "How many queues and topics all accounts can have together. One account can have at most as many as it leaves \
           free, so at most half; beyond that, a new queue gets `OverLimit`. Snapshots, peeks, metrics and operator \
-          commands go through all queues, so with hundreds of thousands they delay requests.",
+          commands go through all queues, so with hundreds of thousands they delay requests. The default is 100,000, \
+          or one for each 32 KiB of memory if the machine or container has less than about 3 GiB.",
     ..Declared::BLANK
 };
 

@@ -1,6 +1,6 @@
 //! What operators see of queues and messages. Looking changes nothing: no receive is counted, no order or lease touched.
 
-use std::collections::BinaryHeap;
+use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -261,14 +261,10 @@ impl PartitionSnapshot {
 
     /// Returns the move tasks with the names of their sources.
     pub fn move_tasks(&self) -> impl Iterator<Item = (&QueueKey, &MoveTask)> {
-        let key = |id: QueueId| {
-            let mut records = self.queues.iter().map(|(record, ..)| record);
-            records
-                .find(|record| record.id == id)
-                .map(|record| &record.settings.key)
-        };
+        let records = self.queues.iter().map(|(record, ..)| record);
+        let keys = BTreeMap::from_iter(records.map(|record| (record.id, &record.settings.key)));
         let tasks = self.root.tasks.iter();
-        tasks.filter_map(move |(_, task)| Some((key(task.source)?, task)))
+        tasks.filter_map(move |(_, task)| Some((*keys.get(&task.source)?, task)))
     }
 }
 

@@ -16,6 +16,11 @@ pub(crate) const fn bytes() -> u64 {
     u64::MAX
 }
 
+/// Returns the default of `broker.queues_max`. Metrics, snapshots and operators' reads each take memory for every queue.
+pub(crate) fn queues_max(memory_bytes: u64) -> u64 {
+    (memory_bytes / (32 << 10)).min(100_000)
+}
+
 /// Returns the smallest limit of a control group and of those around it.
 #[cfg(target_os = "linux")]
 fn smallest_limit(own: &str, limit: impl Fn(&str) -> Option<String>) -> u64 {
@@ -48,5 +53,12 @@ mod tests {
         assert_eq!(smallest_limit("1:memory:/x\n0::/\n", limit), 9_000);
         assert_eq!(smallest_limit("", |_| None), u64::MAX);
         assert!(bytes() > 1 << 20);
+    }
+
+    #[test]
+    fn operators_read_how_many_queues_fit() {
+        assert_eq!([512 << 20, 64 << 30].map(queues_max), [16_384, 100_000]);
+        let row = "| 100,000, and at most one for each 32 KiB of memory | `broker.queues_max` |";
+        assert!(include_str!("../../../docs/operations/tenants.md").contains(row));
     }
 }

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, LazyLock, MutexGuard, PoisonError, Weak};
 use std::time::Instant;
 
 use axum::body::{Body, Bytes};
@@ -16,9 +16,14 @@ use tokio::sync::Mutex;
 use tokio::task::yield_now;
 
 use crate::admission::counted_as;
+use crate::machine_memory;
 
 /// Most bytes of pages of one kind that clients have not read; one more may begin.
-const UNREAD_BYTES_MAX: usize = 128 << 20;
+static UNREAD_BYTES_MAX: LazyLock<usize> = LazyLock::new(|| {
+    usize::try_from(machine_memory::bytes() / 32)
+        .unwrap_or(usize::MAX)
+        .min(128 << 20)
+});
 
 /// Answers that one address may leave unread; it gets no further ones.
 const UNREAD_MAX: usize = 8;
@@ -86,7 +91,7 @@ impl Pages {
         let known = last.as_ref().filter(is_it).and_then(|made| made.page.upgrade());
         let page = match known {
             Some(page) => page,
-            None if self.unread.load(Ordering::Relaxed) > UNREAD_BYTES_MAX => {
+            None if self.unread.load(Ordering::Relaxed) > *UNREAD_BYTES_MAX => {
                 let text = "Too many clients have not read this page yet. Try again.\n";
                 return (StatusCode::SERVICE_UNAVAILABLE, text).into_response();
             }
@@ -223,7 +228,7 @@ mod tests {
         let ask = || {
             pages.answer(ONE, 1, async {
                 made.fetch_add(1, Ordering::Relaxed);
-                "x".repeat(UNREAD_BYTES_MAX + 1)
+                "x".repeat(*UNREAD_BYTES_MAX + 1)
             })
         };
         let release = async { drop(held) };

@@ -422,7 +422,10 @@ fn broker_options(
         },
         in_flight_max: u64::from(options.broker.in_flight_max),
         held: HeldLimits {
-            queues_max: options.broker.queues_max,
+            queues_max: options
+                .broker
+                .queues_max
+                .unwrap_or_else(|| machine_memory::queues_max(machine_memory::bytes())),
             ids_max: options.broker.deduplication_ids_max,
             memory_max: options
                 .broker

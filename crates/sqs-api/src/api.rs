@@ -354,8 +354,10 @@ impl Api {
         signed: &SignedRequest<'_>,
     ) -> Result<Principal, AuthError> {
         let now = self.broker.wall_now();
-        let is_private =
-            self.options.is_secure() || request.client.is_some_and(|client| client.is_loopback());
+        let is_private = self.options.is_secure()
+            || request
+                .client
+                .is_some_and(|client| client.to_canonical().is_loopback());
         let password = match protocol {
             Protocol::Rest => self.verifier.verify_password(request.headers, now),
             Protocol::Json | Protocol::QueryXml | Protocol::QueryJson => None,

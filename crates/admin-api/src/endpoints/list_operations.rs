@@ -1,16 +1,18 @@
 //! `GET /api/v1/operations`.
 
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::Deserialize;
 
 use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
-use crate::operations::Operation;
+use crate::operations::OperationList;
 
 pub(crate) struct ListOperations;
 
-#[derive(Debug, Serialize, JsonSchema)]
-pub(crate) struct OperationList {
-    operations: Vec<Operation>,
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct OperationsQuery {
+    /// Only operations of this account
+    tenant: Option<String>,
 }
 
 impl Endpoint for ListOperations {
@@ -18,15 +20,12 @@ impl Endpoint for ListOperations {
     const PATH: &'static str = "/api/v1/operations";
     const SUMMARY: &'static str = "Lists long-running operations: moves out of dead-letter queues";
     type Path = Nothing;
-    type Query = Nothing;
+    type Query = OperationsQuery;
     type Body = Nothing;
     type Reply = OperationList;
 
-    async fn run(api: &AdminApi, _: Call<Self>) -> Result<OperationList, AdminAnswer> {
-        let tasks = api.operations().await?;
-        let operations = tasks.iter().map(|(source, task)| Operation::new(source, task));
-        Ok(OperationList {
-            operations: operations.collect(),
-        })
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<OperationList, AdminAnswer> {
+        let tenant = call.query.tenant.map(|named| api.tenant(&named)).transpose()?;
+        api.operations(tenant).await
     }
 }

@@ -6,6 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 
 use axum::response::sse::{Event, KeepAlive, Sse};
@@ -13,13 +14,14 @@ use axum::response::{IntoResponse, Response};
 use futures_util::stream::{self, Stream, StreamExt};
 use queue_core::QueueView;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use tokio::time::{Interval, MissedTickBehavior, interval};
+use tokio::sync::mpsc;
+use tokio::task::coop::consume_budget;
+use tokio::time::{Instant, sleep};
 use types::TenantId;
 
 use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Reply, StatusCode};
-use crate::operations::Operation;
 use crate::queues::Queue;
 use crate::refusals::invalid;
 
@@ -27,6 +29,10 @@ use crate::refusals::invalid;
 const EVERY: Duration = Duration::from_secs(1);
 /// How often a silent stream says that it lives.
 const HEARTBEAT: Duration = Duration::from_secs(15);
+/// After a long look a stream pauses so many times as long, to leave the control port to others.
+const PAUSE_FACTOR: u32 = 9;
+/// Events that can wait for the client to read them.
+const EVENTS_AHEAD: usize = 64;
 
 pub(crate) struct StreamEvents;
 
@@ -36,7 +42,7 @@ pub(crate) struct EventsQuery {
     /// queues, queues:NAME, operations, jobs:QUEUE and job:QUEUE/ID, separated by commas; by default, all queues and operations
     #[serde(default = "all_topics")]
     topics: String,
-    /// Only queues of this account
+    /// Only queues and operations of this account
     tenant: Option<String>,
 }
 
@@ -50,11 +56,7 @@ pub(crate) struct Watch {
     topics: Topics,
     /// The timelines that the client knows, by account, queue and id.
     timelines: BTreeMap<String, Vec<Value>>,
-    /// What the client knows, by kind and name.
-    told: BTreeMap<(&'static str, String), Value>,
-    number: u64,
     has_gap: bool,
-    every: Interval,
 }
 
 /// What a client looks at.
@@ -84,17 +86,12 @@ impl Endpoint for StreamEvents {
         let EventsQuery { topics, tenant } = call.query;
         let tenant = tenant.map(|named| api.tenant(&named)).transpose()?;
         let topics = Topics::parse(&topics)?;
-        let mut every = interval(EVERY);
-        every.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Ok(Watch {
             api: api.clone(),
             tenant,
             topics,
             timelines: BTreeMap::new(),
-            told: BTreeMap::new(),
-            number: 0,
             has_gap: call.is_resumed,
-            every,
         })
     }
 }
@@ -152,106 +149,165 @@ impl Topics {
 }
 
 fn events(watch: Watch) -> impl Stream<Item = Result<Event, Infallible>> {
-    let rounds = stream::unfold(watch, |mut watch| async move {
-        watch.every.tick().await;
-        let changes = watch.look().await;
-        Some((stream::iter(changes), watch))
+    let (sender, mut receiver) = mpsc::channel(EVENTS_AHEAD);
+    let mut client = Client {
+        events: sender.clone(),
+        known: BTreeMap::new(),
+        number: 0,
+        look: 0,
+        waited: Duration::ZERO,
+    };
+    tokio::spawn(async move {
+        tokio::select! {
+            () = sender.closed() => {}
+            () = watch.run(&mut client) => {}
+        }
     });
-    rounds.flatten().map(Ok)
+    stream::poll_fn(move |context| receiver.poll_recv(context)).map(Ok)
 }
 
 impl Watch {
-    /// Returns what is new since the last look.
-    async fn look(&mut self) -> Vec<Event> {
-        let mut now: BTreeMap<(&'static str, String), Value> = BTreeMap::new();
-        if let Some(names) = &self.topics.queues
-            && let Ok(queues) = self.api.broker.queues().await
-        {
-            let is_watched = |queue: &&QueueView| {
-                let key = queue.key();
-                self.tenant.is_none_or(|tenant| tenant == key.tenant)
-                    && (names.is_empty() || names.iter().any(|name| name == key.name.as_str()))
-            };
-            for queue in queues.iter().filter(is_watched) {
-                let name = format!("{}/{}", queue.key().tenant, queue.key().name);
-                now.insert(("queue.stats", name), json!(Queue::new(queue, None)));
-            }
+    async fn run(mut self, client: &mut Client) {
+        if self.has_gap {
+            client.send("gap", &json!({ "schema": 1 })).await;
         }
-        if self.topics.operations
-            && let Ok(found) = self.api.operations().await
-        {
-            for (source, task) in &found {
-                let operation = Operation::new(source, task);
-                now.insert(("op.progress", operation.id.clone()), json!(operation));
-            }
+        loop {
+            let began = Instant::now();
+            self.look(client).await;
+            let worked = began.elapsed().saturating_sub(std::mem::take(&mut client.waited));
+            sleep((worked * PAUSE_FACTOR).clamp(EVERY, HEARTBEAT)).await;
         }
-        let mut events = Vec::new();
-        if std::mem::take(&mut self.has_gap) {
-            events.push(self.event("gap", &json!({ "schema": 1 })));
-        }
-        events.extend(self.look_at_jobs(&mut now).await);
-        let gone: Vec<_> = self
-            .told
-            .keys()
-            .filter(|name| !now.contains_key(*name))
-            .cloned()
-            .collect();
-        for (kind, name) in gone {
-            events.push(self.event(kind, &json!({ "name": name, "gone": true })));
-        }
-        for (name, value) in &now {
-            if self.told.get(name) != Some(value) {
-                events.push(self.event(name.0, value));
-            }
-        }
-        self.told = now;
-        events
     }
 
-    /// Adds the job counts of watched queues to `now`, and returns the new events of watched jobs.
-    async fn look_at_jobs(&mut self, now: &mut BTreeMap<(&'static str, String), Value>) -> Vec<Event> {
-        let Topics { job_queues, jobs, .. } = &self.topics;
-        if job_queues.is_empty() && jobs.is_empty() {
-            return Vec::new();
-        }
-        let queues = self.api.broker.queues().await.unwrap_or_default();
-        let mut news = Vec::new();
-        for view in queues
-            .iter()
-            .filter(|queue| self.tenant.is_none_or(|tenant| tenant == queue.key().tenant))
+    /// Tells the client what is new since the last look.
+    async fn look(&mut self, client: &mut Client) {
+        let Topics {
+            queues,
+            job_queues,
+            jobs,
+            ..
+        } = &self.topics;
+        if (queues.is_some() || !job_queues.is_empty() || !jobs.is_empty())
+            && let Ok(views) = self.api.broker.queues().await
         {
-            let (tenant, queue) = (view.key().tenant, view.key().name.as_str());
-            if job_queues.iter().any(|name| name == queue) {
-                let counts: BTreeMap<_, _> = view.jobs().collect();
-                let stats = json!({ "account": tenant.to_string(), "queue": queue, "counts": counts });
-                now.insert(("job.stats", format!("{tenant}/{queue}")), stats);
-            }
-            for (_, id) in jobs.iter().filter(|(name, _)| name == queue) {
-                let Some(job) = self.api.job(tenant, queue, id).await else {
-                    continue;
-                };
-                let timeline = job["timeline"].as_array().cloned().unwrap_or_default();
-                let told = self
-                    .timelines
-                    .insert(format!("{tenant}/{queue}/{id}"), timeline.clone())
-                    .unwrap_or_default();
-                for mut event in timeline.into_iter().filter(|event| !told.contains(event)) {
-                    event["account"] = tenant.to_string().into();
-                    for field in ["queue", "id", "state"] {
-                        event[field] = job[field].clone();
-                    }
-                    news.push(event);
+            for view in views.iter() {
+                if self.tenant.is_none_or(|tenant| tenant == view.key().tenant) {
+                    self.look_at_queue(view, client).await;
                 }
             }
         }
-        news.iter().map(|event| self.event("job.event", event)).collect()
+        if self.topics.operations
+            && let Ok(found) = self.api.operations(self.tenant).await
+        {
+            for operation in found.operations {
+                client
+                    .update("op.progress", operation.id.clone(), &operation)
+                    .await;
+            }
+        }
+        client.end_look().await;
     }
 
-    fn event(&mut self, kind: &str, data: &Value) -> Event {
+    async fn look_at_queue(&mut self, view: &QueueView, client: &mut Client) {
+        let (tenant, queue) = (view.key().tenant, view.key().name.as_str());
+        let is_among = |names: &[String]| names.iter().any(|name| name == queue);
+        let name = || format!("{tenant}/{queue}");
+        if self
+            .topics
+            .queues
+            .as_ref()
+            .is_some_and(|names| names.is_empty() || is_among(names))
+        {
+            client
+                .update("queue.stats", name(), &Queue::new(view, None))
+                .await;
+        }
+        for (_, id) in self.topics.jobs.iter().filter(|(name, _)| name == queue) {
+            let Some(job) = self.api.job(tenant, queue, id).await else {
+                continue;
+            };
+            let timeline = job["timeline"].as_array().cloned().unwrap_or_default();
+            let told = self
+                .timelines
+                .insert(format!("{tenant}/{queue}/{id}"), timeline.clone())
+                .unwrap_or_default();
+            for mut event in timeline.into_iter().filter(|event| !told.contains(event)) {
+                event["account"] = tenant.to_string().into();
+                for field in ["queue", "id", "state"] {
+                    event[field] = job[field].clone();
+                }
+                client.send("job.event", &event).await;
+            }
+        }
+        if is_among(&self.topics.job_queues) {
+            let counts: BTreeMap<_, _> = view.jobs().collect();
+            let stats = json!({ "account": tenant.to_string(), "queue": queue, "counts": counts });
+            client.update("job.stats", name(), &stats).await;
+        }
+    }
+}
+
+/// The reader of a stream.
+struct Client {
+    events: mpsc::Sender<Event>,
+    /// What it was told, by kind and name. Accounts can make 100,000 queues, so only a hash is kept of each.
+    known: BTreeMap<(&'static str, String), Known>,
+    /// The id of its last event.
+    number: u64,
+    /// The number of the look in progress.
+    look: u64,
+    /// How long that look has waited for it to read.
+    waited: Duration,
+}
+
+struct Known {
+    hash: u64,
+    /// The last look that found it.
+    look: u64,
+}
+
+impl Client {
+    /// Sends something unless the client knows it as it is.
+    async fn update(&mut self, kind: &'static str, name: String, value: &(impl Serialize + Sync)) {
+        let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(text_of(value));
+        let before = self.known.insert(
+            (kind, name),
+            Known {
+                hash,
+                look: self.look,
+            },
+        );
+        match before.is_some_and(|before| before.hash == hash) {
+            true => consume_budget().await,
+            false => self.send(kind, value).await,
+        }
+    }
+
+    /// Names what this look has not found again.
+    async fn end_look(&mut self) {
+        let look = self.look;
+        let gone = Vec::from_iter(self.known.extract_if(.., |_, known| known.look != look));
+        for ((kind, name), _) in gone {
+            self.send(kind, &json!({ "name": name, "gone": true })).await;
+        }
+        self.look += 1;
+    }
+
+    async fn send(&mut self, kind: &str, value: &(impl Serialize + Sync)) {
         self.number += 1;
-        Event::default()
+        let event = Event::default()
             .id(self.number.to_string())
             .event(kind)
-            .data(data.to_string())
+            .data(text_of(value));
+        let began = Instant::now();
+        if self.events.send(event).await.is_err() {
+            // The task ends as soon as it waits.
+            std::future::pending::<()>().await;
+        }
+        self.waited += began.elapsed();
     }
+}
+
+fn text_of(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("all keys are texts")
 }

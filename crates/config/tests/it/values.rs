@@ -127,7 +127,7 @@ fn every_option_of_the_file_is_read() {
     assert_eq!(options.store.cache_bytes, 0);
     assert_eq!(options.broker.inbox_commands_max, 16);
     assert_eq!(options.broker.in_flight_max, 5);
-    assert_eq!(options.broker.queues_max, 9);
+    assert_eq!(options.broker.queues_max, Some(9));
     assert_eq!(options.broker.deduplication_ids_max, 7);
     assert_eq!(options.broker.state_memory_max, Some(1 << 30));
     assert_eq!(options.broker.jobs_memory_bytes, 1 << 30);

@@ -1,6 +1,6 @@
 //! Unsubscribe: deletes a subscription.
 
-use queue_core::{Texts, TopicError, TopicStep};
+use queue_core::{Subscription, Texts, TopicError, TopicStep};
 use topics::DEFAULT_QUEUE_TAG;
 
 use super::{Action, Doc, SUBSCRIPTION_ARN};
@@ -17,7 +17,7 @@ impl Action for Unsubscribe {
         errors: &[],
         notes: &[
             "Deleting a missing subscription succeeds.",
-            "One that was confirmed with `AuthenticateOnUnsubscribe` can be deleted only by the owner.",
+            "One that was confirmed with `AuthenticateOnUnsubscribe`, or added as a webhook over REST, can be deleted only by the owner.",
         ],
     };
 
@@ -26,10 +26,7 @@ impl Action for Unsubscribe {
         if let Some(topic) = context.find(&key).await?
             && let Ok(number) = subscription::number(&topic, id)
         {
-            if topic.subscriptions[&number]
-                .attributes
-                .contains_key(subscription::AUTHENTICATED)
-            {
+            if only_owner_may_delete(&topic.subscriptions[&number]) {
                 context.check_owner(&key)?;
             }
             let queue = topic.subscriptions[&number].queue.as_ref();
@@ -52,4 +49,10 @@ impl Action for Unsubscribe {
         }
         context.reply(&())
     }
+}
+
+/// A webhook that was added over REST has no confirmation in which to ask for that.
+fn only_owner_may_delete(subscription: &Subscription) -> bool {
+    subscription.attributes.contains_key(subscription::AUTHENTICATED)
+        || (subscription.owns_queue && !subscription::is_http(&subscription.protocol))
 }

@@ -5,9 +5,11 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 
+use auth::Header;
 use serde_json::{Map, Value, json};
+use sqs_api::Request;
 
-use crate::world::{OWNER, QUEUES, TOPICS, World};
+use crate::world::{OWNER, QUEUES, TOPICS, World, credential, head};
 
 #[tokio::test]
 async fn a_full_batch_of_the_shortest_attributes_is_not_too_dense() {
@@ -131,4 +133,61 @@ async fn a_waiting_request_keeps_no_old_revision_of_a_topic_in_memory() {
     world.ok("SetTopicAttributes", change).await;
     assert!(old.filters().get().is_none());
     assert_eq!(Arc::strong_count(&old), 1);
+}
+
+#[tokio::test]
+async fn filters_that_need_a_slow_turn_decide_like_others() {
+    let (world, topic) = (World::new().await, format!("{TOPICS}t"));
+    // Together they are too long to compile in a quick turn, and each value costs 35,000 comparisons in each.
+    let policy = json!({"a": [{"anything-but": vec![1; 70_000]}]}).to_string();
+    for queue in ["q", "other"] {
+        let attributes =
+            json!({"FilterPolicyScope": "MessageBody", "FilterPolicy": policy, "RawMessageDelivery": "true"});
+        let endpoint = format!("{QUEUES}{queue}");
+        let input =
+            json!({"TopicArn": topic, "Protocol": "sqs", "Endpoint": endpoint, "Attributes": attributes});
+        world.ok("Subscribe", input).await;
+    }
+    let body = |ones, last| json!({"a": ([vec![1; ones], vec![last]].concat())}).to_string();
+    let publish = |body| json!({"TopicArn": topic, "Message": body});
+    for body in [body(0, 1), body(20, 1), body(20, 2)] {
+        world.ok("Publish", publish(body)).await;
+    }
+    let error = world
+        .call(OWNER, "Publish", &publish(body(200, 2)))
+        .await
+        .unwrap_err();
+    assert!(error.contains("comparisons"), "{error}");
+    let receive = json!({"QueueUrl": "q", "MaxNumberOfMessages": 10});
+    let received = world.ok("sqs:ReceiveMessage", receive).await;
+    let bodies = received["Messages"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .map(|message| message["Body"].as_str());
+    assert!(bodies.eq([Some(&*body(20, 2))]), "{received}");
+}
+
+#[tokio::test]
+async fn only_the_owner_deletes_a_webhook_that_was_added_over_rest() {
+    let (world, credential) = (World::new().await, credential(OWNER, "sqs"));
+    let headers = [Header {
+        name: "authorization",
+        value: credential.as_bytes(),
+    }];
+    let request = Request {
+        path: "/webhook/t",
+        ..head(&headers)
+    };
+    let answer = world
+        .api
+        .call(&request, br#"{"url":"https://example.com/hook"}"#)
+        .await;
+    assert_eq!(answer.status, 201);
+    let listed = world.ok("ListSubscriptions", json!({})).await;
+    let input = json!({"SubscriptionArn": listed["Subscriptions"][0]["SubscriptionArn"]});
+    let error = world.call("nobody", "Unsubscribe", &input).await.unwrap_err();
+    assert!(error.starts_with("403 AuthorizationError"), "{error}");
+    world.ok("Unsubscribe", input).await;
+    assert!(world.broker.topics().all()[0].subscriptions.is_empty());
 }

@@ -137,11 +137,15 @@ async fn a_token_from_another_machine_needs_tls() {
         name: "authorization",
         value: b"Bearer token",
     }];
-    for (client, part) in [([127, 0, 0, 1], "t.fifo"), ([192, 0, 2, 1], "needs HTTPS")] {
+    for (client, part) in [
+        ("127.0.0.1", "t.fifo"),
+        ("::ffff:127.0.0.1", "t.fifo"),
+        ("192.0.2.1", "needs HTTPS"),
+    ] {
         let request = Request {
             method: "GET",
             path: "/api/topics",
-            client: Some(client.into()),
+            client: Some(client.parse().unwrap()),
             ..head(&headers)
         };
         assert_has(&world.api.call(&request, b"").await, part);

@@ -38,6 +38,7 @@ mod lifecycle;
 mod long_poll;
 mod manifests;
 mod neighbour;
+mod operator_lists;
 mod operator_verbs;
 mod operators;
 mod outbox;

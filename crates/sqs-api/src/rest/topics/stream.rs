@@ -53,7 +53,9 @@ impl Call for StreamTopic {
         };
         let body = data(&json!({ "status": "connected", "topic": name.given })).into();
         let stream = EventStream {
-            tap: context.broker.tap(name.topic.clone())?,
+            tap: context
+                .broker
+                .tap(name.topic.clone(), context.options.requests_per_tenant_max)?,
             topic: name.topic,
             name: name.given,
             queue: name.queue,
