@@ -6,7 +6,7 @@ use types::{QueueId, TenantId};
 use crate::owner::Owner;
 use crate::request::Reply;
 use crate::room::SMALL_ACCOUNT_BYTES;
-use crate::share::{self, Pool};
+use crate::share::{self, Pool, Shortage};
 
 /// How many times their memory the jobs of all accounts can take, if several accounts fill their shares.
 const JOBS_CEILING: u64 = 6;
@@ -14,6 +14,8 @@ const JOBS_CEILING: u64 = 6;
 const FEW_IDS: u64 = 16_384;
 /// From this length on, a change of settings takes disk space as a message does, even if it changes nothing.
 const LONG_CHANGE_BYTES: usize = 1_024;
+/// So many names of deleted queues are always allowed, however low `broker.queues_max` is.
+const DELETED_NAMES_MIN: u64 = 2_000;
 
 impl<R> Owner<R> {
     /// Returns the answer to a change that is not taken now, whatever the state says to it.
@@ -72,6 +74,11 @@ impl<R> Owner<R> {
         if self.exceeds_queues(command, tenant, added.webhooks) {
             return Err(Reply::Refused(QueueError::QuotaExceeded(Quota::Queues)));
         }
+        if (added.webhooks > 0 || matches!(command, Command::CreateQueue { .. }))
+            && self.deletes_too_many(tenant)
+        {
+            return Err(Reply::Throttled(Pool::Requests));
+        }
         let (all, own) = (self.partition.held_by_all(), self.partition.held(tenant));
         let share_of = |pool, max, all, own, more| match more {
             0 => Ok(()),
@@ -121,6 +128,15 @@ impl<R> Owner<R> {
             }
         }
         (webhooks > 0 || creates(command)) && exceeds(self.partition.queues_and_topics(tenant))
+    }
+
+    /// Whether an account has its share of the names of deleted queues, which the state keeps for a minute.
+    fn deletes_too_many(&self, tenant: TenantId) -> bool {
+        let (all, own) = self
+            .partition
+            .deleted_queues(tenant, self.clock.now(self.monotonic));
+        let max = self.held.queues_max.max(DELETED_NAMES_MIN);
+        share::check(max, all, own, 1) == Err(Shortage::Own)
     }
 
     /// Whether a command that adds something would take storage that is kept for other accounts, or for the next snapshot.

@@ -23,6 +23,7 @@ pub mod command;
 mod commands;
 pub mod content;
 mod deduplication;
+mod deleted_names;
 pub mod entry;
 mod error;
 mod fair;

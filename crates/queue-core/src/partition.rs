@@ -1,6 +1,6 @@
 //! The partition: all queues of one unit of order, and what every command does before and after its own work.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use job_core::Ledger;
@@ -9,6 +9,7 @@ use types::{
 };
 
 use crate::agreement::{ATTEMPTS_LEVEL, BOUNDED_LEVEL, SHORT_ENTRIES_LEVEL, WHOLE_TIMES_LEVEL};
+use crate::deleted_names::DeletedNames;
 use crate::group::Groups;
 use crate::queue::Queue;
 use crate::slab::Slab;
@@ -116,9 +117,7 @@ pub struct Partition {
     pub(crate) groups: Groups,
     pub(crate) queues: BTreeMap<QueueId, Queue>,
     pub(crate) names: BTreeMap<QueueKey, QueueId>,
-    /// Names of queues that were deleted less than a minute ago.
-    pub(crate) deleted_names: BTreeMap<QueueKey, Timestamp>,
-    pub(crate) deleted_order: VecDeque<(Timestamp, QueueKey)>,
+    pub(crate) deleted_names: DeletedNames,
     pub(crate) origins: BTreeMap<QueueId, Origin>,
     pub(crate) timers: Timers,
     /// Background jobs, each with its message.

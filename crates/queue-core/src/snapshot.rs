@@ -19,6 +19,7 @@ use crate::codec::{
     DecodeError, Decoder, put_block, put_length, put_u32, put_u64, read_block, repeat, write_block,
 };
 use crate::deduplication::{Accepted, Memory, accepted, put_accepted};
+use crate::deleted_names::DeletedNames;
 use crate::entry::{handle, put_handle};
 use crate::group::{Group, Groups};
 use crate::header::{Delivery, Header, NO_GROUP};
@@ -113,11 +114,7 @@ impl Partition {
                 garbage: self.garbage,
                 reclaim_cursor: self.reclaim_cursor,
                 seal_keys: self.seal_keys.clone(),
-                deleted_names: self
-                    .deleted_names
-                    .iter()
-                    .map(|(key, at)| (*at, key.clone()))
-                    .collect(),
+                deleted_names: self.deleted_names.stored(),
                 origins: origins.collect(),
                 tasks: self
                     .tasks
@@ -200,8 +197,7 @@ impl Partition {
             queues,
             jobs,
             topics,
-            deleted_names: by_name(&root.deleted_names),
-            deleted_order: in_order(root.deleted_names).into(),
+            deleted_names: DeletedNames::restore(root.deleted_names),
             origins: root
                 .origins
                 .into_iter()
@@ -490,15 +486,6 @@ impl Write for HashWriter {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
-}
-
-fn by_name(names: &[(Timestamp, QueueKey)]) -> BTreeMap<QueueKey, Timestamp> {
-    names.iter().map(|(at, key)| (key.clone(), *at)).collect()
-}
-
-fn in_order(mut names: Vec<(Timestamp, QueueKey)>) -> Vec<(Timestamp, QueueKey)> {
-    names.sort();
-    names
 }
 
 fn to_postcard<T: Serialize>(value: &T) -> Vec<u8> {

@@ -459,6 +459,11 @@ impl Partition {
         )
     }
 
+    /// Returns how many queues all accounts have deleted in the minute before a time, and how many one of them has.
+    pub fn deleted_queues(&self, tenant: TenantId, now: Timestamp) -> (u64, u64) {
+        self.deleted_names.recent(tenant, now)
+    }
+
     /// Returns what an account takes of the server.
     pub fn held(&self, tenant: TenantId) -> Held {
         let account = self.accounts.by_tenant.get(&tenant);

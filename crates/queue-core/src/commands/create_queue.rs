@@ -23,7 +23,7 @@ pub(super) fn apply(
             None => Ok(Outcome::Queue(id)),
         };
     }
-    let deleted = partition.deleted_names.get(key);
+    let deleted = partition.deleted_names.deleted_at(key);
     if deleted.is_some_and(|at| at.plus_seconds(deleted_name_wait_seconds) > partition.clock) {
         return Err(QueueError::QueueDeletedRecently);
     }

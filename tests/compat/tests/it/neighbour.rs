@@ -405,6 +405,20 @@ fn an_account_without_quotas_leaves_queues_and_topics_for_others() -> Result<()>
 }
 
 #[test]
+fn an_account_that_deletes_queues_without_end_is_throttled_for_a_minute() -> Result<()> {
+    let server = Server::start(Launch::dev().variable("HOLDFAST_QUEUES_MAX", "40"))?;
+    let mut sqs = server.sqs();
+    for name in 0..1_000 {
+        let url = sqs.create_queue(&format!("q{name}"), json!({}))?;
+        sqs.call("DeleteQueue", json!({ "QueueUrl": url }))?;
+    }
+    let refusal = sqs.refused("CreateQueue", json!({ "QueueName": "more" }))?;
+    ensure!(format!("{refusal:?}").contains("RequestThrottled"), "{refusal:?}");
+    server.advance(std::time::Duration::from_secs(60))?;
+    sqs.create_queue("more", json!({})).map(drop)
+}
+
+#[test]
 fn a_webhook_counts_even_if_its_queue_was_deleted() -> Result<()> {
     // With strict limits, the server cannot create a deleted queue again for a minute.
     let launch = Launch::without_keys().variable("HOLDFAST_ADMIN_TOKEN", TOKEN);
