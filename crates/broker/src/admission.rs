@@ -50,14 +50,7 @@ impl<R> Owner<R> {
         {
             return self.admit_checkpoint(*queue);
         }
-        if let Some(tenant) = command
-            .queue_of_jobs()
-            .and_then(|queue| self.owner_of_jobs(queue))
-            && let Err(refusal) = self.admit_job_memory(tenant)
-            && self.partition.grows_jobs(command)
-        {
-            return Err(refusal);
-        }
+        self.admit_job_change(command)?;
         if command.free_bytes() >= LONG_CHANGE_BYTES
             && self
                 .configurer(command)
@@ -212,6 +205,17 @@ impl<R> Owner<R> {
             Some(tenant) if self.outgrows_its_disk(tenant) => Err(Reply::NoRoom),
             Some(tenant) => self.admit_job_memory(tenant),
             None => Ok(()),
+        }
+    }
+
+    /// Refuses what makes single jobs grow once their account's jobs take too much memory. The disk keeps room for this growth.
+    fn admit_job_change(&self, command: &Command) -> Result<(), Reply> {
+        let tenant = command
+            .queue_of_jobs()
+            .and_then(|queue| self.owner_of_jobs(queue));
+        match tenant.map(|tenant| self.admit_job_memory(tenant)) {
+            Some(Err(refusal)) if self.partition.grows_jobs(command) => Err(refusal),
+            Some(_) | None => Ok(()),
         }
     }
 

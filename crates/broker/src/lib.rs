@@ -97,7 +97,7 @@ pub use jobs::JobContent;
 pub use leader::{ForwardError, Forwarding, Leader};
 pub use listing::Listing;
 pub use observer::{Commit, JobCount, NoObserver, Observer};
-pub use operators::Peeked;
+pub use operators::{PEEK_BYTES_MAX, Peeked};
 pub use owner::{HeldLimits, Limits, Now, Owner, Turn};
 pub use permitted::Right;
 pub use policies::QueuePolicy;

@@ -15,6 +15,9 @@ use crate::fetch::{Fetched, fetch};
 use crate::handle::Broker;
 use crate::request::{Answer, Look, Named, QueuePage, Read, Request, Shown};
 
+/// An operator's peek ends with the message at which the contents reach this length.
+pub const PEEK_BYTES_MAX: u64 = 10 << 20;
+
 /// How long a look waits for a follower to have what the leader has.
 const CATCH_UP: Duration = Duration::from_millis(250);
 
@@ -63,9 +66,11 @@ impl Broker {
         Ok(state)
     }
 
-    /// Returns messages of a queue in the order in which they were sent. Nothing is counted, hidden or moved.
+    /// Returns messages of a queue in the order in which they were sent. Nothing is counted, hidden or moved. The page ends early at
+    /// [`PEEK_BYTES_MAX`].
     pub async fn peek(&self, key: QueueKey, options: PeekOptions) -> Result<Vec<Peeked>, BrokerError> {
-        let (queue, messages) = self.find_messages(key, options).await?;
+        let (queue, mut messages) = self.find_messages(key, options).await?;
+        shorten(&mut messages, options.page, PEEK_BYTES_MAX);
         self.with_contents(queue, messages, None).await
     }
 
@@ -77,13 +82,9 @@ impl Broker {
         options: PeekOptions,
         bytes_max: u64,
     ) -> Result<(Vec<Peeked>, impl Send + use<>), BrokerError> {
-        let (tenant, mut bytes) = (key.tenant, 0);
+        let tenant = key.tenant;
         let (queue, mut messages) = self.find_messages(key, options).await?;
-        messages.retain(|message| {
-            let has_room = bytes < bytes_max;
-            bytes += u64::from(has_room) * u64::from(message.content_bytes);
-            has_room
-        });
+        let bytes = shorten(&mut messages, options.page, bytes_max);
         let mut reserved = self
             .shared
             .budget
@@ -165,4 +166,21 @@ impl Broker {
             tracing::debug!("this node has not caught up before a look");
         }
     }
+}
+
+/// Ends a page with the message at which its contents reach `bytes_max`, and returns their length. A page of the newest keeps its end.
+fn shorten(messages: &mut Vec<MessageView>, page: queue_core::Page, bytes_max: u64) -> u64 {
+    let mut bytes = 0;
+    let has_room = |message: &&MessageView| {
+        let has_room = bytes < bytes_max;
+        bytes += u64::from(has_room) * u64::from(message.content_bytes);
+        has_room
+    };
+    if page == queue_core::Page::Newest {
+        let kept = messages.iter().rev().take_while(has_room).count();
+        messages.drain(..messages.len() - kept);
+    } else {
+        messages.truncate(messages.iter().take_while(has_room).count());
+    }
+    bytes
 }

@@ -86,9 +86,8 @@ fn follow(arguments: &Tail) -> Result<ExitCode, Failure> {
             return Ok(code);
         }
         last = last_sequence(&come).unwrap_or(last);
-        let shown = items(&come, "messages").count();
-        left = left.saturating_sub(shown);
-        if shown < PAGE && left > 0 {
+        left = left.saturating_sub(items(&come, "messages").count());
+        if come["next"].is_null() && left > 0 {
             thread::sleep(EVERY);
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use broker::Peeked;
+use broker::{PEEK_BYTES_MAX, Peeked};
 use queue_core::content::{Attribute, AttributeValue, Content};
 use queue_core::{MessageState, Page, PeekOptions};
 use schemars::JsonSchema;
@@ -33,7 +33,7 @@ pub(crate) struct MessagesQuery {
     /// Shows the newest messages, oldest first, and ignores `after`
     #[serde(default)]
     newest: bool,
-    /// Messages per page, 1 to 100
+    /// Messages per page, 1 to 100; a page also ends after 10 MiB
     max: Option<usize>,
     /// Shows bodies and attributes; the audit log records it
     #[serde(default)]
@@ -114,7 +114,11 @@ impl Endpoint for PeekMessages {
             };
             api.note(&call.actor, said).await?;
         }
-        let has_more = peeked.len() == options.max && !wanted.newest;
+        let bytes: u64 = peeked
+            .iter()
+            .map(|one| u64::from(one.message.content_bytes))
+            .sum();
+        let has_more = (peeked.len() == options.max || bytes >= PEEK_BYTES_MAX) && !wanted.newest;
         let last = peeked.last().filter(|_| has_more);
         let receiver = Recipient {
             queue: &key.name,

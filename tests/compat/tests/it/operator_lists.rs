@@ -8,6 +8,7 @@ use compat::{Server, wait_for};
 use serde_json::{Value, json};
 
 use crate::cluster::LIMIT;
+use crate::operators::done;
 use crate::verbs::Shell;
 
 const QUEUES: &str = "arn:aws:sqs:us-east-1:000000000000:";
@@ -83,5 +84,31 @@ fn a_stream_of_events_tells_each_change_of_a_queue_once() -> Result<()> {
     sqs.call("SendMessage", json!({ "QueueUrl": "q199", "MessageBody": "m" }))?;
     let changed = next()?;
     ensure!(changed["name"] == "q199" && changed["visible"] == 1, "{changed}");
+    Ok(())
+}
+
+#[test]
+fn a_page_of_large_messages_ends_early_and_leads_to_the_rest() -> Result<()> {
+    let server = Server::dev()?;
+    let mut sqs = server.sqs();
+    let url = sqs.create_queue("large", json!({}))?;
+    for _ in 0..12 {
+        sqs.call(
+            "SendMessage",
+            json!({ "QueueUrl": url, "MessageBody": "x".repeat(1 << 20) }),
+        )?;
+    }
+    let page = |query: &str| -> Result<(Vec<u64>, Value)> {
+        let path = format!("/queues/000000000000/large/messages?max=100&{query}");
+        let page = done(&server, "GET", &path, Value::Null)?;
+        let messages = page["messages"].as_array().context("a list")?.iter();
+        Ok((
+            messages.filter_map(|one| one["sequence"].as_u64()).collect(),
+            page["next"].clone(),
+        ))
+    };
+    ensure!(page("after=0")? == (Vec::from_iter(1..=10), json!(10)));
+    ensure!(page("after=10")? == (vec![11, 12], Value::Null));
+    ensure!(page("newest=true")? == (Vec::from_iter(3..=12), Value::Null));
     Ok(())
 }
