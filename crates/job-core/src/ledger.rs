@@ -15,6 +15,7 @@ use sha2::{Digest, Sha256};
 use types::{Slot, Timestamp, WallTime};
 
 use crate::places::Places;
+use crate::repack::Repacker;
 use crate::row::{Head, Mark};
 use crate::{Home, Job, Moment, Picture, Replay, ReplayPlan, ReplayStatus, Row, RowId, State};
 
@@ -86,6 +87,7 @@ pub struct Ledger {
     quarantined: BTreeMap<(Home, u64), RowId>,
     /// Bulk replays by the time of their next step.
     due: BTreeSet<(Timestamp, Home)>,
+    repacker: Repacker,
 }
 
 /// What a row takes beside its bytes: their counts, and what the allocator adds at most.
@@ -500,6 +502,7 @@ impl Ledger {
         } else if let Mark::Quarantined(number) = row.mark {
             self.quarantined.remove(&(row.home, number));
         }
+        self.repacker.freed(bytes.len(), &mut self.tables.rows);
         row
     }
 

@@ -13,6 +13,7 @@ pub mod limits;
 mod name;
 mod picture;
 mod places;
+mod repack;
 mod replay;
 mod row;
 mod timeline;

@@ -1,0 +1,69 @@
+//! Keeps the rows of a ledger close together in memory.
+//!
+//! An allocator keeps a page for as long as one block in it is used. Jobs that change their size, and leave a few of each size behind,
+//! would so hold many times what they count as. Therefore each freed byte pays for copying another one, in a round through all rows.
+//! No content changes, so nodes need not agree on any of this.
+
+use std::sync::Arc;
+
+use cow::CowVec;
+
+/// What it costs to look at a row, besides its length.
+const LOOK_BYTES: usize = 16;
+
+#[derive(Debug, Default)]
+pub(crate) struct Repacker {
+    next: usize,
+    /// Freed bytes that have not been spent on copies yet.
+    credit: usize,
+}
+
+impl Repacker {
+    pub(crate) fn freed(&mut self, bytes: usize, rows: &mut CowVec<Option<Arc<[u8]>>>) {
+        self.credit += bytes;
+        while let Some(row) = rows.get(self.next)
+            && let Some(left) = self
+                .credit
+                .checked_sub(LOOK_BYTES + row.as_deref().map_or(0, <[u8]>::len))
+        {
+            // To copy a row that a snapshot holds would free nothing.
+            if row.is_some()
+                && let Some(Some(row)) = rows.get_mut(self.next)
+                && Arc::strong_count(row) == 1
+            {
+                *row = Arc::from(&**row);
+            }
+            (self.credit, self.next) = (left, (self.next + 1) % rows.len());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_row_is_copied_once_as_much_was_freed_but_none_of_a_snapshot() {
+        let (mut rows, mut repacker) = (CowVec::default(), Repacker::default());
+        (0..200).for_each(|number| rows.push((number % 3 > 0).then(|| Arc::from(vec![number; 100]))));
+        let contents = |rows: &CowVec<Option<Arc<[u8]>>>| {
+            Vec::from_iter(rows.iter().map(|row| row.as_deref().map(<[u8]>::to_vec)))
+        };
+        let (before, old) = (
+            contents(&rows),
+            Vec::from_iter(rows.iter().flatten().map(Arc::downgrade)),
+        );
+        let round = 200 * LOOK_BYTES + 100 * old.len();
+        let kept = || old.iter().filter(|row| row.strong_count() > 0).count();
+
+        let snapshot = rows.clone();
+        repacker.freed(round, &mut rows);
+        drop(snapshot);
+        assert_eq!(kept(), old.len());
+
+        (1..round).for_each(|_| repacker.freed(1, &mut rows));
+        assert_eq!(kept(), 1);
+        repacker.freed(1, &mut rows);
+        assert_eq!((kept(), contents(&rows)), (0, before));
+    }
+}
