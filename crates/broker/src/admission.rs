@@ -1,12 +1,12 @@
 //! What the owner checks before it proposes a command: the feature level, disk space, and the account's quota and shares.
 
-use queue_core::{Command, QueueError, Quota, TopicStep};
+use queue_core::{Command, JobGrowth, QueueError, Quota, TopicStep};
 use types::{QueueId, TenantId};
 
 use crate::owner::Owner;
 use crate::request::Reply;
 use crate::room::SMALL_ACCOUNT_BYTES;
-use crate::share::{self, Pool, Shortage};
+use crate::share::{self, Pool};
 
 /// How many times their memory the jobs of all accounts can take, if several accounts fill their shares.
 const JOBS_CEILING: u64 = 6;
@@ -14,8 +14,8 @@ const JOBS_CEILING: u64 = 6;
 const FEW_IDS: u64 = 16_384;
 /// From this length on, a change of settings takes disk space as a message does, even if it changes nothing.
 const LONG_CHANGE_BYTES: usize = 1_024;
-/// So many names of deleted queues are always allowed, however low `broker.queues_max` is.
-const DELETED_NAMES_MIN: u64 = 2_000;
+/// So many names of queues, also deleted ones, are always allowed, however low `broker.queues_max` is.
+const NAMES_MIN: u64 = 2_000;
 
 impl<R> Owner<R> {
     /// Returns the answer to a change that is not taken now, whatever the state says to it.
@@ -67,11 +67,6 @@ impl<R> Owner<R> {
         if self.exceeds_queues(command, tenant, added.webhooks) {
             return Err(Reply::Refused(QueueError::QuotaExceeded(Quota::Queues)));
         }
-        if (added.webhooks > 0 || matches!(command, Command::CreateQueue { .. }))
-            && self.deletes_too_many(tenant)
-        {
-            return Err(Reply::Throttled(Pool::Requests));
-        }
         let (all, own) = (self.partition.held_by_all(), self.partition.held(tenant));
         let share_of = |pool, max, all, own, more| match more {
             0 => Ok(()),
@@ -120,16 +115,19 @@ impl<R> Owner<R> {
                 return true;
             }
         }
-        (webhooks > 0 || creates(command)) && exceeds(self.partition.queues_and_topics(tenant))
+        (webhooks > 0 || creates(command))
+            && (exceeds(self.partition.queues_and_topics(tenant)) || self.has_its_names(tenant))
     }
 
-    /// Whether an account has its share of the names of deleted queues, which the state keeps for a minute.
-    fn deletes_too_many(&self, tenant: TenantId) -> bool {
-        let (all, own) = self
+    /// Whether an account has its share of names. The state keeps that of a deleted queue for a minute, and no delete can be refused,
+    /// so those of existing queues count too.
+    fn has_its_names(&self, tenant: TenantId) -> bool {
+        let (all, own) = self.partition.queues_and_topics(tenant);
+        let (all_deleted, own_deleted) = self
             .partition
             .deleted_queues(tenant, self.clock.now(self.monotonic));
-        let max = self.held.queues_max.max(DELETED_NAMES_MIN);
-        share::check(max, all, own, 1) == Err(Shortage::Own)
+        let max = self.held.queues_max.saturating_mul(2).max(NAMES_MIN);
+        share::check(max, all + all_deleted, own + own_deleted, 1).is_err()
     }
 
     /// Whether a command that adds something would take storage that is kept for other accounts, or for the next snapshot.
@@ -192,10 +190,11 @@ impl<R> Owner<R> {
         is_full && self.partition.held_by_jobs(tenant) > self.jobs_share() / 2
     }
 
-    /// Returns what the jobs of one account may take: as much as is left for the others.
+    /// Returns what the jobs of one account may take: as much as is left for the others. An account with few of them is not to blame.
     fn jobs_share(&self) -> u64 {
         let ceiling = self.held.jobs_memory_max.saturating_mul(JOBS_CEILING);
-        ceiling.saturating_sub(self.partition.ledger().memory_bytes() as u64)
+        let left = ceiling.saturating_sub(self.partition.ledger().memory_bytes() as u64);
+        left.max(self.held.jobs_memory_max / 32)
     }
 
     /// Refuses what makes the jobs of a queue grow, once they are far beyond the limits at which new jobs are refused. Until then
@@ -210,13 +209,19 @@ impl<R> Owner<R> {
 
     /// Refuses what makes single jobs grow once their account's jobs take too much memory. The disk keeps room for this growth.
     fn admit_job_change(&self, command: &Command) -> Result<(), Reply> {
-        let tenant = command
+        let Some(tenant) = command
             .queue_of_jobs()
-            .and_then(|queue| self.owner_of_jobs(queue));
-        match tenant.map(|tenant| self.admit_job_memory(tenant)) {
-            Some(Err(refusal)) if self.partition.grows_jobs(command) => Err(refusal),
-            Some(_) | None => Ok(()),
-        }
+            .and_then(|queue| self.owner_of_jobs(queue))
+        else {
+            return Ok(());
+        };
+        self.admit_job_memory(tenant)
+            .or_else(|refusal| match self.partition.job_growth(command) {
+                JobGrowth::None => Ok(()),
+                // Messages do not count for the share of jobs, so the message that goes makes no room there.
+                JobGrowth::Offset if self.partition.held_by_jobs(tenant) / 2 <= self.jobs_share() => Ok(()),
+                JobGrowth::Offset | JobGrowth::Net => Err(refusal),
+            })
     }
 
     /// Returns the account of a queue that has jobs.

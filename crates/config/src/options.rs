@@ -122,8 +122,8 @@ pub struct BrokerOptions {
     pub deduplication_ids_max: u64,
     /// How much memory queues and messages may take; depends on the machine if `None`.
     pub state_memory_max: Option<u64>,
-    /// How much memory jobs take before those that ended are forgotten early.
-    pub jobs_memory_bytes: u64,
+    /// How much memory jobs take before those that ended are forgotten early; depends on the machine if `None`.
+    pub jobs_memory_bytes: Option<u64>,
     /// How many bytes of message contents may be in flight inside the server.
     pub bytes_in_flight_max: u64,
     /// The same for one tenant.
@@ -333,7 +333,7 @@ fn broker_options(raw: &Raw) -> Result<BrokerOptions, ConfigError> {
         queues_max: raw.optional_number(&table::QUEUES_MAX)?,
         deduplication_ids_max: raw.number(&table::DEDUPLICATION_IDS_MAX)?,
         state_memory_max: raw.optional_number(&table::STATE_MEMORY_MAX)?,
-        jobs_memory_bytes: raw.number(&table::JOBS_MEMORY_BYTES)?,
+        jobs_memory_bytes: raw.optional_number(&table::JOBS_MEMORY_BYTES)?,
         bytes_in_flight_max: raw.number(&table::BYTES_IN_FLIGHT_MAX)?,
         tenant_bytes_in_flight_max: raw.number(&table::TENANT_BYTES_IN_FLIGHT_MAX)?,
     })

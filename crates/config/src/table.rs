@@ -352,12 +352,11 @@ pub(crate) static STATE_MEMORY_MAX: Declared = Declared {
 pub(crate) static JOBS_MEMORY_BYTES: Declared = Declared {
     name: "jobs.memory_bytes",
     kind: Kind::Bytes(1 << 20..=1 << 50),
-    default: Some("512MiB"),
     variable: Some("HOLDFAST_JOBS_MEMORY_BYTES"),
     doc: "The memory for background jobs, about 150 bytes each. A job is remembered for 14 days after its end, and as long as that, \
           a second submission does not run it again. When this memory is short, the jobs that ended first are forgotten early, \
           but none within an hour of its end. At twice this size, new jobs get 503; on a shared server, only those of the \
-          largest accounts do.",
+          largest accounts do. The default is 512 MiB, or 1/16 of the memory of the machine or container if that is less.",
     ..Declared::BLANK
 };
 

@@ -8,6 +8,23 @@ use crate::{Command, Handle, JobCall, JobStep, Partition, WorkStep};
 /// A result whose key is no longer than this takes less memory than the message that its success deletes.
 const SHORT_KEY_BYTES: usize = 200;
 
+/// What a command can add to jobs, besides the few bytes that each delivery is allowed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum JobGrowth {
+    /// Nothing.
+    None,
+    /// A job ends and keeps a little more, but less than its message frees.
+    Offset,
+    /// The account holds more afterwards.
+    Net,
+}
+
+impl JobGrowth {
+    const fn net_if(grows: bool) -> Self {
+        if grows { Self::Net } else { Self::None }
+    }
+}
+
 impl Command {
     /// Returns the queue whose jobs it works on. Receives and new jobs are admitted by other rules.
     pub const fn queue_of_jobs(&self) -> Option<QueueId> {
@@ -23,36 +40,45 @@ impl Command {
 }
 
 impl Partition {
-    /// Whether such a command can make a job larger by more than the few bytes that each delivery is allowed.
-    pub fn grows_jobs(&self, command: &Command) -> bool {
+    /// Returns what such a command can add.
+    pub fn job_growth(&self, command: &Command) -> JobGrowth {
         if let Command::Job { queue, call } = command {
-            self.grows_job(*queue, call)
+            self.growth_by(*queue, call)
         } else if let Command::ChangeVisibility { entries, .. } = command {
-            entries
-                .iter()
-                .any(|(handle, seconds)| *seconds > 0 && self.has_lapsed(handle))
+            JobGrowth::net_if(
+                entries
+                    .iter()
+                    .any(|(handle, seconds)| *seconds > 0 && self.has_lapsed(handle)),
+            )
         } else {
-            matches!(command, Command::ReplayJobs { plan: Some(_), .. })
+            JobGrowth::net_if(matches!(command, Command::ReplayJobs { plan: Some(_), .. }))
         }
     }
 
-    fn grows_job(&self, queue: QueueId, call: &JobCall) -> bool {
+    fn growth_by(&self, queue: QueueId, call: &JobCall) -> JobGrowth {
         let (handle, step) = match &call.step {
             JobStep::Work(handle, step) => (handle, step),
-            JobStep::Replay => return true,
-            JobStep::Cancel { .. } | JobStep::Discard { .. } => return false,
+            JobStep::Replay => return JobGrowth::Net,
+            JobStep::Discard { .. } => return JobGrowth::Offset,
+            JobStep::Cancel { .. } => return JobGrowth::None,
         };
         match step {
             WorkStep::Heartbeat { .. } | WorkStep::SetResult(_) => {
-                call.stores_more() || self.has_lapsed(handle)
+                JobGrowth::net_if(call.stores_more() || self.has_lapsed(handle))
             }
-            WorkStep::Fail { .. } => self.delivery_of_job(handle) == Some(Delivery::InFlight),
-            WorkStep::Succeed(Some(result)) if result.key.len() > SHORT_KEY_BYTES => {
-                self.job(queue, &call.id).is_some_and(|(job, _)| {
+            WorkStep::Fail { .. } => {
+                JobGrowth::net_if(self.delivery_of_job(handle) == Some(Delivery::InFlight))
+            }
+            WorkStep::Succeed(Some(result)) => {
+                let is_new = self.job(queue, &call.id).is_some_and(|(job, _)| {
                     !job.has_ended() && job.result.is_none_or(|known| known.key != result.key)
-                })
+                });
+                match is_new && result.key.len() <= SHORT_KEY_BYTES {
+                    true => JobGrowth::Offset,
+                    false => JobGrowth::net_if(is_new),
+                }
             }
-            WorkStep::Succeed(_) | WorkStep::Snooze { .. } => false,
+            WorkStep::Succeed(None) | WorkStep::Snooze { .. } => JobGrowth::None,
         }
     }
 

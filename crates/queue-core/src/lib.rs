@@ -73,6 +73,7 @@ pub use entry::{DecodeError, Entry, EntryEncoder};
 pub use error::QueueError;
 pub use handle::Handle;
 pub use job_call::{JobAnswer, JobCall, JobStep, JobSummary, WorkStep};
+pub use job_growth::JobGrowth;
 pub use operator::{KEYS_MAX, NOTES_MAX, Note, OPERATOR_LEVEL, Operations, OperatorChange, Tenants};
 pub use outcome::{Applied, Claim, Delivery, Effect, Enqueued, Outcome, Payload, PayloadId};
 pub use page::Page;

@@ -1,4 +1,6 @@
-//! How much memory there is for this process.
+//! How much memory there is for this process, and the limits that follow from it.
+
+use broker::HeldLimits;
 
 /// Returns what the machine has, or the container or service if that may take less. Without bound if nobody knows.
 #[cfg(target_os = "linux")]
@@ -16,9 +18,24 @@ pub(crate) const fn bytes() -> u64 {
     u64::MAX
 }
 
-/// Returns the default of `broker.queues_max`. Metrics, snapshots and operators' reads each take memory for every queue.
-pub(crate) fn queues_max(memory_bytes: u64) -> u64 {
+/// Returns what all accounts may hold. Limits that are not set follow the memory.
+pub(crate) fn held_limits(options: &config::BrokerOptions, memory_bytes: u64) -> HeldLimits {
+    HeldLimits {
+        queues_max: options.queues_max.unwrap_or(queues_max(memory_bytes)),
+        ids_max: options.deduplication_ids_max,
+        memory_max: options.state_memory_max.unwrap_or(memory_bytes / 4 * 3),
+        jobs_memory_max: options.jobs_memory_bytes.unwrap_or(jobs_memory_max(memory_bytes)),
+    }
+}
+
+/// Metrics, snapshots and operators' reads each take memory for every queue.
+fn queues_max(memory_bytes: u64) -> u64 {
     (memory_bytes / (32 << 10)).min(100_000)
+}
+
+/// Jobs can take six times as much, and unlike messages they take all that they count as.
+fn jobs_memory_max(memory_bytes: u64) -> u64 {
+    (memory_bytes / 16).min(512 << 20)
 }
 
 /// Returns the smallest limit of a control group and of those around it.
@@ -56,8 +73,9 @@ mod tests {
     }
 
     #[test]
-    fn operators_read_how_many_queues_fit() {
+    fn limits_follow_a_small_memory() {
         assert_eq!([512 << 20, 64 << 30].map(queues_max), [16_384, 100_000]);
+        assert_eq!([512 << 20, 64 << 30].map(jobs_memory_max), [32 << 20, 512 << 20]);
         let row = "| 100,000, and at most one for each 32 KiB of memory | `broker.queues_max` |";
         assert!(include_str!("../../../docs/operations/tenants.md").contains(row));
     }

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use ::cluster::Cluster;
 use admin_api::{AdminApi, Directory, Gate, SecretBox};
 use auth::{Mode, Verifier};
-use broker::{Broker, BudgetLimits, Clock, HeldLimits, InboxLimits, JournalOpener, OsRandom};
+use broker::{Broker, BudgetLimits, Clock, InboxLimits, JournalOpener, OsRandom};
 use config::Options;
 use journal::{Disk, Fsync, Journal, JournalError, LocalJournal, LocalOptions, Lock, TornTail};
 use socket2::SockRef;
@@ -421,18 +421,7 @@ fn broker_options(
             tenant_bytes_max: options.broker.tenant_bytes_in_flight_max,
         },
         in_flight_max: u64::from(options.broker.in_flight_max),
-        held: HeldLimits {
-            queues_max: options
-                .broker
-                .queues_max
-                .unwrap_or_else(|| machine_memory::queues_max(machine_memory::bytes())),
-            ids_max: options.broker.deduplication_ids_max,
-            memory_max: options
-                .broker
-                .state_memory_max
-                .unwrap_or_else(|| machine_memory::bytes() / 4 * 3),
-            jobs_memory_max: options.broker.jobs_memory_bytes,
-        },
+        held: machine_memory::held_limits(&options.broker, machine_memory::bytes()),
         kick_on_push: false,
         inline: reactors() == 1,
         snapshot_log_bytes: options.store.snapshot_log_bytes,

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::task::coop::consume_budget;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, interval};
 use types::TenantId;
 
 use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Reply, StatusCode};
@@ -171,11 +171,13 @@ impl Watch {
         if self.has_gap {
             client.send("gap", &json!({ "schema": 1 })).await;
         }
+        let mut every = interval(EVERY);
         loop {
+            every.tick().await;
             let began = Instant::now();
             self.look(client).await;
             let worked = began.elapsed().saturating_sub(std::mem::take(&mut client.waited));
-            sleep((worked * PAUSE_FACTOR).clamp(EVERY, HEARTBEAT)).await;
+            every.reset_after((worked * PAUSE_FACTOR).clamp(EVERY, HEARTBEAT));
         }
     }
 

@@ -12,6 +12,7 @@ use crate::store::{job_entry, small, take};
 by_both_drivers!(
     jobs_that_grow_leave_memory_for_other_accounts,
     jobs_that_may_not_grow_can_still_run_and_end,
+    jobs_that_end_leave_room_for_the_jobs_of_other_accounts,
 );
 
 const THROTTLED: Result<(), BrokerError> = Err(BrokerError::Throttled(Pool::Memory));
@@ -27,7 +28,11 @@ impl Full {
             memory_max: 100_000,
             ..small(driver)
         };
-        let (served, mut jobs) = (Served::with_queue(&settings).await, 0);
+        Self::with(&settings).await
+    }
+
+    async fn with(settings: &Settings) -> Self {
+        let (served, mut jobs) = (Served::with_queue(settings).await, 0);
         while served
             .broker
             .enqueue(key("q"), vec![job_entry(jobs)])
@@ -36,7 +41,7 @@ impl Full {
         {
             jobs += 1;
         }
-        let Received { messages, take } = take(&served, "q", 1_000).await;
+        let Received { messages, take } = take(&served, "q", 100_000).await;
         take.into_iter().for_each(broker::Take::delivered);
         assert_eq!(messages.len(), jobs);
         let handles = Vec::from_iter(messages.iter().map(|message| message.delivery.handle));
@@ -77,6 +82,13 @@ impl Full {
     }
 }
 
+fn neighbour() -> QueueKey {
+    QueueKey {
+        tenant: "000000000001".parse().unwrap(),
+        ..key("q")
+    }
+}
+
 fn heartbeat(checkpoint_bytes: Option<usize>) -> WorkStep {
     WorkStep::Heartbeat {
         seconds: None,
@@ -108,11 +120,10 @@ async fn jobs_that_grow_leave_memory_for_other_accounts(driver: Driver) {
     ] {
         let full = Full::new(driver).await;
         assert_eq!(full.work_on_all(&step).await, THROTTLED, "{step:?}");
-        let theirs = QueueKey {
-            tenant: "000000000001".parse().unwrap(),
-            ..key("q")
-        };
-        let created = full.served.broker.create_queue(theirs, Vec::new(), Vec::new());
+        let created = full
+            .served
+            .broker
+            .create_queue(neighbour(), Vec::new(), Vec::new());
         assert!(created.await.is_ok(), "{step:?}");
         full.served.stop();
     }
@@ -137,5 +148,32 @@ async fn jobs_that_may_not_grow_can_still_run_and_end(driver: Driver) {
         );
     }
     assert_eq!(full.work(0, heartbeat(None)).await, Ok(()));
+    full.served.stop();
+}
+
+async fn jobs_that_end_leave_room_for_the_jobs_of_other_accounts(driver: Driver) {
+    let settings = Settings {
+        jobs_memory_max: 256 << 10,
+        ..Settings::of(driver)
+    };
+    let full = Full::with(&settings).await;
+    let (broker, theirs) = (&full.served.broker, neighbour());
+    broker
+        .create_queue(theirs.clone(), Vec::new(), Vec::new())
+        .await
+        .unwrap();
+    assert_eq!(
+        full.work_on_all(&WorkStep::Succeed(Some(result(200)))).await,
+        THROTTLED
+    );
+    let (last, code) = (full.handles.len() - 1, "c".repeat(64).parse().unwrap());
+    assert_eq!(full.tell(last, JobStep::Discard { code }).await, THROTTLED);
+    assert_eq!(full.work(last, WorkStep::Succeed(None)).await, Ok(()));
+    for number in 0..500 {
+        broker
+            .enqueue(theirs.clone(), vec![job_entry(number)])
+            .await
+            .unwrap();
+    }
     full.served.stop();
 }

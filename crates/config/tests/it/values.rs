@@ -130,7 +130,7 @@ fn every_option_of_the_file_is_read() {
     assert_eq!(options.broker.queues_max, Some(9));
     assert_eq!(options.broker.deduplication_ids_max, 7);
     assert_eq!(options.broker.state_memory_max, Some(1 << 30));
-    assert_eq!(options.broker.jobs_memory_bytes, 1 << 30);
+    assert_eq!(options.broker.jobs_memory_bytes, Some(1 << 30));
     assert_eq!(options.broker.bytes_in_flight_max, 1 << 30);
     assert_eq!(options.broker.tenant_bytes_in_flight_max, 1 << 30);
     assert_eq!(options.log.level, "warn, broker=debug,journal::segment=trace");

@@ -405,7 +405,7 @@ fn an_account_without_quotas_leaves_queues_and_topics_for_others() -> Result<()>
 }
 
 #[test]
-fn an_account_that_deletes_queues_without_end_is_throttled_for_a_minute() -> Result<()> {
+fn an_account_that_deletes_queues_without_end_is_refused_for_a_minute() -> Result<()> {
     let server = Server::start(Launch::dev().variable("HOLDFAST_QUEUES_MAX", "40"))?;
     let mut sqs = server.sqs();
     for name in 0..1_000 {
@@ -413,7 +413,7 @@ fn an_account_that_deletes_queues_without_end_is_throttled_for_a_minute() -> Res
         sqs.call("DeleteQueue", json!({ "QueueUrl": url }))?;
     }
     let refusal = sqs.refused("CreateQueue", json!({ "QueueName": "more" }))?;
-    ensure!(format!("{refusal:?}").contains("RequestThrottled"), "{refusal:?}");
+    ensure!(format!("{refusal:?}").contains("OverLimit"), "{refusal:?}");
     server.advance(std::time::Duration::from_secs(60))?;
     sqs.create_queue("more", json!({})).map(drop)
 }
