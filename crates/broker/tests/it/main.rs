@@ -39,6 +39,7 @@ mod footprints;
 mod forwarded;
 #[cfg(test)]
 mod golden;
+#[cfg(test)]
 mod job_growth;
 mod jobs;
 #[cfg(test)]
