@@ -200,7 +200,8 @@ impl<R> Owner<R> {
     /// Refuses what makes the jobs of a queue grow, once they are far beyond the limits at which new jobs are refused. Until then
     /// workers are never refused: only they can empty the queue.
     pub(crate) fn admit_growth(&self, queue: QueueId) -> Result<(), Reply> {
-        match self.owner_of_jobs(queue) {
+        let queue = self.partition.queue(queue).filter(|queue| queue.has_jobs());
+        match queue.map(|queue| queue.key().tenant) {
             Some(tenant) if self.outgrows_its_disk(tenant) => Err(Reply::NoRoom),
             Some(tenant) => self.admit_job_memory(tenant),
             None => Ok(()),
@@ -209,10 +210,7 @@ impl<R> Owner<R> {
 
     /// Refuses what makes single jobs grow once their account's jobs take too much memory. The disk keeps room for this growth.
     fn admit_job_change(&self, command: &Command) -> Result<(), Reply> {
-        let Some(tenant) = command
-            .queue_of_jobs()
-            .and_then(|queue| self.owner_of_jobs(queue))
-        else {
+        let Some(tenant) = self.partition.changes_jobs_of(command) else {
             return Ok(());
         };
         self.admit_job_memory(tenant)
@@ -222,12 +220,6 @@ impl<R> Owner<R> {
                 JobGrowth::Offset if self.partition.held_by_jobs(tenant) / 2 <= self.jobs_share() => Ok(()),
                 JobGrowth::Offset | JobGrowth::Net => Err(refusal),
             })
-    }
-
-    /// Returns the account of a queue that has jobs.
-    fn owner_of_jobs(&self, queue: QueueId) -> Option<TenantId> {
-        let queue = self.partition.queue(queue).filter(|queue| queue.has_jobs())?;
-        Some(queue.key().tenant)
     }
 
     fn admit_job_memory(&self, tenant: TenantId) -> Result<(), Reply> {

@@ -1,6 +1,6 @@
 //! Which commands can make jobs larger. An account whose jobs take too much memory is refused these, and can still end its jobs.
 
-use types::QueueId;
+use types::{QueueId, TenantId};
 
 use crate::header::Delivery;
 use crate::{Command, Handle, JobCall, JobStep, Partition, WorkStep};
@@ -25,21 +25,29 @@ impl JobGrowth {
     }
 }
 
-impl Command {
-    /// Returns the queue whose jobs it works on. Receives and new jobs are admitted by other rules.
-    pub const fn queue_of_jobs(&self) -> Option<QueueId> {
-        if let Self::Job { queue, .. }
-        | Self::ChangeVisibility { queue, .. }
-        | Self::ReplayJobs { queue, .. } = self
+impl Partition {
+    /// Returns the account whose existing jobs a command can change. Receives are admitted by themselves.
+    pub fn changes_jobs_of(&self, command: &Command) -> Option<TenantId> {
+        let owner = |queue: &QueueId| Some(self.queue(*queue)?.key().tenant);
+        if let Command::Job { queue, .. }
+        | Command::ChangeVisibility { queue, .. }
+        | Command::ReplayJobs { queue, .. }
+        | Command::StartMoveTask { source: queue, .. } = command
         {
-            Some(*queue)
+            owner(queue)
+        } else if let Command::Enqueue { queue, entries } = command {
+            entries
+                .iter()
+                .find(|entry| entry.job.is_some())
+                .and_then(|_| owner(queue))
+        } else if let Command::Publish(publish) = command {
+            let has_jobs = publish.messages.iter().any(|message| message.job.is_some());
+            has_jobs.then_some(publish.key.tenant)
         } else {
             None
         }
     }
-}
 
-impl Partition {
     /// Returns what such a command can add.
     pub fn job_growth(&self, command: &Command) -> JobGrowth {
         if let Command::Job { queue, call } = command {
@@ -51,7 +59,8 @@ impl Partition {
                     .any(|(handle, seconds)| *seconds > 0 && self.has_lapsed(handle)),
             )
         } else {
-            JobGrowth::net_if(matches!(command, Command::ReplayJobs { plan: Some(_), .. }))
+            // Moves and repeated submissions take jobs out of quarantine too, and retention puts them back without any worker.
+            JobGrowth::net_if(!matches!(command, Command::ReplayJobs { plan: None, .. }))
         }
     }
 

@@ -140,6 +140,18 @@ async fn jobs_that_may_not_grow_can_still_run_and_end(driver: Driver) {
     assert_eq!(full.change_visibility(0, 60).await, THROTTLED);
     assert_eq!(full.work(0, heartbeat(None)).await, THROTTLED);
     assert_eq!(full.tell(0, JobStep::Replay).await, THROTTLED);
+    let broker = &full.served.broker;
+    assert_eq!(
+        broker.enqueue(key("q"), vec![job_entry(0)]).await.map(drop),
+        THROTTLED
+    );
+    assert_eq!(
+        broker
+            .start_move_task(key("q"), broker.new_message_id(), None, None)
+            .await
+            .map(drop),
+        THROTTLED
+    );
     assert_eq!(full.tell(1, JobStep::Cancel { is_forced: true }).await, Ok(()));
     for number in 2..full.handles.len() {
         assert_eq!(
