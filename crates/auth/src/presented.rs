@@ -165,7 +165,7 @@ impl<'a> Credential<'a> {
 
 /// Returns user name and password, with a colon between them, of a request that sends them as HTTP does.
 pub(crate) fn password(headers: Headers<'_>) -> Option<String> {
-    let (scheme, encoded) = headers.text("authorization")?.split_once(' ')?;
+    let (scheme, encoded) = cut(headers.text("authorization")?, b' ')?;
     if scheme.eq_ignore_ascii_case("bearer") {
         return Some(format!("{BEARER_KEY_ID}:{}", encoded.trim()));
     }
@@ -195,8 +195,12 @@ pub(crate) fn claimed_access_key_id<'a>(headers: Headers<'a>, query: &'a Query) 
 /// Returns a text that begins with the credential of a request.
 pub(crate) fn claimed_credential<'a>(headers: Headers<'a>, query: &'a Query) -> Option<Cow<'a, str>> {
     let authorization = headers.text("authorization");
-    match authorization.and_then(|text| text.split_once("Credential=")) {
-        Some((_, credential)) => Some(Cow::Borrowed(credential)),
+    let after_name = |text: &'a str| {
+        let at = memchr::memchr_iter(b'=', text.as_bytes()).find(|at| text[..*at].ends_with("Credential"))?;
+        Some(&text[at + 1..])
+    };
+    match authorization.and_then(after_name) {
+        Some(credential) => Some(Cow::Borrowed(credential)),
         None => query.find("X-Amz-Credential").ok().flatten(),
     }
 }

@@ -263,7 +263,7 @@ impl Verifier {
         }
         match id {
             Some(id) if id.len() <= CLAIMED_KEY_ID_BYTES_MAX && is_printable(id) => Principal {
-                tenant: id.parse().unwrap_or(TenantId::DEV),
+                tenant: TenantId::from_digits(id).unwrap_or(TenantId::DEV),
                 access_key_id: id.into(),
                 scopes: None,
                 expires: None,

@@ -1,6 +1,6 @@
 //! What the owner checks before it proposes a command: the feature level, disk space, and the account's quota and shares.
 
-use queue_core::{Command, JobGrowth, QueueError, Quota, TopicStep};
+use queue_core::{Command, Held, JobGrowth, QueueError, Quota, TopicStep};
 use types::{QueueId, TenantId};
 
 use crate::owner::Owner;
@@ -58,7 +58,15 @@ impl<R> Owner<R> {
         {
             return Err(Reply::NoRoom);
         }
-        let Some((tenant, added)) = self.partition.addition(command) else {
+        let addition = self.partition.addition(command);
+        if addition.is_none_or(|(_, added)| added.memory == 0)
+            && rewrites(command)
+            && let Some(tenant) = self.configurer(command)
+        {
+            self.check_rewrite(tenant)
+                .map_err(|shortage| Reply::of_shortage(shortage, Pool::Memory))?;
+        }
+        let Some((tenant, added)) = addition else {
             return Ok(());
         };
         if self.lacks_storage(command, tenant) {
@@ -67,32 +75,10 @@ impl<R> Owner<R> {
         if self.exceeds_queues(command, tenant, added.webhooks) {
             return Err(Reply::Refused(QueueError::QuotaExceeded(Quota::Queues)));
         }
-        let (all, own) = (self.partition.held_by_all(), self.partition.held(tenant));
-        let share_of = |pool, max, all, own, more| match more {
-            0 => Ok(()),
-            _ => share::check(max, all, own, more).map_err(|shortage| Reply::of_shortage(shortage, pool)),
-        };
         let bytes = self.partition.check_bytes(tenant, added.bytes);
         let admitted = bytes
             .map_err(Reply::Refused)
-            .and_then(|()| {
-                share_of(
-                    Pool::DeduplicationIds,
-                    self.held.ids_max,
-                    all.ids,
-                    own.ids,
-                    added.ids,
-                )
-            })
-            .and_then(|()| {
-                share_of(
-                    Pool::Memory,
-                    self.held.memory_max,
-                    all.memory,
-                    own.memory,
-                    added.memory,
-                )
-            });
+            .and_then(|()| self.admit_shares(tenant, added));
         // Looked at last, as it takes a hash for each message.
         if let Command::Enqueue { queue, entries } = command
             && admitted.is_err()
@@ -102,6 +88,19 @@ impl<R> Owner<R> {
             return Ok(());
         }
         admitted.inspect(|()| self.count_written(tenant, command))
+    }
+
+    fn admit_shares(&self, tenant: TenantId, added: Held) -> Result<(), Reply> {
+        if added.ids > 0 {
+            let (all, own) = (self.partition.held_by_all(), self.partition.held(tenant));
+            share::check(self.held.ids_max, all.ids, own.ids, added.ids)
+                .map_err(|shortage| Reply::of_shortage(shortage, Pool::DeduplicationIds))?;
+        }
+        if added.memory > 0 {
+            self.check_memory(tenant, added.memory)
+                .map_err(|shortage| Reply::of_shortage(shortage, Pool::Memory))?;
+        }
+        Ok(())
     }
 
     /// Whether a command adds a queue, a topic or a webhook beyond the account's share. `apply` checks the quota for queues and topics.
@@ -194,7 +193,7 @@ impl<R> Owner<R> {
     fn jobs_share(&self) -> u64 {
         let ceiling = self.held.jobs_memory_max.saturating_mul(JOBS_CEILING);
         let left = ceiling.saturating_sub(self.partition.ledger().memory_bytes() as u64);
-        left.max(self.held.jobs_memory_max / 32)
+        left.max(self.held.jobs_memory_max / 4)
     }
 
     /// Refuses what makes the jobs of a queue grow, once they are far beyond the limits at which new jobs are refused. Until then
@@ -230,13 +229,7 @@ impl<R> Owner<R> {
         {
             return Err(Reply::Refused(QueueError::QuotaExceeded(Quota::Bytes)));
         }
-        // Jobs count for the memory of the state too, which can be the smaller limit. An account with few of them is not to blame.
-        let free = self
-            .held
-            .memory_max
-            .saturating_sub(self.partition.held_by_all().memory);
-        let of_state = free.saturating_mul(2).max(self.held.memory_max / 256);
-        match self.partition.held_by_jobs(tenant) > self.jobs_share().min(of_state) {
+        match self.partition.held_by_jobs(tenant) > self.jobs_share().min(self.memory_for_jobs()) {
             true => Err(Reply::Throttled(Pool::Memory)),
             false => Ok(()),
         }
@@ -253,6 +246,13 @@ fn creates(command: &Command) -> bool {
         return matches!(command, Command::CreateQueue { .. });
     };
     matches!(change.step, TopicStep::Create { .. })
+}
+
+/// Whether a command can replace many texts with new ones. They take new memory even if they are shorter.
+fn rewrites(command: &Command) -> bool {
+    let is_setting =
+        matches!(command, Command::SetQueueAttributes { .. } | Command::Topic(_)) && !creates(command);
+    matches!(command, Command::TagQueue { .. }) || (is_setting && command.free_bytes() >= LONG_CHANGE_BYTES)
 }
 
 fn has_id(entries: &[queue_core::EnqueueEntry]) -> bool {

@@ -2,7 +2,7 @@
 //! their way out until they were handed to the client. Bounded for all, and for each tenant, which leaves room for the
 //! others whatever it sends or reads.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use turns::Turns;
@@ -12,6 +12,9 @@ use crate::share::{self, Shortage};
 
 /// Most reads of contents that wait for storage at once. Each takes a thread, and the allocator keeps megabytes for each thread.
 const READS_MAX: usize = 16;
+/// So many bytes always find room, unless they are more than one part in so many of it. The limit on requests bounds their sum.
+const SMALL_BYTES: u64 = 8 * 1024;
+const SMALL_PARTS: u64 = 4_096;
 
 /// Most bytes that may be in flight.
 #[derive(Debug, Clone, Copy)]
@@ -43,7 +46,7 @@ pub(crate) struct Budget {
 struct Held {
     bytes: u64,
     /// Tenants that hold something.
-    by_tenant: HashMap<TenantId, u64>,
+    by_tenant: BTreeMap<TenantId, u64>,
 }
 
 /// Bytes that count as in flight until this is dropped.
@@ -111,7 +114,9 @@ impl Reserved {
         let mut held = self.budget.lock();
         let own = held.by_tenant.get(&self.tenant).copied().unwrap_or(0);
         let (all, own) = (held.bytes - self.bytes, own - self.bytes);
-        share::check(limits.bytes_max, all, own, bytes)?;
+        if bytes > SMALL_BYTES.min(limits.bytes_max / SMALL_PARTS) {
+            share::check(limits.bytes_max, all, own, bytes)?;
+        }
         if own > 0 && own + bytes > limits.tenant_bytes_max {
             return Err(Shortage::Own);
         }
@@ -170,6 +175,18 @@ mod tests {
         drop(alone);
         let held = budget.lock();
         assert_eq!((held.bytes, held.by_tenant.len()), (0, 0));
+    }
+
+    #[test]
+    fn small_contents_find_room_beside_large_ones() {
+        let budget = Arc::new(Budget::new(BudgetLimits::default()));
+        let (a, b) = (tenant("000000000001"), tenant("000000000002"));
+        let _large = [
+            budget.reserve(a, 156 << 20).unwrap(),
+            budget.reserve(b, 100 << 20).unwrap(),
+        ];
+        assert!(budget.reserve(b, SMALL_BYTES).is_ok());
+        assert_eq!(budget.reserve(b, SMALL_BYTES + 1).err(), Some(Shortage::Own));
     }
 
     #[tokio::test]

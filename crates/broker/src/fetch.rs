@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use queue_core::content::Content as Decoded;
 use tokio::runtime::Handle;
-use tokio::task::spawn_blocking;
 use tracing::error;
+use turns::spawn_waiting;
 
 use crate::budget::Reserved;
 use crate::contents::{Held, Stored, Unread};
@@ -42,7 +42,7 @@ pub(crate) async fn fetch(
         let read = move || (read_slowly(&slow), held);
         let (read, held) = match Handle::try_current() {
             Ok(runtime) => {
-                let reading = async move { spawn_blocking(read).await };
+                let reading = async move { spawn_waiting(read).await };
                 let read = match &reserved {
                     // A task of its own, so that nobody waits for the turn of a caller that is paused.
                     Some(reserved) => runtime.spawn(reserved.in_turn(reading)).await.flatten(),

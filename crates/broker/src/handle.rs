@@ -411,26 +411,38 @@ impl Broker {
     }
 
     /// Brings the contents of taken messages into memory. Those that are damaged are left out of the answer.
-    pub(crate) async fn fetched(&self, tenant: TenantId, taken: Vec<Taken>) -> Result<Received, BrokerError> {
-        self.fetch_for(self.take_over(tenant, &taken)?, taken).await
+    pub(crate) async fn fetched(
+        &self,
+        tenant: TenantId,
+        mut taken: Vec<Taken>,
+    ) -> Result<Received, BrokerError> {
+        self.fetch_for(self.take_over(tenant, &mut taken)?, taken).await
     }
 
-    /// Counts the contents of taken messages as in flight. If there is no room for them, they go back.
-    pub(crate) fn take_over(&self, tenant: TenantId, taken: &[Taken]) -> Result<Take, BrokerError> {
-        let handles = taken.iter().map(|taken| taken.delivery.handle);
-        let bytes = taken
-            .iter()
-            .map(|taken| u64::from(taken.delivery.content_bytes))
-            .sum();
-        let reserved = match self.shared.budget.reserve(tenant, bytes) {
-            Ok(reserved) => reserved,
-            Err(shortage) => {
-                self.shared.give_back(handles);
-                return Err(refusal_of_contents(shortage));
+    /// Counts the contents of taken messages as in flight. While there is no room for them, the later half goes back.
+    pub(crate) fn take_over(&self, tenant: TenantId, taken: &mut Vec<Taken>) -> Result<Take, BrokerError> {
+        let (handle, mut count) = (|taken: &Taken| taken.delivery.handle, taken.len());
+        let reserved = loop {
+            let lengths = taken[..count]
+                .iter()
+                .map(|taken| u64::from(taken.delivery.content_bytes));
+            let reserved = self.shared.budget.reserve(tenant, lengths.sum());
+            if reserved.is_ok() {
+                break reserved;
+            }
+            count /= 2;
+            if count == 0 {
+                break reserved;
             }
         };
+        self.shared.give_back(taken.split_off(count).iter().map(handle));
+        let reserved = reserved.map_err(refusal_of_contents)?;
         // From here on a client that goes gives everything back.
-        Ok(Take::new(self.shared.clone(), handles.collect(), reserved))
+        Ok(Take::new(
+            self.shared.clone(),
+            taken.iter().map(handle).collect(),
+            reserved,
+        ))
     }
 
     /// Reads the contents of a take.

@@ -114,6 +114,7 @@ impl<R> Owner<R> {
         fresh.sends_refused = self.sends_refused;
         fresh.headroom = self.headroom;
         fresh.held = self.held;
+        fresh.memory = std::mem::take(&mut self.memory);
         turn.topics.extend(
             self.partition
                 .topics()

@@ -41,6 +41,7 @@ mod leadership;
 mod leading;
 mod listing;
 mod maintenance;
+mod memory;
 mod observer;
 mod operators;
 mod owner;

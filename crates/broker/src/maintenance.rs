@@ -13,6 +13,7 @@ use types::LogIndex;
 
 use crate::agreement::Checkpoint;
 use crate::cleaning::{Cleaning, ReadContents};
+use crate::memory;
 use crate::owner::Owner;
 use crate::room::Room;
 use crate::shared::{ReplyTo, Shared};
@@ -125,6 +126,8 @@ pub(crate) struct Maintenance {
     paused_until: Duration,
     /// When the last record was written, in monotonic time, until the log is sealed.
     unsealed_since: Option<Duration>,
+    /// When this follower tells its leader again that memory is short, in monotonic time.
+    next_memory_report: Option<Duration>,
     is_hashing: bool,
     is_preparing: bool,
     /// The last reading of the clock that was kept.
@@ -144,6 +147,7 @@ impl Maintenance {
             room: Room::new(reserve_bytes),
             paused_until: Duration::ZERO,
             unsealed_since: None,
+            next_memory_report: None,
             is_hashing: false,
             is_preparing: false,
             clock: None,
@@ -168,7 +172,8 @@ impl Maintenance {
         let room = self
             .room
             .next_look(journal.counters().bytes_written, journal.segment_bytes());
-        let next = seal.into_iter().chain(pause).chain(room).min()?;
+        let times = [seal, pause, room, self.next_memory_report];
+        let next = times.into_iter().flatten().min()?;
         Some(next.saturating_sub(now))
     }
 
@@ -297,6 +302,7 @@ impl Maintenance {
             .observer
             .ledger(partition.ledger().memory_bytes(), remembered);
         site.owner.unreplicated.look(site.journal.lag());
+        self.next_memory_report = memory::look(site.shared, site.owner, now);
         match site.journal.space() {
             Ok(Some(space)) => {
                 self.room.look(space, self.snapshots.room(site.owner));

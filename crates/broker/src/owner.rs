@@ -25,6 +25,7 @@ use crate::contents::{Contents, ContentsSnapshot};
 use crate::copies::Copies;
 use crate::forwarded::ForwardedReceives;
 use crate::job_log::JobLog;
+use crate::memory::ProcessMemory;
 use crate::observer::{Commit, JobCount};
 use crate::pace::Pace;
 use crate::receives::Peek;
@@ -79,6 +80,8 @@ pub struct HeldLimits {
     pub ids_max: u64,
     /// Most bytes of memory for queues and messages, without contents.
     pub memory_max: u64,
+    /// Most bytes of memory that the whole process may take.
+    pub process_memory_max: u64,
     /// Most bytes of memory for jobs. Beyond it those that ended long ago are forgotten early.
     pub jobs_memory_max: u64,
 }
@@ -89,6 +92,7 @@ impl HeldLimits {
         queues_max: u64::MAX,
         ids_max: u64::MAX,
         memory_max: u64::MAX,
+        process_memory_max: u64::MAX,
         jobs_memory_max: u64::MAX,
     };
 }
@@ -219,6 +223,7 @@ pub struct Owner<R> {
     pub(crate) headroom: Headroom,
     pub(crate) footprints: Footprints,
     pub(crate) held: HeldLimits,
+    pub(crate) memory: ProcessMemory,
     /// Queues that have an access policy.
     pub(crate) with_policy: BTreeMap<QueueId, QueueKey>,
 }
@@ -273,6 +278,7 @@ impl<R> Owner<R> {
             headroom: Headroom::default(),
             footprints: Footprints::default(),
             held: HeldLimits::NONE,
+            memory: ProcessMemory::default(),
             with_policy,
         }
     }
@@ -716,7 +722,7 @@ impl<R> Owner<R> {
             // Done before any request is taken.
             Request::Cancel { .. } | Request::Undelivered { .. } | Request::Delivered { .. } => return,
             // Whoever takes the turns hears of it.
-            Request::Behind => return,
+            Request::Behind | Request::MemoryLeft { .. } => return,
             // This is the clock that others follow.
             Request::FollowClock { .. } => return,
         };

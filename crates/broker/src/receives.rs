@@ -271,9 +271,7 @@ impl<R> Owner<R> {
         if !std::mem::replace(&mut self.knows_earlier_takes, true) {
             // Nobody can say which of their answers arrived before the process ended, or another one led.
             let since = self.partition.clock().minus(PEEK_PATIENCE);
-            for (handle, until) in self.partition.buriable_leases(since) {
-                unconfirmed.add(handle, until);
-            }
+            unconfirmed.inherit(self.partition.buriable_leases(since), self.partition.last_lease());
         }
         for handle in unconfirmed.overdue(at) {
             // Who changed the lease has the handle, and so the answer.

@@ -60,6 +60,11 @@ pub enum Request {
     },
     /// Says that a follower cannot apply entries as fast as they come.
     Behind,
+    /// Says that the memory of a follower runs short.
+    MemoryLeft {
+        /// How much more its process can take.
+        bytes: u64,
+    },
     /// Moves the state clock forward, for tests of time.
     AdvanceClock {
         /// How far.
@@ -185,6 +190,7 @@ impl Request {
             | Self::Undelivered { .. }
             | Self::Delivered { .. }
             | Self::Behind
+            | Self::MemoryLeft { .. }
             | Self::AdvanceClock { .. }
             | Self::FollowClock { .. }
             | Self::Look(_)

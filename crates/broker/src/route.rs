@@ -184,6 +184,12 @@ impl Broker {
                 self.shared.is_follower_behind.store(true, Ordering::Relaxed);
                 Reply::Done
             }
+            Ok(Request::MemoryLeft { bytes }) => {
+                self.shared
+                    .follower_memory_left
+                    .fetch_min(bytes, Ordering::Relaxed);
+                Reply::Done
+            }
             Ok(request) => self.serve(request).await.unwrap_or_else(reply_of),
             Err(reason) => {
                 error!(%reason, "a request of another node cannot be read");
@@ -235,13 +241,13 @@ impl Broker {
         }
         let (tenant, sent_as) = (receive.key.tenant, receive.sent_as);
         let reply = self.receive_own(receive).await?;
-        let Reply::Received(taken) = reply else {
+        let Reply::Received(mut taken) = reply else {
             return Ok(reply);
         };
         if taken.is_empty() {
             return Ok(Reply::Received(taken));
         }
-        let (take, bytes_max) = (self.take_over(tenant, &taken)?, asker.answer_bytes_max);
+        let (take, bytes_max) = (self.take_over(tenant, &mut taken)?, asker.answer_bytes_max);
         let window = self.shared.windows.enter_answer(tenant, asker.node, &taken).await;
         let Received { mut messages, take } = self.fetch_for(take, taken).await?;
         let Some(mut take) = take else {

@@ -1,7 +1,7 @@
 //! What the reactors, the commit thread and its helpers share.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use journal::{Journal, JournalError};
@@ -136,6 +136,8 @@ pub(crate) struct Shared {
     pub(crate) has_caught_up: AtomicBool,
     /// Whether a follower has said since the last turn that it is behind.
     pub(crate) is_follower_behind: AtomicBool,
+    /// The least memory that a follower has said it has left, since the commit thread last looked.
+    pub(crate) follower_memory_left: AtomicU64,
     status: AtomicU8,
 }
 
@@ -168,6 +170,7 @@ impl Shared {
             level: AtomicU32::new(0),
             has_caught_up: AtomicBool::new(options.leader.is_none()),
             is_follower_behind: AtomicBool::new(false),
+            follower_memory_left: AtomicU64::new(u64::MAX),
             options,
             status: AtomicU8::new(0),
         }

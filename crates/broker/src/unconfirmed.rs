@@ -5,7 +5,9 @@
 //! it moves them to their dead-letter queue. So the owner remembers what it takes from queues that have one until it hears
 //! that the answer has arrived. What is still unconfirmed when its lease ends does not count, before anybody else receives.
 
-use std::collections::{BTreeMap, HashMap};
+use std::cmp::Ordering;
+use std::collections::binary_heap::PeekMut;
+use std::collections::{BTreeMap, BinaryHeap, HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use queue_core::Handle;
@@ -20,6 +22,32 @@ struct State {
     /// When the answer is waited for no longer.
     ends: HashMap<LeaseToken, Timestamp>,
     takes: BTreeMap<(Timestamp, LeaseToken), Handle>,
+    inherited: Option<Inherited>,
+}
+
+/// The takes of an earlier leader. There can be millions, and all requests would wait while they were entered into maps.
+#[derive(Debug)]
+struct Inherited {
+    takes: BinaryHeap<Earlier>,
+    last: LeaseToken,
+    /// Those of them that are no longer waited for.
+    removed: HashSet<LeaseToken>,
+}
+
+/// A take and its end. The one that ends first is the greatest.
+#[derive(Debug, PartialEq, Eq)]
+struct Earlier(Handle, Timestamp);
+
+impl Ord for Earlier {
+    fn cmp(&self, other: &Self) -> Ordering {
+        (other.1, other.0.token).cmp(&(self.1, self.0.token))
+    }
+}
+
+impl PartialOrd for Earlier {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl Unconfirmed {
@@ -32,10 +60,17 @@ impl Unconfirmed {
         state.takes.insert((until, handle.token), handle);
     }
 
+    /// Remembers the takes of an earlier leader, each with its end. None has a higher token than `last`.
+    pub(crate) fn inherit(&self, takes: Vec<(Handle, Timestamp)>, last: LeaseToken) {
+        let takes = BinaryHeap::from_iter(takes.into_iter().map(|(handle, until)| Earlier(handle, until)));
+        let removed = HashSet::new();
+        self.lock().inherited = Some(Inherited { takes, last, removed });
+    }
+
     /// Forgets takes: their answers have arrived, or they are given back.
     pub(crate) fn remove(&self, handles: &[Handle]) {
         let mut state = self.lock();
-        if !state.ends.is_empty() {
+        if !state.ends.is_empty() || state.inherited.is_some() {
             handles.iter().for_each(|handle| state.remove(handle.token));
         }
     }
@@ -44,6 +79,13 @@ impl Unconfirmed {
     pub(crate) fn overdue(&self, at: Timestamp) -> Vec<Handle> {
         let mut state = self.lock();
         let mut overdue = Vec::new();
+        if let Some(Inherited { takes, removed, .. }) = &mut state.inherited {
+            while let Some(first) = takes.peek_mut().filter(|first| first.1 <= at) {
+                let Earlier(handle, _) = PeekMut::pop(first);
+                overdue.extend((!removed.contains(&handle.token)).then_some(handle));
+            }
+        }
+        state.inherited.take_if(|inherited| inherited.takes.is_empty());
         while let Some(first) = state.takes.first_entry()
             && first.key().0 <= at
         {
@@ -57,7 +99,13 @@ impl Unconfirmed {
     /// Whether one of these is still to be confirmed.
     pub(crate) fn has_any(&self, tokens: &[LeaseToken]) -> bool {
         let state = self.lock();
-        tokens.iter().any(|token| state.ends.contains_key(token))
+        let is_inherited = |token: &LeaseToken| {
+            let inherited = state.inherited.as_ref();
+            inherited.is_some_and(|earlier| *token <= earlier.last && !earlier.removed.contains(token))
+        };
+        tokens
+            .iter()
+            .any(|token| state.ends.contains_key(token) || is_inherited(token))
     }
 
     /// Forgets all: another owner leads, and hears what is confirmed.
@@ -73,8 +121,57 @@ impl Unconfirmed {
 
 impl State {
     fn remove(&mut self, token: LeaseToken) {
+        if let Some(inherited) = self
+            .inherited
+            .as_mut()
+            .filter(|inherited| token <= inherited.last)
+        {
+            inherited.removed.insert(token);
+        }
         if let Some(until) = self.ends.remove(&token) {
             self.takes.remove(&(until, token));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use types::{QueueId, Sequence, Slot};
+
+    use super::*;
+
+    fn handle(token: u64) -> Handle {
+        Handle {
+            queue: QueueId(1),
+            slot: Slot(0),
+            sequence: Sequence(token),
+            token: LeaseToken(token),
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn inherited_takes_become_overdue_as_added_ones_do(
+            ends in prop::collection::vec(0..50_u64, 10),
+            steps in prop::collection::vec((0..3, 0..15_u64, 0..50_u64), 0..50),
+        ) {
+            let (inherited, added) = (Unconfirmed::default(), Unconfirmed::default());
+            let takes = Vec::from_iter((0..).map(handle).zip(ends.into_iter().map(Timestamp::from_millis)));
+            takes.iter().for_each(|(handle, until)| added.add(*handle, *until));
+            inherited.inherit(takes, LeaseToken(9));
+            for (step, token, time) in steps.into_iter().chain([(2, 0, 50)]) {
+                let [one, other] = [&inherited, &added].map(|unconfirmed| {
+                    let time = Timestamp::from_millis(time);
+                    match step {
+                        0 => unconfirmed.add(handle(token), time),
+                        1 => unconfirmed.remove(&[handle(token)]),
+                        _ => return (HashSet::from_iter(unconfirmed.overdue(time).iter().map(|handle| handle.token)), false),
+                    }
+                    (HashSet::<LeaseToken>::new(), unconfirmed.has_any(&[LeaseToken(token)]))
+                });
+                prop_assert_eq!(one, other);
+            }
         }
     }
 }

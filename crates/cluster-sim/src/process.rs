@@ -83,4 +83,8 @@ impl Process for SimProcess {
         // Ends the task; the run ends the rest before time goes on.
         std::panic::resume_unwind(Box::new("the process of a node has aborted"))
     }
+
+    fn resident_bytes(&self) -> u64 {
+        0
+    }
 }

@@ -18,6 +18,7 @@ mod file;
 mod flags;
 mod foreign;
 mod keys;
+mod memory;
 mod misspelt;
 mod node_address;
 mod node_file;

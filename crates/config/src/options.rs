@@ -18,6 +18,7 @@ use crate::file::{self, File};
 use crate::flags::Flags;
 use crate::foreign;
 use crate::keys;
+use crate::memory;
 use crate::misspelt;
 use crate::node_file;
 use crate::origin::{Origin, Setting};
@@ -80,6 +81,8 @@ pub struct ServerOptions {
     pub tls: Option<TlsOptions>,
     /// Whether the waits of SQS are kept.
     pub limits: Limits,
+    /// How much memory the process may take.
+    pub memory_bytes: u64,
     /// How many client connections are open at once.
     pub connections_max: u32,
     /// How many of them one address may have; `None` for as many as there are.
@@ -116,14 +119,14 @@ pub struct BrokerOptions {
     pub inbox_commands_max: u32,
     /// How many messages of one queue may be in flight.
     pub in_flight_max: u32,
-    /// How many queues and topics there may be; depends on the machine if `None`.
-    pub queues_max: Option<u64>,
+    /// How many queues and topics there may be.
+    pub queues_max: u64,
     /// How many deduplication ids are held.
     pub deduplication_ids_max: u64,
-    /// How much memory queues and messages may take; depends on the machine if `None`.
-    pub state_memory_max: Option<u64>,
-    /// How much memory jobs take before those that ended are forgotten early; depends on the machine if `None`.
-    pub jobs_memory_bytes: Option<u64>,
+    /// How much memory queues and messages may take.
+    pub state_memory_max: u64,
+    /// How much memory jobs take before those that ended are forgotten early.
+    pub jobs_memory_bytes: u64,
     /// How many bytes of message contents may be in flight inside the server.
     pub bytes_in_flight_max: u64,
     /// The same for one tenant.
@@ -226,9 +229,10 @@ pub fn load(
     let data_dir =
         Raw::merge(flags, environment, &file)?.parse(&table::DATA_DIR, |text| Some(PathBuf::from(text)))?;
     node_file::add(&mut file, &data_dir, read_file)?;
-    let raw = Raw::merge(flags, environment, &file)?;
+    let mut raw = Raw::merge(flags, environment, &file)?;
+    let memory_bytes = memory::fit(&mut raw, read_file)?;
     let auth = auth_options(&raw, &file, environment, read_file)?;
-    let server = server_options(&raw, auth.dev)?;
+    let server = server_options(&raw, auth.dev, memory_bytes)?;
     let admin = AdminOptions {
         token: secret_of(&table::ADMIN_TOKEN, &raw, environment, read_file)?.map(AdminToken::new),
     };
@@ -241,7 +245,7 @@ pub fn load(
         reserve_bytes: raw.optional_number(&table::RESERVE_BYTES)?,
         cache_bytes: raw.number(&table::CACHE_BYTES)?,
     };
-    let broker = broker_options(&raw)?;
+    let broker = broker_options(&raw, memory_bytes)?;
     let faults = raw.text(&table::FAULTS).map(PathBuf::from);
     if faults.is_some() && !auth.dev {
         return Err(ConfigError::new(
@@ -326,14 +330,15 @@ fn find_file(raw: &Raw, read_file: ReadFile<'_>) -> Result<File, ConfigError> {
     Ok(File::default())
 }
 
-fn broker_options(raw: &Raw) -> Result<BrokerOptions, ConfigError> {
+fn broker_options(raw: &Raw, memory_bytes: u64) -> Result<BrokerOptions, ConfigError> {
+    let state_memory_max = raw.optional_number(&table::STATE_MEMORY_MAX)?;
     Ok(BrokerOptions {
         inbox_commands_max: raw.number(&table::INBOX_COMMANDS_MAX)?,
         in_flight_max: raw.number(&table::IN_FLIGHT_MAX)?,
-        queues_max: raw.optional_number(&table::QUEUES_MAX)?,
+        queues_max: raw.number(&table::QUEUES_MAX)?,
         deduplication_ids_max: raw.number(&table::DEDUPLICATION_IDS_MAX)?,
-        state_memory_max: raw.optional_number(&table::STATE_MEMORY_MAX)?,
-        jobs_memory_bytes: raw.optional_number(&table::JOBS_MEMORY_BYTES)?,
+        state_memory_max: state_memory_max.unwrap_or(memory_bytes / 4 * 3),
+        jobs_memory_bytes: raw.number(&table::JOBS_MEMORY_BYTES)?,
         bytes_in_flight_max: raw.number(&table::BYTES_IN_FLIGHT_MAX)?,
         tenant_bytes_in_flight_max: raw.number(&table::TENANT_BYTES_IN_FLIGHT_MAX)?,
     })
@@ -357,7 +362,7 @@ fn traces_options(raw: &Raw) -> Result<TracesOptions, ConfigError> {
     Ok(TracesOptions { collector })
 }
 
-fn server_options(raw: &Raw, is_dev: bool) -> Result<ServerOptions, ConfigError> {
+fn server_options(raw: &Raw, is_dev: bool, memory_bytes: u64) -> Result<ServerOptions, ConfigError> {
     let port = raw.number(&table::PORT)?;
     let control_port = raw.number(&table::CONTROL_PORT)?;
     if port == control_port && port != 0 {
@@ -383,6 +388,7 @@ fn server_options(raw: &Raw, is_dev: bool) -> Result<ServerOptions, ConfigError>
         public_url,
         tls: tls::check(raw)?,
         limits: raw.choice(&table::LIMITS, [Limits::Strict, Limits::Relaxed])?,
+        memory_bytes,
         connections_max,
         connections_per_address_max: most(raw, &table::CONNECTIONS_PER_ADDRESS_MAX, share)?,
         requests_per_tenant_max: most(raw, &table::REQUESTS_PER_TENANT_MAX, 0)?,

@@ -54,6 +54,14 @@ impl Raw {
         Ok(Self { settings })
     }
 
+    /// Gives an option another default.
+    pub(crate) fn replace_default(&mut self, option: &Declared, text: String) {
+        let is_unset = |setting: &&mut Setting| setting.option == option && setting.origin == Origin::Default;
+        if let Some(setting) = self.settings.iter_mut().find(is_unset) {
+            setting.text = text;
+        }
+    }
+
     /// Returns what may be shown: the texts without secrets.
     pub(crate) fn into_settings(self) -> Vec<Setting> {
         let mut settings = self.settings;

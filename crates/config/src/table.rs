@@ -163,6 +163,18 @@ pub(crate) static LIMITS: Declared = Declared {
     ..Declared::BLANK
 };
 
+pub(crate) static MEMORY_BYTES: Declared = Declared {
+    name: "server.memory_bytes",
+    kind: Kind::Bytes(1 << 26..=1 << 50),
+    variable: Some("HOLDFAST_MEMORY_BYTES"),
+    doc: "The memory that the server may use. On Linux, the default is that of the machine, or the limit of the container or \
+          service, and the server throttles large accounts as the process comes close to it. Elsewhere it has no default and \
+          only lowers other defaults. These follow it: `server.connections_max`, `server.request_bytes_in_flight_max`, \
+          `broker.bytes_in_flight_max`, `broker.queues_max`, `broker.state_memory_max`, `jobs.memory_bytes` and \
+          `store.cache_bytes`. `holdfast config show --origin` prints their values.",
+    ..Declared::BLANK
+};
+
 pub(crate) static CONNECTIONS_MAX: Declared = Declared {
     name: "server.connections_max",
     kind: Kind::Number {
@@ -174,7 +186,7 @@ pub(crate) static CONNECTIONS_MAX: Declared = Declared {
     doc: "The maximum number of open client connections. At the limit, a new connection closes others: first those \
           whose clients have shown no access key of this server, then those without a request. If all are busy, the \
           new one is closed at once. The limit of the process on open files can allow fewer connections: some files \
-          are reserved for the journal.",
+          are reserved for the journal. With little memory, the default is one for each 512 KiB, and at least 1,000.",
     ..Declared::BLANK
 };
 
@@ -210,9 +222,10 @@ pub(crate) static REQUEST_BYTES_IN_FLIGHT_MAX: Declared = Declared {
     kind: Kind::Bytes(1 << 21..=1 << 40),
     default: Some("256MiB"),
     variable: Some("HOLDFAST_REQUEST_BYTES_IN_FLIGHT_MAX"),
-    doc: "The maximum memory for request bodies. Bytes count when they arrive, whatever length a request declares. \
+    doc: "The maximum memory for request bodies and long headers. Bytes count when they arrive, whatever length a request declares. \
           At the limit, unfinished uploads get 503 and can be retried: first those that name no access key of this \
-          server, then those from the address that takes the most room.",
+          server, then those from the address that takes the most room. With little memory, the default is 1/16 of it, \
+          and at least 32 MiB.",
     ..Declared::BLANK
 };
 
@@ -278,7 +291,7 @@ pub(crate) static CACHE_BYTES: Declared = Declared {
     default: Some("64MiB"),
     variable: Some("HOLDFAST_CACHE_BYTES"),
     doc: "Memory for the newest message bodies of up to 16 KiB. All others are read from the disk or the page cache \
-          of the operating system.",
+          of the operating system. With little memory, the default is 1/16 of it.",
     ..Declared::BLANK
 };
 
@@ -315,11 +328,12 @@ pub(crate) static QUEUES_MAX: Declared = Declared {
         unit: "of queues and topics",
         range: 1..=1_000_000_000,
     },
+    default: Some("100000"),
     variable: Some("HOLDFAST_QUEUES_MAX"),
     doc: "How many queues and topics all accounts can have together. One account can have at most as many as it leaves \
           free, so at most half; beyond that, a new queue gets `OverLimit`. Snapshots, peeks, metrics and operator \
-          commands go through all queues, so with hundreds of thousands they delay requests. The default is 100,000, \
-          or one for each 32 KiB of memory if the machine or container has less than about 3 GiB.",
+          commands go through all queues, so with hundreds of thousands they delay requests. With little memory, the \
+          default is one for each 32 KiB.",
     ..Declared::BLANK
 };
 
@@ -344,19 +358,20 @@ pub(crate) static STATE_MEMORY_MAX: Declared = Declared {
     variable: Some("HOLDFAST_STATE_MEMORY_MAX"),
     doc: "The maximum memory for queues and messages. Message bodies are on the disk and do not count; a waiting message \
           counts as 256 bytes and takes less than half of that. One account can use at most as much as it leaves free, so at \
-          most half; beyond that, its sends and new queues get `RequestThrottled`. The default is three quarters of the \
-          memory of the machine or container.",
+          most half; beyond that, its sends and new queues get `RequestThrottled`. The default is three quarters of \
+          `server.memory_bytes`.",
     ..Declared::BLANK
 };
 
 pub(crate) static JOBS_MEMORY_BYTES: Declared = Declared {
     name: "jobs.memory_bytes",
     kind: Kind::Bytes(1 << 20..=1 << 50),
+    default: Some("512MiB"),
     variable: Some("HOLDFAST_JOBS_MEMORY_BYTES"),
     doc: "The memory for background jobs, about 150 bytes each. A job is remembered for 14 days after its end, and as long as that, \
           a second submission does not run it again. When this memory is short, the jobs that ended first are forgotten early, \
           but none within an hour of its end. At twice this size, new jobs get 503; on a shared server, only those of the \
-          largest accounts do. The default is 512 MiB, or 1/16 of the memory of the machine or container if that is less.",
+          largest accounts do. With little memory, the default is 1/16 of it.",
     ..Declared::BLANK
 };
 
@@ -367,7 +382,7 @@ pub(crate) static BYTES_IN_FLIGHT_MAX: Declared = Declared {
     variable: Some("HOLDFAST_BYTES_IN_FLIGHT_MAX"),
     doc: "The maximum memory for message bodies in transit: incoming ones until they are durable, outgoing ones \
           until the client has them. Beyond it, sends and receives get 503 and can be retried; messages that such a \
-          receive took return to their queue.",
+          receive took return to their queue. With little memory, the default is 1/16 of it, and at least 32 MiB.",
     ..Declared::BLANK
 };
 
@@ -497,6 +512,7 @@ pub static OPTIONS: &[&Declared] = &[
     &TLS_KEY,
     &TLS_CLIENT_CA,
     &LIMITS,
+    &MEMORY_BYTES,
     &CONNECTIONS_MAX,
     &CONNECTIONS_PER_ADDRESS_MAX,
     &REQUESTS_PER_TENANT_MAX,

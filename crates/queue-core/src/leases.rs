@@ -38,6 +38,9 @@ impl Partition {
             };
             is_recent.then_some((handle, end))
         });
-        leased.collect()
+        // Pages that stay unused cost nothing, but growing would copy millions.
+        let mut leases = Vec::with_capacity(self.slab.headers.len());
+        leases.extend(leased);
+        leases
     }
 }

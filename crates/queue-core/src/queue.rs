@@ -121,6 +121,8 @@ pub struct Queue {
     pub(crate) job_bytes: u64,
     /// Its jobs that have not ended.
     pub(crate) open_jobs: u64,
+    /// Those of them that are not in quarantine.
+    pub(crate) live_jobs: u64,
     pub(crate) totals: Totals,
     /// Whether nothing is delivered: an operator said so.
     pub(crate) is_paused: bool,
@@ -159,6 +161,7 @@ impl Queue {
             own_bytes: 0,
             job_bytes: 0,
             open_jobs: 0,
+            live_jobs: 0,
             totals: Totals::default(),
             is_paused: false,
             in_flight_max: limits::IN_FLIGHT_MAX,

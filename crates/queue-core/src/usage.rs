@@ -127,6 +127,7 @@ struct Account {
     /// What its jobs take of `held`.
     job_bytes: u64,
     open_jobs: u64,
+    live_jobs: u64,
     topics: u64,
 }
 
@@ -141,6 +142,7 @@ pub(crate) struct Accounts {
     /// Whether a tick forgets receives that cannot be repeated any more.
     forgets_attempts: bool,
     open_jobs: u64,
+    live_jobs: u64,
 }
 
 impl Accounts {
@@ -509,6 +511,15 @@ impl Partition {
         self.accounts.open_jobs
     }
 
+    /// Returns how many jobs of all accounts have neither ended nor been quarantined, and how many of one account.
+    pub fn live_jobs(&self, tenant: TenantId) -> (u64, u64) {
+        let account = self.accounts.by_tenant.get(&tenant);
+        (
+            self.accounts.live_jobs,
+            account.map_or(0, |account| account.live_jobs),
+        )
+    }
+
     /// Returns what the jobs of a queue take.
     pub(crate) fn job_bytes(&self, id: QueueId) -> u64 {
         let home = self.home(id);
@@ -526,7 +537,7 @@ impl Partition {
             queue: id,
             generation: queue.record.generation,
         });
-        let open = counts[..=State::Quarantined as usize].iter().sum();
+        let open: u64 = counts[..=State::Quarantined as usize].iter().sum();
         queue.own_bytes = queue.own_bytes + now - before;
         self.accounts
             .replace(queue, Held::of_memory(before), Held::of_memory(now));
@@ -534,7 +545,11 @@ impl Partition {
         account.job_bytes = account.job_bytes + now - before;
         let open_before = std::mem::replace(&mut queue.open_jobs, open);
         account.open_jobs = account.open_jobs + open - open_before;
+        let live = open - counts[State::Quarantined as usize];
+        let live_before = std::mem::replace(&mut queue.live_jobs, live);
+        account.live_jobs = account.live_jobs + live - live_before;
         self.accounts.open_jobs = self.accounts.open_jobs + open - open_before;
+        self.accounts.live_jobs = self.accounts.live_jobs + live - live_before;
     }
 
     /// Refuses what would make an account hold more bytes than it may.

@@ -1,11 +1,11 @@
 //! Room for the bodies of requests and for answers that their clients do not read, which all connections share. It is taken as bytes
 //! come, never for what a head declares.
 //!
-//! The beginning of a body counts for nothing, like a head. From [`SMALL_BYTES`] on a body that is on its way is an upload, and
+//! The beginning of a body counts for nothing. From [`SMALL_BYTES`] on a body that is on its way is an upload, and
 //! uploads end when room runs short: first those that name no key of this server, then those of an account that takes more than half
 //! of the room, then those from addresses that have never sent a valid key of their account, their first tries last, then those of
 //! known addresses. Within each kind they end for whoever takes much room, and then the slowest first. An answer that the kernel does not take whole counts like an upload until its client has read
-//! it; if it ends, its connection closes.
+//! it, and a long head until its request is answered; if either ends, its connection closes.
 //!
 //! A whole body cannot be ended. So the whole bodies of one account take no more room than whole bodies leave free.
 
@@ -109,8 +109,8 @@ struct Arriving {
     bytes: u64,
     /// When the last of its steps was done.
     stepped: Instant,
-    /// Whether it is an answer that goes out.
-    is_answer: bool,
+    /// Whether it can only be ended by closing its connection.
+    closes: bool,
 }
 
 /// Room of a whole body, until its request is answered.
@@ -128,10 +128,11 @@ pub(crate) struct Upload<'a> {
     room: &'a BodyRoom,
     /// None while it is small.
     id: Option<u64>,
+    closes: bool,
 }
 
 impl Uploads {
-    fn add(&mut self, connection: &Connection, standing: Standing, is_answer: bool) -> u64 {
+    fn add(&mut self, connection: &Connection, standing: Standing, closes: bool) -> u64 {
         self.last_id += 1;
         let (id, stepped) = (self.last_id, Instant::now());
         let address = connection.client().filter(|_| standing.rank() < KNOWN_RANK);
@@ -141,7 +142,7 @@ impl Uploads {
             sender,
             bytes: 0,
             stepped,
-            is_answer,
+            closes,
         };
         self.by_id.insert(id, upload);
         self.change(sender, |sending| {
@@ -254,7 +255,20 @@ impl BodyRoom {
 
     /// Begins with a body of which more will come.
     pub(crate) const fn begin(&self) -> Upload<'_> {
-        Upload { room: self, id: None }
+        Upload {
+            room: self,
+            id: None,
+            closes: false,
+        }
+    }
+
+    /// Begins with a head. If others need its room more, the connection closes.
+    pub(crate) const fn begin_head(&self) -> Upload<'_> {
+        Upload {
+            room: self,
+            id: None,
+            closes: true,
+        }
     }
 
     /// Takes room for an answer that its client has not read, until this is dropped. If others need the room more, the connection
@@ -271,6 +285,7 @@ impl BodyRoom {
         Upload {
             room: self,
             id: Some(id),
+            closes: true,
         }
     }
 
@@ -283,9 +298,9 @@ impl BodyRoom {
             if let Some(ended) = uploads.remove(id) {
                 self.give_back(ended.bytes);
                 self.count_refusal();
-                match ended.is_answer {
+                match ended.closes {
                     true => ended.connection.close(),
-                    false => ended.connection.wake(),
+                    false => ended.connection.hurry(),
                 }
             }
         }
@@ -356,7 +371,7 @@ impl<'a> Upload<'a> {
         let uploads = &mut *uploads;
         let id = *self
             .id
-            .get_or_insert_with(|| uploads.add(connection, standing(), false));
+            .get_or_insert_with(|| uploads.add(connection, standing(), self.closes));
         let Some(new) = uploads.grow(id, bytes) else {
             return false;
         };

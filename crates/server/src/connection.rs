@@ -13,6 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+use sqs_api::Trust;
 use tracing::debug;
 
 use crate::admission::{Admitted, counted_as};
@@ -278,8 +279,14 @@ impl Connection {
         self.wake();
     }
 
+    /// Lets the connection's task run without waiting for its share of time, because it has memory to free.
+    pub(crate) fn hurry(&self) {
+        self.meter().hurry();
+        self.wake();
+    }
+
     /// Wakes the connection's task.
-    pub(crate) fn wake(&self) {
+    fn wake(&self) {
         let waker = self.waker().clone();
         waker.iter().for_each(Waker::wake_by_ref);
     }
@@ -351,7 +358,7 @@ impl Connections {
 
     /// Ends some connections for others, of one address or of all, and returns how many. First those end whose clients have
     /// shown no key, unless they are among the newest, then those that have sent no whole request; of these, those of the
-    /// address that has most, and the quietest and oldest of them. Their places are free at once.
+    /// account and then of the address that has most, and the quietest and oldest of them. Their places are free at once.
     pub(crate) fn make_room(&self, of: Option<IpAddr>) -> usize {
         let of = of.map(counted_as);
         let open = self.0.iter().filter_map(Weak::upgrade).map(Connection);
@@ -359,20 +366,24 @@ impl Connections {
             .filter_map(|connection| {
                 let address = connection.place().as_ref()?.address();
                 let is_meant = of.is_none_or(|of| of == address);
-                is_meant.then_some((connection, address))
+                let account =
+                    Some(connection.meter().trust()).filter(|trust| matches!(trust, Trust::Proved(_)));
+                is_meant.then_some((connection, address, account))
             })
             .collect();
         let mut of_address = HashMap::<IpAddr, usize>::new();
-        for (_, address) in &open {
+        let mut of_account = HashMap::<Option<Trust>, usize>::new();
+        for (_, address, account) in &open {
             *of_address.entry(*address).or_default() += 1;
+            *of_account.entry(*account).or_default() += 1;
         }
         let old = open.len() - open.len() / NEWEST;
         let may_end = open
             .iter()
             .enumerate()
-            .filter(|(_, (connection, _))| connection.may_end());
+            .filter(|(_, (connection, ..))| connection.may_end());
         let mut may_end: Vec<_> = may_end
-            .map(|(age, (connection, address))| {
+            .map(|(age, (connection, address, account))| {
                 let worth = match connection.has_known_key() {
                     false if age < old => 0,
                     true => 1,
@@ -381,6 +392,7 @@ impl Connections {
                 let neighbours = of_address.get(address);
                 let rank = (
                     worth,
+                    Reverse(of_account.get(account)),
                     Reverse(neighbours),
                     Reverse(connection.seen().looks()),
                     age,

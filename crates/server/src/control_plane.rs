@@ -44,12 +44,22 @@ pub(crate) struct ControlPlane {
 }
 
 /// The pages of metrics. Each kind has its own room, so that nobody misses the metrics for the others, which can be much longer.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Kinds {
     metrics: Arc<Pages>,
     /// Metrics with another number of queues than the default.
     sized: Arc<Pages>,
     cloudwatch: Arc<Pages>,
+}
+
+impl Kinds {
+    pub(crate) fn new(memory_bytes: u64) -> Arc<Self> {
+        Arc::new(Self {
+            metrics: Pages::new(memory_bytes),
+            sized: Pages::new(memory_bytes),
+            cloudwatch: Pages::new(memory_bytes),
+        })
+    }
 }
 
 /// What was known of queues when somebody asked last. One asks at a time, and whoever waited for that has the same answer: however

@@ -9,7 +9,7 @@ use std::future::poll_fn;
 use std::net::IpAddr;
 use std::num::NonZero;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::ready;
 use std::thread::available_parallelism;
@@ -68,6 +68,7 @@ struct Share {
 pub(crate) struct Meter {
     shares: Mutex<Charged>,
     address: Option<IpAddr>,
+    is_hurried: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -145,7 +146,13 @@ impl Meter {
         Self {
             shares: Mutex::default(),
             address,
+            is_hurried: AtomicBool::new(false),
         }
+    }
+
+    /// Lets the next poll go ahead of the payer's line. It is charged like any other.
+    pub(crate) fn hurry(&self) {
+        self.is_hurried.store(true, Ordering::Relaxed);
     }
 
     /// Returns what the connection has to wait for before it goes on, if anything. Boxed, as it is rare.
@@ -190,7 +197,9 @@ impl Meter {
             if delay.is_none() && turns.is_empty() {
                 delay = self.delay();
             }
-            if let Some(delay) = &mut delay {
+            if self.is_hurried.load(Ordering::Relaxed) {
+                self.is_hurried.store(false, Ordering::Relaxed);
+            } else if let Some(delay) = &mut delay {
                 ready!(delay.as_mut().poll(context));
             }
             delay = None;
@@ -284,6 +293,18 @@ mod tests {
         });
         let place = reactor.place_of_neighbour().await;
         assert!(place < 150, "{place}");
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_is_hurried_does_not_wait_in_its_line() {
+        let (mut reactor, meter) = (Reactor::new(), Meter::new(Some([10, 0, 0, 0].into())));
+        reactor.flood();
+        reactor.shares.assign(&meter, STRANGER);
+        meter.hurry();
+        reactor
+            .tasks
+            .spawn(async move { meter.run(pin!(async { "neighbour" })).await });
+        assert!(reactor.place_of_neighbour().await < 50);
     }
 
     #[test]

@@ -121,19 +121,21 @@ impl DataPlane {
     /// Answers one request.
     async fn exchange(&self, socket: &mut Socket<impl Stream>, last: &mut LastAccount) -> io::Result<Next> {
         let (mut bytes, mut looked_at, mut blank_lines) = (socket.begin_head(), 0, head::BLANK_LINES_MAX);
+        let mut room = self.bodies.begin_head();
         let head = loop {
             if let Err(error) = head::skip_blank_lines(&mut bytes, &mut blank_lines) {
                 return refuse_head(socket, &bytes, error).await;
             }
             if head::may_be_whole(&bytes, looked_at) {
                 match Head::parse(&bytes) {
-                    Ok(Some(head)) => break head,
+                    Ok(Some(head)) if self.keeps_head(&mut room, head.len, socket) => break head,
+                    Ok(Some(_)) => return Ok(Next::Close),
                     Ok(None) => {}
                     Err(error) => return refuse_head(socket, &bytes, error).await,
                 }
             }
             looked_at = bytes.len();
-            if socket.read_head(&mut bytes).await? == 0 {
+            if !self.keeps_head(&mut room, looked_at, socket) || socket.read_head(&mut bytes).await? == 0 {
                 return Ok(Next::Close);
             }
         };
@@ -188,6 +190,22 @@ impl DataPlane {
         self.note(socket, &answer, started, last);
         let has_waited = answer.take.is_some() && started.elapsed() >= WAITED;
         self.deliver(socket, asked, &mut answer, has_waited, next).await
+    }
+
+    /// Takes room for so many bytes of a head. Only earlier requests can say whose it is.
+    fn keeps_head(&self, room: &mut Upload<'_>, bytes: usize, socket: &Socket<impl Stream>) -> bool {
+        let connection = socket.connection();
+        room.grow(bytes, connection, || match connection.meter().trust() {
+            Trust::Proved(account) if self.asks_for_keys() => Standing::Known(account),
+            _ if connection.client().is_some_and(|client| self.known.has(client)) && self.asks_for_keys() => {
+                Standing::NamesKey
+            }
+            Trust::None
+            | Trust::Unproved(_)
+            | Trust::NewAddress(_)
+            | Trust::KnownAddress(_)
+            | Trust::Proved(_) => Standing::Stranger,
+        })
     }
 
     /// Begins a request. Returns whether its connection has to wait for the share of a new payer first.

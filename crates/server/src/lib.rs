@@ -29,7 +29,6 @@ mod health;
 mod http1;
 mod known_addresses;
 mod leadership;
-mod machine_memory;
 mod observer;
 mod open_files;
 mod pages;

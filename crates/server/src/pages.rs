@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, LazyLock, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, MutexGuard, PoisonError, Weak};
 use std::time::Instant;
 
 use axum::body::{Body, Bytes};
@@ -16,14 +16,9 @@ use tokio::sync::Mutex;
 use tokio::task::yield_now;
 
 use crate::admission::counted_as;
-use crate::machine_memory;
 
-/// Most bytes of pages of one kind that clients have not read; one more may begin.
-static UNREAD_BYTES_MAX: LazyLock<usize> = LazyLock::new(|| {
-    usize::try_from(machine_memory::bytes() / 32)
-        .unwrap_or(usize::MAX)
-        .min(128 << 20)
-});
+/// Most bytes of pages of one kind that clients have not read, on a machine with much memory; one more may begin.
+const UNREAD_BYTES_MAX: usize = 128 << 20;
 
 /// Answers that one address may leave unread; it gets no further ones.
 const UNREAD_MAX: usize = 8;
@@ -42,6 +37,7 @@ pub(crate) struct Pages {
     /// Held by the client whose piece goes out next, and never while a client is slow to read.
     sending: Mutex<()>,
     unread: AtomicUsize,
+    unread_max: usize,
     /// By address: answers that it has not read.
     readers: std::sync::Mutex<HashMap<IpAddr, usize>>,
 }
@@ -74,6 +70,14 @@ struct Reader {
 }
 
 impl Pages {
+    pub(crate) fn new(memory_bytes: u64) -> Arc<Self> {
+        let part = usize::try_from(memory_bytes / 32).unwrap_or(usize::MAX);
+        Arc::new(Self {
+            unread_max: part.min(UNREAD_BYTES_MAX),
+            ..Self::default()
+        })
+    }
+
     /// Answers with a page that is made now, or by somebody who has asked later than this one.
     pub(crate) async fn answer(
         self: &Arc<Self>,
@@ -91,7 +95,7 @@ impl Pages {
         let known = last.as_ref().filter(is_it).and_then(|made| made.page.upgrade());
         let page = match known {
             Some(page) => page,
-            None if self.unread.load(Ordering::Relaxed) > *UNREAD_BYTES_MAX => {
+            None if self.unread.load(Ordering::Relaxed) > self.unread_max => {
                 let text = "Too many clients have not read this page yet. Try again.\n";
                 return (StatusCode::SERVICE_UNAVAILABLE, text).into_response();
             }
@@ -191,7 +195,7 @@ mod tests {
 
     #[tokio::test]
     async fn whoever_reads_nothing_gets_no_more_and_the_others_do() {
-        let pages = Arc::<Pages>::default();
+        let pages = Pages::new(u64::MAX);
         let ask = async |asker| pages.answer(asker, 1, ready("page".to_owned())).await;
         let mut unread = Vec::new();
         for _ in 0..UNREAD_MAX {
@@ -205,7 +209,7 @@ mod tests {
 
     #[tokio::test]
     async fn hundreds_of_long_pages_let_other_tasks_run_after_each_piece() {
-        let (pages, text) = (Arc::<Pages>::default(), "x".repeat(PIECE_BYTES + 1));
+        let (pages, text) = (Pages::new(u64::MAX), "x".repeat(PIECE_BYTES + 1));
         let mut readers = tokio::task::JoinSet::new();
         for last in 0..200 {
             let answer = pages.answer(Asker([10, 0, 1, last].into()), 1, ready(text.clone()));
@@ -222,13 +226,13 @@ mod tests {
 
     #[tokio::test]
     async fn a_page_is_made_once_for_all_who_wait_and_counts_until_it_is_read() {
-        let pages = Arc::<Pages>::default();
+        let pages = Pages::new(u64::MAX);
         let held = pages.last.lock().await;
         let made = AtomicUsize::new(0);
         let ask = || {
             pages.answer(ONE, 1, async {
                 made.fetch_add(1, Ordering::Relaxed);
-                "x".repeat(*UNREAD_BYTES_MAX + 1)
+                "x".repeat(UNREAD_BYTES_MAX + 1)
             })
         };
         let release = async { drop(held) };

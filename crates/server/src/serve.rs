@@ -24,7 +24,7 @@ use tracing::{info, warn};
 use crate::admission::Admission;
 use crate::body_room::BodyRoom;
 use crate::cluster;
-use crate::control_plane::ControlPlane;
+use crate::control_plane::{ControlPlane, Kinds};
 use crate::control_port::ControlPort;
 use crate::cpu_share::CpuShares;
 use crate::data_plane::{DataPlane, Labels};
@@ -36,7 +36,6 @@ use crate::error::ServeError;
 use crate::faults::Machine;
 use crate::health::Health;
 use crate::leadership::Leadership;
-use crate::machine_memory;
 use crate::observer::MetricsObserver;
 use crate::open_files::OpenFiles;
 use crate::redis;
@@ -241,8 +240,8 @@ fn control_plane(
         metrics,
         is_dev: options.auth.dev,
         samples: Arc::default(),
-        open_pages: Arc::default(),
-        operator_pages: Arc::default(),
+        open_pages: Kinds::new(options.server.memory_bytes),
+        operator_pages: Kinds::new(options.server.memory_bytes),
     }
 }
 
@@ -421,7 +420,13 @@ fn broker_options(
             tenant_bytes_max: options.broker.tenant_bytes_in_flight_max,
         },
         in_flight_max: u64::from(options.broker.in_flight_max),
-        held: machine_memory::held_limits(&options.broker, machine_memory::bytes()),
+        held: broker::HeldLimits {
+            queues_max: options.broker.queues_max,
+            ids_max: options.broker.deduplication_ids_max,
+            memory_max: options.broker.state_memory_max,
+            process_memory_max: options.server.memory_bytes,
+            jobs_memory_max: options.broker.jobs_memory_bytes,
+        },
         kick_on_push: false,
         inline: reactors() == 1,
         snapshot_log_bytes: options.store.snapshot_log_bytes,
@@ -517,6 +522,7 @@ fn reactors() -> usize {
 fn data_runtime() -> io::Result<Runtime> {
     Builder::new_multi_thread()
         .worker_threads(reactors())
+        .max_blocking_threads(turns::aside_threads_max())
         .thread_name("reactor")
         .on_thread_park(crate::cpu_share::note_idle)
         .enable_all()

@@ -14,11 +14,13 @@ const LEGACY_SEGMENT: &str = "queue";
 /// Host, port, scheme and everything before the account are not looked at: the same queue has different addresses
 /// behind a proxy, in a container and on the host. Whether the caller may know of the queue is asked in `access.rs`.
 pub(crate) fn resolve(text: &str, tenant: TenantId) -> Result<QueueKey, ApiError> {
+    // A `char` as the pattern sets up a search through memory, which costs more than these short segments do.
+    let is_slash = |character| character == '/';
     let path = match text.as_bytes().windows(3).position(|bytes| bytes == b"://") {
-        Some(at) => text[at + 3..].split_once('/').map_or("", |(_, path)| path),
+        Some(at) => text[at + 3..].split_once(is_slash).map_or("", |(_, path)| path),
         None => text,
     };
-    let mut segments = path.trim_end_matches('/').rsplit('/');
+    let mut segments = path.trim_end_matches('/').rsplit(is_slash);
     let name: QueueName = segments
         .next()
         .and_then(|name| name.parse().ok())

@@ -3,7 +3,7 @@
 //! Requests are counted, and not connections: a connection belongs to nobody before a request on it is signed, one that is
 //! idle costs little and is closed in time, and a proxy may send the requests of all tenants through the same ones.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use types::TenantId;
@@ -22,7 +22,7 @@ pub(crate) struct TenantRequests {
 struct Counts {
     all: u32,
     /// Tenants of which something is worked on.
-    by_tenant: HashMap<TenantId, u32>,
+    by_tenant: BTreeMap<TenantId, u32>,
 }
 
 /// A request that is worked on until this is dropped.

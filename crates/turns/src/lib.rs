@@ -6,4 +6,4 @@ mod long_work;
 mod turns;
 
 pub use long_work::LongWork;
-pub use turns::{Turns, TurnsHeld, aside};
+pub use turns::{Turns, TurnsHeld, aside, aside_threads_max, spawn_waiting};

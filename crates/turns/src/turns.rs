@@ -2,12 +2,14 @@
 
 use std::cell::Cell;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::num::NonZero;
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::thread::available_parallelism;
 use std::time::Duration;
 
-use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::task::block_in_place;
+use tokio::task::{JoinHandle, block_in_place, spawn_blocking};
 use tokio::time::{Instant, sleep_until};
 
 /// After a turn of at least this length, those who wait in other lines get as much time.
@@ -170,6 +172,27 @@ pub fn aside<T>(work: impl FnOnce() -> T) -> T {
         work()
     } else {
         block_in_place(work)
+    }
+}
+
+/// Returns how many threads a runtime needs for [`aside`]: those of long work, and one each for a list of jobs, a scan of
+/// messages and a handshake.
+///
+/// It should have no more. They take turns at running its tasks, and the allocator keeps tens of megabytes for each.
+pub fn aside_threads_max() -> usize {
+    (available_parallelism().map_or(1, NonZero::get) / 2).max(1) + 3
+}
+
+/// Runs work that waits, such as for a disk, on threads that [`aside`] does not need. The caller bounds how many run at once.
+pub fn spawn_waiting<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> JoinHandle<T> {
+    static POOL: LazyLock<Runtime> = LazyLock::new(|| {
+        let pool = Builder::new_current_thread().thread_name("waiting").build();
+        pool.expect("a runtime without I/O opens nothing")
+    });
+    // A simulated clock stands still only for work on its own runtime.
+    match Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
+        true => spawn_blocking(work),
+        false => POOL.spawn_blocking(work),
     }
 }
 

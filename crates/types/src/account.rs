@@ -16,6 +16,12 @@ impl TenantId {
     pub const DEV: Self = Self(0);
     const DIGITS: usize = 12;
 
+    /// Returns the account if the text is twelve digits.
+    pub fn from_digits(text: &str) -> Option<Self> {
+        let is_account = text.len() == Self::DIGITS && text.bytes().all(|b| b.is_ascii_digit());
+        is_account.then(|| text.parse().ok().map(Self))?
+    }
+
     /// Returns the account as a number, for stored keys.
     pub const fn as_u64(self) -> u64 {
         self.0
@@ -26,13 +32,7 @@ impl FromStr for TenantId {
     type Err = ParseError;
 
     fn from_str(text: &str) -> Result<Self, ParseError> {
-        if text.len() == Self::DIGITS && text.bytes().all(|b| b.is_ascii_digit()) {
-            text.parse()
-                .map(Self)
-                .map_err(|_| ParseError::new("12-digit account", text))
-        } else {
-            Err(ParseError::new("12-digit account", text))
-        }
+        Self::from_digits(text).ok_or_else(|| ParseError::new("12-digit account", text))
     }
 }
 

@@ -37,6 +37,8 @@ mod kind {
     pub(super) const COUNT_JOBS: u8 = 29;
     /// From [`BEHIND_LEVEL`](super::BEHIND_LEVEL) on.
     pub(super) const BEHIND: u8 = 30;
+    /// From [`MEMORY_LEVEL`](super::MEMORY_LEVEL) on.
+    pub(super) const MEMORY_LEFT: u8 = 31;
     /// Added to the kind of a command in an entry, for those that have none of their own here.
     pub(super) const COMMAND: u8 = 128;
     /// Never decoded: what a node keeps to itself.
@@ -70,6 +72,8 @@ pub(crate) const CONFIRMED_LEVEL: u32 = 4;
 pub(crate) const REPEATED_LEVEL: u32 = 5;
 /// The feature level from which on a follower tells the leader that it is behind.
 pub(crate) const BEHIND_LEVEL: u32 = 9;
+/// The feature level from which on a follower says when its memory runs short.
+pub(crate) const MEMORY_LEVEL: u32 = 10;
 
 /// Returns the feature level from which on nodes understand that an account has its share of this.
 pub(crate) const fn share_level(pool: Pool) -> u32 {
@@ -93,6 +97,7 @@ pub fn encode_request(request: &Request) -> Vec<u8> {
             put_length(out, waiters.len());
             waiters.iter().for_each(|waiter| put_u64(out, waiter.0));
         }
+        Request::MemoryLeft { bytes } => put_u64(out, *bytes),
         Request::AdvanceClock { by } => put_duration(out, by),
         Request::Behind
         | Request::FollowClock { .. }
@@ -115,6 +120,7 @@ fn kind_of(request: &Request) -> u8 {
         Request::Undelivered { .. } => kind::UNDELIVERED,
         Request::Delivered { .. } => kind::DELIVERED,
         Request::Behind => kind::BEHIND,
+        Request::MemoryLeft { .. } => kind::MEMORY_LEFT,
         Request::AdvanceClock { .. } => kind::ADVANCE_CLOCK,
         Request::Read(Read::FindQueue { .. }) => kind::FIND_QUEUE,
         Request::Read(Read::ListQueues { .. }) => kind::LIST_QUEUES,
@@ -160,6 +166,9 @@ pub fn decode_request(bytes: &[u8]) -> Result<Request, DecodeError> {
             })
         }
         kind::BEHIND => Request::Behind,
+        kind::MEMORY_LEFT => Request::MemoryLeft {
+            bytes: decoder.u64()?,
+        },
         kind::UNDELIVERED => Request::Undelivered {
             waiter: WaiterId(decoder.u64()?),
         },

@@ -191,6 +191,7 @@ fn message_request() -> impl Strategy<Value = Request> {
             waiter: WaiterId(waiter)
         }),
         Just(Request::Behind),
+        any::<u64>().prop_map(|bytes| Request::MemoryLeft { bytes }),
         vec(any::<u64>().prop_map(WaiterId), 0..5).prop_map(|waiters| Request::Delivered { waiters }),
         (queue_key(), handles())
             .prop_map(|(key, handles)| Request::write(key, |queue| Command::Delete { queue, handles })),
@@ -604,6 +605,7 @@ fn requests() -> Vec<(&'static str, Request)> {
         ),
         ("claim", Request::Receive(claim)),
         ("behind", Request::Behind),
+        ("memory-left", Request::MemoryLeft { bytes: 1 << 20 }),
         ("count-jobs", Request::Read(Read::Jobs { key: key("q") })),
         (
             "find-job",

@@ -24,6 +24,7 @@ by_both_drivers!(
     an_account_that_has_its_disk_grows_the_state_in_no_other_way,
     contents_of_an_earlier_version_are_moved_to_the_disk,
     contents_in_flight_are_bounded_and_a_refused_receive_takes_nothing,
+    a_receive_gets_fewer_messages_if_not_all_fit,
     deduplication_ids_are_bounded_and_none_is_forgotten_early,
     no_account_takes_all_the_memory,
     jobs_that_ended_are_forgotten_when_memory_is_short,
@@ -515,6 +516,25 @@ async fn contents_in_flight_are_bounded_and_a_refused_receive_takes_nothing(driv
         "the refused receive is not counted"
     );
     served.send(&"x".repeat(4_000)).await.unwrap();
+    served.stop();
+}
+
+async fn a_receive_gets_fewer_messages_if_not_all_fit(driver: Driver) {
+    let budget = broker::BudgetLimits {
+        bytes_max: 1 << 20,
+        tenant_bytes_max: 15_000,
+    };
+    let served = Served::with_queue(&Settings {
+        budget,
+        ..small(driver)
+    })
+    .await;
+    for _ in 0..6 {
+        served.send(&"x".repeat(4_000)).await.unwrap();
+    }
+    let (first, next) = (take(&served, "q", 1).await, take(&served, "q", 10).await);
+    assert_eq!((first.messages.len(), next.messages.len()), (1, 2));
+    until("the rest is back", || served.counts.now().given_back == 3).await;
     served.stop();
 }
 

@@ -64,6 +64,7 @@ fn every_option_of_the_file_is_read() {
         connections_max = 1_000
         connections_per_address_max = 0
         requests_per_tenant_max = 7
+        memory_bytes = '1GiB'
         request_bytes_in_flight_max = '1GiB'
         [store]
         data_dir = '/var/lib/holdfast'
@@ -127,10 +128,10 @@ fn every_option_of_the_file_is_read() {
     assert_eq!(options.store.cache_bytes, 0);
     assert_eq!(options.broker.inbox_commands_max, 16);
     assert_eq!(options.broker.in_flight_max, 5);
-    assert_eq!(options.broker.queues_max, Some(9));
+    assert_eq!(options.broker.queues_max, 9);
     assert_eq!(options.broker.deduplication_ids_max, 7);
-    assert_eq!(options.broker.state_memory_max, Some(1 << 30));
-    assert_eq!(options.broker.jobs_memory_bytes, Some(1 << 30));
+    assert_eq!(options.broker.state_memory_max, 1 << 30);
+    assert_eq!(options.broker.jobs_memory_bytes, 1 << 30);
     assert_eq!(options.broker.bytes_in_flight_max, 1 << 30);
     assert_eq!(options.broker.tenant_bytes_in_flight_max, 1 << 30);
     assert_eq!(options.log.level, "warn, broker=debug,journal::segment=trace");
@@ -192,6 +193,7 @@ fn every_variable_and_flag_is_read() {
             | "broker.bytes_in_flight_max"
             | "broker.tenant_bytes_in_flight_max"
             | "server.request_bytes_in_flight_max" => "4MiB",
+            "server.memory_bytes" => "4GiB",
             "log.level" => "trace",
             "log.format" => "json",
             "topics.sign" => "all",
@@ -318,4 +320,34 @@ fn the_sample_file_says_the_defaults_and_every_line_of_it_works() {
     let all = load(&all.collect::<Vec<_>>().join("\n"));
     // With its dead-letter queue.
     assert_eq!((all.auth.keys.len(), all.queues.len()), (1, 2));
+}
+
+#[test]
+fn defaults_follow_a_small_memory() {
+    let limits = |process: Process| {
+        let config::Options {
+            server,
+            broker,
+            store,
+            ..
+        } = process.load().unwrap();
+        let mebibytes = [
+            server.request_bytes_in_flight_max,
+            broker.bytes_in_flight_max,
+            store.cache_bytes,
+            broker.jobs_memory_bytes,
+            broker.state_memory_max,
+        ];
+        let counts = [server.connections_max.into(), broker.queues_max];
+        (counts, mebibytes.map(|bytes| bytes >> 20))
+    };
+    let with = |memory| Process::default().variable("HOLDFAST_MEMORY_BYTES", memory);
+    assert_eq!(limits(with("256MiB")), ([1_000, 8_192], [32, 32, 16, 16, 192]));
+    assert_eq!(limits(with("1GiB")), ([2_048, 32_768], [64, 64, 64, 64, 768]));
+    assert_eq!(
+        limits(with("8GiB")),
+        ([10_000, 100_000], [256, 256, 64, 512, 6_144])
+    );
+    let chosen = with("256MiB").variable("HOLDFAST_CONNECTIONS_MAX", "5000");
+    assert_eq!(limits(chosen).0, [5_000, 8_192]);
 }

@@ -10,13 +10,14 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::timeout;
 
-use super::HEAD_BYTES_MAX;
 use super::answer::{Encoded, Next};
 use crate::connection::{Connection, Order};
 use crate::refused::Refused;
 
 /// Most bytes of one read.
 const READ_BYTES_MAX: usize = 64 * 1024;
+/// Most bytes that are read before it is known what they are. No limit counts them, so they are few.
+const READ_AHEAD_BYTES: usize = 16 * 1024;
 /// Most bytes that are read of a body after it was refused, and of one read of it.
 const FORGOTTEN_BYTES_MAX: usize = 8 * 1024 * 1024;
 const FORGOTTEN_READ_BYTES: usize = 8 * 1024;
@@ -94,7 +95,7 @@ impl<S: Stream> Socket<S> {
     /// to wait for.
     pub(crate) async fn read_head(&mut self, head: &mut Vec<u8>) -> io::Result<usize> {
         let bytes = poll_fn(|context| {
-            let polled = poll_read(&mut self.stream, context, head, READ_BYTES_MAX);
+            let polled = poll_read(&mut self.stream, context, head, READ_AHEAD_BYTES);
             if polled.is_pending() && head.is_empty() && self.connection.order() >= Order::Finish {
                 return Poll::Ready(Ok(0));
             }
@@ -126,11 +127,10 @@ impl<S: Stream> Socket<S> {
         .await
     }
 
-    /// Ends when the client has gone. Until then, what it sends is kept for the next request, as much as a head may
-    /// have.
+    /// Ends when the client has gone. Until then, what it sends is kept for the next request, up to [`READ_AHEAD_BYTES`].
     pub(crate) fn poll_gone(&mut self, context: &mut Context<'_>) -> Poll<()> {
         loop {
-            let room = HEAD_BYTES_MAX.saturating_sub(self.early.len());
+            let room = READ_AHEAD_BYTES.saturating_sub(self.early.len());
             if room == 0 {
                 return Poll::Pending;
             }
@@ -196,7 +196,7 @@ impl<S: Stream> Socket<S> {
             poll_fn(|context| Pin::new(&mut self.stream).poll_shutdown(context)).await?;
         }
         let read = poll_fn(|context| {
-            let polled = poll_read(&mut self.stream, context, &mut self.early, READ_BYTES_MAX);
+            let polled = poll_read(&mut self.stream, context, &mut self.early, READ_AHEAD_BYTES);
             if polled.is_pending() && self.connection.order() >= Order::Finish {
                 return Poll::Ready(Ok(0));
             }

@@ -473,3 +473,53 @@ fn the_share_of_requests_follows_a_low_limit_on_open_files() -> Result<()> {
     ensure!(list(&calm)?.0 == 200);
     Ok(())
 }
+
+/// Tags of one size after another fill the account's share. It removes all but a few, which keep their pages of memory in use.
+#[cfg(target_os = "linux")]
+#[test]
+fn an_account_that_fragments_the_memory_is_throttled_before_the_process_has_none() -> Result<()> {
+    const MEMORY: usize = 192 * MEBIBYTE;
+    let launch = Launch::without_keys().variable("HOLDFAST_ADMIN_TOKEN", TOKEN);
+    let server = Server::start(launch.variable("HOLDFAST_MEMORY_BYTES", &MEMORY.to_string()))?;
+    let calm = account(&server, CALM, &json!({}), &["work", "work.fifo"])?;
+    let attack = Attack {
+        server: &server,
+        key: &account(&server, "300000000001", &json!({}), &[])?,
+        held: Mutex::default(),
+    };
+    let (keys, mut kept) = (Vec::from_iter((0..50).map(|key| key.to_string())), 0);
+    let tag = |queue: &str, keys: &[String], bytes: usize| {
+        let value = json!("\u{1f600}".repeat(bytes / 4));
+        let tags = serde_json::Map::from_iter(keys.iter().map(|key| (key.clone(), value.clone())));
+        anyhow::Ok(
+            attack.call("CreateQueue", &json!({ "QueueName": queue }))?
+                || attack.call("TagQueue", &json!({ "QueueUrl": queue, "Tags": tags }))?,
+        )
+    };
+    for (round, bytes) in [1_000, 880, 750, 620, 496].into_iter().enumerate() {
+        let mut queues = 0;
+        while !tag(&format!("q{queues}"), &keys, bytes)? {
+            let place = kept % keys.len();
+            tag(&format!("kept{}", kept / keys.len()), &keys[place..=place], bytes)?;
+            (queues, kept) = (queues + 1, kept + 1);
+        }
+        work(&server, &calm, round)?;
+        let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid()))?;
+        let taken = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
+        let taken: usize = taken
+            .context("no RssAnon")?
+            .trim_end_matches("kB")
+            .trim()
+            .parse()?;
+        ensure!(taken << 10 < MEMORY, "{taken} KiB after round {round}");
+        for queue in 0..queues {
+            attack.call(
+                "UntagQueue",
+                &json!({ "QueueUrl": format!("q{queue}"), "TagKeys": keys }),
+            )?;
+        }
+    }
+    let log = server.log_tail();
+    ensure!(log.contains("has reached its share of the memory"), "{log}");
+    Ok(())
+}

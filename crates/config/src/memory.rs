@@ -1,0 +1,103 @@
+//! How much memory the process has, and the defaults that are lower if it has little.
+
+use std::path::Path;
+
+use crate::declared::{Declared, Kind};
+use crate::error::ConfigError;
+use crate::raw::Raw;
+use crate::sources::ReadFile;
+use crate::table;
+
+const MIB: u64 = 1 << 20;
+
+/// Options whose default is at most the memory divided by the first number, and at least the second.
+static FOLLOWERS: [(&Declared, u64, u64); 6] = [
+    // A connection can hold tens of kilobytes that no other limit counts, and the kernel more for it.
+    (&table::CONNECTIONS_MAX, 512 << 10, 1_000),
+    // An account's half has room for the largest request, and for the largest response.
+    (&table::REQUEST_BYTES_IN_FLIGHT_MAX, 16, 32 * MIB),
+    (&table::BYTES_IN_FLIGHT_MAX, 16, 32 * MIB),
+    (&table::CACHE_BYTES, 16, 0),
+    // Metrics, snapshots and operators' reads each take memory for every queue.
+    (&table::QUEUES_MAX, 32 << 10, 1),
+    // Jobs can take six times as much, and unlike messages they take all that they count as.
+    (&table::JOBS_MEMORY_BYTES, 16, MIB),
+];
+
+/// Returns the memory that the server may use, and lowers the defaults that follow it. Without bound if nobody knows.
+pub(crate) fn fit(raw: &mut Raw, read_file: ReadFile<'_>) -> Result<u64, ConfigError> {
+    let given = raw.optional_number(&table::MEMORY_BYTES)?;
+    let Some(memory) = given.or_else(|| of_machine(&|path| read_file(Path::new(path)).ok())) else {
+        return Ok(u64::MAX);
+    };
+    raw.replace_default(&table::MEMORY_BYTES, text(&table::MEMORY_BYTES, memory));
+    for (option, divisor, min) in FOLLOWERS {
+        let most = (memory / divisor).max(min);
+        if most < raw.number(option)? {
+            raw.replace_default(option, text(option, most));
+        }
+    }
+    Ok(memory)
+}
+
+fn text(option: &Declared, number: u64) -> String {
+    match matches!(option.kind, Kind::Bytes(_)) {
+        true => format!("{}MiB", number / MIB),
+        false => number.to_string(),
+    }
+}
+
+/// Returns what the machine has, or the container or service if that may take less. Only Linux says.
+fn of_machine(read: &dyn Fn(&str) -> Option<String>) -> Option<u64> {
+    let kibibytes = |line: &str| -> Option<u64> {
+        let rest = line.strip_prefix("MemTotal:")?;
+        rest.split_whitespace().next()?.parse().ok()
+    };
+    let machine = read("/proc/meminfo").and_then(|text| text.lines().find_map(kibibytes));
+    let groups = read("/proc/self/cgroup").unwrap_or_default();
+    let limits = groups.lines().flat_map(limit_files);
+    let limits = limits.filter_map(|file| read(&file)?.trim().parse().ok());
+    limits.chain(machine.map(|kibibytes| kibibytes << 10)).min()
+}
+
+/// Returns the files that limit the memory of a control group and of those around it, in version 2 or 1.
+fn limit_files(line: &str) -> Vec<String> {
+    let (root, name, path) = match line.split_once(":/") {
+        Some(("0:", path)) => ("/sys/fs/cgroup", "memory.max", path),
+        Some((kind, path)) if kind.ends_with(":memory") => {
+            ("/sys/fs/cgroup/memory", "memory.limit_in_bytes", path)
+        }
+        Some(_) | None => return Vec::new(),
+    };
+    let around = std::iter::successors(Some(path), |path| path.rsplit_once('/').map(|(outer, _)| outer));
+    let file = |group| format!("{root}/{group}/{name}");
+    around.chain([""]).map(file).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_smallest_limit_counts() {
+        let memory_in = |groups: &str| {
+            of_machine(&|path| {
+                let text = match path {
+                    "/proc/meminfo" => "MemTotal:         100 kB\nMemFree:    1 kB\n",
+                    "/proc/self/cgroup" => groups,
+                    "/sys/fs/cgroup/system.slice/holdfast.service/memory.max" => "max\n",
+                    "/sys/fs/cgroup/system.slice/memory.max" => "4000\n",
+                    "/sys/fs/cgroup//memory.max" => "9000\n",
+                    "/sys/fs/cgroup/memory/docker/memory.limit_in_bytes" => "7000\n",
+                    _ => return None,
+                };
+                Some(text.to_owned())
+            })
+        };
+        assert_eq!(memory_in("0::/system.slice/holdfast.service\n"), Some(4_000));
+        assert_eq!(memory_in("1:cpu:/docker\n0::/\n"), Some(9_000));
+        assert_eq!(memory_in("4:memory:/docker/x\n0::/\n"), Some(7_000));
+        assert_eq!(memory_in(""), Some(102_400));
+        assert_eq!(of_machine(&|_| None), None);
+    }
+}
