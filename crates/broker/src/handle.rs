@@ -381,8 +381,9 @@ impl Broker {
             return self.receive_routed(tenant, receive).await;
         }
         let reply = self.receive_own(receive).await?;
-        if let Reply::Received(taken) = reply {
-            self.fetched(tenant, taken).await
+        if let Reply::Received(mut taken) = reply {
+            let take = self.take_over(tenant, &mut taken, options.attempt.is_some())?;
+            self.fetch_for(take, taken).await
         } else {
             Err(refusal(reply))
         }
@@ -410,17 +411,14 @@ impl Broker {
         reserved.map(Some).map_err(refusal_of_contents)
     }
 
-    /// Brings the contents of taken messages into memory. Those that are damaged are left out of the answer.
-    pub(crate) async fn fetched(
+    /// Counts the contents of taken messages as in flight. While there is no room for them, the later half goes back, or all
+    /// if the receive can be repeated: it has to give the same messages each time.
+    pub(crate) fn take_over(
         &self,
         tenant: TenantId,
-        mut taken: Vec<Taken>,
-    ) -> Result<Received, BrokerError> {
-        self.fetch_for(self.take_over(tenant, &mut taken)?, taken).await
-    }
-
-    /// Counts the contents of taken messages as in flight. While there is no room for them, the later half goes back.
-    pub(crate) fn take_over(&self, tenant: TenantId, taken: &mut Vec<Taken>) -> Result<Take, BrokerError> {
+        taken: &mut Vec<Taken>,
+        is_repeatable: bool,
+    ) -> Result<Take, BrokerError> {
         let (handle, mut count) = (|taken: &Taken| taken.delivery.handle, taken.len());
         let reserved = loop {
             let lengths = taken[..count]
@@ -430,7 +428,7 @@ impl Broker {
             if reserved.is_ok() {
                 break reserved;
             }
-            count /= 2;
+            count = if is_repeatable { 0 } else { count / 2 };
             if count == 0 {
                 break reserved;
             }
@@ -445,7 +443,7 @@ impl Broker {
         ))
     }
 
-    /// Reads the contents of a take.
+    /// Reads the contents of a take. Messages that are damaged are left out of the answer.
     pub(crate) async fn fetch_for(&self, mut take: Take, taken: Vec<Taken>) -> Result<Received, BrokerError> {
         let Fetched {
             messages,

@@ -49,6 +49,7 @@ mod pace;
 mod permitted;
 mod policies;
 mod process;
+mod process_memory;
 mod progress;
 mod random;
 mod reads;

@@ -3,6 +3,7 @@
 //! The commit thread does it between turns. Whatever takes long runs on a thread of its own, which hands its result back.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
@@ -13,8 +14,10 @@ use types::LogIndex;
 
 use crate::agreement::Checkpoint;
 use crate::cleaning::{Cleaning, ReadContents};
-use crate::memory;
+use crate::forward::{MEMORY_LEVEL, encode_request};
 use crate::owner::Owner;
+use crate::process_memory::REPORT_EVERY;
+use crate::request::Request;
 use crate::room::Room;
 use crate::shared::{ReplyTo, Shared};
 use crate::snapshots::Snapshots;
@@ -302,7 +305,7 @@ impl Maintenance {
             .observer
             .ledger(partition.ledger().memory_bytes(), remembered);
         site.owner.unreplicated.look(site.journal.lag());
-        self.next_memory_report = memory::look(site.shared, site.owner, now);
+        self.next_memory_report = look_at_memory(site.shared, site.owner, now);
         match site.journal.space() {
             Ok(Some(space)) => {
                 self.room.look(space, self.snapshots.room(site.owner));
@@ -353,6 +356,16 @@ impl Maintenance {
             self.threads.running -= 1;
         }
     }
+}
+
+/// Measures the process. A follower whose memory runs short tells its leader, and returns when it has to do that again.
+fn look_at_memory(shared: &Shared, owner: &mut Owner<ReplyTo>, now: Duration) -> Option<Duration> {
+    let reported = shared.follower_memory_left.swap(u64::MAX, Ordering::Relaxed);
+    let bytes = owner.look_at_memory(shared.options.process.resident_bytes(), reported, now)?;
+    let is_understood = owner.partition().level() >= MEMORY_LEVEL;
+    let leader = shared.options.leader.as_ref().filter(|_| is_understood)?;
+    leader.tell(encode_request(&Request::MemoryLeft { bytes }).into());
+    Some(now + REPORT_EVERY)
 }
 
 /// Keeps a reading of the clock. Without it less time passes over the next restart than could.

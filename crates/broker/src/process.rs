@@ -24,8 +24,10 @@ pub trait Process: Debug + Send + Sync {
     /// Ends the process at once, with everything that is under way in it. Why was logged.
     fn abort(&self) -> !;
 
-    /// Returns how much memory it takes, without files that the system can drop; 0 if the system does not say.
-    fn resident_bytes(&self) -> u64;
+    /// Returns how much memory it takes, without files that the system can drop; 0 if it is not measured.
+    fn resident_bytes(&self) -> u64 {
+        0
+    }
 }
 
 /// The process that this is.
@@ -40,15 +42,6 @@ impl Process for OsProcess {
 
     fn abort(&self) -> ! {
         std::process::abort()
-    }
-
-    fn resident_bytes(&self) -> u64 {
-        let kibibytes = |line: &str| -> Option<u64> {
-            let rest = line.strip_prefix("RssAnon:")?;
-            rest.split_whitespace().next()?.parse().ok()
-        };
-        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-        status.lines().find_map(kibibytes).unwrap_or(0) << 10
     }
 }
 

@@ -240,6 +240,7 @@ impl Broker {
             return Err(BrokerError::NoLeader);
         }
         let (tenant, sent_as) = (receive.key.tenant, receive.sent_as);
+        let is_repeatable = receive.attempt.is_some();
         let reply = self.receive_own(receive).await?;
         let Reply::Received(mut taken) = reply else {
             return Ok(reply);
@@ -247,7 +248,10 @@ impl Broker {
         if taken.is_empty() {
             return Ok(Reply::Received(taken));
         }
-        let (take, bytes_max) = (self.take_over(tenant, &mut taken)?, asker.answer_bytes_max);
+        let (take, bytes_max) = (
+            self.take_over(tenant, &mut taken, is_repeatable)?,
+            asker.answer_bytes_max,
+        );
         let window = self.shared.windows.enter_answer(tenant, asker.node, &taken).await;
         let Received { mut messages, take } = self.fetch_for(take, taken).await?;
         let Some(mut take) = take else {
@@ -387,10 +391,10 @@ impl Broker {
             receive.wait = until.map(|until| until.saturating_duration_since(Instant::now()));
             match self.poll_once(&receive).await? {
                 Polled::Answered(Reply::Received(taken), sent_on) => {
-                    return self.handed_on(tenant, taken, sent_on).await;
+                    return self.handed_on(tenant, &receive, taken, sent_on).await;
                 }
                 Polled::Answered(Reply::ReceivedAfter { entry, taken }, sent_on) => {
-                    let received = self.handed_on(tenant, taken, sent_on).await?;
+                    let received = self.handed_on(tenant, &receive, taken, sent_on).await?;
                     // Before that nobody here knows whether the client may still have them. If it takes long, they go back.
                     let applied = timeout(TRY_FOR, self.applied(entry)).await;
                     return applied.map(|()| received).map_err(|_| BrokerError::NoLeader);
@@ -419,11 +423,13 @@ impl Broker {
     async fn handed_on(
         &self,
         tenant: TenantId,
-        taken: Vec<Taken>,
+        receive: &Receive,
+        mut taken: Vec<Taken>,
         sent_on: WaiterId,
     ) -> Result<Received, BrokerError> {
         self.require_seal(&taken)?;
-        let mut received = self.fetched(tenant, taken).await?;
+        let take = self.take_over(tenant, &mut taken, receive.attempt.is_some())?;
+        let mut received = self.fetch_for(take, taken).await?;
         if let Some(take) = &mut received.take {
             take.set_sent_on(sent_on);
         }

@@ -83,8 +83,4 @@ impl Process for SimProcess {
         // Ends the task; the run ends the rest before time goes on.
         std::panic::resume_unwind(Box::new("the process of a node has aborted"))
     }
-
-    fn resident_bytes(&self) -> u64 {
-        0
-    }
 }

@@ -128,8 +128,7 @@ impl DataPlane {
             }
             if head::may_be_whole(&bytes, looked_at) {
                 match Head::parse(&bytes) {
-                    Ok(Some(head)) if self.keeps_head(&mut room, head.len, socket) => break head,
-                    Ok(Some(_)) => return Ok(Next::Close),
+                    Ok(Some(head)) => break head,
                     Ok(None) => {}
                     Err(error) => return refuse_head(socket, &bytes, error).await,
                 }
@@ -139,14 +138,10 @@ impl DataPlane {
                 return Ok(Next::Close);
             }
         };
-        if self.begin(socket.connection(), &head) {
+        if self.begin(socket.connection(), &head, &mut room) {
             yield_now().await;
         }
-        let request = Request {
-            client: socket.connection().client(),
-            trust: socket.connection().meter().trust(),
-            ..head.request()
-        };
+        let request = request_of(&head, socket.connection());
         let asked = Asked {
             is_http_10: head.is_http_10,
             is_head: request.method == "HEAD",
@@ -192,7 +187,7 @@ impl DataPlane {
         self.deliver(socket, asked, &mut answer, has_waited, next).await
     }
 
-    /// Takes room for so many bytes of a head. Only earlier requests can say whose it is.
+    /// Takes room for so many bytes of an unfinished head. Only earlier requests can say whose it is.
     fn keeps_head(&self, room: &mut Upload<'_>, bytes: usize, socket: &Socket<impl Stream>) -> bool {
         let connection = socket.connection();
         room.grow(bytes, connection, || match connection.meter().trust() {
@@ -209,8 +204,14 @@ impl DataPlane {
     }
 
     /// Begins a request. Returns whether its connection has to wait for the share of a new payer first.
-    fn begin(&self, connection: &Connection, head: &Head<'_>) -> bool {
+    fn begin<'a>(&'a self, connection: &Connection, head: &Head<'_>, room: &mut Upload<'a>) -> bool {
         connection.begin_request();
+        // A whole head says whose it is. If it finds no room, its connection closes.
+        *room = self.bodies.begin_head();
+        room.grow(head.len, connection, || {
+            let account = self.api.claimed_account(&head.request());
+            self.standing(account, connection.client(), connection.meter().trust())
+        });
         if connection.has_known_key() {
             return false;
         }
@@ -517,6 +518,15 @@ impl DataPlane {
             Box::pin(self.refused.wait_for_page(connection.client())).await;
         }
         Ok(next)
+    }
+}
+
+/// Returns the request of a head, with what its connection has shown of the sender.
+fn request_of<'a>(head: &'a Head<'_>, connection: &Connection) -> Request<'a> {
+    Request {
+        client: connection.client(),
+        trust: connection.meter().trust(),
+        ..head.request()
     }
 }
 

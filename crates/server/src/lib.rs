@@ -32,6 +32,7 @@ mod leadership;
 mod observer;
 mod open_files;
 mod pages;
+mod process;
 mod record_pace;
 mod redis;
 mod refused;

@@ -38,6 +38,7 @@ use crate::health::Health;
 use crate::leadership::Leadership;
 use crate::observer::MetricsObserver;
 use crate::open_files::OpenFiles;
+use crate::process::MeasuredProcess;
 use crate::redis;
 use crate::refused::Refused;
 use crate::service::{self, State};
@@ -434,7 +435,7 @@ fn broker_options(
         reserve_bytes: options.store.reserve_bytes,
         clock,
         random: Arc::new(OsRandom),
-        process: Arc::new(broker::OsProcess),
+        process: Arc::new(MeasuredProcess),
         observer: Arc::new(observer),
         leader: deployment.leader(),
     }

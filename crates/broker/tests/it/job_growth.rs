@@ -119,8 +119,10 @@ async fn jobs_that_grow_leave_memory_for_other_accounts(driver: Driver) {
         WorkStep::Succeed(Some(result(512))),
     ] {
         let full = Full::new(driver).await;
-        // That uses up what the jobs have reserved for their quarantine.
-        assert_eq!(full.work_on_all(&heartbeat(Some(200))).await, Ok(()));
+        // That uses up what the jobs have reserved for their quarantine. A success would free the checkpoint.
+        if matches!(step, WorkStep::Fail { .. }) {
+            assert_eq!(full.work_on_all(&heartbeat(Some(200))).await, Ok(()));
+        }
         assert_eq!(full.work_on_all(&step).await, THROTTLED, "{step:?}");
         let created = full
             .served

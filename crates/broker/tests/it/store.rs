@@ -535,6 +535,17 @@ async fn a_receive_gets_fewer_messages_if_not_all_fit(driver: Driver) {
     let (first, next) = (take(&served, "q", 1).await, take(&served, "q", 10).await);
     assert_eq!((first.messages.len(), next.messages.len()), (1, 2));
     until("the rest is back", || served.counts.now().given_back == 3).await;
+    drop(next);
+    until("all are back", || served.counts.now().given_back == 5).await;
+    let repeatable = ReceiveOptions {
+        max: 10,
+        visibility_timeout_seconds: None,
+        wait_seconds: Some(0),
+        attempt: Some([1; 16]),
+        worker: None,
+    };
+    let refused = served.broker.receive(key("q"), repeatable).await.err();
+    assert_eq!(refused, Some(BrokerError::Throttled(Pool::Contents)));
     served.stop();
 }
 

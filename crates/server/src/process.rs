@@ -1,0 +1,27 @@
+//! The process of a server, which the broker asks how much memory it takes. Only Linux says.
+
+use std::io;
+
+use broker::{OsProcess, Process, Work};
+
+#[derive(Debug)]
+pub(crate) struct MeasuredProcess;
+
+impl Process for MeasuredProcess {
+    fn spawn(&self, name: &str, work: Work) -> io::Result<()> {
+        OsProcess.spawn(name, work)
+    }
+
+    fn abort(&self) -> ! {
+        OsProcess.abort()
+    }
+
+    fn resident_bytes(&self) -> u64 {
+        let kibibytes = |line: &str| -> Option<u64> {
+            let rest = line.strip_prefix("RssAnon:")?;
+            rest.split_whitespace().next()?.parse().ok()
+        };
+        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        status.lines().find_map(kibibytes).unwrap_or(0) << 10
+    }
+}
