@@ -1,6 +1,7 @@
 //! The `holdfast` binary.
 
 mod about;
+mod allocator;
 mod dry_run;
 mod init;
 mod join;
@@ -23,10 +24,6 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use clap::Command;
-use mimalloc::MiMalloc;
-
-#[global_allocator]
-static ALLOCATOR: MiMalloc = MiMalloc;
 
 /// Describes all verbs.
 fn command() -> Command {

@@ -6,6 +6,8 @@ use std::sync::LazyLock;
 use clap::{ArgMatches, Command};
 use config::{ConfigError, Flags};
 
+use crate::allocator;
+
 /// Whatever clients can ask for, as metrics name it.
 static CALLS: LazyLock<Vec<&str>> =
     LazyLock::new(|| [sqs_api::ACTIONS, sqs_api::CALLS, sns_api::ACTIONS].concat());
@@ -39,6 +41,7 @@ pub(crate) fn run(matches: &ArgMatches) -> ExitCode {
         .warnings
         .iter()
         .for_each(|warning| tracing::warn!("{warning}"));
+    allocator::trim_when_short(options.server.memory_bytes);
     match server::serve(&options, &CALLS) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

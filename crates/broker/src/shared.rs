@@ -149,7 +149,7 @@ impl Shared {
             seals: Seals::default(),
             policies: Policies::default(),
             topics: TopicTable::default(),
-            taps: Taps::default(),
+            taps: Taps::new(options.budget.bytes_max),
             scans: Turns::new(1),
             rights: Rights::default(),
             windows: Windows::default(),

@@ -34,7 +34,7 @@ impl Take {
         }
     }
 
-    /// Hears how long the answer became. Escapes can make it several times as long as the contents, and then it counts as that.
+    /// Hears how long the answer is. Escapes can make it several times as long as the contents, and then it counts as that.
     pub fn written(&mut self, answer_bytes: u64) -> Result<(), BrokerError> {
         if answer_bytes <= 2 * self.reserved.bytes() + HEADS_BYTES {
             return Ok(());

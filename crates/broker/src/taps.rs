@@ -4,14 +4,16 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use tokio::sync::Notify;
-use types::TopicKey;
+use types::{TenantId, TopicKey};
 
 use crate::share::{self, Shortage};
 
 /// Most taps of a node. No account gets more than it leaves free.
 const TAPS_MAX: u64 = 256;
-/// What may wait for one reader. Beyond it the oldest messages are skipped.
+/// The most that may wait for one reader. Beyond it the oldest messages are skipped.
 const TAP_BYTES: usize = 1 << 20;
+/// What waits for the readers of one account is at most one part in so many of the bytes that may be in flight.
+const ACCOUNT_PARTS: u64 = 4;
 /// What a waiting message counts as besides its content.
 const MESSAGE_BYTES: usize = 64;
 
@@ -44,6 +46,13 @@ impl Waiting {
             .pop_front()
             .inspect(|content| self.bytes -= content.len() + MESSAGE_BYTES)
     }
+
+    fn skip_down_to(&mut self, bytes_max: usize) {
+        while self.bytes > bytes_max {
+            self.pop();
+            self.skipped += 1;
+        }
+    }
 }
 
 impl Tap {
@@ -66,25 +75,34 @@ impl Tap {
         }
     }
 
-    fn push(&self, content: &Arc<[u8]>) {
+    fn push(&self, content: &Arc<[u8]>, bytes_max: usize) {
         let mut waiting = lock(&self.waiting);
         waiting.bytes += content.len() + MESSAGE_BYTES;
         waiting.messages.push_back(content.clone());
-        while waiting.bytes > TAP_BYTES {
-            waiting.pop();
-            waiting.skipped += 1;
-        }
+        waiting.skip_down_to(bytes_max);
         self.filled.notify_one();
     }
 }
 
-/// The taps by topic.
-#[derive(Debug, Default)]
-pub(crate) struct Taps(Mutex<HashMap<TopicKey, Vec<Weak<Tap>>>>);
+type ByTopic = HashMap<TopicKey, Vec<Weak<Tap>>>;
+
+/// The taps of a node.
+#[derive(Debug)]
+pub(crate) struct Taps {
+    by_topic: Mutex<ByTopic>,
+    account_bytes_max: u64,
+}
 
 impl Taps {
+    pub(crate) fn new(bytes_in_flight_max: u64) -> Self {
+        Self {
+            by_topic: Mutex::default(),
+            account_bytes_max: bytes_in_flight_max / ACCOUNT_PARTS,
+        }
+    }
+
     pub(crate) fn open(&self, key: TopicKey, own_max: Option<u32>) -> Result<Arc<Tap>, Shortage> {
-        let (mut by_topic, mut all, mut own) = (lock(&self.0), 0, 0);
+        let (mut by_topic, mut all, mut own) = (lock(&self.by_topic), 0, 0);
         by_topic.retain(|other, taps| {
             taps.retain(|tap| tap.strong_count() > 0);
             all += taps.len() as u64;
@@ -99,21 +117,35 @@ impl Taps {
             return Err(Shortage::Own);
         }
         share::check(TAPS_MAX, all, own, 1)?;
-        let tap = Arc::default();
+        let (tap, tenant) = (Arc::default(), key.tenant);
         by_topic.entry(key).or_default().push(Arc::downgrade(&tap));
+        let bytes_max = self.tap_bytes_max(&by_topic, tenant);
+        for other in topics_of(&by_topic, tenant).flatten().filter_map(Weak::upgrade) {
+            lock(&other.waiting).skip_down_to(bytes_max);
+        }
         Ok(tap)
     }
 
     pub(crate) fn push(&self, key: &TopicKey, content: &Arc<[u8]>) {
-        for tap in lock(&self.0)
-            .get(key)
-            .into_iter()
-            .flatten()
-            .filter_map(Weak::upgrade)
-        {
-            tap.push(content);
+        let by_topic = lock(&self.by_topic);
+        let Some(taps) = by_topic.get(key) else { return };
+        let bytes_max = self.tap_bytes_max(&by_topic, key.tenant);
+        for tap in taps.iter().filter_map(Weak::upgrade) {
+            tap.push(content, bytes_max);
         }
     }
+
+    /// Divides an account's bytes among the topics that it watches. The taps of one topic share their messages.
+    fn tap_bytes_max(&self, by_topic: &ByTopic, tenant: TenantId) -> usize {
+        let is_open = |tap: &Weak<Tap>| tap.strong_count() > 0;
+        let topics = topics_of(by_topic, tenant).filter(|taps| taps.iter().any(is_open));
+        (self.account_bytes_max / topics.count().max(1) as u64).min(TAP_BYTES as u64) as usize
+    }
+}
+
+fn topics_of(by_topic: &ByTopic, tenant: TenantId) -> impl Iterator<Item = &Vec<Weak<Tap>>> {
+    let own = by_topic.iter().filter(move |(key, _)| key.tenant == tenant);
+    own.map(|(_, taps)| taps)
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -133,7 +165,7 @@ mod tests {
 
     #[test]
     fn a_slow_reader_is_told_what_it_missed_and_gets_the_newest() {
-        let (taps, key) = (Taps::default(), key("000000000001"));
+        let (taps, key) = (Taps::new(u64::MAX), key("000000000001"));
         let tap = taps.open(key.clone(), None).unwrap();
         let content = |number| Arc::from(vec![number; TAP_BYTES / 3]);
         (0..5).for_each(|number| taps.push(&key, &content(number)));
@@ -146,6 +178,25 @@ mod tests {
     }
 
     #[test]
+    fn the_topics_of_an_account_divide_its_bytes() {
+        let taps = Taps::new(ACCOUNT_PARTS * TAP_BYTES as u64);
+        let content = Arc::from(vec![0; TAP_BYTES / 8 - MESSAGE_BYTES]);
+        let fill = |tenant, name: &str| {
+            let key = TopicKey {
+                name: name.parse().unwrap(),
+                ..key(tenant)
+            };
+            let tap = taps.open(key.clone(), None).unwrap();
+            (0..10).for_each(|_| taps.push(&key, &content));
+            tap
+        };
+        let waiting = |tap: Arc<Tap>| lock(&tap.waiting).messages.len();
+        let other = fill("000000000002", "a");
+        let own = ["a", "b", "c", "d"].map(|name| fill("000000000001", name));
+        assert_eq!((own.map(waiting), waiting(other)), ([2; 4], 8));
+    }
+
+    #[test]
     fn operators_read_how_many_there_are() {
         let row = format!("| open streams of topics (`/stream`) | {TAPS_MAX} on each node |");
         assert!(include_str!("../../../docs/operations/tenants.md").contains(&row));
@@ -153,7 +204,7 @@ mod tests {
 
     #[test]
     fn an_account_leaves_taps_for_the_others() {
-        let taps = Taps::default();
+        let taps = Taps::new(u64::MAX);
         let mut open = Vec::from_iter(std::iter::from_fn(|| taps.open(key("000000000001"), None).ok()));
         assert_eq!(open.len() as u64, TAPS_MAX / 2);
         assert!(taps.open(key("000000000002"), None).is_ok());
@@ -163,7 +214,7 @@ mod tests {
 
     #[test]
     fn an_account_has_no_more_taps_than_its_limit() {
-        let taps = Taps::default();
+        let taps = Taps::new(u64::MAX);
         let open = |tenant| Vec::from_iter(std::iter::from_fn(|| taps.open(key(tenant), Some(3)).ok()));
         let (first, second) = (open("000000000001"), open("000000000002"));
         assert_eq!((first.len(), second.len()), (3, 3));

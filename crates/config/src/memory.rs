@@ -31,6 +31,10 @@ pub(crate) fn fit(raw: &mut Raw, read_file: ReadFile<'_>) -> Result<u64, ConfigE
         return Ok(u64::MAX);
     };
     raw.replace_default(&table::MEMORY_BYTES, text(&table::MEMORY_BYTES, memory));
+    raw.replace_default(
+        &table::STATE_MEMORY_MAX,
+        text(&table::STATE_MEMORY_MAX, (memory / 4 * 3).max(MIB)),
+    );
     for (option, divisor, min) in FOLLOWERS {
         let most = (memory / divisor).max(min);
         if most < raw.number(option)? {

@@ -245,7 +245,7 @@ pub fn load(
         reserve_bytes: raw.optional_number(&table::RESERVE_BYTES)?,
         cache_bytes: raw.number(&table::CACHE_BYTES)?,
     };
-    let broker = broker_options(&raw, memory_bytes)?;
+    let broker = broker_options(&raw)?;
     let faults = raw.text(&table::FAULTS).map(PathBuf::from);
     if faults.is_some() && !auth.dev {
         return Err(ConfigError::new(
@@ -330,14 +330,14 @@ fn find_file(raw: &Raw, read_file: ReadFile<'_>) -> Result<File, ConfigError> {
     Ok(File::default())
 }
 
-fn broker_options(raw: &Raw, memory_bytes: u64) -> Result<BrokerOptions, ConfigError> {
+fn broker_options(raw: &Raw) -> Result<BrokerOptions, ConfigError> {
     let state_memory_max = raw.optional_number(&table::STATE_MEMORY_MAX)?;
     Ok(BrokerOptions {
         inbox_commands_max: raw.number(&table::INBOX_COMMANDS_MAX)?,
         in_flight_max: raw.number(&table::IN_FLIGHT_MAX)?,
         queues_max: raw.number(&table::QUEUES_MAX)?,
         deduplication_ids_max: raw.number(&table::DEDUPLICATION_IDS_MAX)?,
-        state_memory_max: state_memory_max.unwrap_or(memory_bytes / 4 * 3),
+        state_memory_max: state_memory_max.unwrap_or(u64::MAX),
         jobs_memory_bytes: raw.number(&table::JOBS_MEMORY_BYTES)?,
         bytes_in_flight_max: raw.number(&table::BYTES_IN_FLIGHT_MAX)?,
         tenant_bytes_in_flight_max: raw.number(&table::TENANT_BYTES_IN_FLIGHT_MAX)?,

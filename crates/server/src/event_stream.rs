@@ -8,16 +8,18 @@ use std::task::Poll;
 use sqs_api::{Answer, Api, EventStream};
 use tokio::task::yield_now;
 
-use crate::connection::Order;
+use crate::connection::{Connection, Order};
 use crate::http1::{Asked, Next, Socket, Stream, encode_part, encode_stream_head};
 
-/// Writes an answer and then the events of its stream, until that ends, the client hangs up or the server stops.
-pub(crate) async fn write(
+/// Writes an answer and then the events of its stream, until that ends, the client hangs up or the server stops. `keep_unread`
+/// takes room for the bytes of an event that the client does not read at once.
+pub(crate) async fn write<Room>(
     api: &Api,
     socket: &mut Socket<impl Stream>,
     asked: Asked,
     answer: &Answer,
     events: &EventStream,
+    keep_unread: impl Fn(usize, &Connection) -> Room,
 ) -> io::Result<Next> {
     socket
         .write(&encode_stream_head(asked, answer.status, answer.headers()))
@@ -36,7 +38,8 @@ pub(crate) async fn write(
         let Some(part) = event.await.map(|event| encode_part(asked, event.as_bytes())) else {
             return socket.write(&encode_part(asked, &[])).await.map(|()| Next::Close);
         };
-        socket.write(&part).await?;
+        let keep = |connection: &Connection| keep_unread(part.start.len(), connection);
+        socket.write_holding(&part, keep).await?;
         yield_now().await;
     }
 }

@@ -377,7 +377,11 @@ impl DataPlane {
         next: Next,
     ) -> io::Result<Next> {
         if let Some(Sequel::Stream(events)) = answer.sequel.as_deref() {
-            return Box::pin(event_stream::write(&self.api, socket, asked, answer, events)).await;
+            let keep = |bytes, connection: &Connection| self.keep_unread(bytes, connection, answer.tenant);
+            return Box::pin(event_stream::write(
+                &self.api, socket, asked, answer, events, keep,
+            ))
+            .await;
         }
         if has_waited && Box::pin(has_gone(socket)).await {
             return Ok(Next::Close);
@@ -385,8 +389,13 @@ impl DataPlane {
         let next = or_close(socket, next);
         let encoded = encode(asked, answer.status, answer.headers(), &answer.body, next);
         match answer.body.len() > SHORT_BYTES {
-            // Boxed, as connections that wait need no memory for it.
-            true => Box::pin(self.write_long(socket, &encoded, answer.request_bytes, answer.tenant)).await?,
+            true => {
+                // The request takes room too: its head stays until the end.
+                let bytes = encoded.rest.len() + answer.request_bytes;
+                let keep = |connection: &Connection| self.keep_unread(bytes, connection, answer.tenant);
+                // Boxed, as connections that wait need no memory for it.
+                Box::pin(socket.write_holding(&encoded, keep)).await?;
+            }
             false => socket.write(&encoded).await?,
         }
         if let Some(take) = answer.take.take() {
@@ -402,27 +411,10 @@ impl DataPlane {
         Ok(next)
     }
 
-    /// Writes an answer that may wait for its client. It takes room then, and so does its request, whose head stays until the end.
-    async fn write_long(
-        &self,
-        socket: &mut Socket<impl Stream>,
-        answer: &Encoded<'_>,
-        request_bytes: usize,
-        account: Option<TenantId>,
-    ) -> io::Result<()> {
-        let connection = socket.connection().clone();
-        let bytes = (answer.rest.len() + request_bytes) as u64;
-        let mut unread = None;
-        let mut writing = pin!(socket.write(answer));
-        poll_fn(|context| {
-            let polled = writing.as_mut().poll(context);
-            if polled.is_pending() && unread.is_none() {
-                let standing = self.standing(account, connection.client(), connection.meter().trust());
-                unread = Some(self.bodies.keep_unread(bytes, &connection, standing));
-            }
-            polled
-        })
-        .await
+    /// Takes room for bytes that wait for their client.
+    fn keep_unread(&self, bytes: usize, connection: &Connection, account: Option<TenantId>) -> Upload<'_> {
+        let standing = self.standing(account, connection.client(), connection.meter().trust());
+        self.bodies.keep_unread(bytes as u64, connection, standing)
     }
 
     /// Reads the body of a request, within the limits of one and of all requests. `after` is what came with the head.

@@ -48,6 +48,7 @@ mod webhook_sender;
 
 pub use declared_topics::check_filters;
 pub use error::ServeError;
+pub use process::resident_bytes;
 pub use redis::connector;
 pub use serve::serve;
 pub use tls::TlsError;

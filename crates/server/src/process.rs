@@ -17,11 +17,16 @@ impl Process for MeasuredProcess {
     }
 
     fn resident_bytes(&self) -> u64 {
-        let kibibytes = |line: &str| -> Option<u64> {
-            let rest = line.strip_prefix("RssAnon:")?;
-            rest.split_whitespace().next()?.parse().ok()
-        };
-        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-        status.lines().find_map(kibibytes).unwrap_or(0) << 10
+        resident_bytes()
     }
+}
+
+/// Returns how much memory this process takes, without files that the system can drop; 0 if the system does not say.
+pub fn resident_bytes() -> u64 {
+    let kibibytes = |line: &str| -> Option<u64> {
+        let rest = line.strip_prefix("RssAnon:")?;
+        rest.split_whitespace().next()?.parse().ok()
+    };
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    status.lines().find_map(kibibytes).unwrap_or(0) << 10
 }

@@ -30,3 +30,4 @@ pub use request_id::RequestId;
 pub use rest_path::{Family, rest_path};
 pub use text::Text;
 pub use written::{bare_error_body, error_body, result_body, unknown_operation_body};
+pub use xml::escaped_bytes;

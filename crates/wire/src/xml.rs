@@ -53,6 +53,17 @@ pub(crate) fn write_text(out: &mut String, text: &str) {
     out.push_str(&text[copied..]);
 }
 
+/// Returns about how long a text becomes in XML.
+pub fn escaped_bytes(text: &[u8]) -> u64 {
+    let length = |byte: &u8| match byte {
+        b'<' | b'>' => 4,
+        b'&' | b'\r' => 5,
+        b'"' => 6,
+        _ => 1,
+    };
+    text.iter().map(length).sum()
+}
+
 /// An element about to be written.
 struct Element<'w, 'n> {
     out: &'w mut String,
@@ -495,6 +506,15 @@ mod tests {
              <SendMessageBatchResultEntry><Id>1</Id></SendMessageBatchResultEntry>\
              <SenderFault>true</SenderFault></R>",
         );
+    }
+
+    #[test]
+    fn the_length_of_a_message_is_known_before_it_is_written() {
+        for text in ('\u{20}'..'\u{100}').chain(['\t', '\n', '\r']).map(String::from) {
+            let mut out = String::new();
+            write_text(&mut out, &text);
+            assert_eq!(escaped_bytes(text.as_bytes()), out.len() as u64, "{text:?}");
+        }
     }
 
     #[test]

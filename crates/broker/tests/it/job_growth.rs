@@ -119,11 +119,14 @@ async fn jobs_that_grow_leave_memory_for_other_accounts(driver: Driver) {
         WorkStep::Succeed(Some(result(512))),
     ] {
         let full = Full::new(driver).await;
-        // That uses up what the jobs have reserved for their quarantine. A success would free the checkpoint.
+        // That uses up what the jobs have reserved for their quarantine.
         if matches!(step, WorkStep::Fail { .. }) {
             assert_eq!(full.work_on_all(&heartbeat(Some(200))).await, Ok(()));
         }
-        assert_eq!(full.work_on_all(&step).await, THROTTLED, "{step:?}");
+        // A success frees its message, so the results of all jobs fit.
+        let is_success = matches!(step, WorkStep::Succeed(_));
+        let expected = if is_success { Ok(()) } else { THROTTLED };
+        assert_eq!(full.work_on_all(&step).await, expected, "{step:?}");
         let created = full
             .served
             .broker

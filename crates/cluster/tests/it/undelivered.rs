@@ -2,8 +2,8 @@
 //! answers come.
 
 use std::io::Read;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex};
 use std::task::{Context, Waker};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -176,8 +176,12 @@ fn is_answer(passing: &Passing) -> bool {
 #[test]
 fn messages_in_an_answer_that_its_client_did_not_wait_for_are_given_back_at_once() {
     let (sender, mut passed) = watch::channel(false);
+    // It holds the answer back, which could otherwise arrive within the first poll.
+    let gate = Arc::new(Mutex::new(()));
+    let in_middle = gate.clone();
     let middle = move |passing| {
         if is_answer(&passing) {
+            drop(in_middle.lock().unwrap());
             sender.send_replace(true);
         }
         Then::Pass(passing.bytes)
@@ -185,7 +189,10 @@ fn messages_in_an_answer_that_its_client_did_not_wait_for_are_given_back_at_once
     with_cluster(middle, async |front, leader| {
         front.send(1, ANSWER_BYTES).await;
         let mut receive = Box::pin(front.receive(0));
-        let polled = receive.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+        let polled = {
+            let _closed = gate.lock().unwrap();
+            receive.as_mut().poll(&mut Context::from_waker(Waker::noop()))
+        };
         assert!(polled.is_pending());
         passed.wait_for(|passed| *passed).await.unwrap();
         drop(receive);

@@ -181,6 +181,24 @@ impl<S: Stream> Socket<S> {
         .await
     }
 
+    /// Does the same. If the client makes it wait, it calls `hold`, and keeps the result until everything is written.
+    pub(crate) async fn write_holding<T>(
+        &mut self,
+        answer: &Encoded<'_>,
+        hold: impl Fn(&Connection) -> T,
+    ) -> io::Result<()> {
+        let (connection, mut held) = (self.connection().clone(), None);
+        let mut writing = std::pin::pin!(self.write(answer));
+        poll_fn(|context| {
+            let polled = writing.as_mut().poll(context);
+            if polled.is_pending() && held.is_none() {
+                held = Some(hold(&connection));
+            }
+            polled
+        })
+        .await
+    }
+
     /// Waits a moment for a client to read a long answer, of which the kernel may still hold a part: until its next request comes,
     /// or it has closed. One that closes before it has read everything resets the connection, which is an error here.
     pub(crate) async fn be_read(&mut self, answer_bytes: usize, next: Next) -> io::Result<()> {

@@ -1,11 +1,11 @@
 //! ReceiveMessage: takes messages that are due, and waits for them if it is asked to.
 
-use broker::ReceiveOptions;
+use broker::{ReceiveOptions, Received};
 use queue_core::Content;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use types::{QueueKey, limits};
-use wire::Text;
+use wire::{Protocol, Text};
 
 use super::change_message_visibility::check_visibility;
 use super::{Action, Doc, QUEUE_URL, optional};
@@ -115,27 +115,33 @@ impl Action for ReceiveMessage {
             is_fifo: key.name.is_fifo(),
         };
         let received = context.receive(&key, options).await?;
-        let received = received.map_err(|error| {
+        let Received { messages, mut take } = received.map_err(|error| {
             let subject = Subject {
                 attempt_id: attempt_id.as_deref().unwrap_or_default(),
                 ..Subject::default()
             };
             ApiError::of_broker(error, subject)
         })?;
-        let messages = &received.messages;
         let write = || {
             let messages = messages.iter();
+            if let (Protocol::QueryXml, Some(take)) = (context.protocol, &mut take) {
+                // It can be six times as long, so it needs room before it is written.
+                let lengths = messages
+                    .clone()
+                    .map(|received| wire::escaped_bytes(&received.content));
+                take.written(lengths.sum())?;
+            }
             let messages = messages.filter_map(|received| message(context, &key, received, &wanted));
-            context.reply(&Response {
+            Ok(context.reply(&Response {
                 messages: messages.collect(),
-            })
+            }))
         };
         let bytes = messages.iter().map(|received| received.content.len()).sum();
         let reply = context
             .long_work
             .run(|| Some(context.principal.tenant), bytes, write)
             .await;
-        let reply = reply.with_take(received.take);
+        let reply = reply.and_then(|reply| reply.with_take(take));
         reply.map_err(|error| ApiError::of_broker(error, Subject::default()))
     }
 }

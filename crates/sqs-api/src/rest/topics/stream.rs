@@ -36,7 +36,7 @@ impl Call for StreamTopic {
     const METHOD: &'static str = "GET";
     const PATH: &'static str = "/stream/{topic}";
     const SUMMARY: &'static str = "Sends a server-sent event for each new message that a subscription of the topic gets, and consumes nothing. A reader \
-        that falls 1 MiB behind gets the event `gap` with the number of `skipped` messages. The stream ends when the server drains or stops, the \
+        that falls 1 MiB behind, or less if its account watches many topics, gets the event `gap` with the number of `skipped` messages. The stream ends when the server drains or stops, the \
         topic is deleted, or the caller loses access.";
     const TAKES: &'static str = "`?create=true`";
     const ACCESS: Access = Access::Policy("ReceiveMessage");
