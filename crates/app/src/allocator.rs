@@ -49,7 +49,7 @@ mod tests {
         let block = std::hint::black_box(vec![1_u8; BYTES]);
         let before = server::resident_bytes();
         drop(block);
-        thread::spawn(trim).join().unwrap();
+        trim();
         assert!(server::resident_bytes() < before - BYTES as u64 / 2);
     }
 }

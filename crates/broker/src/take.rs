@@ -6,7 +6,7 @@ use queue_core::Handle;
 
 use crate::budget::Reserved;
 use crate::error::{BrokerError, refusal_of_contents};
-use crate::request::WaiterId;
+use crate::request::{ReceivedMessage, WaiterId};
 use crate::shared::Shared;
 
 /// What stands around the contents in an answer is shorter than this.
@@ -41,6 +41,28 @@ impl Take {
         }
         let grown = self.reserved.change(answer_bytes);
         grown.map_err(refusal_of_contents)
+    }
+
+    /// Takes room for an answer before it is written. `length` says how long a content becomes in it. While there is no room, the
+    /// later half of the messages goes back, unless the receive can be repeated.
+    pub fn fit(
+        &mut self,
+        messages: &mut Vec<ReceivedMessage>,
+        is_repeatable: bool,
+        length: impl Fn(&[u8]) -> u64,
+    ) -> Result<(), BrokerError> {
+        let lengths = Vec::from_iter(messages.iter().map(|message| length(&message.content)));
+        let mut count = messages.len();
+        while let Err(refusal) = self.written(lengths[..count].iter().sum()) {
+            count = if is_repeatable { 0 } else { count / 2 };
+            if count == 0 {
+                return Err(refusal);
+            }
+        }
+        let left = Vec::from_iter(messages.drain(count..).map(|message| message.delivery.handle));
+        self.leave_out(&left);
+        self.shared.give_back(left.into_iter());
+        Ok(())
     }
 
     /// Names the receive for the node that answered it.

@@ -61,6 +61,10 @@ const SEGMENT_BYTES_MIN: u64 = 256 * 1024;
 const BACKLOG: i32 = 4_096;
 /// Most bytes of an answer that the kernel takes ahead of what the client reads. It would take megabytes, which nobody counts.
 const UNSENT_BYTES_MAX: u32 = 128 * 1024;
+/// The same for requests that the server has not read; Linux takes twice as much memory for them. It slows large uploads from afar
+/// down, so it holds only where each connection has no more memory than `SCARCE_BYTES`.
+const UNREAD_BYTES_MAX: usize = 128 * 1024;
+const SCARCE_BYTES: u64 = 512 * 1024;
 /// Bytes of message contents that may wait for the commit thread.
 const INBOX_BYTES_MAX: usize = 128 * 1024 * 1024;
 
@@ -396,6 +400,9 @@ fn bind(options: &Options, port: u16) -> Result<TcpListener, ServeError> {
         rustix::net::listen(&listener, BACKLOG)?;
         // Accepted sockets have it too.
         SockRef::from(&listener).set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
+        if options.server.memory_bytes / u64::from(options.server.connections_max) <= SCARCE_BYTES {
+            SockRef::from(&listener).set_recv_buffer_size(UNREAD_BYTES_MAX)?;
+        }
         Ok(listener)
     });
     bound.map_err(|source| ServeError::Bind { address, source })

@@ -470,7 +470,7 @@ impl From<serde_json::Error> for ApiError {
 impl From<InputError> for ApiError {
     fn from(error: InputError) -> Self {
         match error {
-            InputError::NotUtf8 => Self::Serialization(error.to_string()),
+            InputError::NotUtf8 | InputError::TooManyValues => Self::Serialization(error.to_string()),
             InputError::Json(error) => error.into(),
             InputError::Query(error) => error.into(),
         }

@@ -5,6 +5,9 @@ use serde::Deserialize;
 use crate::protocol::is_form;
 use crate::{Dialect, Parameters, Protocol, QueryError, Request};
 
+/// Most elements and members of a JSON text. Each takes many times its length once it is decoded, and no action knows a tenth as many.
+const VALUES_MAX: usize = 20_000;
+
 /// The undecoded input of an action.
 #[derive(Debug)]
 pub enum Input<'a> {
@@ -20,6 +23,9 @@ pub enum InputError {
     /// A JSON body is not text.
     #[error("the body of the request is not valid UTF-8")]
     NotUtf8,
+    /// A JSON body would take too much memory.
+    #[error("the request has more than {VALUES_MAX} values")]
+    TooManyValues,
     /// A JSON body is malformed or has the wrong types.
     #[error(transparent)]
     Json(#[from] serde_json::Error),
@@ -58,6 +64,7 @@ impl<'a> Input<'a> {
         match self {
             // Some clients send no body at all where every member is optional.
             Self::Json(b"") => Ok(serde_json::from_slice(b"{}")?),
+            Self::Json(text) if has_too_many_values(text) => Err(InputError::TooManyValues),
             Self::Json(text) => {
                 // The parser checks UTF-8 string by string; once for the whole text is quicker for small bodies, and
                 // also refuses what stands between the strings.
@@ -65,6 +72,44 @@ impl<'a> Input<'a> {
                 Ok(serde_json::from_str(text)?)
             }
             Self::Query(parameters) => Ok(parameters.to_request(Dialect::Sqs)?),
+        }
+    }
+}
+
+/// Counts the commas between the strings of a JSON text.
+fn has_too_many_values(text: &[u8]) -> bool {
+    if text.len() < VALUES_MAX || memchr::memchr_iter(b',', text).count() < VALUES_MAX {
+        return false;
+    }
+    let (mut is_in_string, mut is_escaped, mut commas) = (false, false, 0);
+    for byte in text {
+        match byte {
+            _ if is_escaped => is_escaped = false,
+            b'\\' => is_escaped = is_in_string,
+            b'"' => is_in_string = !is_in_string,
+            b',' if !is_in_string => commas += 1,
+            _ => {}
+        }
+    }
+    commas >= VALUES_MAX
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_counted_before_they_are_decoded() {
+        for value in ["", ",", "\",", ",\\"] {
+            let decode = |count| {
+                let text = serde_json::to_vec(&vec![value; count]).unwrap();
+                Input::Json(&text).decode::<Vec<String>>()
+            };
+            assert_eq!(decode(VALUES_MAX).unwrap().len(), VALUES_MAX, "{value}");
+            assert!(
+                matches!(decode(VALUES_MAX + 1), Err(InputError::TooManyValues)),
+                "{value}"
+            );
         }
     }
 }

@@ -535,6 +535,14 @@ async fn a_receive_gets_fewer_messages_if_not_all_fit(driver: Driver) {
     let (first, next) = (take(&served, "q", 1).await, take(&served, "q", 10).await);
     assert_eq!((first.messages.len(), next.messages.len()), (1, 2));
     until("the rest is back", || served.counts.now().given_back == 3).await;
+    let (mut messages, mut next) = (next.messages, next.take.unwrap());
+    let escaped = |content: &[u8]| 15 * content.len() as u64;
+    assert!(next.fit(&mut messages, true, escaped).is_err());
+    assert_eq!(
+        (next.fit(&mut messages, false, escaped), messages.len()),
+        (Ok(()), 1)
+    );
+    until("one more is back", || served.counts.now().given_back == 4).await;
     drop(next);
     until("all are back", || served.counts.now().given_back == 5).await;
     let repeatable = ReceiveOptions {

@@ -45,7 +45,7 @@ fn the_page_on_accounts_names_the_limits_that_hold() {
             compared += 1;
         }
     }
-    assert_eq!(compared, 6);
+    assert_eq!(compared, 7);
 }
 
 #[test]

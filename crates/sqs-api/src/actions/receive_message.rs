@@ -115,28 +115,28 @@ impl Action for ReceiveMessage {
             is_fifo: key.name.is_fifo(),
         };
         let received = context.receive(&key, options).await?;
-        let Received { messages, mut take } = received.map_err(|error| {
+        let Received {
+            mut messages,
+            mut take,
+        } = received.map_err(|error| {
             let subject = Subject {
                 attempt_id: attempt_id.as_deref().unwrap_or_default(),
                 ..Subject::default()
             };
             ApiError::of_broker(error, subject)
         })?;
+        let bytes = messages.iter().map(|received| received.content.len()).sum();
         let write = || {
-            let messages = messages.iter();
             if let (Protocol::QueryXml, Some(take)) = (context.protocol, &mut take) {
-                // It can be six times as long, so it needs room before it is written.
-                let lengths = messages
-                    .clone()
-                    .map(|received| wire::escaped_bytes(&received.content));
-                take.written(lengths.sum())?;
+                // It can be six times as long as the contents.
+                take.fit(&mut messages, attempt_id.is_some(), wire::escaped_bytes)?;
             }
+            let messages = messages.iter();
             let messages = messages.filter_map(|received| message(context, &key, received, &wanted));
             Ok(context.reply(&Response {
                 messages: messages.collect(),
             }))
         };
-        let bytes = messages.iter().map(|received| received.content.len()).sum();
         let reply = context
             .long_work
             .run(|| Some(context.principal.tenant), bytes, write)

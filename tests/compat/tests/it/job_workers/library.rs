@@ -10,7 +10,7 @@ use anyhow::{Result, ensure};
 use compat::{ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Server, Signer, wait_for};
 use holdfast_worker::{Client, Credentials, Error, Job, JobError, Saved, Steps, Submission, Worker};
 use serde_json::json;
-use tokio::sync::{Barrier, Notify};
+use tokio::sync::{Barrier, Notify, Semaphore};
 use tokio::time::timeout;
 
 use super::harness::{LIMIT, call, client, events, server, show, submit, wait_for_state};
@@ -235,6 +235,7 @@ async fn a_job_that_crashed_twice_runs_alone() -> Result<()> {
 async fn a_failing_kind_runs_one_job_at_a_time_until_one_succeeds() -> Result<()> {
     static STARTED: AtomicUsize = AtomicUsize::new(0);
     static RUNNING: AtomicUsize = AtomicUsize::new(0);
+    static OPENED: Semaphore = Semaphore::const_new(0);
     let server = server()?;
     for number in 0..25 {
         submit(&server, &number.to_string(), json!(null))?;
@@ -242,10 +243,12 @@ async fn a_failing_kind_runs_one_job_at_a_time_until_one_succeeds() -> Result<()
     let together = Barrier::new(4);
     let worker = Worker::new(client(&server)?, "exports").on_any(async move |_, cx| {
         match STARTED.fetch_add(1, SeqCst) {
-            // Eleven failures open the breaker, and three more jobs may have been admitted by then.
-            ..14 => {}
+            // They keep three of the four places, so that no job is admitted while the eleventh failure opens the breaker.
+            ..3 => OPENED.acquire().await.unwrap().forget(),
+            3..14 => {}
             14..20 => {
                 assert_eq!(RUNNING.fetch_add(1, SeqCst), 0);
+                OPENED.add_permits(3);
                 linger(&cx).await?;
                 RUNNING.fetch_sub(1, SeqCst);
             }
