@@ -2,6 +2,7 @@
 //! Where a content lies is a node's own affair. Drawn in `docs/formats/sync.md`.
 
 use std::collections::{BTreeMap, HashMap};
+use std::io::{self, Read, Write};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -43,10 +44,37 @@ pub struct ExportedContents {
     pub next: u64,
 }
 
-impl Export {
+/// An export that lacks its state. That takes a second read of the snapshot, so that it is never in memory both decoded and as bytes.
+#[derive(Debug)]
+pub struct ExportIndex {
+    export: Export,
+    state_bytes: usize,
+    state_crc: u32,
+}
+
+/// Takes the length and the checksum of what is written.
+#[derive(Default)]
+struct Measure {
+    bytes: usize,
+    crc: u32,
+}
+
+impl Write for Measure {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.bytes += bytes.len();
+        self.crc = crc32c::crc32c_append(self.crc, bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl ExportIndex {
     /// Reads a snapshot of this node and takes hold of the segments that it names. An error if one has gone.
     pub fn read(
-        content: &mut dyn std::io::Read,
+        content: &mut dyn Read,
         segment: &dyn Fn(u32) -> Option<Arc<dyn File>>,
     ) -> Result<Self, ReplayError> {
         let mut recovered = recover();
@@ -62,7 +90,7 @@ impl Export {
             .map(hold)
             .collect::<Result<_, _>>()?;
         let snapshot = partition.snapshot();
-        let mut state = Vec::new();
+        let mut state = Measure::default();
         write_state(recovered.last_wall, &snapshot, &mut state)?;
         let slots = (0..u32::try_from(snapshot.slots())?).map(Slot);
         let mut firsts = HashMap::new();
@@ -83,14 +111,39 @@ impl Export {
                 }
             })
         });
-        Ok(Self {
-            state: state.into(),
+        let export = Export {
+            state: Bytes::new(),
             messages: with_content.collect(),
             contents,
             segments,
+        };
+        Ok(Self {
+            export,
+            state_bytes: state.bytes,
+            state_crc: state.crc,
         })
     }
 
+    /// Reads the same snapshot again, for its state.
+    pub fn with_state(self, content: &mut dyn Read) -> Result<Export, ReplayError> {
+        let mut state = Vec::with_capacity(self.state_bytes);
+        content.take(self.state_bytes as u64).read_to_end(&mut state)?;
+        if crc32c::crc32c(&state) != self.state_crc {
+            // An earlier version has written it.
+            let mut recovered = recover();
+            recovered.snapshot(LogIndex(0), &mut state.as_slice().chain(&mut *content))?;
+            state.clear();
+            write_state(recovered.last_wall, &recovered.partition.snapshot(), &mut state)?;
+        }
+        io::copy(content, &mut io::sink())?;
+        Ok(Export {
+            state: state.into(),
+            ..self.export
+        })
+    }
+}
+
+impl Export {
     /// Returns the state, without contents.
     pub fn state(&self) -> &Bytes {
         &self.state

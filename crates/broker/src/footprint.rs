@@ -22,7 +22,7 @@ const SLOTS_PER_LOOK: usize = 16_384;
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// Returns about how many bytes of a snapshot so many messages take, with the rest of what is held.
-fn state_bytes(messages: u64, held: Held) -> u64 {
+pub(crate) fn state_bytes(messages: u64, held: Held) -> u64 {
     // For a message a header, its place in the column of contents, and a little for what stands beside them.
     const MESSAGE_BYTES: u64 = 136;
     // What a message counts as in memory. The rest of the memory is ids, groups, jobs, queues and their tags.

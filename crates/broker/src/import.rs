@@ -51,6 +51,12 @@ impl Import {
         self.state.extend_from_slice(bytes);
     }
 
+    /// Hears how long the state is. To grow step by step would take twice the memory.
+    pub fn expect_state(&mut self, bytes: u64) -> io::Result<()> {
+        let bytes = usize::try_from(bytes).map_err(io::Error::other)?;
+        self.state.try_reserve_exact(bytes).map_err(io::Error::other)
+    }
+
     /// Returns what came of the state.
     pub fn received_state(&self) -> &[u8] {
         &self.state

@@ -88,7 +88,7 @@ pub use clock::{Clock, ManualClock, OsClock};
 pub use contents::{Contents, ContentsSnapshot, Held, Stored};
 pub use convert::convert;
 pub use error::BrokerError;
-pub use export::{Export, ExportedContents};
+pub use export::{Export, ExportIndex, ExportedContents};
 pub use forward::{ANSWER_BYTES_MAX, decode_reply, decode_request, encode_reply, encode_request};
 pub use frozen::{DamagedContent, Frozen, FrozenContent};
 pub use handle::{Broker, ReceiveOptions, Received};

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tracing::warn;
 use types::TenantId;
 
+use crate::footprint::state_bytes;
 use crate::owner::{HeldLimits, Owner};
 use crate::share::{self, Shortage};
 
@@ -17,6 +18,8 @@ const SMALL_PARTS: u64 = 64;
 const KEPT_PARTS: u64 = 8;
 /// Any account may hold one part in so many of what the process can still take.
 const FLOOR_PARTS: u64 = 16;
+/// About what a node takes besides its state while it receives another.
+const BASE_BYTES: u64 = 128 << 20;
 /// What is reserved for each job that retention can still quarantine, as nobody can refuse that.
 const QUARANTINE_BYTES: u64 = 128;
 /// How often the log says that an account is refused.
@@ -45,6 +48,17 @@ impl HeldLimits {
             false => Ok(()),
         }
     }
+
+    /// Checks an account's share of what a snapshot takes. The process needs room for its state twice: while a snapshot is written,
+    /// whatever changes is copied, and so is all of it when a node sends or receives one.
+    fn check_copy(self, all: u64, own: u64, more: u64) -> Result<(), Shortage> {
+        let memory = self.process_memory_max;
+        let max = (memory.saturating_sub(BASE_BYTES) / 8 * 3).max(memory / 8);
+        match own + more <= memory / SMALL_PARTS {
+            true => Ok(()),
+            false => share::check(max, all, own, more).map_err(|_| Shortage::Own),
+        }
+    }
 }
 
 impl<R> Owner<R> {
@@ -57,6 +71,8 @@ impl<R> Owner<R> {
             .held
             .check_state(all.memory + all_growth, own.memory + own_growth, more);
         let checked = checked.and_then(|()| self.check_process(tenant, own.memory + more));
+        let own_state = state_bytes(self.partition.usage(tenant).messages, own);
+        let checked = checked.and_then(|()| self.held.check_copy(self.state_bytes(), own_state, more));
         checked.inspect_err(|_| self.memory.refused.set(Some(tenant)))
     }
 
@@ -169,6 +185,23 @@ mod tests {
             [MAX, MAX / 8, 0].map(|free| LIMITS.floor_of(free)),
             [MAX / 64, MAX / 128, MAX / 1_024]
         );
+    }
+
+    #[test]
+    fn the_state_of_large_accounts_fits_twice() {
+        let limits = HeldLimits {
+            process_memory_max: 512 << 20,
+            ..LIMITS
+        };
+        let mut all = 0;
+        let shares = [(); 5].map(|()| {
+            let mut own = 0;
+            while limits.check_copy(all, own, 1 << 20).is_ok() {
+                (all, own) = (all + (1 << 20), own + (1 << 20));
+            }
+            own >> 20
+        });
+        assert_eq!(shares, [72, 36, 18, 9, 8]);
     }
 
     #[test]

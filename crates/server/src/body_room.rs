@@ -7,7 +7,8 @@
 //! known addresses. Within each kind they end for whoever takes much room, and then the slowest first. An answer that the kernel does not take whole counts like an upload until its client has read
 //! it, and a long head until its request is answered; if either ends, its connection closes.
 //!
-//! A whole body cannot be ended. So the whole bodies of one account take no more room than whole bodies leave free.
+//! A whole body cannot be ended. So the whole bodies of one account take no more room than whole bodies leave free, and large senders
+//! leave a quarter of it for what is on its way.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, HashMap};
@@ -26,6 +27,8 @@ use crate::connection::Connection;
 
 /// Bytes of a body that may have come before it counts: those of most requests, which are whole then.
 const SMALL_BYTES: u64 = 8 * 1024;
+/// The last quarter of the room is kept from senders whose whole bodies take more than this.
+const MODEST_BYTES: u64 = 2 << 20;
 /// An upload is as slow as it has waited for its next so many bytes.
 const STEP_BYTES: u64 = 64 * 1024;
 /// Senders are compared by how many of so many parts of the room they take. By default a part is more than the longest body, so
@@ -333,7 +336,12 @@ impl Held<'_> {
         let sender = standing();
         let mut uploads = self.room.uploads();
         let free = self.room.bytes_max.saturating_sub(uploads.whole_bytes);
-        if uploads.whole.get(&sender).is_some_and(|own| *own >= free) {
+        let own = uploads.whole.get(&sender).unwrap_or(&0) + self.bytes;
+        let kept = match own > MODEST_BYTES {
+            true => self.room.bytes_max / 4,
+            false => 0,
+        };
+        if uploads.whole_bytes > 0 && own.max(kept) + self.bytes > free {
             self.room.count_refusal();
             return None;
         }
@@ -471,6 +479,30 @@ mod tests {
         assert_eq!(bodies.each_ref().map(Vec::len), [4, 2]);
         drop(bodies);
         assert_eq!((held(&room), room.uploads().whole.len()), (0, 0));
+    }
+
+    #[test]
+    fn the_longest_bodies_leave_room_whatever_their_standing() {
+        let room = room();
+        let hold = |standing| room.hold(200 * 1024, || KNOWN)?.within_share(|| standing);
+        let standings = [
+            KNOWN,
+            Standing::Unproved(TenantId::DEV),
+            Standing::NamesKey,
+            Standing::NewAddress,
+        ];
+        let bodies = standings.map(|standing| Vec::from_iter(std::iter::from_fn(|| hold(standing))));
+        assert_eq!(bodies.each_ref().map(Vec::len), [2, 1, 1, 0]);
+    }
+
+    #[test]
+    fn many_accounts_with_long_bodies_leave_a_quarter_of_the_room() {
+        let room = BodyRoom::new(256 << 20, Arc::new(Metrics::new(&[])));
+        let hold = |last, bytes| room.hold(bytes, || KNOWN)?.within_share(|| account(last));
+        let all = |last| Vec::from_iter(std::iter::from_fn(|| hold(last, 6 << 20)));
+        let _bodies = Vec::from_iter((1..20).map(all));
+        assert_eq!(held(&room), 192 << 20);
+        assert!(hold(20, 1 << 20).is_some());
     }
 
     #[test]

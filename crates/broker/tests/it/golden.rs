@@ -4,8 +4,8 @@
 
 use std::path::PathBuf;
 
-use broker::{Held, Recovered, Request, recover, write_snapshot};
-use journal::{Place, Replay};
+use broker::{ExportIndex, Held, Recovered, Request, recover, write_snapshot};
+use journal::{Disk, Place, Replay};
 use queue_core::{Command, Partition};
 use types::{LogIndex, Slot, WallTime};
 
@@ -117,6 +117,20 @@ fn check_read(name: &str) -> Recovered {
         assert_eq!(found.state_hash(), expected.state_hash());
     }
     recovered
+}
+
+#[test]
+fn the_state_of_any_version_is_sent_in_the_newest() {
+    let file = simulator::SimDisk::new(1).create("segment").unwrap();
+    for name in ["snapshot-1.bin", "snapshot-2-state-2.bin", NEWEST] {
+        let stored = std::fs::read(fixture(name)).unwrap();
+        let index = ExportIndex::read(&mut &stored[..], &|_| Some(file.clone())).unwrap();
+        let export = index.with_state(&mut &stored[..]).unwrap();
+        let mut expected = [&b"HFOWNER\x02"[..], &WALL.as_millis().to_le_bytes()].concat();
+        let state = read(&stored).unwrap().partition.snapshot();
+        state.write(&mut expected).unwrap();
+        assert!(export.state()[..] == expected, "{name}");
+    }
 }
 
 #[test]

@@ -86,9 +86,13 @@ impl Incoming {
                     bytes = begin.state_bytes,
                     "receiving the state of the leader"
                 );
+                // An earlier transfer gives its memory back first.
+                *receiving = None;
+                let mut import = begin_import(store, journal_index(last.index));
+                import.expect_state(begin.state_bytes)?;
                 *receiving = Some(Receiving {
                     begin,
-                    import: begin_import(store, journal_index(last.index)),
+                    import,
                     has_lacked_room: false,
                     unsynced: 0,
                 });

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use broker::Export;
+use broker::{Export, ExportIndex};
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -70,7 +70,8 @@ impl Outgoings {
             reader.file(segment)
         };
         let export = stored
-            .read(|content| Export::read(content, &file))
+            .read(|content| ExportIndex::read(content, &file))
+            .and_then(|index| stored.read(|content| index.with_state(content)))
             .map_err(io::Error::other)?;
         let state = Arc::new(Outgoing {
             meta: meta.clone(),
