@@ -48,6 +48,8 @@ pub(crate) struct Driven {
     committer: Committer,
     /// When the commit thread wakes by itself, in monotonic time.
     armed: Duration,
+    /// Whether the commit thread has work that is due, such as a look at the disk. A reactor takes no turn ahead of that.
+    is_overdue: bool,
     average_sync: Duration,
 }
 
@@ -148,6 +150,7 @@ impl Shared {
         *self.driven() = Some(Driven {
             committer,
             armed: self.options.clock.monotonic() + sleep,
+            is_overdue: false,
             average_sync: Duration::ZERO,
         });
         sleep
@@ -174,6 +177,7 @@ impl Shared {
             false => driven.committer.sleep(),
         };
         driven.armed = self.options.clock.monotonic() + sleep;
+        driven.is_overdue = false;
         Some(sleep)
     }
 
@@ -218,10 +222,16 @@ impl Shared {
             Err(TryLockError::Poisoned(_)) => return,
         };
         let Some(driven) = guard.as_mut() else { return };
+        if driven.is_overdue {
+            drop(guard);
+            return self.inbox.kick();
+        }
         let breakdown = Breakdown(self);
         driven.take_turn(self);
         drop(breakdown);
-        let needed = self.options.clock.monotonic() + driven.committer.sleep();
+        let sleep = driven.committer.sleep();
+        driven.is_overdue = sleep.is_zero();
+        let needed = self.options.clock.monotonic() + sleep;
         if needed + TIMER_SLACK < driven.armed {
             driven.armed = needed;
             drop(guard);
