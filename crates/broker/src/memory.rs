@@ -89,7 +89,12 @@ impl<R> Owner<R> {
         let mut peaks = self.memory.peaks.borrow_mut();
         let peak = peaks.entry(tenant).or_default();
         // An account that is alone takes nothing from others.
-        let blamed = if self.has_neighbours(tenant) { *peak } else { 0 };
+        let blamed = if self.has_neighbours(tenant) {
+            // What it has freed counts three times: that is what may be unusable.
+            *peak + 2 * peak.saturating_sub(wanted)
+        } else {
+            0
+        };
         // Twice, because the rows that quarantined jobs leave behind are not reusable at once.
         let growth = 2 * QUARANTINE_BYTES * self.partition.live_jobs(tenant).0;
         let free = self.memory.free.saturating_sub(growth);

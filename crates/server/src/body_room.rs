@@ -46,7 +46,7 @@ pub(crate) enum Standing {
     NewAddress,
     /// Somebody who names one, from an address from which a key of the same account was accepted.
     Known(TenantId),
-    /// The same on a connection that has not proved the account yet. Its whole bodies have a share apart from the account's.
+    /// The same on a connection that has not proved the account yet. Its bodies count apart from the account's.
     Unproved(TenantId),
 }
 
@@ -54,11 +54,18 @@ pub(crate) enum Standing {
 const KNOWN_RANK: u8 = 3;
 
 impl Standing {
-    /// Returns whose share a whole body takes, given what its connection has shown.
+    /// Returns whose share a body takes, given what its connection has shown.
     pub(crate) fn with(self, trust: Trust) -> Self {
         match self {
             Self::Known(account) if trust != Trust::Proved(account) => Self::Unproved(account),
             Self::Stranger | Self::NamesKey | Self::NewAddress | Self::Known(_) | Self::Unproved(_) => self,
+        }
+    }
+
+    const fn account(self) -> Option<TenantId> {
+        match self {
+            Self::Known(account) | Self::Unproved(account) => Some(account),
+            Self::Stranger | Self::NamesKey | Self::NewAddress => None,
         }
     }
 
@@ -212,16 +219,43 @@ impl Uploads {
     /// Returns the upload that ends first for somebody of this standing. An account is protected up to `fair_bytes`.
     fn first(&self, standing: Standing, fair_bytes: u64) -> Option<u64> {
         let lowest = self.order.first().filter(|(rank, ..)| *rank <= standing.rank());
-        let largest = self
-            .order
-            .range((KNOWN_RANK, Reverse(u64::MAX), None, (Standing::Stranger, None))..)
-            .next();
-        let greedy = largest.filter(|(.., sender)| {
-            standing != Standing::Stranger && self.by_sender[sender].bytes > fair_bytes
+        let largest = self.largest();
+        let lowest = lowest.and_then(|(rank, .., sender)| {
+            if *rank == KNOWN_RANK {
+                largest
+            } else {
+                Some(*sender)
+            }
         });
-        let stranger = lowest.filter(|(.., (of, _))| *of == Standing::Stranger);
-        let (.., sender) = stranger.or(greedy).or(lowest)?;
-        self.by_sender.get(sender)?.uploads.first().map(|(_, id)| *id)
+        let greedy =
+            largest.filter(|sender| standing != Standing::Stranger && self.bytes_of(sender) > fair_bytes);
+        let stranger = lowest.filter(|(of, _)| *of == Standing::Stranger);
+        let sender = stranger.or(greedy).or(lowest)?;
+        self.by_sender.get(&sender)?.uploads.first().map(|(_, id)| *id)
+    }
+
+    /// Returns the account with uploads that takes the most parts of the room, its whole bodies included.
+    fn largest(&self) -> Option<Sender> {
+        let known = (KNOWN_RANK, Reverse(u64::MAX), None, (Standing::Stranger, None))..;
+        let (.., by_uploads) = self.order.range(known).next()?;
+        let with_whole = self.whole.keys().filter_map(|standing| standing.account());
+        let with_whole =
+            with_whole.flat_map(|id| [(Standing::Known(id), None), (Standing::Unproved(id), None)]);
+        // Of equals the last one counts.
+        let senders = with_whole.filter(|sender| self.by_sender.contains_key(sender));
+        senders
+            .chain([*by_uploads])
+            .max_by_key(|sender| self.bytes_of(sender) / self.part_bytes)
+    }
+
+    /// Returns what a sender takes. An account does not answer for what is only said to be its own.
+    fn bytes_of(&self, sender: &Sender) -> u64 {
+        let whole = |standing| self.whole.get(&standing).copied().unwrap_or(0);
+        let proved = match sender.0 {
+            Standing::Unproved(account) => whole(Standing::Known(account)),
+            Standing::Stranger | Standing::NamesKey | Standing::NewAddress | Standing::Known(_) => 0,
+        };
+        self.by_sender[sender].bytes + whole(sender.0) + proved
     }
 }
 
@@ -503,6 +537,20 @@ mod tests {
         let _bodies = Vec::from_iter((1..20).map(all));
         assert_eq!(held(&room), 192 << 20);
         assert!(hold(20, 1 << 20).is_some());
+    }
+
+    #[test]
+    fn whole_bodies_count_when_uploads_have_to_end() {
+        for hostile in [account(2), Standing::Unproved("000000000002".parse().unwrap())] {
+            let room = room();
+            let _whole = room
+                .hold(500 * 1024, || KNOWN)
+                .unwrap()
+                .within_share(|| account(2));
+            let (honest, coming) = (upload(&room, 320, account(1)), upload(&room, 200, hostile));
+            assert!(room.hold(10 * 1024, || KNOWN).is_some());
+            assert!(coming.has_ended() && !honest.has_ended());
+        }
     }
 
     #[test]

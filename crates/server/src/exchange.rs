@@ -209,8 +209,11 @@ impl DataPlane {
         // A whole head says whose it is. If it finds no room, its connection closes.
         *room = self.bodies.begin_head();
         room.grow(head.len, connection, || {
-            let account = self.api.claimed_account(&head.request());
-            self.standing(account, connection.client(), connection.meter().trust())
+            let (account, trust) = (
+                self.api.claimed_account(&head.request()),
+                connection.meter().trust(),
+            );
+            self.standing(account, connection.client(), trust).with(trust)
         });
         if connection.has_known_key() {
             return false;
@@ -427,13 +430,16 @@ impl DataPlane {
     ) -> Result<(Cow<'b, [u8]>, Held<'_>), BodyError> {
         let has_known_key = || self.api.knows_key_of(&head.request());
         let client = socket.connection().client();
-        let standing = move || self.standing(self.api.claimed_account(&head.request()), client, trust);
+        let standing = move || {
+            self.standing(self.api.claimed_account(&head.request()), client, trust)
+                .with(trust)
+        };
         if let Some(body) = whole(head.framing, after) {
             socket.keep(&after[body.len()..]);
             let held = self.bodies.hold(body.len() as u64, standing);
             return Ok((
                 Cow::Borrowed(body),
-                held.and_then(|held| held.within_share(|| standing().with(trust)))
+                held.and_then(|held| held.within_share(standing))
                     .ok_or(OVERLOADED)?,
             ));
         }
@@ -468,7 +474,7 @@ impl DataPlane {
             let held = arriving.upload.complete(body.len(), standing);
             Ok((
                 Cow::Owned(body),
-                held.and_then(|held| held.within_share(|| standing().with(trust)))
+                held.and_then(|held| held.within_share(standing))
                     .ok_or(OVERLOADED)?,
             ))
         })

@@ -279,7 +279,7 @@ impl Api {
             let (route, mut place) = rest::find(request.method, request.path, request.query)?;
             place.headers = request.headers;
             asked.action = route.name;
-            if body.len() > route.body_bytes_max {
+            if is_too_large(body, route.body_bytes_max) {
                 return Err(ApiError::RequestTooLarge);
             }
             let context = self.context(exchange, request, caller, (route.name, route.access))?;
@@ -293,7 +293,7 @@ impl Api {
             Some(_) | None => find_action(exchange.protocol, request, path, &input)?,
         };
         asked.action = action.name;
-        if body.len() > action.body_bytes_max {
+        if is_too_large(body, action.body_bytes_max) {
             return Err(ApiError::RequestTooLarge);
         }
         let context = self.context(exchange, request, caller, (action.name, action.access))?;
@@ -592,5 +592,25 @@ impl Exchange {
             headers.push(("allow", methods.to_owned()));
         }
         headers
+    }
+}
+
+/// Whether a body is longer than its call takes, or has twice as many bytes beyond printable ASCII as any call can store. A JSON
+/// decoder that finds a text in the wrong place quotes all of it, and those bytes take up to six times as much then.
+fn is_too_large(body: &[u8], bytes_max: usize) -> bool {
+    const ESCAPED_BYTES_MAX: usize = 2 << 20;
+    let escaped = || body.iter().filter(|byte| **byte >= 0x7f).count();
+    body.len() > bytes_max || (body.len() > ESCAPED_BYTES_MAX && escaped() > ESCAPED_BYTES_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_body_is_too_large_if_an_error_could_not_quote_it() {
+        let refused = |text: &str, count| is_too_large(text.repeat(count).as_bytes(), usize::MAX);
+        assert!(!refused("\\u0009", 1 << 20) && !refused("é", 1 << 20));
+        assert!(refused("\u{7f}", 3 << 20) && refused("\u{1f9ff}", 1 << 20));
     }
 }
