@@ -4,7 +4,7 @@ use std::future::poll_fn;
 use std::pin::pin;
 
 use axum::body::Bytes;
-use axum::extract::{FromRequest, FromRequestParts, Path, Query, Request, State};
+use axum::extract::{DefaultBodyLimit, FromRequest, FromRequestParts, Path, Query, Request, State};
 use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter, on};
 pub(crate) use http::{Method, StatusCode};
@@ -154,6 +154,9 @@ async fn serve<E: Endpoint>(State(api): State<AdminApi>, request: Request) -> Re
     replied.unwrap_or_else(answer)
 }
 
+/// Longest body that is read without credentials. No limit counts its memory, and the thread that decodes it also answers `/health`.
+const STRANGER_BYTES_MAX: usize = 512;
+
 async fn read_call<E: Endpoint>(api: &AdminApi, request: Request) -> Result<Call<E>, AdminAnswer> {
     let (mut parts, body) = request.into_parts();
     let path = Path::from_request_parts(&mut parts, &()).await;
@@ -162,7 +165,11 @@ async fn read_call<E: Endpoint>(api: &AdminApi, request: Request) -> Result<Call
     let Query(query) = query.map_err(|refused| unreadable(refused.body_text()))?;
     let actor = actor(&parts.headers, api.gate.is_dev);
     let is_resumed = parts.headers.contains_key("last-event-id");
-    let body = Bytes::from_request(Request::from_parts(parts, body), &()).await;
+    let mut request = Request::from_parts(parts, body);
+    if E::ACCESS == Access::Anyone {
+        DefaultBodyLimit::max(STRANGER_BYTES_MAX).apply(&mut request);
+    }
+    let body = Bytes::from_request(request, &()).await;
     let body = body.map_err(|refused| too_large(refused.status(), refused.body_text()))?;
     Ok(Call {
         path,

@@ -131,7 +131,7 @@ impl<'a> Failed<'a> {
             id,
             sender_fault: wire.fault() == "Sender",
             code: wire.query,
-            message: error.to_string(),
+            message: wire::shortened(&error.to_string()).to_owned(),
         }
     }
 }

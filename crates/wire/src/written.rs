@@ -9,6 +9,11 @@ const XML_HEAD: &str = "<?xml version=\"1.0\"?>";
 /// Longest message of an error; a longer one is cut.
 const MESSAGE_BYTES_MAX: usize = 8 * 1024;
 
+/// Cuts the text of an error. What a client passed may stand in it, and would come back six times as long.
+pub fn shortened(message: &str) -> &str {
+    &message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)]
+}
+
 /// Returns the body of an answer.
 ///
 /// An action without output answers `()`: no result element in XML, and `{}` in JSON, which every client can parse.
@@ -37,8 +42,7 @@ pub fn error_body(
     message: &str,
     request_id: &str,
 ) -> Bytes {
-    // What a client passed may stand in it, and would come back six times as long.
-    let message = &message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)];
+    let message = shortened(message);
     match protocol {
         Protocol::Json | Protocol::Rest => {
             #[derive(Serialize)]

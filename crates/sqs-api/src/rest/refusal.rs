@@ -32,7 +32,7 @@ impl ErrorView {
         };
         Self {
             code,
-            message: error.to_string(),
+            message: wire::shortened(&error.to_string()).to_owned(),
             cause,
             hint,
             retryable: matches!(code, "unavailable" | "quota_exceeded" | "unknown_outcome")

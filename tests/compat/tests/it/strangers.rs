@@ -160,6 +160,17 @@ fn the_control_port_reads_no_long_head() -> Result<()> {
 }
 
 #[test]
+fn the_control_port_reads_no_long_body_of_a_stranger() -> Result<()> {
+    let server = Server::start(Launch::with_keys())?;
+    for (bytes, status) in [(512, 400), (513, 413)] {
+        let mut stranger = Connection::open(server.control_address())?;
+        let reply = stranger.request("POST", "/api/cluster/join", &[], &vec![b'x'; bytes])?;
+        ensure!(reply.status == status, "{bytes} bytes: {}", reply.text());
+    }
+    Ok(())
+}
+
+#[test]
 fn operators_find_the_control_port_without_waiting_among_strangers() -> Result<()> {
     let server = managed()?;
     let mut shell = Shell::of(&server);
