@@ -16,9 +16,15 @@ const BUSY_PAUSE: Duration = Duration::from_millis(10);
 
 /// Returns freed pages to the system whenever the process takes more than a third of `memory_bytes`.
 pub(crate) fn trim_when_short(memory_bytes: u64) {
+    if server::resident_bytes() == 0 {
+        // This system does not say how much the process takes.
+        return;
+    }
     let watch = move || {
         let mut last = 0;
-        while let resident @ 1.. = server::resident_bytes() {
+        loop {
+            // A measurement can fail for a moment, when the process is out of files. It is 0 then.
+            let resident = server::resident_bytes();
             let is_short = resident > memory_bytes / 3;
             if is_short {
                 trim();
