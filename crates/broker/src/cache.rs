@@ -19,7 +19,7 @@ const CLEAN_FLOOR: usize = 1_024;
 #[derive(Debug)]
 struct Cached {
     bytes: Arc<[u8]>,
-    /// Tells this content from an earlier one of the same slot.
+    /// How many bytes were added before it. That also tells it from an earlier content of the same slot.
     stamp: u64,
 }
 
@@ -30,14 +30,16 @@ struct Block {
     filled: usize,
 }
 
-/// Contents by slot. The one that came first goes first.
+/// Contents by slot. Each goes once a whole budget of newer ones has come, even if those have gone again: old contents that are left
+/// here and there would keep their pages of memory in use.
 #[derive(Debug, Default)]
 pub(crate) struct Cache {
     /// Only those blocks are there that hold something.
     blocks: Vec<Option<Box<Block>>>,
     count: usize,
     order: VecDeque<(Slot, u64)>,
-    last_stamp: u64,
+    /// Bytes of all contents that were ever added.
+    added: u64,
     /// What contents, blocks and order take.
     bytes: usize,
     bytes_max: usize,
@@ -63,9 +65,9 @@ impl Cache {
         if bytes.len() > CACHED_BYTES_MAX || self.bytes_max == 0 {
             return;
         }
-        self.last_stamp += 1;
-        self.bytes += bytes.len() + OVERHEAD_BYTES;
-        let stamp = self.last_stamp;
+        let (stamp, cost) = (self.added, bytes.len() + OVERHEAD_BYTES);
+        self.added += cost as u64;
+        self.bytes += cost;
         self.fill(slot, Cached { bytes, stamp });
         self.order.push_back((slot, stamp));
         self.evict();
@@ -103,10 +105,10 @@ impl Cache {
     }
 
     fn evict(&mut self) {
-        while self.bytes > self.bytes_max {
-            let Some((slot, stamp)) = self.order.pop_front() else {
-                return;
-            };
+        while let Some(&(slot, stamp)) = self.order.front()
+            && (self.bytes > self.bytes_max || self.added - stamp > self.bytes_max as u64)
+        {
+            self.order.pop_front();
             if self.is_at(slot, stamp) {
                 self.remove(slot);
             }
@@ -180,6 +182,17 @@ mod tests {
         assert_eq!(kept, [1, 3, 5]);
         cache.set_budget(0);
         assert_eq!((cache.count, cache.bytes), (0, 0));
+    }
+
+    #[test]
+    fn a_content_goes_after_a_budget_of_newer_ones_that_have_gone() {
+        let mut cache = Cache::default();
+        cache.set_budget(100 * (100 + OVERHEAD_BYTES));
+        cache.add(Slot(0), content(100));
+        (1..100).for_each(|_| cache.add(Slot(1), content(100)));
+        assert!(cache.get(Slot(0)).is_some());
+        cache.add(Slot(1), content(100));
+        assert!(cache.get(Slot(0)).is_none());
     }
 
     #[test]

@@ -22,6 +22,7 @@ mod commit;
 mod contents;
 mod convert;
 mod copies;
+mod defragment;
 mod driver;
 mod error;
 mod export;

@@ -14,11 +14,12 @@ use types::LogIndex;
 
 use crate::agreement::Checkpoint;
 use crate::cleaning::{Cleaning, ReadContents};
+use crate::defragment::Defragmenter;
 use crate::forward::{MEMORY_LEVEL, encode_request};
 use crate::owner::Owner;
 use crate::process_memory::REPORT_EVERY;
 use crate::request::Request;
-use crate::room::Room;
+use crate::room::{LOOK_EVERY, Room};
 use crate::shared::{ReplyTo, Shared};
 use crate::snapshots::Snapshots;
 
@@ -129,8 +130,11 @@ pub(crate) struct Maintenance {
     paused_until: Duration,
     /// When the last record was written, in monotonic time, until the log is sealed.
     unsealed_since: Option<Duration>,
-    /// When this follower tells its leader again that memory is short, in monotonic time.
-    next_memory_report: Option<Duration>,
+    /// What the process took when it was last measured.
+    resident_bytes: u64,
+    defragmenter: Defragmenter,
+    /// When the memory needs a look although nothing happens, in monotonic time.
+    next_memory_look: Option<Duration>,
     is_hashing: bool,
     is_preparing: bool,
     /// The last reading of the clock that was kept.
@@ -150,7 +154,9 @@ impl Maintenance {
             room: Room::new(reserve_bytes),
             paused_until: Duration::ZERO,
             unsealed_since: None,
-            next_memory_report: None,
+            resident_bytes: 0,
+            defragmenter: Defragmenter::default(),
+            next_memory_look: None,
             is_hashing: false,
             is_preparing: false,
             clock: None,
@@ -175,7 +181,7 @@ impl Maintenance {
         let room = self
             .room
             .next_look(journal.counters().bytes_written, journal.segment_bytes());
-        let times = [seal, pause, room, self.next_memory_report];
+        let times = [seal, pause, room, self.next_memory_look];
         let next = times.into_iter().flatten().min()?;
         Some(next.saturating_sub(now))
     }
@@ -305,7 +311,7 @@ impl Maintenance {
             .observer
             .ledger(partition.ledger().memory_bytes(), remembered);
         site.owner.unreplicated.look(site.journal.lag());
-        self.next_memory_report = look_at_memory(site.shared, site.owner, now);
+        self.next_memory_look = self.look_at_memory(site.shared, site.owner, now);
         match site.journal.space() {
             Ok(Some(space)) => {
                 self.room.look(space, self.snapshots.room(site.owner));
@@ -322,6 +328,27 @@ impl Maintenance {
             Err(failure) => warn!(error = %failure, "cannot read the free disk space"),
         }
         true
+    }
+
+    /// Measures the process, and acts on the result. Returns when that is needed again.
+    fn look_at_memory(
+        &mut self,
+        shared: &Shared,
+        owner: &mut Owner<ReplyTo>,
+        now: Duration,
+    ) -> Option<Duration> {
+        // The measurement is 0 if it fails, as when the process is out of files.
+        self.resident_bytes = match shared.options.process.resident_bytes() {
+            0 => self.resident_bytes,
+            measured => measured,
+        };
+        let next_report = report_memory(shared, owner, self.resident_bytes, now);
+        self.defragmenter
+            .hear(self.resident_bytes, owner.held.process_memory_max, now);
+        let goes_on = self
+            .defragmenter
+            .step(&mut owner.partition, &shared.policies, &shared.topics);
+        goes_on.then(|| now + LOOK_EVERY).or(next_report)
     }
 
     /// Hashes a state, to be compared with that of other nodes. One at a time: what is compared seldom may be left out.
@@ -358,10 +385,15 @@ impl Maintenance {
     }
 }
 
-/// Measures the process. A follower whose memory runs short tells its leader, and returns when it has to do that again.
-fn look_at_memory(shared: &Shared, owner: &mut Owner<ReplyTo>, now: Duration) -> Option<Duration> {
+/// A follower whose memory runs short tells its leader, and returns when it has to do that again.
+fn report_memory(
+    shared: &Shared,
+    owner: &mut Owner<ReplyTo>,
+    resident_bytes: u64,
+    now: Duration,
+) -> Option<Duration> {
     let reported = shared.follower_memory_left.swap(u64::MAX, Ordering::Relaxed);
-    let bytes = owner.look_at_memory(shared.options.process.resident_bytes(), reported, now)?;
+    let bytes = owner.look_at_memory(resident_bytes, reported, now)?;
     let is_understood = owner.partition().level() >= MEMORY_LEVEL;
     let leader = shared.options.leader.as_ref().filter(|_| is_understood)?;
     leader.tell(encode_request(&Request::MemoryLeft { bytes }).into());

@@ -40,6 +40,15 @@ impl Policies {
         policies.get(key).cloned()
     }
 
+    /// Moves a policy to new memory.
+    pub(crate) fn relocate(&self, key: &QueueKey) {
+        let mut policies = self.by_queue.write().unwrap_or_else(PoisonError::into_inner);
+        if let Some(policy) = policies.get_mut(key) {
+            let (text, read) = (Arc::from(&*policy.text), policy.read.clone());
+            *policy = Arc::new(QueuePolicy { text, read });
+        }
+    }
+
     pub(crate) fn set(&self, key: QueueKey, policy: Option<Arc<str>>) {
         let mut policies = self.by_queue.write().unwrap_or_else(PoisonError::into_inner);
         match policy {

@@ -20,7 +20,7 @@ const TIGHT_BYTES_MAX: u64 = 512 << 20;
 /// An account that takes no more than this can go on however full the disk is, until all sends are refused.
 pub(crate) const SMALL_ACCOUNT_BYTES: u64 = 1 << 20;
 /// How often the room is looked at.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(100);
 
 /// Returns how many bytes are kept free on a file system of this size, unless somebody chose another number.
 pub fn reserve_bytes(chosen: Option<u64>, total: u64) -> u64 {

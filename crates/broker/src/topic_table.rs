@@ -115,6 +115,23 @@ impl TopicTable {
         self.changes.subscribe()
     }
 
+    /// Enters a topic that was only moved to new memory. Its filters stay, as it can take long to compile them.
+    pub(crate) fn relocate(&self, topic: &Arc<Topic>) {
+        let Some(old) = self.get(&topic.key).filter(|old| old.revision == topic.revision) else {
+            return;
+        };
+        let moved = Arc::new(KnownTopic {
+            topic: topic.clone(),
+            counts: old.counts.clone(),
+            policy: old.policy.clone(),
+            filters: old.filters.clone(),
+        });
+        let mut topics = self.by_key.write().unwrap_or_else(PoisonError::into_inner);
+        if let Some(current) = topics.get_mut(&topic.key) {
+            current.topic = moved;
+        }
+    }
+
     /// Enters a topic as a state has it, or removes it.
     pub(crate) fn follow(&self, partition: &Partition, key: &TopicKey) {
         if *self.signing_keys() != *partition.signing_keys() {

@@ -359,7 +359,8 @@ pub(crate) static STATE_MEMORY_MAX: Declared = Declared {
     doc: "The maximum memory for queues and messages. Message bodies are on the disk and do not count; a waiting message \
           counts as 256 bytes and takes less than half of that. One account can use at most as much as it leaves free, so at \
           most half; beyond that, its sends and new queues get `RequestThrottled`. The default is three quarters of \
-          `server.memory_bytes`.",
+          `server.memory_bytes`. With that default, accounts usually reach another limit first: they \
+          [leave room for a second copy](../operations/tenants.md#what-all-accounts-share) of the state.",
     ..Declared::BLANK
 };
 

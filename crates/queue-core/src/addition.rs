@@ -44,9 +44,7 @@ impl Partition {
                 let changes = attributes.iter();
                 changes.for_each(|change| settings.attributes.change(change));
             }),
-            Command::TagQueue { queue, tags } => bytes_of(self.queue(*queue)?, &|settings| {
-                settings.tags.extend(tags.iter().cloned());
-            }),
+            Command::TagQueue { queue, tags } => bytes_of(self.queue(*queue)?, &|settings| settings.tags.set(tags)),
             Command::Topic(change) => Some((change.key.tenant, self.added_by_change(change)?)),
             Command::Publish(publish) => Some((publish.key.tenant, self.added_by_publish(publish)?)),
             Command::Receive { attempt: None, .. }
@@ -98,7 +96,7 @@ impl Settings {
         Self {
             key: key.clone(),
             attributes,
-            tags: tags.iter().cloned().collect(),
+            tags: tags.iter().map(|(key, value)| (&**key, &**value)).collect(),
             created,
             modified: created,
         }

@@ -1,7 +1,7 @@
 //! One queue: its attributes, its counters, and the orders in which its messages are received and expire.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::BinaryHeap;
 use std::sync::Arc;
 
 use types::{QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime, limits};
@@ -19,6 +19,7 @@ use crate::order::Order;
 use crate::page::Page;
 use crate::partition::ends_after;
 use crate::slab::Slab;
+use crate::tags::Tags;
 use crate::task::Moving;
 use crate::usage::Held;
 
@@ -70,7 +71,7 @@ pub struct Totals {
 pub(crate) struct Settings {
     pub(crate) key: QueueKey,
     pub(crate) attributes: QueueAttributes,
-    pub(crate) tags: BTreeMap<Box<str>, Box<str>>,
+    pub(crate) tags: Tags,
     pub(crate) created: WallTime,
     pub(crate) modified: WallTime,
 }
@@ -192,11 +193,7 @@ impl Queue {
 
     /// Returns the tags in the order of their keys.
     pub fn tags(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.record
-            .settings
-            .tags
-            .iter()
-            .map(|(key, value)| (&**key, &**value))
+        self.record.settings.tags.iter()
     }
 
     /// Returns when the queue was created.

@@ -439,7 +439,11 @@ impl From<&Record> for StoredQueue {
             id: record.id,
             key: settings.key,
             attributes: settings.attributes,
-            tags: settings.tags,
+            tags: settings
+                .tags
+                .iter()
+                .map(|(key, value)| (key.into(), value.into()))
+                .collect(),
             created: settings.created,
             modified: settings.modified,
             next_sequence: record.next_sequence,
@@ -460,7 +464,11 @@ impl From<StoredQueue> for Record {
             settings: Arc::new(Settings {
                 key: stored.key,
                 attributes: stored.attributes,
-                tags: stored.tags,
+                tags: stored
+                    .tags
+                    .iter()
+                    .map(|(key, value)| (&**key, &**value))
+                    .collect(),
                 created: stored.created,
                 modified: stored.modified,
             }),

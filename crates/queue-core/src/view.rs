@@ -78,7 +78,7 @@ impl QueueView {
 
     /// Returns the tags in the order of their keys.
     pub fn tags(&self) -> impl Iterator<Item = (&str, &str)> {
-        self.settings.tags.iter().map(|(key, value)| (&**key, &**value))
+        self.settings.tags.iter()
     }
 
     /// Returns how many jobs are in each state, by its name; nothing if the queue has no jobs.

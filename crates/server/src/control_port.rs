@@ -19,9 +19,10 @@ use hyper::server::conn::http1;
 use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use linger::Lingering;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
-use tokio::time::interval;
+use tokio::time::{interval, timeout};
 use tokio_io_timeout::TimeoutStream;
 use tracing::debug;
 
@@ -89,14 +90,22 @@ impl ControlPort {
     }
 
     async fn open(self, tcp: TcpStream, client: IpAddr, visit: &Visit) -> io::Result<()> {
+        let mut socket = Lingering::new(tcp);
+        let tcp = &mut socket.tcp;
         tcp.set_nodelay(true)?;
-        match &self.tls {
+        let served = match &self.tls {
             None => self.serve(tcp, client, visit).await,
-            Some(tls) => self.serve(tls.accept(tcp, None).await?, client, visit).await,
-        }
+            Some(tls) => match tls.accept(tcp, None).await {
+                Ok(stream) => self.serve(stream, client, visit).await,
+                Err(error) => Err(error),
+            },
+        };
+        // It keeps its place until its client has the last answer.
+        timeout(ANSWER_TIMEOUT, socket.delivered()).await?;
+        served
     }
 
-    async fn serve(&self, stream: impl Stream + 'static, client: IpAddr, visit: &Visit) -> io::Result<()> {
+    async fn serve(&self, stream: impl Stream, client: IpAddr, visit: &Visit) -> io::Result<()> {
         let router = TowerToHyperService::new(self.router.clone());
         // Whoever waits may end for others, so that the first page of each connection comes at once.
         let has_asked = AtomicBool::new(false);

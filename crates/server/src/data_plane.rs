@@ -2,9 +2,11 @@
 
 use std::io;
 use std::net::IpAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use linger::Lingering;
 use sns_api::SnsApi;
 use sqs_api::{Answer, Api, Request};
 use telemetry::{ActionLabel, LastAccount, Metrics, OK, RefusalReason, RequestKind, TracedRequest, Traces};
@@ -16,7 +18,7 @@ use types::QueueName;
 
 use crate::admission::{Admission, Admitted};
 use crate::body_room::BodyRoom;
-use crate::connection::{Connections, WATCHDOG};
+use crate::connection::{Connection, Connections, Order, WATCHDOG};
 use crate::cpu_share::CpuShares;
 use crate::health::Health;
 use crate::known_addresses::{AccountAddresses, KnownAddresses};
@@ -141,16 +143,19 @@ impl DataPlane {
         // A socket that is gone already fails again at the first read.
         let _ = tcp.set_nodelay(true);
         let (plane, connection) = (self.clone(), connections.open(Some(place)));
+        let mut socket = Lingering::new(tcp);
         // Two kinds of tasks, so that one without TLS takes no memory for it.
         match self.tls.clone() {
             None => tokio::spawn(async move {
                 drop(accepted);
-                plane.serve(tcp, &connection).await;
+                plane.serve(&mut socket.tcp, &connection).await;
+                close(socket, &connection).await;
                 drop(held);
             }),
             Some(tls) => tokio::spawn(async move {
                 drop(accepted);
-                plane.serve_tls(&tls, tcp, &connection).await;
+                plane.serve_tls(&tls, &mut socket.tcp, &connection).await;
+                close(socket, &connection).await;
                 drop(held);
             }),
         };
@@ -219,6 +224,15 @@ impl DataPlane {
             texts: [body, &answer.body],
             took: started.elapsed(),
         });
+    }
+}
+
+/// Closes a connection once its client has the last answer. Until then it keeps its place, as one that does not read.
+async fn close(socket: Lingering, connection: &Connection) {
+    connection.waits_for_client();
+    connection.unless(Order::Finish, pin!(socket.delivered())).await;
+    if connection.order() == Order::Finish {
+        socket.leave_to_kernel();
     }
 }
 

@@ -87,7 +87,7 @@ impl DataPlane {
     }
 
     /// Serves a connection that begins with TLS.
-    pub(crate) async fn serve_tls(&self, tls: &Tls, tcp: TcpStream, connection: &Connection) {
+    pub(crate) async fn serve_tls(&self, tls: &Tls, tcp: &mut TcpStream, connection: &Connection) {
         // Nothing was asked yet that a server that stops would have to answer.
         let begun = {
             let account = connection

@@ -61,6 +61,7 @@ const SEGMENT_BYTES_MIN: u64 = 256 * 1024;
 const BACKLOG: i32 = 4_096;
 /// Most bytes of an answer that the kernel takes ahead of what the client reads. It would take megabytes, which nobody counts.
 const UNSENT_BYTES_MAX: u32 = 128 * 1024;
+const SCARCE_UNSENT_BYTES_MAX: u32 = 32 * 1024;
 /// The same for requests that the server has not read; Linux takes twice as much memory for them. It slows large uploads from afar
 /// down, so it holds only where each connection has no more memory than `SCARCE_BYTES`.
 const UNREAD_BYTES_MAX: usize = 128 * 1024;
@@ -399,9 +400,12 @@ fn bind(options: &Options, port: u16) -> Result<TcpListener, ServeError> {
         // The standard library lets 128 clients wait; a burst of more would lose a second to a repeated handshake.
         rustix::net::listen(&listener, BACKLOG)?;
         // Accepted sockets have it too.
-        SockRef::from(&listener).set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
+        let socket = SockRef::from(&listener);
         if options.server.memory_bytes / u64::from(options.server.connections_max) <= SCARCE_BYTES {
-            SockRef::from(&listener).set_recv_buffer_size(UNREAD_BYTES_MAX)?;
+            socket.set_tcp_notsent_lowat(SCARCE_UNSENT_BYTES_MAX)?;
+            socket.set_recv_buffer_size(UNREAD_BYTES_MAX)?;
+        } else {
+            socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
         }
         Ok(listener)
     });

@@ -118,14 +118,14 @@ impl Tls {
     }
 
     /// Begins TLS with a client. All addresses of an account share one line.
-    pub(crate) async fn accept(
+    pub(crate) async fn accept<'a>(
         &self,
-        mut tcp: TcpStream,
+        tcp: &'a mut TcpStream,
         account: Option<TenantId>,
-    ) -> io::Result<Box<TlsStream<RecordPace<TcpStream>>>> {
+    ) -> io::Result<Box<TlsStream<RecordPace<&'a mut TcpStream>>>> {
         let begin = async {
-            if !is_tls(&tcp).await? {
-                turn_away(&mut tcp).await?;
+            if !is_tls(tcp).await? {
+                turn_away(tcp).await?;
                 return Err(io::Error::other("it uses plain HTTP or an unknown protocol"));
             }
             let serving = self

@@ -13,11 +13,12 @@ use http::{Request, StatusCode, Uri};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
+use linger::Lingering;
 use percent_encoding::percent_decode_str;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::crypto::ring;
@@ -99,17 +100,28 @@ impl Transport {
 
     /// Sends a request, and succeeds if the endpoint answers 2xx.
     pub async fn post(&self, url: &str, post: Post, slot: &Arc<Slot>) -> Result<(), Failure> {
-        let answer = timeout(REQUEST_TIMEOUT, Box::pin(self.status(url, post, slot))).await;
-        let status = answer.map_err(|_| Failure::Timeout)??;
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        let answer = timeout_at(deadline, Box::pin(self.status(url, post, slot))).await;
+        let (status, socket) = answer.map_err(|_| Failure::Timeout)??;
+        if status.is_success() {
+            // An endpoint may answer before it reads. It has the rest of the time for that, and keeps the slot meanwhile.
+            timeout_at(deadline, socket.delivered()).await.unwrap_or_default();
+        }
         status.is_success().then_some(()).ok_or(Failure::Rejected(status))
     }
 
-    async fn status(&self, url: &str, post: Post, slot: &Arc<Slot>) -> Result<StatusCode, Failure> {
+    async fn status(
+        &self,
+        url: &str,
+        post: Post,
+        slot: &Arc<Slot>,
+    ) -> Result<(StatusCode, Lingering), Failure> {
         let url: Uri = url.parse().map_err(io::Error::other)?;
         let (host, port, request) =
             prepare(&url, post).ok_or_else(|| io::Error::other("the URL or a header is not valid"))?;
-        let mut tcp = connect(&self.resolve(host, slot.clone()).await?, port).await?;
-        let (reader, writer) = tcp.split();
+        let addresses = self.resolve(host, slot.clone()).await?;
+        let mut socket = Lingering::new(connect(&addresses, port).await?);
+        let (reader, writer) = socket.tcp.split();
         let mut reader = reader.take(READ_BYTES_MAX);
         let stream = tokio::io::join(&mut reader, KeptOpen(writer));
         let status = if url.scheme_str() == Some("https") {
@@ -120,7 +132,7 @@ impl Transport {
         };
         // The status counts, however the connection ends.
         drop(timeout(CLOSE_WAIT, tokio::io::copy(&mut reader, &mut tokio::io::sink())).await);
-        Ok(status.map_err(io::Error::other)?)
+        Ok((status.map_err(io::Error::other)?, socket))
     }
 
     /// Returns the allowed addresses of a host. This is the only lookup of a request, so the name cannot change after the check.

@@ -12,9 +12,7 @@ pub(super) fn tag(
     tags: &[(Box<str>, Box<str>)],
 ) -> Result<Outcome, QueueError> {
     let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
-    Arc::make_mut(&mut queue.record.settings)
-        .tags
-        .extend(tags.iter().cloned());
+    Arc::make_mut(&mut queue.record.settings).tags.set(tags);
     partition.accounts.recount_own(queue);
     Ok(Outcome::Done)
 }
@@ -25,10 +23,7 @@ pub(super) fn untag(
     keys: &[Box<str>],
 ) -> Result<Outcome, QueueError> {
     let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
-    let tags = &mut Arc::make_mut(&mut queue.record.settings).tags;
-    keys.iter().for_each(|key| {
-        tags.remove(key);
-    });
+    Arc::make_mut(&mut queue.record.settings).tags.remove(keys);
     partition.accounts.recount_own(queue);
     Ok(Outcome::Done)
 }

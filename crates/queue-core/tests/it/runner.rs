@@ -44,11 +44,18 @@ impl Subject for Partition {
     }
 
     fn restart(&mut self) {
-        let restored = restored(self);
+        let mut restored = restored(self);
+        let (mut queue, mut topic) = (None, None);
+        while let Some(moved) = restored.relocate_queue(queue) {
+            queue = Some(moved.queue.id());
+        }
+        while let Some((moved, _)) = restored.relocate_topic(topic.as_ref()) {
+            topic = Some(moved.key.clone());
+        }
         assert_eq!(
             restored.state_hash(),
             self.state_hash(),
-            "hash of a restored partition"
+            "hash of a restored and relocated partition"
         );
         *self = restored;
     }

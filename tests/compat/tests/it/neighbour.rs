@@ -474,11 +474,11 @@ fn the_share_of_requests_follows_a_low_limit_on_open_files() -> Result<()> {
     Ok(())
 }
 
-/// Tags of one size after another fill the account's share. It removes all but a few, which keep their pages of memory in use.
+/// Tags of one size after another fill the account's share. It removes all but a few, which would keep their pages of memory in use.
 #[cfg(target_os = "linux")]
 #[test]
-fn an_account_that_fragments_the_memory_is_throttled_before_the_process_has_none() -> Result<()> {
-    const MEMORY: usize = 192 * MEBIBYTE;
+fn an_account_cannot_fragment_the_memory_with_tags() -> Result<()> {
+    const MEMORY: usize = 256 * MEBIBYTE;
     let launch = Launch::without_keys().variable("HOLDFAST_ADMIN_TOKEN", TOKEN);
     let server = Server::start(launch.variable("HOLDFAST_MEMORY_BYTES", &MEMORY.to_string()))?;
     let calm = account(&server, CALM, &json!({}), &["work", "work.fifo"])?;
@@ -487,38 +487,29 @@ fn an_account_that_fragments_the_memory_is_throttled_before_the_process_has_none
         key: &account(&server, "300000000001", &json!({}), &[])?,
         held: Mutex::default(),
     };
-    let (keys, mut kept) = (Vec::from_iter((0..50).map(|key| key.to_string())), 0);
-    let tag = |queue: &str, keys: &[String], bytes: usize| {
-        let value = json!("\u{1f600}".repeat(bytes / 4));
-        let tags = serde_json::Map::from_iter(keys.iter().map(|key| (key.clone(), value.clone())));
-        anyhow::Ok(
-            attack.call("CreateQueue", &json!({ "QueueName": queue }))?
-                || attack.call("TagQueue", &json!({ "QueueUrl": queue, "Tags": tags }))?,
-        )
-    };
-    for (round, bytes) in [1_000, 880, 750, 620, 496].into_iter().enumerate() {
-        let mut queues = 0;
-        while !tag(&format!("q{queues}"), &keys, bytes)? {
-            let place = kept % keys.len();
-            tag(&format!("kept{}", kept / keys.len()), &keys[place..=place], bytes)?;
-            (queues, kept) = (queues + 1, kept + 1);
-        }
-        work(&server, &calm, round)?;
+    let keys = Vec::from_iter((0..50).map(|key| key.to_string()));
+    let is_small = || {
         let status = std::fs::read_to_string(format!("/proc/{}/status", server.pid()))?;
         let taken = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));
-        let taken: usize = taken
-            .context("no RssAnon")?
-            .trim_end_matches("kB")
-            .trim()
-            .parse()?;
-        ensure!(taken << 10 < MEMORY, "{taken} KiB after round {round}");
-        for queue in 0..queues {
-            attack.call(
-                "UntagQueue",
-                &json!({ "QueueUrl": format!("q{queue}"), "TagKeys": keys }),
-            )?;
+        let taken = taken.context("no RssAnon")?.trim_end_matches("kB").trim();
+        anyhow::Ok(taken.parse::<usize>()? << 10 < MEMORY / 8 * 3)
+    };
+    for (round, bytes) in [1_000, 780, 620, 540, 460, 380, 300, 260].into_iter().enumerate() {
+        let value = json!("\u{1f600}".repeat(bytes / 4));
+        let tags = serde_json::Map::from_iter(keys.iter().map(|key| (key.clone(), value.clone())));
+        let name = |queue: usize| format!("q{round}-{queue}");
+        let mut queues = 0;
+        while !attack.call("CreateQueue", &json!({ "QueueName": name(queues), "tags": tags }))? {
+            queues += 1;
+        }
+        work(&server, &calm, round)?;
+        for queue in (0..queues).filter(|queue| queue % 12 != 0) {
+            attack.call("DeleteQueue", &json!({ "QueueUrl": name(queue) }))?;
         }
     }
+    wait_for("the process to shrink", Duration::from_secs(30), || {
+        Ok(is_small()?.then_some(()))
+    })?;
     let log = server.log_tail();
     ensure!(log.contains("has reached its share of the memory"), "{log}");
     Ok(())

@@ -98,6 +98,56 @@ fn answers_that_nobody_reads_end_when_others_need_the_room_and_hold_no_stop_up()
     Ok(())
 }
 
+/// Counts the connections of a port that the server has closed, and for which the kernel still holds bytes.
+#[cfg(target_os = "linux")]
+fn orphans(port: u16) -> Result<usize> {
+    let is_orphan = |line: &&str| {
+        let fields = Vec::from_iter(line.split_whitespace());
+        // The local address, the two queues, and the inode.
+        fields[1].ends_with(&format!(":{port:04X}")) && &fields[4][..8] > "00000001" && fields[9] == "0"
+    };
+    let table = std::fs::read_to_string("/proc/net/tcp")?;
+    Ok(table.lines().skip(1).filter(is_orphan).count())
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn closed_connections_leave_no_unread_answers_in_the_kernel() -> Result<()> {
+    use std::io::{Read, Write};
+    use std::net::TcpStream;
+
+    use rustix::net::{AddressFamily, SocketType};
+
+    let server = Server::start(Launch::dev().variable("HOLDFAST_CONNECTIONS_MAX", "64"))?;
+    for (address, path) in [
+        (server.sqs_address(), "/openapi.json"),
+        (server.control_address(), "/metrics"),
+    ] {
+        let request = format!("GET {path} HTTP/1.1\r\nhost: h\r\nconnection: close\r\n\r\n");
+        let ask = || {
+            let socket = rustix::net::socket(AddressFamily::INET, SocketType::STREAM, None)?;
+            rustix::net::sockopt::set_socket_recv_buffer_size(&socket, 1)?;
+            rustix::net::connect(&socket, &address)?;
+            let mut stream = TcpStream::from(socket);
+            stream.write_all(request.as_bytes())?;
+            stream.peek(&mut [0])?;
+            anyhow::Ok(stream)
+        };
+        let _unread = (0..600).map(|_| ask()).collect::<Result<Vec<_>>>()?;
+        ensure!(orphans(address.port())? == 0, "{path}");
+
+        let mut answer = String::new();
+        ask()?.read_to_string(&mut answer)?;
+        let (head, body) = answer.split_once("\r\n\r\n").context("no head")?;
+        let length = format!("content-length: {}", body.len());
+        ensure!(
+            body.len() > 4_096 && head.to_lowercase().contains(&length),
+            "{head}"
+        );
+    }
+    Ok(())
+}
+
 /// Opens more connections to the control port than it has, and leaves each in another state. Health is answered all the time.
 pub(crate) fn crowd_the_control_port(server: &Server, trust: Option<&Trust>) -> Result<()> {
     let address = server.control_address();

@@ -1,0 +1,127 @@
+//! Closes a TCP connection without leaving its bytes in the kernel.
+//!
+//! After an ordinary close, the kernel keeps what the peer has not read for minutes. No limit of the server counts those bytes, but a
+//! container does. So the owner of a connection waits for [`Lingering::delivered`], within its own limits, and whatever is left after
+//! that is discarded with a reset.
+
+use std::time::Duration;
+
+use tokio::net::TcpStream;
+use tokio::time::{Instant, sleep_until};
+
+/// The first and the longest pause between two checks. The kernel has no event for an empty send queue.
+const FIRST_PAUSE: Duration = Duration::from_millis(5);
+const LONGEST_PAUSE: Duration = Duration::from_secs(1);
+
+/// A connection that is reset if it is dropped before its peer has acknowledged everything.
+#[derive(Debug)]
+pub struct Lingering {
+    /// The connection.
+    pub tcp: TcpStream,
+    resets: bool,
+}
+
+impl Lingering {
+    /// Takes over a connection.
+    pub const fn new(tcp: TcpStream) -> Self {
+        Self { tcp, resets: true }
+    }
+
+    /// Waits until the peer has acknowledged all that was written, or has gone.
+    pub async fn delivered(&self) {
+        let mut pause = FIRST_PAUSE;
+        while self.has_undelivered() {
+            // Boxed, so that an open connection needs no memory for a timer.
+            Box::pin(sleep_until(Instant::now() + pause)).await;
+            pause = LONGEST_PAUSE.min(2 * pause);
+        }
+    }
+
+    /// Closes the connection, and lets the kernel deliver the rest. This is for a process that ends.
+    pub fn leave_to_kernel(mut self) {
+        self.resets = false;
+    }
+
+    fn has_undelivered(&self) -> bool {
+        // A connection that the peer has reset keeps its count, but has no peer any more.
+        unacknowledged_bytes(&self.tcp) > 0 && self.tcp.peer_addr().is_ok()
+    }
+}
+
+impl Drop for Lingering {
+    fn drop(&mut self) {
+        if self.resets && self.has_undelivered() {
+            // If this fails, the close is an ordinary one.
+            drop(self.tcp.set_zero_linger());
+        }
+    }
+}
+
+#[cfg(target_os = "linux")]
+#[allow(unsafe_code, reason = "neither rustix nor socket2 wraps this request")]
+fn unacknowledged_bytes(tcp: &TcpStream) -> libc::c_int {
+    use rustix::ioctl::{Getter, Opcode, ioctl};
+
+    // SAFETY: on a socket this request is SIOCOUTQ, which writes one int and changes nothing.
+    let queued = unsafe { ioctl(tcp, Getter::<{ libc::TIOCOUTQ as Opcode }, libc::c_int>::new()) };
+    queued.unwrap_or(0)
+}
+
+/// Other systems close connections in the ordinary way.
+#[cfg(not(target_os = "linux"))]
+const fn unacknowledged_bytes(_: &TcpStream) -> i32 {
+    0
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use std::io;
+
+    use tokio::io::AsyncReadExt;
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// Returns a connection that has written more than its peer has room for, the peer, and the number of bytes.
+    async fn filled() -> (Lingering, TcpStream, usize) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let peer = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (tcp, mut written) = (listener.accept().await.unwrap().0, 0);
+        tcp.writable().await.unwrap();
+        while let Ok(bytes) = tcp.try_write(&[0; 4_096]) {
+            written += bytes;
+        }
+        (Lingering::new(tcp), peer, written)
+    }
+
+    async fn read_all(mut peer: TcpStream) -> Result<usize, io::ErrorKind> {
+        let read = peer.read_to_end(&mut Vec::new()).await;
+        read.map_err(|error| error.kind())
+    }
+
+    #[tokio::test]
+    async fn undelivered_bytes_are_discarded() {
+        let (connection, peer, _) = filled().await;
+        drop(connection);
+        assert_eq!(read_all(peer).await, Err(io::ErrorKind::ConnectionReset));
+    }
+
+    #[tokio::test]
+    async fn a_peer_that_reads_late_gets_everything() {
+        let (connection, peer, written) = filled().await;
+        let close = async move { connection.delivered().await };
+        let ((), read) = tokio::join!(biased; close, read_all(peer));
+        assert_eq!(read, Ok(written));
+
+        let (connection, peer, written) = filled().await;
+        connection.leave_to_kernel();
+        assert_eq!(read_all(peer).await, Ok(written));
+    }
+
+    #[tokio::test]
+    async fn the_wait_ends_when_the_peer_goes() {
+        let (connection, peer, _) = filled().await;
+        drop(peer);
+        connection.delivered().await;
+    }
+}

@@ -1,0 +1,54 @@
+//! Moves the settings of queues and topics to new memory, so that the allocator can free pages in which little else is left.
+//!
+//! The state does not change, so each node does this when it likes.
+
+use std::any::Any;
+use std::ops::Bound;
+use std::sync::{Arc, Weak};
+
+use types::{QueueId, TopicKey};
+
+use crate::usage::Held;
+use crate::{Partition, Queue, Topic};
+
+/// A queue whose settings were moved.
+#[derive(Debug)]
+pub struct RelocatedQueue<'a> {
+    /// The queue.
+    pub queue: &'a Queue,
+    /// What its settings count as.
+    pub bytes: u64,
+    /// The old copy, which lives on while a snapshot has it.
+    pub old: Weak<dyn Any + Send + Sync>,
+}
+
+impl Partition {
+    /// Moves the settings of the queue that follows `after`, or of the first.
+    pub fn relocate_queue(&mut self, after: Option<QueueId>) -> Option<RelocatedQueue<'_>> {
+        let (_, queue) = self.queues.range_mut(following(after)).next()?;
+        let settings = &mut queue.record.settings;
+        let old = Arc::downgrade(settings);
+        *settings = Arc::new((**settings).clone());
+        let bytes = settings.bytes();
+        Some(RelocatedQueue { queue, bytes, old })
+    }
+
+    /// Moves the topic that follows `after`, or the first. Returns it, and what it counts as.
+    pub fn relocate_topic(&mut self, after: Option<&TopicKey>) -> Option<(&Arc<Topic>, u64)> {
+        let (_, (topic, _)) = self
+            .topics
+            .by_key
+            .range_mut::<TopicKey, _>(following(after))
+            .next()?;
+        let mut moved = Topic::clone(topic);
+        for subscription in moved.subscriptions.values_mut() {
+            *subscription = Arc::new((**subscription).clone());
+        }
+        *topic = Arc::new(moved);
+        Some((topic, Held::of_topic(topic).memory))
+    }
+}
+
+fn following<K>(key: Option<K>) -> (Bound<K>, Bound<K>) {
+    (key.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded)
+}
