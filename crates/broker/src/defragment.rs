@@ -84,3 +84,87 @@ impl Defragmenter {
         self.cursor.is_some()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use queue_core::{Command, Context, LEVEL, Texts, TopicChange, TopicStep};
+    use types::{LogIndex, QueueKey, TenantId, Timestamp, WallTime};
+
+    use super::*;
+
+    fn apply(partition: &mut Partition, command: &Command) {
+        let context = Context {
+            at: Timestamp::from_millis(1),
+            wall: WallTime::from_millis(1),
+            index: LogIndex(1),
+            ordinal: 0,
+        };
+        partition.apply(context, command).outcome.unwrap();
+    }
+
+    #[test]
+    fn a_pass_begins_when_a_large_process_has_grown_or_a_minute_has_passed() {
+        let mut defragmenter = Defragmenter::default();
+        let looks = [
+            (80, 0),
+            (100, 0),
+            (109, 1),
+            (90, 2),
+            (100, 3),
+            (100, 62),
+            (100, 63),
+        ];
+        let begun = looks.map(|(resident, seconds)| {
+            defragmenter.hear(resident, 320, Duration::from_secs(seconds));
+            defragmenter.cursor.take().is_some()
+        });
+        assert_eq!(begun, [false, true, false, false, true, false, true]);
+    }
+
+    #[test]
+    fn a_pass_waits_for_a_snapshot_and_moves_topics_without_their_filters() {
+        let (mut partition, policies, topics): (Partition, Policies, TopicTable) = Default::default();
+        let tenant = TenantId::DEV;
+        apply(&mut partition, &Command::RaiseLevel { level: LEVEL });
+        // Each counts as more than a step.
+        for name in ["a", "b"] {
+            let name = name.parse().unwrap();
+            let create = Command::CreateQueue {
+                key: QueueKey { tenant, name },
+                attributes: Vec::new(),
+                tags: vec![("key".into(), "x".repeat(STEP_BYTES as usize).into())],
+                deleted_name_wait_seconds: 0,
+            };
+            apply(&mut partition, &create);
+        }
+        let name = "t".parse().unwrap();
+        let key = TopicKey { tenant, name };
+        let step = TopicStep::Create {
+            seed: [0; 16],
+            attributes: Texts::new(),
+            tags: Texts::new(),
+        };
+        apply(
+            &mut partition,
+            &Command::Topic(Box::new(TopicChange {
+                key: key.clone(),
+                step,
+            })),
+        );
+        topics.follow(&partition, &key);
+        let filters = topics.get(&key).unwrap().filters();
+        let old = Arc::downgrade(partition.topic(&key).unwrap());
+
+        let (snapshot, mut defragmenter) = (partition.snapshot(), Defragmenter::default());
+        defragmenter.hear(1, 1, Duration::ZERO);
+        let mut step = || defragmenter.step(&mut partition, &policies, &topics);
+        assert!((0..10).all(|_| step()));
+        let hash = snapshot.hash();
+        drop(snapshot);
+        assert_eq!([step(), step()], [true, false]);
+        assert_eq!((partition.state_hash(), old.strong_count()), (hash, 0));
+        assert!(Arc::ptr_eq(&filters, &topics.get(&key).unwrap().filters()));
+    }
+}

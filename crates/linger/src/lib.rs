@@ -73,7 +73,8 @@ const fn unacknowledged_bytes(_: &TcpStream) -> i32 {
     0
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(target_os = "linux")]
+#[cfg(test)]
 mod tests {
     use std::io;
 

@@ -154,3 +154,25 @@ async fn a_lookup_that_hangs_keeps_its_slot_after_the_request_is_over() {
     assert!(is_held);
     account.slot().await;
 }
+
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_body_that_is_not_read_does_not_stay_in_the_kernel() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/", listener.local_addr().unwrap());
+    let served = thread::spawn(move || {
+        let (mut stream, _) = listener.accept().unwrap();
+        stream.peek(&mut [0]).unwrap();
+        stream.write_all(b"HTTP/1.1 500 Broken\r\n\r\n").unwrap();
+        stream
+    });
+    let slot = Arc::new(Account::new(Arc::new(Semaphore::new(1))).slot().await);
+    let post = Post {
+        body: vec![0; 16 << 20].into(),
+        ..Post::default()
+    };
+    let result = transport("127.0.0.1", &[]).post(&url, post, &slot).await;
+    assert!(matches!(result, Err(Failure::Rejected(_))), "{result:?}");
+    let read = std::io::copy(&mut served.join().unwrap(), &mut std::io::sink());
+    assert_eq!(read.unwrap_err().kind(), std::io::ErrorKind::ConnectionReset);
+}
