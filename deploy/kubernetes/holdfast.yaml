@@ -1,4 +1,4 @@
-# Three nodes of one cluster. Make the secrets first:
+# Three nodes of one cluster. Make the secrets first, only once, and save the seal key elsewhere too:
 #
 #   kubectl create secret generic holdfast \
 #     --from-literal=cluster-secret="$(openssl rand -hex 32)" --from-literal=admin-token="$(openssl rand -hex 32)" \

@@ -318,7 +318,8 @@ fn unsealed(keys: Option<f64>) -> Option<Finding> {
             "{} stored unencrypted, in files that only the server's user can read",
             counted(keys, "access key")
         ),
-        "start the server with HOLDFAST_SEAL_KEY, the same on all nodes, and rotate the keys",
+        "start the server with HOLDFAST_SEAL_KEY, the same on all nodes; then rotate and revoke the keys that \
+         `holdfast key list --tenant NAME --json` shows as not encrypted",
     ))
 }
 

@@ -265,7 +265,11 @@ fn tenant(operator: &Operator, verb: TenantVerb, as_json: bool) -> Result<String
         }
         TenantVerb::Resume { tenant } => patch(&tenant, json!({ "suspended": false }))?,
         TenantVerb::Delete { tenant, yes } => {
-            confirm(&format!("This will delete account {tenant} and its keys"), yes)?;
+            let question = format!(
+                "This will delete account {tenant} with its keys, limits and suspension (keys in the configuration file will work \
+                 without them)"
+            );
+            confirm(&question, yes)?;
             let document = operator.call(Method::Delete, &of(&tenant))?;
             return Ok(match as_json {
                 true => with_schema("tenant.delete", document),

@@ -36,6 +36,8 @@ const UNHEARD_MAX: Duration = Duration::from_secs(2);
 const UNHEARD_COUNTS_FOR: Duration = Duration::from_secs(600);
 /// How long one write to its log may take before a leader lets another node lead.
 const WRITE_MAX: Duration = Duration::from_secs(3);
+/// How often the log repeats why leadership is handed over.
+const LOG_EVERY: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 struct State {
@@ -45,6 +47,8 @@ struct State {
     /// When nodes last said that they are short of room.
     short: BTreeMap<u64, Instant>,
     is_handing_over: bool,
+    /// The last reason for that which was logged, and when.
+    logged: Option<(&'static str, Instant)>,
     /// When this node last gave up leading for damage of its own.
     left_damaged_at: Option<Instant>,
     /// Since when it leads and serves nobody, or when it gave up for that.
@@ -115,6 +119,17 @@ impl State {
             (self.unheard_since, self.left_unheard_at) = (Some(now), Some(now));
         }
         must_leave
+    }
+
+    /// Whether a reason to hand leadership over is worth a line in the log. A node tries again and again while nobody takes it.
+    fn is_news(&mut self, reason: &'static str, now: Instant) -> bool {
+        let is_known = self
+            .logged
+            .is_some_and(|(last, at)| last == reason && now - at < LOG_EVERY);
+        if !is_known {
+            self.logged = Some((reason, now));
+        }
+        !is_known
     }
 
     /// Whether the same write has been under way for too long. It says so again after as long.
@@ -241,7 +256,9 @@ fn hand_over(cluster: &Cluster, reason: &'static str, is_wanted: impl Fn(u64) ->
     }
     let cluster = cluster.clone();
     cluster.runtime().clone().spawn(async move {
-        warn!("{reason}");
+        if cluster.rooms().state().is_news(reason, Instant::now()) {
+            warn!("{reason}");
+        }
         // If nobody takes it, there is an election: this node sends no more heartbeats.
         if let Some(successor) = cluster.nearest(is_wanted) {
             cluster.transfer_to(successor).await;
@@ -364,5 +381,13 @@ mod tests {
         state.hear(4, true, now);
         assert!(state.look(false, 1, &voters(), now).has_quorum);
         assert!(state.look(true, 4, &voters(), now).has_quorum);
+    }
+
+    #[test]
+    fn a_reason_is_logged_once_a_minute() {
+        let (mut state, start) = (State::default(), Instant::now());
+        let logged = [("a", 0), ("a", 59), ("a", 60), ("b", 61)]
+            .map(|(reason, seconds)| state.is_news(reason, start + Duration::from_secs(seconds)));
+        assert_eq!(logged, [true, false, true, true]);
     }
 }

@@ -61,11 +61,18 @@ const SEGMENT_BYTES_MIN: u64 = 256 * 1024;
 const BACKLOG: i32 = 4_096;
 /// Most bytes of an answer that the kernel takes ahead of what the client reads. It would take megabytes, which nobody counts.
 const UNSENT_BYTES_MAX: u32 = 128 * 1024;
-const SCARCE_UNSENT_BYTES_MAX: u32 = 32 * 1024;
-/// The same for requests that the server has not read; Linux takes twice as much memory for them. It slows large uploads from afar
-/// down, so it holds only where each connection has no more memory than `SCARCE_BYTES`.
-const UNREAD_BYTES_MAX: usize = 128 * 1024;
+/// Where each connection has no more memory than this, the kernel takes less ahead, in both directions. That slows large uploads from
+/// afar down.
 const SCARCE_BYTES: u64 = 512 * 1024;
+const SCARCE_UNSENT_BYTES_MAX: u32 = 32 * 1024;
+/// The receive buffers then. Linux takes twice the size of each buffer.
+const RECEIVE_BUFFER_BYTES: usize = 64 * 1024;
+const CONTROL_RECEIVE_BUFFER_BYTES: usize = 16 * 1024;
+/// The send buffer gets one part in so many of a connection's memory, within these bounds. It also holds what was sent and is not
+/// acknowledged, so a client could fill megabytes of one that the kernel sizes itself.
+const SEND_BUFFER_PARTS: u64 = 8;
+const SEND_BUFFER_BYTES_MIN: u64 = 64 * 1024;
+const SEND_BUFFER_BYTES_MAX: u64 = 1024 * 1024;
 /// Bytes of message contents that may wait for the commit thread.
 const INBOX_BYTES_MAX: usize = 128 * 1024 * 1024;
 
@@ -90,8 +97,8 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
     let machine = Machine::new(options);
     let mut data_dir = open_data_dir(options, &machine)?;
     let disk = data_dir.as_ref().map(|(disk, _)| disk.clone());
-    let sqs = bind(options, options.server.port)?;
-    let control = bind(options, options.server.control_port)?;
+    let sqs = bind(options, options.server.port, RECEIVE_BUFFER_BYTES)?;
+    let control = bind(options, options.server.control_port, CONTROL_RECEIVE_BUFFER_BYTES)?;
     let endpoints = Endpoints::new(sqs.local_addr()?, control.local_addr()?, tls.is_some());
     if data_dir.is_some() {
         endpoints
@@ -393,23 +400,29 @@ fn once_free<T, E>(mut take: impl FnMut() -> Result<T, E>, is_held: impl Fn(&E) 
     }
 }
 
-fn bind(options: &Options, port: u16) -> Result<TcpListener, ServeError> {
+fn bind(options: &Options, port: u16, scarce_receive_bytes: usize) -> Result<TcpListener, ServeError> {
     let address = SocketAddr::new(options.server.bind, port);
     let is_held = |error: &io::Error| error.kind() == io::ErrorKind::AddrInUse;
     let bound = once_free(|| TcpListener::bind(address), is_held).and_then(|listener| {
         // The standard library lets 128 clients wait; a burst of more would lose a second to a repeated handshake.
         rustix::net::listen(&listener, BACKLOG)?;
-        // Accepted sockets have it too.
-        let socket = SockRef::from(&listener);
-        if options.server.memory_bytes / u64::from(options.server.connections_max) <= SCARCE_BYTES {
-            socket.set_tcp_notsent_lowat(SCARCE_UNSENT_BYTES_MAX)?;
-            socket.set_recv_buffer_size(UNREAD_BYTES_MAX)?;
-        } else {
-            socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX)?;
-        }
+        let bytes_each = options.server.memory_bytes / u64::from(options.server.connections_max);
+        limit_buffers(&listener, bytes_each, scarce_receive_bytes)?;
         Ok(listener)
     });
     bound.map_err(|source| ServeError::Bind { address, source })
+}
+
+/// Sizes the kernel's buffers by the memory that each connection has. Accepted sockets inherit them.
+fn limit_buffers(listener: &TcpListener, bytes_each: u64, scarce_receive_bytes: usize) -> io::Result<()> {
+    let socket = SockRef::from(listener);
+    let send_bytes = (bytes_each / SEND_BUFFER_PARTS).clamp(SEND_BUFFER_BYTES_MIN, SEND_BUFFER_BYTES_MAX);
+    socket.set_send_buffer_size(send_bytes as usize)?;
+    if bytes_each > SCARCE_BYTES {
+        return socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
+    }
+    socket.set_tcp_notsent_lowat(SCARCE_UNSENT_BYTES_MAX)?;
+    socket.set_recv_buffer_size(scarce_receive_bytes)
 }
 
 fn broker_options(
@@ -580,6 +593,18 @@ fn control_runtime(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn accepted_sockets_have_small_buffers_where_memory_is_scarce() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        limit_buffers(&listener, SCARCE_BYTES, CONTROL_RECEIVE_BUFFER_BYTES).unwrap();
+        let _client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (accepted, _) = listener.accept().unwrap();
+        let socket = SockRef::from(&accepted);
+        let sizes = [socket.send_buffer_size(), socket.recv_buffer_size()];
+        assert_eq!(sizes.map(|bytes| bytes.unwrap() >> 10), [128, 32]);
+    }
 
     #[test]
     fn operators_read_how_much_may_wait_for_its_commit() {

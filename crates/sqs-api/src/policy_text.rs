@@ -29,7 +29,7 @@ pub(crate) fn parse(text: &str) -> Result<Box<str>, ApiError> {
     for statement in statements(&mut policy) {
         check_counts(statement)?;
         for principals in ["Principal", "NotPrincipal"] {
-            has_digits |= name_accounts(&mut statement[principals]);
+            has_digits |= statement.get_mut(principals).is_some_and(name_accounts);
         }
     }
     Ok(if has_digits {
@@ -159,6 +159,14 @@ mod tests {
 
     fn many(count: usize, text: impl Fn(usize) -> String) -> String {
         (0..count).map(text).collect::<Vec<_>>().join(",")
+    }
+
+    #[test]
+    fn an_arn_replaces_the_digits_and_nothing_is_added() {
+        let kept = parse(r#"{"Statement":{"Principal":{"AWS":"111111111111"},"Effect":"Deny"}}"#).unwrap();
+        let expected =
+            r#"{"Statement":{"Effect":"Deny","Principal":{"AWS":"arn:aws:iam::111111111111:root"}}}"#;
+        assert_eq!(&*kept, expected);
     }
 
     #[test]

@@ -66,7 +66,7 @@ pub enum Failure {
     #[error("the endpoint answered {0}")]
     Rejected(StatusCode),
     /// The request took too long.
-    #[error("the endpoint did not answer within {REQUEST_TIMEOUT:?}")]
+    #[error("the endpoint did not read the request and answer within {REQUEST_TIMEOUT:?}")]
     Timeout,
     /// The URL, the name lookup, the connection, TLS or HTTP failed.
     #[error(transparent)]
@@ -105,7 +105,8 @@ impl Transport {
         let (status, socket) = answer.map_err(|_| Failure::Timeout)??;
         if status.is_success() {
             // An endpoint may answer before it reads. It has the rest of the time for that, and keeps the slot meanwhile.
-            timeout_at(deadline, socket.delivered()).await.unwrap_or_default();
+            let delivered = timeout_at(deadline, socket.delivered()).await;
+            delivered.map_err(|_| Failure::Timeout)?;
         }
         status.is_success().then_some(()).ok_or(Failure::Rejected(status))
     }

@@ -7,6 +7,7 @@ use types::WallTime;
 use crate::accounts::AccountPath;
 use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
 use crate::refusals::not_found;
+use crate::secret_box::SecretBox;
 
 pub(crate) struct ListKeys;
 
@@ -28,6 +29,8 @@ struct Key {
     expired: bool,
     /// Whether this node can decrypt its secret
     readable: bool,
+    /// Whether its secret is stored encrypted
+    encrypted: bool,
 }
 
 impl Endpoint for ListKeys {
@@ -55,6 +58,7 @@ impl Endpoint for ListKeys {
             expires: key.expires.map(WallTime::to_rfc3339),
             expired: key.expires.is_some_and(|expires| expires <= now),
             readable: api.directory.secrets.open(key_id, &key.secret).is_some(),
+            encrypted: !SecretBox::is_plain(&key.secret),
         });
         Ok(KeyList { keys: keys.collect() })
     }

@@ -42,7 +42,8 @@ impl Action for SetQueueAttributes {
         ],
         notes: &[
             "An empty text removes `Policy`, `RedrivePolicy`, `RedriveAllowPolicy` and `KmsMasterKeyId`.",
-            "`Policy` is shown as it was written, and evaluated: see Access below.",
+            "`Policy` is evaluated: see Access below. It is shown as it was written, unless it names an account by its digits: \
+             then it has the ARN instead, and its members are sorted.",
             "A new `DelaySeconds` of a FIFO queue holds for messages whose delay still runs, counted from when they \
              were sent; on a standard queue it holds for later messages.",
             "The attributes of encryption are stored and shown; they encrypt nothing.",
