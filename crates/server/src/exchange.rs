@@ -37,8 +37,8 @@ const BODY_BYTES_MAX: u64 = 6 * 1024 * 1024 + 256 * 1024;
 const STRANGER_BYTES_MAX: u64 = 64 * 1024;
 /// Longest head that counts as a health probe.
 const PROBE_BYTES_MAX: usize = 512;
-/// Longest body of an answer that the kernel takes at once, whether its client reads or not.
-const SHORT_BYTES: usize = 8 * 1024;
+/// The least that an unread answer counts as. Its client can have filled the kernel's buffers in both directions.
+const UNREAD_BYTES_MIN: usize = 128 * 1024;
 /// How long a client has waited that may have gone meanwhile.
 const WAITED: Duration = Duration::from_millis(5);
 /// Most bytes of a body in chunks that are read before they are decoded.
@@ -391,16 +391,10 @@ impl DataPlane {
         }
         let next = or_close(socket, next);
         let encoded = encode(asked, answer.status, answer.headers(), &answer.body, next);
-        match answer.body.len() > SHORT_BYTES {
-            true => {
-                // The request takes room too: its head stays until the end.
-                let bytes = encoded.rest.len() + answer.request_bytes;
-                let keep = |connection: &Connection| self.keep_unread(bytes, connection, answer.tenant);
-                // Boxed, as connections that wait need no memory for it.
-                Box::pin(socket.write_holding(&encoded, keep)).await?;
-            }
-            false => socket.write(&encoded).await?,
-        }
+        // The request takes room too: its head stays until the end.
+        let (bytes, account) = (encoded.rest.len() + answer.request_bytes, answer.tenant);
+        let keep = move |connection: &Connection| self.keep_unread(bytes, connection, account);
+        socket.write_holding(&encoded, keep).await?;
         if let Some(take) = answer.take.take() {
             socket.be_read(answer.body.len(), next).await?;
             take.delivered();
@@ -417,7 +411,8 @@ impl DataPlane {
     /// Takes room for bytes that wait for their client.
     fn keep_unread(&self, bytes: usize, connection: &Connection, account: Option<TenantId>) -> Upload<'_> {
         let standing = self.standing(account, connection.client(), connection.meter().trust());
-        self.bodies.keep_unread(bytes as u64, connection, standing)
+        self.bodies
+            .keep_unread(bytes.max(UNREAD_BYTES_MIN) as u64, connection, standing)
     }
 
     /// Reads the body of a request, within the limits of one and of all requests. `after` is what came with the head.
@@ -506,9 +501,9 @@ impl DataPlane {
     ) -> io::Result<Next> {
         let next = or_close(socket, next);
         let headers = [("content-type", JSON)].into_iter().chain(own.header);
-        socket
-            .write(&encode(asked, own.status, headers, own.body.as_bytes(), next))
-            .await?;
+        let encoded = encode(asked, own.status, headers, own.body.as_bytes(), next);
+        let keep = |connection: &Connection| self.keep_unread(own.body.len(), connection, None);
+        socket.write_holding(&encoded, keep).await?;
         socket.end_request();
         let connection = socket.connection();
         if next == Next::KeepAlive && !self.health.gate.is_dev && !connection.has_known_key() {

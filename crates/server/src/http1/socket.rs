@@ -143,10 +143,19 @@ impl<S: Stream> Socket<S> {
 
     /// Writes an answer. The kernel has taken all of it when this succeeds, and not before: of TLS every record.
     pub(crate) async fn write(&mut self, answer: &Encoded<'_>) -> io::Result<()> {
+        self.write_holding(answer, |_| ()).await
+    }
+
+    /// Does the same. If the client makes it wait, it calls `hold`, and keeps the result until everything is written.
+    pub(crate) async fn write_holding<T>(
+        &mut self,
+        answer: &Encoded<'_>,
+        hold: impl Fn(&Connection) -> T,
+    ) -> io::Result<()> {
         let mut slices = [IoSlice::new(&answer.start), IoSlice::new(answer.rest)];
         let mut left = &mut slices[..];
         IoSlice::advance_slices(&mut left, 0);
-        let mut taken = 0;
+        let (mut taken, mut held) = (0, None);
         poll_fn(|context| {
             while !left.is_empty() {
                 let stream = Pin::new(&mut self.stream);
@@ -157,6 +166,7 @@ impl<S: Stream> Socket<S> {
                 };
                 let Poll::Ready(written) = polled else {
                     self.connection.waits_for_client();
+                    held.get_or_insert_with(|| hold(&self.connection));
                     return Poll::Pending;
                 };
                 match written? {
@@ -175,26 +185,9 @@ impl<S: Stream> Socket<S> {
             let flushed = Pin::new(&mut self.stream).poll_flush(context);
             if flushed.is_pending() {
                 self.connection.waits_for_client();
+                held.get_or_insert_with(|| hold(&self.connection));
             }
             flushed
-        })
-        .await
-    }
-
-    /// Does the same. If the client makes it wait, it calls `hold`, and keeps the result until everything is written.
-    pub(crate) async fn write_holding<T>(
-        &mut self,
-        answer: &Encoded<'_>,
-        hold: impl Fn(&Connection) -> T,
-    ) -> io::Result<()> {
-        let (connection, mut held) = (self.connection().clone(), None);
-        let mut writing = std::pin::pin!(self.write(answer));
-        poll_fn(|context| {
-            let polled = writing.as_mut().poll(context);
-            if polled.is_pending() && held.is_none() {
-                held = Some(hold(&connection));
-            }
-            polled
         })
         .await
     }

@@ -98,6 +98,24 @@ fn answers_that_nobody_reads_end_when_others_need_the_room_and_hold_no_stop_up()
     Ok(())
 }
 
+#[test]
+fn short_answers_that_nobody_reads_take_room_too() -> Result<()> {
+    let server = Server::start(Launch::dev().variable("HOLDFAST_REQUEST_BYTES_IN_FLIGHT_MAX", "8MiB"))?;
+    let client = Signer::new(ACCESS_KEY_ID, SECRET_ACCESS_KEY);
+    for number in 0..60 {
+        let input = json!({ "QueueName": format!("{number:080}") });
+        client.call(server.sqs_address(), "CreateQueue", &input)?;
+    }
+    let mut unread = Vec::new();
+    for _ in 0..80 {
+        let mut connection = server.connect()?;
+        connection.send(&client.encode(&connection, "ListQueues", &json!({}))?.repeat(100))?;
+        unread.push(connection);
+    }
+    wait_for_metric(&server, &refusals("request_bytes"), |count| count >= 16)?;
+    Ok(())
+}
+
 /// Counts the connections of a port that the server has closed, and for which the kernel still holds bytes.
 #[cfg(target_os = "linux")]
 fn orphans(port: u16) -> Result<usize> {
