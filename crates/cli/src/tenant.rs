@@ -266,8 +266,8 @@ fn tenant(operator: &Operator, verb: TenantVerb, as_json: bool) -> Result<String
         TenantVerb::Resume { tenant } => patch(&tenant, json!({ "suspended": false }))?,
         TenantVerb::Delete { tenant, yes } => {
             let question = format!(
-                "This will delete account {tenant} with its keys, limits and suspension (keys in the configuration file will work \
-                 without them)"
+                "This will delete account {tenant} and its keys, and end its limits and any suspension. Its keys in the \
+                 configuration file stay valid"
             );
             confirm(&question, yes)?;
             let document = operator.call(Method::Delete, &of(&tenant))?;
