@@ -23,6 +23,7 @@ mod redis;
 mod registry;
 mod resp;
 mod restore;
+mod ring;
 mod segment;
 mod server;
 mod session;

@@ -8,6 +8,7 @@ use crate::manifest::Manifest;
 use crate::record::{Cursor, Kind, Record};
 use crate::snapshot::Download;
 use crate::store::{Head, Store, StoreError};
+use crate::tail::Tail;
 
 /// How much is read at a time: Redis serves nobody else meanwhile.
 const READ_BYTES: u32 = 1 << 20;
@@ -50,19 +51,23 @@ pub(crate) fn read_next(
 pub(crate) struct Loaded {
     pub(crate) manifest: Manifest,
     snapshot: Download,
-    pub(crate) records: Vec<Record>,
+    pub(crate) log: Tail,
 }
 
 impl Loaded {
     /// The inner error names the part that is missing or damaged.
-    pub(crate) fn fetch(store: &mut dyn Store, head: &Head) -> Result<Result<Self, String>, StoreError> {
+    pub(crate) fn fetch(
+        store: &mut dyn Store,
+        head: &Head,
+        tail_bytes: u64,
+    ) -> Result<Result<Self, String>, StoreError> {
         let Some(manifest) = Manifest::decode(&head.manifest) else {
             return Ok(Err("the key snap".to_owned()));
         };
         let Some(snapshot) = Download::fetch(store, &manifest)? else {
             return Ok(Err(format!("a piece of snap:{:016x}", manifest.name)));
         };
-        let (mut at, mut records) = (manifest.cursor, Vec::new());
+        let (mut at, mut log) = (manifest.cursor, Tail::new(manifest.cursor, tail_bytes));
         while at.end != head.end && at.bytes - manifest.cursor.bytes < LOAD_BYTES_MAX {
             let Some(next) = read_next(store, at, head.end.place)? else {
                 return Ok(Err(format!(
@@ -70,13 +75,13 @@ impl Loaded {
                     at.end.index, at.end.place.segment
                 )));
             };
-            at = next.last().map_or(at, |record| record.after);
-            records.extend(next);
+            next.iter().for_each(|record| log.push_untrimmed(record));
+            at = log.cursor();
         }
         Ok(Ok(Self {
             manifest,
             snapshot,
-            records,
+            log,
         }))
     }
 
@@ -89,11 +94,8 @@ impl Loaded {
                 .snapshot(start.end.index, &mut self.snapshot)
                 .map_err(failed(start.end.index))?;
         }
-        let total = self
-            .records
-            .last()
-            .map_or(0, |record| record.after.bytes - start.bytes);
-        for record in self.records {
+        let total = self.log.cursor().bytes - start.bytes;
+        for record in self.log.after(start.end.place) {
             let (index, place) = (record.after.end.index, record.payload_place());
             let taken = match record.kind {
                 Kind::Entry => {

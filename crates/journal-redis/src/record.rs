@@ -172,11 +172,11 @@ impl Record {
     }
 
     /// Returns the bytes at a place, if all of them are in this record.
-    pub(crate) fn slice(&self, place: Place, bytes: usize) -> Option<Bytes> {
+    pub(crate) fn slice(&self, place: Place, bytes: usize) -> Option<Vec<u8>> {
         let own = self.place();
         let from = place.offset.checked_sub(own.offset)? as usize;
         (place.segment == own.segment && from + bytes <= self.bytes.len())
-            .then(|| self.bytes.slice(from..from + bytes))
+            .then(|| self.bytes[from..from + bytes].to_vec())
     }
 }
 

@@ -3,7 +3,6 @@
 use std::io;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use journal::{File, Place};
 
 use crate::key::Key;
@@ -17,7 +16,7 @@ pub(crate) struct Segment {
 }
 
 impl Segment {
-    fn in_memory(&self, offset: u64, bytes: usize) -> Option<Bytes> {
+    fn in_memory(&self, offset: u64, bytes: usize) -> Option<Vec<u8>> {
         let place = Place {
             segment: self.number,
             offset: offset.try_into().ok()?,
@@ -63,8 +62,8 @@ impl File for Segment {
                 .read(|store| store.read(Key::Segment(self.number), &ranges)),
         };
         let mut fetched = fetched.map(Vec::into_iter);
-        let part = |found: Option<Bytes>| match (found, &mut fetched) {
-            (Some(found), _) => Ok(found.into()),
+        let part = |found: Option<Vec<u8>>| match (found, &mut fetched) {
+            (Some(found), _) => Ok(found),
             (None, Ok(fetched)) => Ok(fetched.next().unwrap_or_default()),
             (None, Err(error)) => Err(away(error.clone())),
         };

@@ -17,7 +17,6 @@ use crate::manifest::Manifest;
 use crate::marker::Marker;
 use crate::options::{Replicas, fresh_identity};
 use crate::reader::{Loaded, read_next};
-use crate::record::Cursor;
 use crate::registry::{Registration, Registry};
 use crate::restore::NO_INSTANCE;
 use crate::shared::{Candidacy, Handover, Lease, Problem, Shared};
@@ -536,19 +535,11 @@ impl Session {
     /// Replaces the state of this instance with the snapshot and log in Redis.
     fn load(&mut self, store: &mut dyn Store, head: &Head) -> Result<(), Stop> {
         let damaged = |part| Stop::Lost(format!("{part} is missing or damaged in Redis. {AFTER_LOSS}"));
-        let loaded = Loaded::fetch(store, head)?.map_err(damaged)?;
+        let loaded = Loaded::fetch(store, head, self.shared.options.tail_bytes)?.map_err(damaged)?;
         let mut state = self.shared.lock();
         let own = state.tail.cursor().end.index;
-        let is_common =
-            |cursor: &Cursor| matches!(state.tail.compare(cursor.end), Stored::Same | Stored::Shorter);
-        let cursors = [loaded.manifest.cursor]
-            .into_iter()
-            .chain(loaded.records.iter().map(|record| record.after));
-        let dropped = cursors
-            .take_while(is_common)
-            .last()
-            .map(|common| own.0 - common.end.index.0);
-        state.replace(loaded, self.shared.options.tail_bytes);
+        let dropped = state.tail.last_common(&loaded.log).map(|common| own.0 - common.0);
+        state.replace(loaded);
         state.status.marker.get_or_insert(Marker {
             log: head.identity.log,
             index: LogIndex(0),

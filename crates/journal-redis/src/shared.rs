@@ -184,7 +184,7 @@ impl State {
             self.last_late = end.index;
         }
         self.event_bytes += record.bytes.len();
-        self.tail.push(record);
+        self.tail.push(&record);
     }
 
     /// Gives up the lease and all that is pending: another instance has written, or may.
@@ -206,14 +206,11 @@ impl State {
     }
 
     /// Goes on with what was read from Redis.
-    pub(crate) fn replace(&mut self, loaded: Loaded, tail_bytes: u64) {
+    pub(crate) fn replace(&mut self, loaded: Loaded) {
         self.abandon();
         self.events.clear();
-        self.tail = Tail::new(loaded.manifest.cursor, tail_bytes);
-        loaded
-            .records
-            .iter()
-            .for_each(|record| self.tail.push(record.clone()));
+        self.tail = loaded.log.clone();
+        self.tail.trim();
         (self.last_entry, self.last_late) = (None, self.tail.cursor().end.index);
         self.manifest = loaded.manifest.clone();
         (self.loaded, self.must_load) = (Some(loaded), false);

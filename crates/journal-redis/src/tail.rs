@@ -1,4 +1,6 @@
 //! The end of the log in memory: what an instance can write again when Redis forgets it.
+//!
+//! Clients choose the lengths of records, so the tail keeps nothing for each one: it copies their bytes, and parses them again when needed.
 
 use std::collections::VecDeque;
 
@@ -7,13 +9,28 @@ use journal::Place;
 use types::LogIndex;
 
 use crate::record::{Cursor, End, Kind, Record};
+use crate::ring::Ring;
 
-/// The last committed records.
-#[derive(Debug)]
+/// A run takes no more records once it is one part in so many of the tail, or has this length.
+const RUNS_IN_TAIL: u64 = 4_096;
+const RUN_BYTES_MAX: u64 = 16 << 10;
+const RUNS_IN_CHUNK: usize = 64;
+
+/// The last committed records. A clone shares their bytes.
+#[derive(Debug, Clone)]
 pub(crate) struct Tail {
     start: Cursor,
-    records: VecDeque<Record>,
+    runs: VecDeque<Run>,
+    ring: Ring,
+    run_bytes: u64,
     bytes_max: u64,
+}
+
+/// Consecutive records of one segment. They are parsed and dropped together.
+#[derive(Debug, Clone, Copy)]
+struct Run {
+    before: Cursor,
+    after: Cursor,
 }
 
 /// How the log in Redis compares with a tail.
@@ -32,75 +49,233 @@ pub(crate) enum Stored {
 
 impl Tail {
     pub(crate) fn new(start: Cursor, bytes_max: u64) -> Self {
+        let run_bytes = (bytes_max / RUNS_IN_TAIL).clamp(1, RUN_BYTES_MAX);
         Self {
             start,
-            records: VecDeque::new(),
+            runs: VecDeque::new(),
+            ring: Ring::new(start.bytes, run_bytes as usize * RUNS_IN_CHUNK),
+            run_bytes,
             bytes_max,
         }
     }
 
     /// Returns the position after the last record.
     pub(crate) fn cursor(&self) -> Cursor {
-        self.records.back().map_or(self.start, |record| record.after)
+        self.runs.back().map_or(self.start, |run| run.after)
     }
 
-    pub(crate) fn push(&mut self, record: Record) {
-        let end = record.after.bytes;
-        self.records.push_back(record);
+    /// Adds the record that follows [`Tail::cursor`].
+    pub(crate) fn push(&mut self, record: &Record) {
+        self.push_untrimmed(record);
+        self.trim();
+    }
+
+    /// Does the same, and keeps all earlier records.
+    pub(crate) fn push_untrimmed(&mut self, record: &Record) {
+        let (mut before, after) = (self.cursor(), record.after);
+        assert_eq!(
+            before.bytes + record.bytes.len() as u64,
+            after.bytes,
+            "the log has no gaps"
+        );
+        before.end.place = record.place();
+        match self.runs.back_mut() {
+            Some(run) if run.after == before && before.bytes - run.before.bytes < self.run_bytes => {
+                run.after = after
+            }
+            Some(_) | None => self.runs.push_back(Run { before, after }),
+        }
+        self.ring.push(&record.bytes);
+    }
+
+    /// Drops the oldest records, as far as the limit asks.
+    pub(crate) fn trim(&mut self) {
+        let end = self.cursor().bytes;
         while let Some(oldest) = self
-            .records
+            .runs
             .pop_front_if(|oldest| end - oldest.after.bytes >= self.bytes_max)
         {
             self.start = oldest.after;
         }
+        self.ring.free_before(self.start.bytes);
     }
 
     pub(crate) fn compare(&self, stored: End) -> Stored {
         let own = self.cursor().end;
-        let before = self.count_until(stored.place).checked_sub(1);
+        let has_record = || {
+            let found = self.first_after(|end| end.place < stored.place);
+            found.is_some_and(|record| record.after.end == stored)
+        };
         if stored == own {
             Stored::Same
         } else if stored.place > own.place {
             Stored::Longer
         } else if stored.place < self.start.end.place {
             Stored::BeyondRepair
-        } else if stored == before.map_or(self.start, |at| self.records[at].after).end {
+        } else if stored == self.start.end || has_record() {
             Stored::Shorter
         } else {
             Stored::Diverged
         }
     }
 
+    /// Returns the last entry that both have, if the other begins within this one.
+    pub(crate) fn last_common(&self, other: &Self) -> Option<LogIndex> {
+        let is_common = |end| matches!(self.compare(end), Stored::Same | Stored::Shorter);
+        is_common(other.start.end).then(|| match other.first_after(is_common) {
+            Some(next) => LogIndex(next.after.end.index.0 - u64::from(next.kind == Kind::Entry)),
+            None => other.cursor().end.index,
+        })
+    }
+
     /// Returns the records that end after a place.
-    pub(crate) fn after(&self, place: Place) -> impl Iterator<Item = &Record> {
-        self.records.range(self.count_until(place)..)
+    pub(crate) fn after(&self, place: Place) -> impl Iterator<Item = Record> {
+        self.records_after(move |end| end.place <= place)
     }
 
-    fn count_until(&self, place: Place) -> usize {
-        self.records
-            .partition_point(|record| record.after.end.place <= place)
-    }
-
-    pub(crate) fn slice(&self, place: Place, bytes: usize) -> Option<Bytes> {
-        self.after(place).next()?.slice(place, bytes)
+    /// Returns the bytes at a place, if all of them are in one run.
+    pub(crate) fn slice(&self, place: Place, bytes: usize) -> Option<Vec<u8>> {
+        let Run { before, after } = self.runs_after(|end| end.place <= place).next()?;
+        let from = before.bytes + u64::from(place.offset.checked_sub(before.end.place.offset)?);
+        let to = from + bytes as u64;
+        (place.segment == before.end.place.segment && to <= after.bytes).then(|| self.ring.read(from..to))
     }
 
     /// Returns a segment, if the tail has it from its beginning.
     pub(crate) fn segment(&self, segment: u32) -> Option<Vec<u8>> {
-        let start = Place { segment, offset: 0 };
-        self.after(start).next().filter(|first| first.place() == start)?;
-        let records = self
-            .after(start)
-            .take_while(|record| record.place().segment == segment);
-        Some(Vec::from_iter(records.map(|record| &*record.bytes)).concat())
+        let runs = self.runs_after(|end| end.place.segment < segment);
+        let mut runs = runs.take_while(|run| run.after.end.place.segment == segment);
+        let first = runs.next().filter(|run| run.before.end.place.offset == 0)?;
+        Some(
+            self.ring
+                .read(first.before.bytes..runs.last().unwrap_or(first).after.bytes),
+        )
     }
 
     /// Returns the position after an entry.
     pub(crate) fn after_entry(&self, index: LogIndex) -> Option<Cursor> {
-        let at = self
-            .records
-            .partition_point(|record| record.after.end.index < index);
-        let record = self.records.get(at)?;
+        let record = self.first_after(|end| end.index < index)?;
         (record.kind == Kind::Entry && record.after.end.index == index).then_some(record.after)
+    }
+
+    fn first_after(&self, is_before: impl Fn(End) -> bool + Copy) -> Option<Record> {
+        self.records_after(is_before).next()
+    }
+
+    /// Returns the records after those for whose end `is_before` holds.
+    fn records_after(&self, is_before: impl Fn(End) -> bool + Copy) -> impl Iterator<Item = Record> {
+        let records = self.runs_after(is_before).flat_map(|run| {
+            let (mut at, mut rest) = (
+                run.before,
+                Bytes::from(self.ring.read(run.before.bytes..run.after.bytes)),
+            );
+            std::iter::from_fn(move || {
+                let record =
+                    Record::take(at, &mut rest).expect("each record continued the log when it was added")?;
+                at = record.after;
+                Some(record)
+            })
+        });
+        records.skip_while(move |record| is_before(record.after.end))
+    }
+
+    fn runs_after(&self, is_before: impl Fn(End) -> bool) -> impl Iterator<Item = &Run> {
+        self.runs
+            .range(self.runs.partition_point(|run| is_before(run.after.end))..)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use types::Term;
+
+    use super::*;
+
+    const BYTES_MAX: u64 = 1 << 20;
+
+    #[test]
+    fn it_answers_as_a_list_of_the_last_records_would() {
+        let (mut tail, mut all) = (Tail::new(Cursor::START, BYTES_MAX), Vec::new());
+        for n in 0..6_000_usize {
+            let kind = if n % 7 == 0 { Kind::Copies } else { Kind::Entry };
+            let payload = Vec::from_iter((n..n + if n % 97 == 0 { n * 9 } else { n % 61 }).map(|n| n as u8));
+            all.push(Record::new(
+                tail.cursor(),
+                (kind, Term(n as u64 / 500)),
+                &payload,
+                40_000,
+            ));
+            tail.push(&all[n]);
+        }
+        assert!((BYTES_MAX..BYTES_MAX + 60_000).contains(&(tail.cursor().bytes - tail.start.bytes)));
+        for (at, record) in all.iter().enumerate() {
+            let (is_kept, end) = (record.after.bytes > tail.start.bytes, record.after.end);
+            let payload = tail.slice(record.payload_place(), record.payload().len());
+            assert_eq!(payload.as_deref(), is_kept.then(|| record.payload()));
+            if record.kind == Kind::Entry {
+                assert_eq!(tail.after_entry(end.index), is_kept.then_some(record.after));
+            }
+            if record.place().offset == 0 {
+                let records = all[at..]
+                    .iter()
+                    .take_while(|other| other.place().segment == end.place.segment);
+                let segment = records.flat_map(|other| other.bytes.clone()).collect();
+                assert_eq!(tail.segment(end.place.segment), is_kept.then_some(segment));
+            }
+            let (other, torn) = (
+                End { chain: 1, ..end },
+                End {
+                    place: end.place.plus(1),
+                    ..end
+                },
+            );
+            let compared = [end, other, torn].map(|stored| tail.compare(stored));
+            if record.after.bytes < tail.start.bytes {
+                assert_eq!(compared, [Stored::BeyondRepair; 3]);
+            } else if at + 1 < all.len() {
+                assert_eq!(compared, [Stored::Shorter, Stored::Diverged, Stored::Diverged]);
+                assert!(
+                    tail.after(end.place)
+                        .take(9)
+                        .eq(all[at + 1..].iter().take(9).cloned())
+                );
+            } else {
+                assert_eq!(compared, [Stored::Same, Stored::Diverged, Stored::Longer]);
+            }
+        }
+    }
+
+    #[test]
+    fn two_histories_are_common_until_they_part() {
+        let add = |tail: &mut Tail, kind, count| {
+            (0..count).for_each(|_| tail.push(&Record::new(tail.cursor(), (kind, Term(1)), b"x", 1_000)));
+        };
+        let mut one = Tail::new(Cursor::START, BYTES_MAX);
+        add(&mut one, Kind::Entry, 50);
+        let mut other = one.clone();
+        add(&mut one, Kind::Entry, 50);
+        for copies in [0, 70] {
+            add(&mut other, Kind::Copies, copies);
+            assert_eq!(
+                [one.last_common(&other), other.last_common(&one)],
+                [Some(LogIndex(50)); 2]
+            );
+        }
+        assert_eq!(Tail::new(one.cursor(), BYTES_MAX).last_common(&one), None);
+    }
+
+    #[test]
+    fn short_records_take_little_more_memory_than_their_bytes() {
+        let mut tail = Tail::new(Cursor::START, 16 * BYTES_MAX);
+        while tail.start.bytes < 4 * BYTES_MAX {
+            tail.push(&Record::new(
+                tail.cursor(),
+                (Kind::Entry, Term(1)),
+                &[0; 30],
+                4 << 20,
+            ));
+        }
+        let taken = tail.ring.memory_bytes() + tail.runs.capacity() * size_of::<Run>();
+        assert!((taken as u64) < 18 * BYTES_MAX, "{taken}");
     }
 }

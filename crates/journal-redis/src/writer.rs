@@ -150,7 +150,13 @@ impl Writer {
             let state = self.shared.lock();
             (
                 state.tail.cursor().end.place,
-                batch(state.pending.iter().take(most).map(|pending| &pending.record)),
+                batch(
+                    state
+                        .pending
+                        .iter()
+                        .take(most)
+                        .map(|pending| pending.record.clone()),
+                ),
             )
         };
         if records.is_empty() {
@@ -221,14 +227,14 @@ impl Writer {
 }
 
 /// Returns the first records, as many as one append takes.
-fn batch<'a>(records: impl Iterator<Item = &'a Record>) -> Vec<Record> {
+fn batch(records: impl Iterator<Item = Record>) -> Vec<Record> {
     let mut bytes = 0;
-    let fits = |record: &&Record| {
+    let fits = |record: &Record| {
         let is_first = bytes == 0;
         bytes += record.bytes.len();
         is_first || (bytes <= APPEND_BYTES && record.place().offset > 0)
     };
-    records.take_while(fits).cloned().collect()
+    records.take_while(fits).collect()
 }
 
 pub(crate) fn too_few(answering: u32, wanted: u32) -> String {

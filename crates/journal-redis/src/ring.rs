@@ -1,0 +1,70 @@
+//! A window of a stream of bytes, in chunks of one size. It takes the same memory however the bytes arrive.
+
+use std::collections::VecDeque;
+use std::ops::Range;
+use std::sync::Arc;
+
+/// Bytes by their position in the stream. A clone shares them.
+#[derive(Debug, Clone)]
+pub(crate) struct Ring {
+    /// All are full but the last.
+    chunks: VecDeque<Arc<Vec<u8>>>,
+    chunk_bytes: usize,
+    /// The position of the first chunk.
+    start: u64,
+}
+
+impl Ring {
+    pub(crate) fn new(start: u64, chunk_bytes: usize) -> Self {
+        Self {
+            chunks: VecDeque::new(),
+            chunk_bytes,
+            start,
+        }
+    }
+
+    pub(crate) fn push(&mut self, mut bytes: &[u8]) {
+        while !bytes.is_empty() {
+            match self.chunks.back_mut() {
+                Some(last) if last.len() < self.chunk_bytes => {
+                    let (fitting, rest) = bytes.split_at(bytes.len().min(self.chunk_bytes - last.len()));
+                    Arc::make_mut(last).extend_from_slice(fitting);
+                    bytes = rest;
+                }
+                Some(_) | None => self
+                    .chunks
+                    .push_back(Arc::new(Vec::with_capacity(self.chunk_bytes))),
+            }
+        }
+    }
+
+    /// Frees the chunks that lie wholly before a position.
+    pub(crate) fn free_before(&mut self, position: u64) {
+        while self.start + self.chunk_bytes as u64 <= position {
+            self.chunks.pop_front();
+            self.start += self.chunk_bytes as u64;
+        }
+    }
+
+    /// Copies bytes that were pushed and not freed.
+    pub(crate) fn read(&self, range: Range<u64>) -> Vec<u8> {
+        let (from, length) = (
+            (range.start - self.start) as usize,
+            (range.end - range.start) as usize,
+        );
+        let (mut read, mut offset) = (Vec::with_capacity(length), from % self.chunk_bytes);
+        for chunk in self
+            .chunks
+            .range(from / self.chunk_bytes..(from + length).div_ceil(self.chunk_bytes))
+        {
+            let rest = &chunk[std::mem::take(&mut offset)..];
+            read.extend_from_slice(&rest[..rest.len().min(length - read.len())]);
+        }
+        read
+    }
+
+    #[cfg(test)]
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.chunks.iter().map(|chunk| chunk.capacity()).sum()
+    }
+}
