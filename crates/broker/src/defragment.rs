@@ -1,4 +1,4 @@
-//! Moves tags, policies and topics to new memory while the process is large.
+//! Moves tags, policies, topics, message groups and lists of messages to new memory while the process is large.
 //!
 //! The allocator keeps a page while one item in it is left. Accounts choose the sizes of these items and which of them stay, so a few could
 //! keep all memory in use. A pass copies each one: the copies fill some pages, and the other pages are freed.
@@ -26,6 +26,7 @@ const STEP_BYTES: u64 = 8 << 20;
 enum Cursor {
     Queues(Option<QueueId>),
     Topics(Option<TopicKey>),
+    Groups(u32),
 }
 
 /// The pass that is under way, and what begins the next.
@@ -76,6 +77,10 @@ impl Defragmenter {
                         topics.relocate(topic);
                         (Some(Cursor::Topics(Some(topic.key.clone()))), bytes)
                     }
+                    None => (Some(Cursor::Groups(0)), 0),
+                },
+                Some(Cursor::Groups(index)) => match partition.relocate_group(*index) {
+                    Some(bytes) => (Some(Cursor::Groups(index + 1)), bytes),
                     None => (None, 0),
                 },
             };
@@ -89,8 +94,8 @@ impl Defragmenter {
 mod tests {
     use std::sync::Arc;
 
-    use queue_core::{Command, Context, LEVEL, Texts, TopicChange, TopicStep};
-    use types::{LogIndex, QueueKey, TenantId, Timestamp, WallTime};
+    use queue_core::{Command, Context, EnqueueEntry, LEVEL, PeekOptions, Texts, TopicChange, TopicStep};
+    use types::{LogIndex, MessageId, QueueKey, Sequence, TenantId, Timestamp, WallTime};
 
     use super::*;
 
@@ -102,6 +107,21 @@ mod tests {
             ordinal: 0,
         };
         partition.apply(context, command).outcome.unwrap();
+    }
+
+    fn create(partition: &mut Partition, name: &str, tag: &str) -> QueueId {
+        let key = QueueKey {
+            tenant: TenantId::DEV,
+            name: name.parse().unwrap(),
+        };
+        let create = Command::CreateQueue {
+            key: key.clone(),
+            attributes: Vec::new(),
+            tags: vec![("key".into(), tag.into())],
+            deleted_name_wait_seconds: 0,
+        };
+        apply(partition, &create);
+        partition.queue_id(&key).unwrap()
     }
 
     #[test]
@@ -124,20 +144,49 @@ mod tests {
     }
 
     #[test]
+    fn a_pass_moves_the_groups_that_no_snapshot_holds() {
+        const GROUPS: usize = 20_000;
+        let (mut partition, policies, topics): (Partition, Policies, TopicTable) = Default::default();
+        let queue = create(&mut partition, "q", "");
+        let entry = |number: usize| EnqueueEntry {
+            message_id: MessageId::default(),
+            content: [].into(),
+            size_bytes: 1,
+            delay_seconds: None,
+            group: Some(number.to_string().into()),
+            deduplication: None,
+            job: None,
+        };
+        let entries = (0..GROUPS).map(entry).collect();
+        apply(&mut partition, &Command::Enqueue { queue, entries });
+        let snapshot = partition.snapshot();
+        let messages = snapshot.messages(queue, PeekOptions::after(Sequence(0), GROUPS));
+        let names = Vec::from_iter(
+            messages
+                .into_iter()
+                .map(|message| Arc::downgrade(&message.group.unwrap())),
+        );
+        let unmoved = || names.iter().filter(|name| name.strong_count() > 0).count();
+        assert!((0..GROUPS as u32).all(|index| partition.relocate_group(index).is_some()));
+        let hash = snapshot.hash();
+        drop(snapshot);
+        assert_eq!(unmoved(), GROUPS);
+
+        let mut defragmenter = Defragmenter::default();
+        defragmenter.hear(1, 1, Duration::ZERO);
+        let mut step = || defragmenter.step(&mut partition, &policies, &topics);
+        assert_eq!([step(), step()], [true, false]);
+        assert_eq!((partition.state_hash(), unmoved()), (hash, 0));
+    }
+
+    #[test]
     fn a_pass_waits_for_a_snapshot_and_moves_topics_without_their_filters() {
         let (mut partition, policies, topics): (Partition, Policies, TopicTable) = Default::default();
         let tenant = TenantId::DEV;
         apply(&mut partition, &Command::RaiseLevel { level: LEVEL });
         // Each counts as more than a step.
         for name in ["a", "b"] {
-            let name = name.parse().unwrap();
-            let create = Command::CreateQueue {
-                key: QueueKey { tenant, name },
-                attributes: Vec::new(),
-                tags: vec![("key".into(), "x".repeat(STEP_BYTES as usize).into())],
-                deleted_name_wait_seconds: 0,
-            };
-            apply(&mut partition, &create);
+            create(&mut partition, name, &"x".repeat(STEP_BYTES as usize));
         }
         let name = "t".parse().unwrap();
         let key = TopicKey { tenant, name };

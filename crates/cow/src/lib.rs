@@ -50,6 +50,11 @@ impl<T: Clone> CowVec<T> {
         Arc::make_mut(self.chunks.get_mut(index / CHUNK)?).get_mut(index % CHUNK)
     }
 
+    /// Returns the element at `index` to be changed, unless a clone shares its chunk.
+    pub fn get_unshared(&mut self, index: usize) -> Option<&mut T> {
+        Arc::get_mut(self.chunks.get_mut(index / CHUNK)?)?.get_mut(index % CHUNK)
+    }
+
     /// Adds an element at the end.
     pub fn push(&mut self, value: T) {
         if self.len.is_multiple_of(CHUNK) {

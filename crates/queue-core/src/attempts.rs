@@ -125,7 +125,9 @@ impl Attempts {
         visible_at: Timestamp,
         taken: &[Delivery],
     ) {
-        let handles = taken.iter().map(|delivery| delivery.handle).collect();
+        // All have one size, so that each fits the memory that another has left.
+        let mut handles = Vec::with_capacity(limits::RECEIVE_MESSAGES_MAX as usize);
+        handles.extend(taken.iter().map(|delivery| delivery.handle));
         self.remember(Attempt {
             key,
             at,

@@ -9,7 +9,7 @@ const CHUNK_MIN: usize = 1_024;
 const CHUNK_SHARE: usize = 8;
 
 /// A first-in, first-out queue.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct ChunkedDeque<T> {
     /// None is empty but the last.
     chunks: VecDeque<Vec<T>>,
@@ -49,6 +49,7 @@ impl<T: Copy> ChunkedDeque<T> {
             Some(chunk) => chunk.push(value),
             None => {
                 let room = if self.chunks.is_empty() {
+                    self.chunks.reserve_exact(1);
                     0
                 } else {
                     (self.len / CHUNK_SHARE).max(CHUNK_MIN)

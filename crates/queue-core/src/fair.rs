@@ -26,7 +26,7 @@ pub(crate) struct FairPlace {
 }
 
 /// The order of a standard queue.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct Standard {
     /// The available messages.
     pub(crate) line: Line,

@@ -15,7 +15,7 @@ use crate::slab::Slab;
 use crate::{Effect, Partition};
 
 /// The order of a FIFO queue.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct Fifo {
     /// Groups that can be served, by ticket.
     pub(crate) ready: BTreeMap<i64, u32>,

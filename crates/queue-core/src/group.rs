@@ -13,6 +13,7 @@ use types::{QueueId, Slot};
 
 use crate::header::NO_GROUP;
 use crate::line::Line;
+use crate::relocate::LIST_BYTES_MAX;
 use crate::slab::{NO_SLOT, Slab};
 use cow::{CowVec, Index};
 
@@ -49,7 +50,7 @@ impl Members {
 }
 
 /// The part of a standard queue's messages that belongs to one group.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct Share {
     pub(crate) line: Line,
     pub(crate) available: u32,
@@ -204,6 +205,23 @@ impl Groups {
         (links.previous, links.next) = (NO_SLOT, NO_SLOT);
     }
 
+    /// Moves the name and the line of a group to new memory. Returns the bytes of the line, if there is such an index.
+    pub(crate) fn relocate(&mut self, index: u32) -> Option<usize> {
+        // To copy a name that a snapshot holds would free nothing.
+        if let Some(group) = self.groups.get_unshared(index as usize)
+            && Arc::strong_count(&group.name) == 1
+        {
+            group.name = Arc::from(&*group.name);
+        }
+        let share = &mut self.members.get_mut(index as usize)?.share;
+        let bytes = share.as_ref().map_or(0, |share| share.line.memory_bytes());
+        if bytes > LIST_BYTES_MAX {
+            return Some(0);
+        }
+        *share = share.clone();
+        Some(bytes)
+    }
+
     /// Counts one message less, and frees the group when it was the last.
     pub(crate) fn release(&mut self, index: u32) {
         let group = self.get_mut(index);
@@ -215,7 +233,7 @@ impl Groups {
         *group = Group {
             queue: QueueId(0),
             generation: 0,
-            name: "".into(),
+            name: Arc::default(),
             ticket: 0,
             messages: 0,
         };

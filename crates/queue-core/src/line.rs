@@ -43,7 +43,7 @@ impl Whose {
 }
 
 /// Available messages. Entries that no longer fit their message are passed over.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct Line {
     /// Messages that became available when they were added, in order.
     fresh: ChunkedDeque<Entry>,

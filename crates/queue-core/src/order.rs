@@ -10,7 +10,7 @@ use crate::line::Whose;
 use crate::{Effect, Partition};
 
 /// How a queue keeps its messages in order.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) enum Order {
     /// The oldest first; if messages have groups, these take turns.
     Standard(Standard),

@@ -18,6 +18,7 @@ use crate::line::{Entry, Whose};
 use crate::order::Order;
 use crate::page::Page;
 use crate::partition::ends_after;
+use crate::relocate::LIST_BYTES_MAX;
 use crate::slab::Slab;
 use crate::tags::Tags;
 use crate::task::Moving;
@@ -333,6 +334,17 @@ impl Queue {
     pub(crate) fn list_bytes(&self) -> usize {
         let late = self.late_ages.capacity() * size_of::<Reverse<(Timestamp, Sequence, Slot)>>();
         self.order.memory_bytes() + self.ages.memory_bytes() + late
+    }
+
+    /// Moves those lists to new memory, unless they are long. Returns how many bytes that was.
+    pub(crate) fn relocate_lists(&mut self) -> usize {
+        let bytes = self.list_bytes();
+        if bytes > LIST_BYTES_MAX {
+            return 0;
+        }
+        (self.order, self.ages, self.late_ages) =
+            (self.order.clone(), self.ages.clone(), self.late_ages.clone());
+        bytes
     }
 
     /// Frees what those lists hold for messages that have left.

@@ -1,4 +1,4 @@
-//! Moves the settings of queues and topics to new memory, so that the allocator can free pages in which little else is left.
+//! Moves queues, topics and message groups to new memory, so that the allocator can free pages in which little else is left.
 //!
 //! The state does not change, so each node does this when it likes.
 
@@ -8,28 +8,31 @@ use std::sync::{Arc, Weak};
 
 use types::{QueueId, TopicKey};
 
-use crate::usage::Held;
+use crate::usage::{GROUPED_MESSAGE_BYTES, Held};
 use crate::{Partition, Queue, Topic};
 
-/// A queue whose settings were moved.
+/// Longer lists of messages stay where they are: each fills most of its pages, and a copy would delay commits.
+pub(crate) const LIST_BYTES_MAX: usize = 256 << 10;
+
+/// A queue that was moved.
 #[derive(Debug)]
 pub struct RelocatedQueue<'a> {
     /// The queue.
     pub queue: &'a Queue,
-    /// What its settings count as.
+    /// What its settings count as, and the bytes of its lists.
     pub bytes: u64,
-    /// The old copy, which lives on while a snapshot has it.
+    /// The old settings, which live on while a snapshot has them.
     pub old: Weak<dyn Any + Send + Sync>,
 }
 
 impl Partition {
-    /// Moves the settings of the queue that follows `after`, or of the first.
+    /// Moves the settings and lists of the queue that follows `after`, or of the first.
     pub fn relocate_queue(&mut self, after: Option<QueueId>) -> Option<RelocatedQueue<'_>> {
         let (_, queue) = self.queues.range_mut(following(after)).next()?;
         let settings = &mut queue.record.settings;
         let old = Arc::downgrade(settings);
         *settings = Arc::new((**settings).clone());
-        let bytes = settings.bytes();
+        let bytes = settings.bytes() + queue.relocate_lists() as u64;
         Some(RelocatedQueue { queue, bytes, old })
     }
 
@@ -46,6 +49,11 @@ impl Partition {
         }
         *topic = Arc::new(moved);
         Some((topic, Held::of_topic(topic).memory))
+    }
+
+    /// Moves the message group with this index. Returns what it counts as, or nothing after the last one.
+    pub fn relocate_group(&mut self, index: u32) -> Option<u64> {
+        Some(GROUPED_MESSAGE_BYTES + self.groups.relocate(index)? as u64)
     }
 }
 

@@ -107,7 +107,7 @@ const MESSAGE_BYTES: u64 = 256;
 /// A message of a FIFO queue that is alone in its group.
 const FIFO_MESSAGE_BYTES: u64 = 384;
 /// A message of a standard queue that is alone in its group.
-const GROUPED_MESSAGE_BYTES: u64 = 640;
+pub(crate) const GROUPED_MESSAGE_BYTES: u64 = 640;
 /// A deduplication id.
 const ID_BYTES: u64 = 64;
 /// How many deduplication ids a receive counts as that can be repeated: it names up to ten messages.

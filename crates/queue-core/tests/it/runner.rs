@@ -38,20 +38,31 @@ pub(crate) trait Subject {
     }
 }
 
+/// Moves all that can be moved, which must change no outcome.
+fn relocate(partition: &mut Partition) {
+    let (mut queue, mut topic, mut group) = (None, None, 0);
+    while let Some(moved) = partition.relocate_queue(queue) {
+        queue = Some(moved.queue.id());
+    }
+    while let Some((moved, _)) = partition.relocate_topic(topic.as_ref()) {
+        topic = Some(moved.key.clone());
+    }
+    while partition.relocate_group(group).is_some() {
+        group += 1;
+    }
+}
+
 impl Subject for Partition {
     fn apply(&mut self, context: Context, command: &Command) -> Applied {
+        if context.index.0.is_multiple_of(37) {
+            relocate(self);
+        }
         self.apply(context, command)
     }
 
     fn restart(&mut self) {
         let mut restored = restored(self);
-        let (mut queue, mut topic) = (None, None);
-        while let Some(moved) = restored.relocate_queue(queue) {
-            queue = Some(moved.queue.id());
-        }
-        while let Some((moved, _)) = restored.relocate_topic(topic.as_ref()) {
-            topic = Some(moved.key.clone());
-        }
+        relocate(&mut restored);
         assert_eq!(
             restored.state_hash(),
             self.state_hash(),
