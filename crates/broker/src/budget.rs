@@ -34,6 +34,12 @@ impl Default for BudgetLimits {
     }
 }
 
+impl BudgetLimits {
+    const fn half(self) -> u64 {
+        self.bytes_max / 2
+    }
+}
+
 /// Counts what is in flight.
 #[derive(Debug)]
 pub(crate) struct Budget {
@@ -44,9 +50,24 @@ pub(crate) struct Budget {
 
 #[derive(Debug, Default)]
 struct Held {
+    /// The sum of all tenants, each up to its half. One answer can be longer, and must not take the others' room with it.
     bytes: u64,
     /// Tenants that hold something.
     by_tenant: BTreeMap<TenantId, u64>,
+}
+
+impl Held {
+    fn of(&self, tenant: TenantId) -> u64 {
+        self.by_tenant.get(&tenant).copied().unwrap_or(0)
+    }
+
+    fn set(&mut self, tenant: TenantId, bytes: u64, limits: BudgetLimits) {
+        let before = match bytes {
+            0 => self.by_tenant.remove(&tenant),
+            _ => self.by_tenant.insert(tenant, bytes),
+        };
+        self.bytes = self.bytes - before.unwrap_or(0).min(limits.half()) + bytes.min(limits.half());
+    }
 }
 
 /// Bytes that count as in flight until this is dropped.
@@ -108,20 +129,24 @@ impl Reserved {
         self.bytes
     }
 
+    /// Returns the largest share that a tenant can have.
+    pub(crate) fn share_max(&self) -> u64 {
+        self.budget.limits.half()
+    }
+
     /// Counts as so many bytes from now on, unless that would be too many beside all others.
     pub(crate) fn change(&mut self, bytes: u64) -> Result<(), Shortage> {
         let limits = self.budget.limits;
         let mut held = self.budget.lock();
-        let own = held.by_tenant.get(&self.tenant).copied().unwrap_or(0);
-        let (all, own) = (held.bytes - self.bytes, own - self.bytes);
+        let own = held.of(self.tenant);
+        let (others, own) = (held.bytes - own.min(limits.half()), own - self.bytes);
         if bytes > SMALL_BYTES.min(limits.bytes_max / SMALL_PARTS) {
-            share::check(limits.bytes_max, all, own, bytes)?;
+            share::check(limits.bytes_max, others + own, own, bytes)?;
         }
         if own > 0 && own + bytes > limits.tenant_bytes_max {
             return Err(Shortage::Own);
         }
-        held.bytes = all + bytes;
-        held.by_tenant.insert(self.tenant, own + bytes);
+        held.set(self.tenant, own + bytes, limits);
         drop(held);
         self.bytes = bytes;
         Ok(())
@@ -131,13 +156,8 @@ impl Reserved {
 impl Drop for Reserved {
     fn drop(&mut self) {
         let mut held = self.budget.lock();
-        held.bytes -= self.bytes;
-        if let Some(own) = held.by_tenant.get_mut(&self.tenant) {
-            *own -= self.bytes;
-            if *own == 0 {
-                held.by_tenant.remove(&self.tenant);
-            }
-        }
+        let rest = held.of(self.tenant) - self.bytes;
+        held.set(self.tenant, rest, self.budget.limits);
     }
 }
 
@@ -175,6 +195,18 @@ mod tests {
         drop(alone);
         let held = budget.lock();
         assert_eq!((held.bytes, held.by_tenant.len()), (0, 0));
+    }
+
+    #[test]
+    fn one_long_answer_leaves_the_others_their_half() {
+        let budget = Arc::new(Budget::new(BudgetLimits::default()));
+        let (a, b) = (tenant("000000000001"), tenant("000000000002"));
+        for mebibytes in [129, 256, 1_000] {
+            let _long = budget.reserve(a, mebibytes << 20).unwrap();
+            assert_eq!(budget.reserve(b, 129 << 20).err(), Some(Shortage::All));
+            let others = Vec::from_iter((0..100).map_while(|_| budget.reserve(b, 1 << 20).ok()));
+            assert_eq!(others.len(), 64);
+        }
     }
 
     #[test]

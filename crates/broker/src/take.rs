@@ -44,15 +44,20 @@ impl Take {
     }
 
     /// Takes room for an answer before it is written. `length` says how long a content becomes in it. While there is no room, the
-    /// later half of the messages goes back, unless the receive can be repeated.
+    /// later half of the messages goes back, unless the receive can be repeated. Returns the length of those that stay.
     pub fn fit(
         &mut self,
         messages: &mut Vec<ReceivedMessage>,
         is_repeatable: bool,
         length: impl Fn(&[u8]) -> u64,
-    ) -> Result<(), BrokerError> {
+    ) -> Result<u64, BrokerError> {
         let lengths = Vec::from_iter(messages.iter().map(|message| length(&message.content)));
         let mut count = messages.len();
+        // Only an answer that cannot be shorter may exceed the account's share.
+        while !is_repeatable && count > 1 && lengths[..count].iter().sum::<u64>() > self.reserved.share_max()
+        {
+            count -= 1;
+        }
         while let Err(refusal) = self.written(lengths[..count].iter().sum()) {
             count = if is_repeatable { 0 } else { count / 2 };
             if count == 0 {
@@ -62,7 +67,7 @@ impl Take {
         let left = Vec::from_iter(messages.drain(count..).map(|message| message.delivery.handle));
         self.leave_out(&left);
         self.shared.give_back(left.into_iter());
-        Ok(())
+        Ok(lengths[..count].iter().sum())
     }
 
     /// Names the receive for the node that answered it.

@@ -5,5 +5,5 @@
 mod long_work;
 mod turns;
 
-pub use long_work::LongWork;
-pub use turns::{Turns, TurnsHeld, aside, aside_threads_max, spawn_waiting};
+pub use long_work::{LongWork, aside_threads_max};
+pub use turns::{Turns, TurnsHeld, aside, spawn_waiting};

@@ -13,32 +13,43 @@ use crate::turns::{Turns, aside};
 /// From this length on others notice the time that it takes.
 const LONG_BYTES: usize = 16 * 1024;
 
-/// The line that all slow work shares. No account or address has this number.
-const SLOW_LINE: u64 = u64::MAX - 1;
-
 /// A call under way.
 type Call<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// Who does long work. It has half of the processors at most, and is not done where the requests of others wait for their turn.
+/// Who does long work. It is not done where the requests of others wait for their turn.
 #[derive(Debug)]
 pub struct LongWork {
     turns: Turns,
-    /// The turns at entering [`SLOW_LINE`].
     slow: Turns,
 }
 
 impl Default for LongWork {
     fn default() -> Self {
-        let processors = available_parallelism().map_or(1, NonZero::get);
-        Self::new((processors / 2).max(1))
+        let (turns, slow) = at_a_time();
+        Self::new(turns, slow)
     }
 }
 
+/// Long work has half of the processors, and slow work a quarter.
+fn at_a_time() -> (usize, usize) {
+    let processors = available_parallelism().map_or(1, NonZero::get);
+    ((processors / 2).max(1), (processors / 4).max(1))
+}
+
+/// Returns how many threads a runtime needs for [`aside`]: those of long and slow work, and one each for a list of jobs, a scan of
+/// messages and a handshake.
+///
+/// It should have no more. They take turns at running its tasks, and the allocator keeps tens of megabytes for each.
+pub fn aside_threads_max() -> usize {
+    let (turns, slow) = at_a_time();
+    turns + slow + 3
+}
+
 impl LongWork {
-    fn new(at_a_time: usize) -> Self {
+    fn new(turns: usize, slow: usize) -> Self {
         Self {
-            turns: Turns::new(at_a_time),
-            slow: Turns::new(at_a_time),
+            turns: Turns::new(turns),
+            slow: Turns::new(slow),
         }
     }
 
@@ -62,10 +73,10 @@ impl LongWork {
         aside(work)
     }
 
-    /// Does work that can take tenths of a second. Other work waits for one such turn, however many accounts want one.
+    /// Does work that can take tenths of a second. Only other such work waits for it.
     pub async fn run_slow<T>(&self, account: TenantId, work: impl FnOnce() -> T) -> T {
         let _turn = self.slow.next(account.as_u64()).await;
-        self.run_in(|| SLOW_LINE, usize::MAX, work).await
+        aside(work)
     }
 
     /// Lets a call do its work on so many bytes, up to where it waits for something else, and then go on.
@@ -91,33 +102,23 @@ impl LongWork {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::{Arc, Mutex};
-
-    use tokio::task::yield_now;
+    use std::sync::{Arc, mpsc};
+    use std::time::Duration;
 
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn a_large_request_waits_for_the_slow_work_of_one_account() {
-        let (long_work, order) = (Arc::new(LongWork::new(1)), Arc::new(Mutex::new(Vec::new())));
-        let busy = long_work.turns.next(0).await;
-        let mut tasks = Vec::new();
-        for (number, is_slow) in [(1, true), (1, true), (1, true), (2, true), (3, true), (4, false)] {
-            let (long_work, order) = (long_work.clone(), order.clone());
-            tasks.push(tokio::spawn(async move {
-                let account: TenantId = format!("{number:012}").parse().unwrap();
-                let work = || order.lock().unwrap().push(number);
-                match is_slow {
-                    true => long_work.run_slow(account, work).await,
-                    false => long_work.run(|| Some(account), LONG_BYTES, work).await,
-                }
-            }));
-            yield_now().await;
-        }
-        drop(busy);
-        for task in tasks {
-            task.await.unwrap();
-        }
-        assert_eq!(*order.lock().unwrap(), [1, 4, 1, 2, 3, 1]);
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn a_large_request_does_not_wait_for_slow_work() {
+        let long_work = Arc::new(LongWork::new(1, 1));
+        let ((begin, begun), (end, ended)) = (mpsc::channel(), mpsc::channel());
+        let work = move || {
+            begin.send(()).unwrap();
+            ended.recv_timeout(Duration::from_secs(30))
+        };
+        let shared = long_work.clone();
+        let slow = tokio::spawn(async move { shared.run_slow(TenantId::DEV, work).await });
+        begun.recv().unwrap();
+        long_work.run(|| None, LONG_BYTES, || end.send(())).await.unwrap();
+        assert_eq!(slow.await.unwrap(), Ok(()));
     }
 }

@@ -2,9 +2,7 @@
 
 use std::cell::Cell;
 use std::collections::HashMap;
-use std::num::NonZero;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
-use std::thread::available_parallelism;
 use std::time::Duration;
 
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
@@ -173,14 +171,6 @@ pub fn aside<T>(work: impl FnOnce() -> T) -> T {
     } else {
         block_in_place(work)
     }
-}
-
-/// Returns how many threads a runtime needs for [`aside`]: those of long work, and one each for a list of jobs, a scan of
-/// messages and a handshake.
-///
-/// It should have no more. They take turns at running its tasks, and the allocator keeps tens of megabytes for each.
-pub fn aside_threads_max() -> usize {
-    (available_parallelism().map_or(1, NonZero::get) / 2).max(1) + 3
 }
 
 /// Runs work that waits, such as for a disk, on threads that [`aside`] does not need. The caller bounds how many run at once.

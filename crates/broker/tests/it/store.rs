@@ -539,7 +539,7 @@ async fn a_receive_gets_fewer_messages_if_not_all_fit(driver: Driver) {
     let escaped = |content: &[u8]| 15 * content.len() as u64;
     assert!(next.fit(&mut messages, true, escaped).is_err());
     assert_eq!(
-        (next.fit(&mut messages, false, escaped), messages.len()),
+        (next.fit(&mut messages, false, escaped).map(drop), messages.len()),
         (Ok(()), 1)
     );
     until("one more is back", || served.counts.now().given_back == 4).await;
@@ -554,6 +554,10 @@ async fn a_receive_gets_fewer_messages_if_not_all_fit(driver: Driver) {
     };
     let refused = served.broker.receive(key("q"), repeatable).await.err();
     assert_eq!(refused, Some(BrokerError::Throttled(Pool::Contents)));
+    first.take.unwrap().delivered();
+    let mut alone = take(&served, "q", 3).await;
+    let fitted = alone.take.unwrap().fit(&mut alone.messages, false, |_| 200_000);
+    assert_eq!(fitted, Ok(400_000), "no more than half of all");
     served.stop();
 }
 

@@ -1,6 +1,6 @@
 //! ReceiveMessage: takes messages that are due, and waits for them if it is asked to.
 
-use broker::{ReceiveOptions, Received};
+use broker::{BrokerError, ReceiveOptions, Received};
 use queue_core::Content;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -14,6 +14,8 @@ use crate::{Access, ApiError, Code, Context, Reply, Subject};
 
 /// Most names in each list of attribute names. A message has at most ten attributes.
 const NAMES_MAX: usize = 100;
+/// A longer answer is mostly escapes, and takes tenths of a second to write.
+const SLOW_BYTES: u64 = 20 << 20;
 
 pub(crate) struct ReceiveMessage;
 
@@ -115,35 +117,52 @@ impl Action for ReceiveMessage {
             is_fifo: key.name.is_fifo(),
         };
         let received = context.receive(&key, options).await?;
-        let Received {
-            mut messages,
-            mut take,
-        } = received.map_err(|error| {
+        let received = received.map_err(|error| {
             let subject = Subject {
                 attempt_id: attempt_id.as_deref().unwrap_or_default(),
                 ..Subject::default()
             };
             ApiError::of_broker(error, subject)
         })?;
-        let bytes = messages.iter().map(|received| received.content.len()).sum();
-        let write = || {
-            if let (Protocol::QueryXml, Some(take)) = (context.protocol, &mut take) {
-                // It can be six times as long as the contents.
-                take.fit(&mut messages, attempt_id.is_some(), wire::escaped_bytes)?;
-            }
-            let messages = messages.iter();
-            let messages = messages.filter_map(|received| message(context, &key, received, &wanted));
-            Ok(context.reply(&Response {
-                messages: messages.collect(),
-            }))
-        };
-        let reply = context
-            .long_work
-            .run(|| Some(context.principal.tenant), bytes, write)
-            .await;
-        let reply = reply.and_then(|reply| reply.with_take(take));
+        let reply = answer(context, &key, received, &wanted, attempt_id.is_some()).await;
         reply.map_err(|error| ApiError::of_broker(error, Subject::default()))
     }
+}
+
+/// Writes the answer, with as many of the messages as there is room for.
+async fn answer(
+    context: &Context<'_>,
+    key: &QueueKey,
+    Received {
+        mut messages,
+        mut take,
+    }: Received,
+    wanted: &Wanted<'_>,
+    is_repeatable: bool,
+) -> Result<Reply, BrokerError> {
+    let (long_work, account) = (context.long_work, context.principal.tenant);
+    let (bytes, mut is_slow) = (
+        messages.iter().map(|received| received.content.len()).sum(),
+        false,
+    );
+    if let (Protocol::QueryXml, Some(take)) = (context.protocol, &mut take) {
+        // It can be six times as long as the contents.
+        let fit = || take.fit(&mut messages, is_repeatable, wire::escaped_bytes);
+        is_slow = long_work.run(|| Some(account), bytes, fit).await? > SLOW_BYTES;
+    }
+    let write = || {
+        let messages = messages
+            .iter()
+            .filter_map(|received| message(context, key, received, wanted));
+        context.reply(&Response {
+            messages: messages.collect(),
+        })
+    };
+    let reply = match is_slow {
+        true => Box::pin(long_work.run_slow(account, write)).await,
+        false => long_work.run(|| Some(account), bytes, write).await,
+    };
+    reply.with_take(take)
 }
 
 /// Returns the message as the client sees it. One whose stored form cannot be read is left out and named in the log:
