@@ -35,6 +35,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 const ENDED_AT_ONCE: usize = 64;
 /// One of so many is among the newest: it may not have had the time to show a key.
 const NEWEST: usize = 4;
+/// One of so many may be older and still without a key, before these end first: a first request can be slow.
+const SLOW_STARTERS: usize = 8;
 
 /// What a connection is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -220,6 +222,15 @@ impl Connection {
         !self.has_known_key() || self.seen().phase() != Phase::Busy
     }
 
+    /// Returns the account that it has proved, or that it credibly names for a body that is arriving.
+    fn account(&self) -> Option<Trust> {
+        Some(self.meter().trust()).filter(|trust| match trust {
+            Trust::Proved(_) => true,
+            Trust::KnownAddress(_) | Trust::NewAddress(_) => self.seen().phase() == Phase::Body,
+            Trust::None | Trust::Unproved(_) => false,
+        })
+    }
+
     /// Closes it, whatever it is doing.
     pub(crate) fn close(&self) {
         self.give(Order::Close);
@@ -357,8 +368,8 @@ impl Connections {
     }
 
     /// Ends some connections for others, of one address or of all, and returns how many. First those end whose clients have
-    /// shown no key, unless they are among the newest, then those that have sent no whole request; of these, those of the
-    /// account and then of the address that has most, and the quietest and oldest of them. Their places are free at once.
+    /// shown no key, unless they are few or among the newest, then those that have sent no whole request;
+    /// of these, those of the account and then of the address that has most, and the quietest and oldest of them. Their places are free at once.
     pub(crate) fn make_room(&self, of: Option<IpAddr>) -> usize {
         let of = of.map(counted_as);
         let open = self.0.iter().filter_map(Weak::upgrade).map(Connection);
@@ -366,8 +377,7 @@ impl Connections {
             .filter_map(|connection| {
                 let address = connection.place().as_ref()?.address();
                 let is_meant = of.is_none_or(|of| of == address);
-                let account =
-                    Some(connection.meter().trust()).filter(|trust| matches!(trust, Trust::Proved(_)));
+                let account = connection.account();
                 is_meant.then_some((connection, address, account))
             })
             .collect();
@@ -378,6 +388,10 @@ impl Connections {
             *of_account.entry(*account).or_default() += 1;
         }
         let old = open.len() - open.len() / NEWEST;
+        let keyless = open[..old]
+            .iter()
+            .filter(|(connection, ..)| !connection.has_known_key());
+        let are_many_keyless = keyless.count() > open.len() / SLOW_STARTERS;
         let may_end = open
             .iter()
             .enumerate()
@@ -385,9 +399,9 @@ impl Connections {
         let mut may_end: Vec<_> = may_end
             .map(|(age, (connection, address, account))| {
                 let worth = match connection.has_known_key() {
-                    false if age < old => 0,
-                    true => 1,
-                    false => 2,
+                    false if age >= old => 2,
+                    false if are_many_keyless => 0,
+                    true | false => 1,
                 };
                 let neighbours = of_address.get(address);
                 let rank = (
@@ -435,6 +449,7 @@ mod tests {
 
     use super::*;
     use crate::admission::Admission;
+    use crate::cpu_share::{CpuShares, Payer};
     use crate::open_files::OpenFiles;
 
     #[derive(Default)]
@@ -545,6 +560,40 @@ mod tests {
             connections.look();
             connections.end_unread();
             assert_eq!((unread.order(), busy.order()), (order, Order::Serve));
+        }
+    }
+
+    #[test]
+    fn a_slow_first_request_outlasts_the_largest_account_and_an_upload_outlasts_strangers() {
+        let [calm, greedy] = ["000000000001", "000000000002"].map(|digits| digits.parse().unwrap());
+        // The oldest connection, how many have no key with it, and which ends.
+        for (first, phase, keyless, ended) in [
+            (Trust::None, Phase::Head, 5, 5),
+            (Trust::None, Phase::Head, 6, 0),
+            (Trust::KnownAddress(calm), Phase::Body, 20, 1),
+            (Trust::NewAddress(calm), Phase::Body, 20, 1),
+            (Trust::KnownAddress(calm), Phase::Idle, 20, 0),
+            (Trust::Unproved(calm), Phase::Body, 20, 0),
+        ] {
+            let admission = Admission::new(40, None, OpenFiles::raise(0), Arc::new(Metrics::new(&[])));
+            let (mut connections, cpu) = (Connections::default(), CpuShares::new());
+            let open = Vec::from_iter((0..40).map(|age| {
+                let connection = connections.open(admission.admit([10, 0, 0, 1].into(), &0).ok());
+                let trust = match age {
+                    0 => first,
+                    _ if age < keyless => Trust::None,
+                    _ => Trust::Proved(greedy),
+                };
+                cpu.assign(connection.meter(), Payer::Client(trust));
+                connection.show_key(age >= keyless);
+                connection.enter(phase);
+                connection
+            }));
+            assert_eq!(
+                (connections.make_room(None), open[ended].order()),
+                (1, Order::Close),
+                "{first:?}, {keyless}"
+            );
         }
     }
 

@@ -39,6 +39,9 @@ const STRANGER_BYTES_MAX: u64 = 64 * 1024;
 const PROBE_BYTES_MAX: usize = 512;
 /// The least that an unread answer counts as. Its client can have filled the kernel's buffers in both directions.
 const UNREAD_BYTES_MIN: usize = 128 * 1024;
+/// A call with a longer body goes on when its client goes. Ending it would free its account's room while the bytes are still
+/// on their way to the log. No call that waits for messages has such a body.
+const CANCELLED_BYTES_MAX: usize = 16 * 1024;
 /// How long a client has waited that may have gone meanwhile.
 const WAITED: Duration = Duration::from_millis(5);
 /// Most bytes of a body in chunks that are read before they are decoded.
@@ -328,7 +331,7 @@ impl DataPlane {
         self.health.gate.is_dev && web_pages::is_other(|name| request.headers.text(name))
     }
 
-    /// Lets the API answer; `None` if the client goes before that.
+    /// Lets the API answer; `None` if the client of a short request goes before that.
     async fn answer(
         &self,
         socket: &mut Socket<impl Stream>,
@@ -352,6 +355,7 @@ impl DataPlane {
         });
         poll_fn(|context| match call.as_mut().poll(context) {
             Poll::Ready(answer) => Poll::Ready(Some(answer)),
+            Poll::Pending if body.len() > CANCELLED_BYTES_MAX => Poll::Pending,
             Poll::Pending => socket.poll_gone(context).map(|()| None),
         })
         .await

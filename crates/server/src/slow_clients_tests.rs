@@ -183,15 +183,28 @@ fn d32_who_does_not_read_an_answer_is_cut_off() {
     });
 }
 
+fn call(action: &str, body: &str) -> String {
+    format!(
+        "POST / HTTP/1.1\r\ncontent-type: application/x-amz-json-1.0\r\nx-amz-target: AmazonSQS.{action}\r\n\
+         content-length: {}\r\n\r\n{body}",
+        body.len()
+    )
+}
+
+#[test]
+fn a_long_request_keeps_its_room_until_its_answer_although_its_client_goes() {
+    let create = call("CreateQueue", &format!("{:20000}", r#"{"QueueName":"q"}"#));
+    serve(1 << 16, async |mut client, _| {
+        client.write_all(create.as_bytes()).await.unwrap();
+        client.shutdown().await.unwrap();
+        let mut answer = String::new();
+        client.read_to_string(&mut answer).await.unwrap();
+        assert!(answer.starts_with("HTTP/1.1 200 "), "{answer}");
+    });
+}
+
 #[test]
 fn d32_a_poll_that_waits_is_not_slow() {
-    let call = |action: &str, body: &str| {
-        format!(
-            "POST / HTTP/1.1\r\ncontent-type: application/x-amz-json-1.0\r\nx-amz-target: AmazonSQS.{action}\r\n\
-             content-length: {}\r\n\r\n{body}",
-            body.len()
-        )
-    };
     let create = call("CreateQueue", r#"{"QueueName":"q"}"#);
     let poll = call("ReceiveMessage", r#"{"QueueUrl":"q","WaitTimeSeconds":20}"#);
     serve(4_096, async |mut client, mut connections| {
