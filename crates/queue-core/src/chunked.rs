@@ -7,6 +7,8 @@ use std::collections::VecDeque;
 const CHUNK_MIN: usize = 1_024;
 /// A later chunk has the room of so much of the list, so that a long list has few.
 const CHUNK_SHARE: usize = 8;
+/// Longer lists are not relocated: each fills most of its pages, and a copy would delay commits.
+pub(crate) const RELOCATED_BYTES_MAX: usize = 256 << 10;
 
 /// A first-in, first-out queue.
 #[derive(Debug, Clone)]

@@ -11,9 +11,9 @@ use std::sync::Arc;
 use foldhash::fast::FixedState;
 use types::{QueueId, Slot};
 
+use crate::chunked::RELOCATED_BYTES_MAX;
 use crate::header::NO_GROUP;
 use crate::line::Line;
-use crate::relocate::LIST_BYTES_MAX;
 use crate::slab::{NO_SLOT, Slab};
 use cow::{CowVec, Index};
 
@@ -215,7 +215,7 @@ impl Groups {
         }
         let share = &mut self.members.get_mut(index as usize)?.share;
         let bytes = share.as_ref().map_or(0, |share| share.line.memory_bytes());
-        if bytes > LIST_BYTES_MAX {
+        if bytes > RELOCATED_BYTES_MAX {
             return Some(0);
         }
         *share = share.clone();

@@ -9,7 +9,7 @@ use types::{QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime, limits};
 use crate::agreement::BOUNDED_LEVEL;
 use crate::attempts::Attempts;
 use crate::attributes::QueueAttributes;
-use crate::chunked::ChunkedDeque;
+use crate::chunked::{ChunkedDeque, RELOCATED_BYTES_MAX};
 use crate::command::EnqueueEntry;
 use crate::deduplication::Memory;
 use crate::header::{Delivery, Header};
@@ -18,7 +18,6 @@ use crate::line::{Entry, Whose};
 use crate::order::Order;
 use crate::page::Page;
 use crate::partition::ends_after;
-use crate::relocate::LIST_BYTES_MAX;
 use crate::slab::Slab;
 use crate::tags::Tags;
 use crate::task::Moving;
@@ -339,7 +338,7 @@ impl Queue {
     /// Moves those lists to new memory, unless they are long. Returns how many bytes that was.
     pub(crate) fn relocate_lists(&mut self) -> usize {
         let bytes = self.list_bytes();
-        if bytes > LIST_BYTES_MAX {
+        if bytes > RELOCATED_BYTES_MAX {
             return 0;
         }
         (self.order, self.ages, self.late_ages) =

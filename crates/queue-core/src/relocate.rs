@@ -11,9 +11,6 @@ use types::{QueueId, TopicKey};
 use crate::usage::{GROUPED_MESSAGE_BYTES, Held};
 use crate::{Partition, Queue, Topic};
 
-/// Longer lists of messages stay where they are: each fills most of its pages, and a copy would delay commits.
-pub(crate) const LIST_BYTES_MAX: usize = 256 << 10;
-
 /// A queue that was moved.
 #[derive(Debug)]
 pub struct RelocatedQueue<'a> {
