@@ -9,15 +9,17 @@ use std::future::poll_fn;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use sqs_api::Trust;
 use tracing::debug;
+use types::TenantId;
 
 use crate::admission::{Admitted, counted_as};
 use crate::cpu_share::Meter;
+use crate::known_addresses::AccountAddresses;
 
 /// How often the watchdog looks. Each limit below can be exceeded by so much.
 pub(crate) const WATCHDOG: Duration = Duration::from_secs(5);
@@ -126,6 +128,8 @@ struct State {
     place: Mutex<Option<Admitted>>,
     /// Where it came from.
     client: Option<IpAddr>,
+    /// An account that has used this address, once that was needed.
+    address_account: OnceLock<Option<TenantId>>,
     meter: Meter,
 }
 
@@ -141,6 +145,7 @@ impl Connection {
             has_known_key: AtomicBool::new(false),
             waker: Mutex::new(None),
             client: place.as_ref().map(Admitted::client),
+            address_account: OnceLock::new(),
             meter: Meter::new(place.as_ref().map(Admitted::address)),
             place: Mutex::new(place),
         }))
@@ -222,13 +227,21 @@ impl Connection {
         !self.has_known_key() || self.seen().phase() != Phase::Busy
     }
 
-    /// Returns the account that it has proved, or that it credibly names for a body that is arriving.
-    fn account(&self) -> Option<Trust> {
-        Some(self.meter().trust()).filter(|trust| match trust {
-            Trust::Proved(_) => true,
-            Trust::KnownAddress(_) | Trust::NewAddress(_) => self.seen().phase() == Phase::Body,
-            Trust::None | Trust::Unproved(_) => false,
-        })
+    /// Returns whose it is taken to be: by its key, by the key that its first request names, or else by its address.
+    fn account(&self, accounts: &AccountAddresses) -> Option<Trust> {
+        let trust = self.meter().trust();
+        match (trust, self.seen().phase()) {
+            (Trust::Proved(_) | Trust::KnownAddress(_), _)
+            | (Trust::NewAddress(_), Phase::Body | Phase::Busy)
+            | (Trust::Unproved(_), Phase::Busy) => Some(trust),
+            (Trust::None | Trust::NewAddress(_) | Trust::Unproved(_), _) => {
+                let look_up = || accounts.account_at(self.client()?);
+                self.0
+                    .address_account
+                    .get_or_init(look_up)
+                    .map(Trust::KnownAddress)
+            }
+        }
     }
 
     /// Closes it, whatever it is doing.
@@ -368,16 +381,16 @@ impl Connections {
     }
 
     /// Ends some connections for others, of one address or of all, and returns how many. First those end whose clients have
-    /// shown no key, unless they are few or among the newest, then those that have sent no whole request;
-    /// of these, those of the account and then of the address that has most, and the quietest and oldest of them. Their places are free at once.
-    pub(crate) fn make_room(&self, of: Option<IpAddr>) -> usize {
+    /// shown no key, unless they are few or among the newest, then those that have sent no whole request; of these, those of the
+    /// account and then of the address that has most, and the quietest and oldest of them. Their places are free at once.
+    pub(crate) fn make_room(&self, of: Option<IpAddr>, accounts: &AccountAddresses) -> usize {
         let of = of.map(counted_as);
         let open = self.0.iter().filter_map(Weak::upgrade).map(Connection);
         let open: Vec<_> = open
             .filter_map(|connection| {
                 let address = connection.place().as_ref()?.address();
                 let is_meant = of.is_none_or(|of| of == address);
-                let account = connection.account();
+                let account = connection.account(accounts);
                 is_meant.then_some((connection, address, account))
             })
             .collect();
@@ -564,36 +577,36 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_first_request_outlasts_the_largest_account_and_an_upload_outlasts_strangers() {
+    fn a_slow_first_request_outlasts_the_largest_account_and_strangers() {
         let [calm, greedy] = ["000000000001", "000000000002"].map(|digits| digits.parse().unwrap());
-        // The oldest connection, how many have no key with it, and which ends.
-        for (first, phase, keyless, ended) in [
-            (Trust::None, Phase::Head, 5, 5),
-            (Trust::None, Phase::Head, 6, 0),
-            (Trust::KnownAddress(calm), Phase::Body, 20, 1),
-            (Trust::NewAddress(calm), Phase::Body, 20, 1),
-            (Trust::KnownAddress(calm), Phase::Idle, 20, 0),
-            (Trust::Unproved(calm), Phase::Body, 20, 0),
+        // The oldest connection, whether its address is known, how many have no key with it, and which ends.
+        for (first, phase, is_known, keyless, ended) in [
+            (Trust::None, Phase::Head, false, 5, 5),
+            (Trust::None, Phase::Head, false, 6, 0),
+            (Trust::None, Phase::Idle, true, 20, 1),
+            (Trust::NewAddress(calm), Phase::Body, false, 20, 1),
+            (Trust::Unproved(calm), Phase::Body, false, 20, 0),
         ] {
             let admission = Admission::new(40, None, OpenFiles::raise(0), Arc::new(Metrics::new(&[])));
             let (mut connections, cpu) = (Connections::default(), CpuShares::new());
+            let accounts = AccountAddresses::default();
+            accounts.add(calm, [10, 0, u8::from(!is_known), 0].into());
             let open = Vec::from_iter((0..40).map(|age| {
-                let connection = connections.open(admission.admit([10, 0, 0, 1].into(), &0).ok());
-                let trust = match age {
-                    0 => first,
-                    _ if age < keyless => Trust::None,
-                    _ => Trust::Proved(greedy),
+                let connection = connections.open(admission.admit([10, 0, 0, age].into(), &0).ok());
+                let (trust, phase) = match age {
+                    0 => (first, phase),
+                    _ if age < keyless => (Trust::None, phase),
+                    1..20 => (Trust::Proved(greedy), Phase::Idle),
+                    // Long polls as first requests.
+                    20.. => (Trust::Unproved(greedy), Phase::Busy),
                 };
                 cpu.assign(connection.meter(), Payer::Client(trust));
                 connection.show_key(age >= keyless);
                 connection.enter(phase);
                 connection
             }));
-            assert_eq!(
-                (connections.make_room(None), open[ended].order()),
-                (1, Order::Close),
-                "{first:?}, {keyless}"
-            );
+            assert_eq!(connections.make_room(None, &accounts), 1);
+            assert_eq!(open[ended].order(), Order::Close, "{first:?}, {keyless}");
         }
     }
 
@@ -624,10 +637,10 @@ mod tests {
         for (ended, connection) in in_order.iter().enumerate() {
             assert_eq!(connection.order(), Order::Serve, "{ended}");
             let address = (ended == 2).then(|| "10.0.0.2".parse().unwrap());
-            assert_eq!(connections.make_room(address), 1);
+            assert_eq!(connections.make_room(address, &AccountAddresses::default()), 1);
             assert_eq!(connection.order(), Order::Close, "{ended}");
         }
-        assert_eq!(connections.make_room(None), 0);
+        assert_eq!(connections.make_room(None, &AccountAddresses::default()), 0);
         assert!(
             working
                 .iter()

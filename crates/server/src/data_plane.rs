@@ -166,10 +166,12 @@ impl DataPlane {
         let admit = || self.admission.admit(address, tcp);
         let admitted = admit().or_else(|reason| {
             let ended = match reason {
-                RefusalReason::AddressConnections => connections.make_room(Some(address)),
+                RefusalReason::AddressConnections => connections.make_room(Some(address), &self.accounts),
                 // Files are free when those that were told to end have done so.
                 RefusalReason::OpenFiles if connections.are_ending() => 0,
-                RefusalReason::OpenFiles | RefusalReason::Connections => connections.make_room(None),
+                RefusalReason::OpenFiles | RefusalReason::Connections => {
+                    connections.make_room(None, &self.accounts)
+                }
                 RefusalReason::InboxFull | RefusalReason::RequestBytes => 0,
             };
             (0..ended).for_each(|_| self.admission.count_refusal(reason));
