@@ -69,6 +69,10 @@ impl Committer {
 
     pub(crate) fn turn(&mut self) -> Result<(), JournalError> {
         self.hear()?;
+        if self.inputs.is_empty() && self.owner.may_step() {
+            self.shared.inbox.take(&mut self.inputs, self.owner.waiting());
+        }
+        // Only now: if this thread were held up in between, a lease would count from before its request.
         let now = self.shared.now();
         if self.batch(now) && self.write(now)? {
             self.apply(now)?;
@@ -88,9 +92,6 @@ impl Committer {
 
     /// Makes a batch of what waits. Returns whether there is one.
     fn batch(&mut self, now: Now) -> bool {
-        if self.inputs.is_empty() && self.owner.may_step() {
-            self.shared.inbox.take(&mut self.inputs, self.owner.waiting());
-        }
         self.look_at_term();
         let Self {
             owner,
@@ -226,6 +227,8 @@ impl Committer {
         self.is_initialised = false;
         // Whoever waited did so in the term before, which is over in any case.
         self.owner.end_term(now, &mut self.output);
+        // Followers keep the latest time that they hear in a term, so even the first reading must be of the clock that counts.
+        self.shared.clock.store(self.owner.serving_clock());
         self.shared.set_leads(term.is_some());
     }
 
@@ -255,7 +258,7 @@ impl Committer {
                 leader.tell(encode_request(&release).into());
             }
         }
-        self.shared.clock.store(self.owner.clock);
+        self.shared.clock.store(self.owner.serving_clock());
         let parked = self.owner.parked();
         if std::mem::replace(&mut self.parked, parked) != parked {
             self.shared.options.observer.parked(parked);

@@ -141,7 +141,7 @@ impl Broker {
 
     /// Returns what the state clock shows, if this node serves as the one that leads.
     pub fn leading_time(&self) -> Option<Timestamp> {
-        self.time().filter(|_| self.leads())
+        self.leads().then(|| self.time())?
     }
 
     /// Returns what the state clock shows, or will show when this node serves again; none before the first turn.

@@ -72,10 +72,14 @@ impl<R> Owner<R> {
         self.clock.recall(kept, now.monotonic);
     }
 
+    /// Returns the clock that this owner serves by, or would if it began to lead.
+    pub(crate) fn serving_clock(&self) -> StateClock {
+        self.unheard.unwrap_or(self.clock)
+    }
+
     /// Returns a reading of the state clock, to be kept for the next start.
     pub fn clock_reading(&self, now: Now) -> ClockReading {
-        let clock = self.unheard.unwrap_or(self.clock);
-        let at = clock.now(now.monotonic);
+        let at = self.serving_clock().now(now.monotonic);
         let monotonic = Some(now.monotonic);
         ClockReading { at, monotonic }
     }

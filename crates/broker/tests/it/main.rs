@@ -30,6 +30,7 @@ macro_rules! by_both_drivers {
 #[cfg(test)]
 mod batches;
 #[cfg(test)]
+mod clocks;
 mod conservation;
 #[cfg(test)]
 mod failing;

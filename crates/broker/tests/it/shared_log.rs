@@ -7,7 +7,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use broker::{
-    Asker, Broker, BrokerOptions, BudgetLimits, Checkpoint, ForwardError, Forwarding, HeldLimits,
+    Asker, Broker, BrokerOptions, BudgetLimits, Checkpoint, Clock, ForwardError, Forwarding, HeldLimits,
     InboxLimits, Leader, Limits, OsClock, Recovered, Reply, SeededRandom, decode_reply,
 };
 use bytes::Bytes;
@@ -186,6 +186,10 @@ impl SharedLog {
 
     /// Starts a broker on a seat.
     pub(crate) fn start(&self, node: usize) -> Running {
+        self.start_with(node, Arc::new(OsClock))
+    }
+
+    pub(crate) fn start_with(&self, node: usize, clock: Arc<dyn Clock>) -> Running {
         let counts = Arc::new(Counts::default());
         let options = BrokerOptions {
             in_flight_max: types::limits::IN_FLIGHT_MAX,
@@ -203,7 +207,7 @@ impl SharedLog {
             snapshot_log_bytes: u64::MAX,
             cache_bytes: 1 << 20,
             reserve_bytes: None,
-            clock: Arc::new(OsClock),
+            clock,
             random: Arc::new(SeededRandom::new(node as u64)),
             process: Arc::new(broker::OsProcess),
             observer: counts.clone(),
@@ -315,6 +319,10 @@ impl Journal for SharedJournal {
     }
 
     fn commits_by_itself(&self) -> bool {
+        true
+    }
+
+    fn came_in_its_term(&self, _: LogIndex) -> bool {
         true
     }
 
