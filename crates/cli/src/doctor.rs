@@ -166,7 +166,7 @@ fn server(access: &Access, common: &Common, findings: &mut Vec<Finding>) {
         findings.extend(remembered(metrics.metric("holdfast_jobs_remembered_seconds")));
     }
     findings.extend(credentials(access, &called));
-    if called.is_err_and(|failure| failure.kind == Kind::Unavailable) {
+    if called.as_ref().is_err_and(is_outage) {
         // The calls for queues and topics would wait for a leader too.
         return;
     }
@@ -176,7 +176,7 @@ fn server(access: &Access, common: &Common, findings: &mut Vec<Finding>) {
 
 /// Makes a call as clients do: what comes of it goes before all that the server says of itself.
 fn call(common: &Common) -> Result<(), Failure> {
-    let (common, what) = (common.clone(), "the server does not serve requests");
+    let (common, what) = (common.clone(), "the server refuses this client");
     let (answer, answered) = mpsc::channel();
     // If the call hangs, its thread ends with the process.
     thread::spawn(move || {
@@ -187,6 +187,11 @@ fn call(common: &Common) -> Result<(), Failure> {
         let cause = format!("no answer within {} s", CALL_PATIENCE.as_secs());
         Err(Failure::new(Kind::Unavailable, what, cause, probe::NO_ANSWER))
     })
+}
+
+/// Whether the call failed because of the server, and not because of its account's limits.
+fn is_outage(failure: &Failure) -> bool {
+    failure.kind == Kind::Unavailable && !failure.cause.starts_with("RequestThrottled")
 }
 
 /// Whether the SDKs of this shell ask another server.
@@ -236,7 +241,7 @@ fn ready(page: &Page, called: &Result<(), Failure>) -> Finding {
         _ => "wait, or check its log and `holdfast cluster status URL`",
     };
     match called {
-        Err(failure) if failure.kind == Kind::Unavailable => Finding {
+        Err(failure) if is_outage(failure) => Finding {
             level: Level::Failure,
             ..Finding::warning(
                 "ready",
@@ -391,7 +396,7 @@ fn credentials(access: &Access, called: &Result<(), Failure>) -> Option<Finding>
             "no key is set, and the server accepts the operator token",
         ),
         Ok(()) => Finding::ok("credentials", "no key is set, and the server accepts any"),
-        Err(failure) if failure.kind == Kind::Unavailable => return None,
+        Err(failure) if is_outage(failure) => return None,
         Err(failure) if failure.cause.contains("The account is suspended") => {
             Finding::failure("credentials", failure)
         }

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use compat::{Launch, Server};
 use serde_json::{Value, json};
 
-use crate::operators::{done, make_key};
+use crate::operators::{TOKEN, done, make_key};
 use crate::verbs::Shell;
 
 fn level<'a>(document: &'a Value, check: &str) -> Result<&'a str> {
@@ -115,6 +115,30 @@ fn a_doctor_says_what_operators_have_closed() -> Result<()> {
     ensure!(code == 0, "{text}");
     let document = shell.json(&["doctor"])?;
     ensure!(level(&document, "queues")? == "warning" && level(&document, "accounts")? == "warning");
+    Ok(())
+}
+
+#[test]
+fn a_doctor_does_not_blame_the_server_for_a_throttled_account() -> Result<()> {
+    let server = Server::start(Launch::without_keys().variable("HOLDFAST_ADMIN_TOKEN", TOKEN))?;
+    let mut shell = Shell::of(&server);
+    shell.variables.push(("HOLDFAST_ADMIN_TOKEN", TOKEN.to_owned()));
+    shell.done(&["tenant", "create", "shop", "--max-rps", "0"])?;
+    let key = make_key(&server, "shop", json!({}))?;
+    shell.variables.extend([
+        ("AWS_ACCESS_KEY_ID", key.id),
+        ("AWS_SECRET_ACCESS_KEY", key.secret),
+    ]);
+    let (text, code) = shell.run(&["doctor", "--json"])?;
+    let document: Value = serde_json::from_str(&text)?;
+    ensure!(
+        code == 1 && level(&document, "credentials")? == "failure",
+        "{text}"
+    );
+    ensure!(
+        level(&document, "ready")? == "ok" && text.contains("set-quota"),
+        "{text}"
+    );
     Ok(())
 }
 
