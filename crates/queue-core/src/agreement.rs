@@ -9,7 +9,7 @@ use crate::codec::DecodeError;
 use crate::{Applied, Delivery, Effect, Enqueued, Outcome, Partition, QueueError};
 
 /// The highest feature level of this version.
-pub const LEVEL: u32 = 10;
+pub const LEVEL: u32 = 11;
 
 /// The version that this process acts as.
 static UNDERSTOOD: AtomicU32 = AtomicU32::new(LEVEL);
@@ -55,6 +55,9 @@ pub(crate) const TURNS_LEVEL: u32 = 8;
 
 /// The feature level from which on an entry ends fewer timers, and its receives together dead-letter only so many messages.
 pub(crate) const SHORT_ENTRIES_LEVEL: u32 = 9;
+
+/// The feature level from which on move tasks go on during a backlog of other accounts' timers.
+pub(crate) const TASK_TURNS_LEVEL: u32 = 11;
 
 /// A hash over entries and outcomes, from one entry on. Two nodes that applied the same entries since the same one have
 /// the same; it is compared only between such nodes.

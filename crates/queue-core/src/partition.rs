@@ -8,7 +8,9 @@ use types::{
     LeaseToken, LogIndex, QueueId, QueueKey, QueueName, Slot, TenantId, Timestamp, WallTime, limits,
 };
 
-use crate::agreement::{ATTEMPTS_LEVEL, BOUNDED_LEVEL, SHORT_ENTRIES_LEVEL, WHOLE_TIMES_LEVEL};
+use crate::agreement::{
+    ATTEMPTS_LEVEL, BOUNDED_LEVEL, SHORT_ENTRIES_LEVEL, TASK_TURNS_LEVEL, WHOLE_TIMES_LEVEL,
+};
 use crate::deleted_names::DeletedNames;
 use crate::group::Groups;
 use crate::queue::Queue;
@@ -37,7 +39,7 @@ pub struct Context {
 pub(crate) struct Budget {
     /// Delays, leases and messages that end, and steps of move tasks.
     transitions: u32,
-    /// How many of them may be steps of move tasks.
+    /// How many of them may be steps of move tasks. If timers take all, tasks get some steps besides.
     moves: u32,
     reclaim_slots: u32,
     /// Further timers that receives and changes of a delay may end, and messages that receives may dead-letter.
@@ -188,7 +190,13 @@ impl Partition {
             budget.moves = budget.transitions;
         }
         let settled = self.settle(budget.transitions);
-        let moves = self.run_tasks(budget.moves.min(budget.transitions - settled));
+        let has_backlog = self.level >= TASK_TURNS_LEVEL && settled == budget.transitions;
+        let steps = if has_backlog {
+            Budget::ENTRY.moves
+        } else {
+            budget.transitions - settled
+        };
+        let moves = self.run_tasks(budget.moves.min(steps), has_backlog);
         let reclaimed = self.reclaim(budget.reclaim_slots);
         if is_tick {
             self.run_job_timers();

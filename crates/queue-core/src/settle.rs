@@ -75,7 +75,7 @@ impl Partition {
     }
 
     /// Ends due delays and leases of a lane, then removes its expired messages; at most `budget` of both. Returns how many.
-    fn settle_lane(&mut self, lane: Lane, budget: u32) -> u32 {
+    pub(crate) fn settle_lane(&mut self, lane: Lane, budget: u32) -> u32 {
         let mut left = budget;
         while left > 0 && self.end_next_lapse(lane) {
             left -= 1;

@@ -125,7 +125,8 @@ impl Partition {
     }
 
     /// Lets due tasks take a step each, again and again; at most `budget` steps in all. Returns how many it was.
-    pub(crate) fn run_tasks(&mut self, budget: u32) -> u32 {
+    /// `has_backlog` says that timers may still be due.
+    pub(crate) fn run_tasks(&mut self, budget: u32, has_backlog: bool) -> u32 {
         if self.running.first().is_none_or(|(at, _)| *at > self.clock) {
             return 0;
         }
@@ -136,7 +137,7 @@ impl Partition {
             && let Some(source) = due.pop_front()
         {
             left -= 1;
-            if self.step_task(source) {
+            if self.step_task(source, has_backlog) {
                 due.push_back(source);
             }
         }
@@ -144,12 +145,17 @@ impl Partition {
     }
 
     /// Moves one message. Returns whether the task can go on at once.
-    fn step_task(&mut self, source: QueueId) -> bool {
+    fn step_task(&mut self, source: QueueId, has_backlog: bool) -> bool {
         let Some(moving) = self.queues.get(&source).and_then(|queue| queue.record.moving) else {
             return false;
         };
         if moving.remaining == 0 {
             self.end_task(source, TaskStatus::Completed);
+            return false;
+        }
+        // The timers of its own account come first, or it could move a message that has expired.
+        if has_backlog && self.settle_lane(self.lane(self.queues[&source].key().tenant), 1) > 0 {
+            self.schedule_task((source, moving.task), self.clock);
             return false;
         }
         let slot = match self.find_movable(source, moving) {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use queue_core::{Command, TaskFailure, TaskStatus};
+use queue_core::{AttributeChange, Command, LEVEL, TaskFailure, TaskStatus};
 use types::QueueId;
 
 use crate::node::{Node, counters, redrive};
@@ -28,6 +28,30 @@ fn messages_count_as_no_larger_after_a_move_to_a_queue_with_groups() {
     node.tick(1_000);
     assert_eq!(node.counters(target).visible, 101);
     assert_eq!(node.partition.held_by_all().memory, before);
+}
+
+#[test]
+fn a_task_waits_for_the_timers_of_its_own_account_only() {
+    for (level, moved) in [(10, 0), (LEVEL, 50)] {
+        let mut node = Node::new();
+        node.apply(&Command::RaiseLevel { level });
+        let flooded = node.create(0, vec![AttributeChange::MessageRetentionPeriod(60)]);
+        let target = node.create(1, vec![redrive(0)]);
+        let calm = node.create(4, vec![redrive(4)]);
+        node.send(flooded, 20_000, 0, None);
+        node.send(calm, 50, 0, None);
+        node.at += 61_000;
+        node.start(flooded, Some(1), None);
+        node.start(calm, Some(4), None);
+        node.tick(1);
+        assert!(node.counters(flooded).total() > 0);
+        assert_eq!(node.task(calm).1, moved);
+        while node.task(flooded).0 == TaskStatus::Running {
+            node.tick(1);
+        }
+        assert_eq!(node.counters(target).total(), 0, "all have expired");
+        node.partition.check_invariants();
+    }
 }
 
 #[test]

@@ -13,8 +13,8 @@ use crate::cluster::{LIMIT, QUEUE, Trio, create_queue, drain, patiently};
 use crate::fan_out::{Publisher, create_topic};
 
 /// What the log says when the rules of this version count, and when an old one comes across them.
-const RAISED: &str = "the feature level of the cluster level=10";
-const REFUSED: &str = "feature level 10: this version understands 6 at most";
+const RAISED: &str = "the feature level of the cluster level=11";
+const REFUSED: &str = "feature level 11: this version understands 6 at most";
 
 /// Says for each of three nodes whether it is old.
 struct Versions(Scratch);
