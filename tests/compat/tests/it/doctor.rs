@@ -123,7 +123,15 @@ fn a_doctor_does_not_blame_the_server_for_a_throttled_account() -> Result<()> {
     let server = Server::start(Launch::without_keys().variable("HOLDFAST_ADMIN_TOKEN", TOKEN))?;
     let mut shell = Shell::of(&server);
     shell.variables.push(("HOLDFAST_ADMIN_TOKEN", TOKEN.to_owned()));
-    shell.done(&["tenant", "create", "shop", "--max-rps", "0"])?;
+    shell.done(&[
+        "tenant",
+        "create",
+        "shop",
+        "--account",
+        "111122223333",
+        "--max-rps",
+        "0",
+    ])?;
     let key = make_key(&server, "shop", json!({}))?;
     shell.variables.extend([
         ("AWS_ACCESS_KEY_ID", key.id),
