@@ -31,6 +31,7 @@ macro_rules! by_both_drivers {
 mod batches;
 #[cfg(test)]
 mod clocks;
+#[cfg(test)]
 mod conservation;
 #[cfg(test)]
 mod failing;
