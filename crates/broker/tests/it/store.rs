@@ -554,6 +554,10 @@ async fn a_receive_gets_fewer_messages_if_not_all_fit(driver: Driver) {
     };
     let refused = served.broker.receive(key("q"), repeatable).await.err();
     assert_eq!(refused, Some(BrokerError::Throttled(Pool::Contents)));
+    until("the refused ones are back", || {
+        served.counts.now().given_back == 10
+    })
+    .await;
     first.take.unwrap().delivered();
     let mut alone = take(&served, "q", 3).await;
     let fitted = alone.take.unwrap().fit(&mut alone.messages, false, |_| 200_000);
