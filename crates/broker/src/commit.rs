@@ -371,7 +371,7 @@ impl Committer {
     pub(crate) fn sleep(&self) -> Duration {
         let now = self.shared.options.clock.monotonic();
         let timer = self.owner.next_wake().map(|at| at.saturating_sub(now));
-        let maintenance = self.maintenance.sleep(now, &*self.journal);
+        let maintenance = self.maintenance.sleep(now, &*self.journal, &self.owner);
         let level = self.awaits_level().then_some(LEVEL_LOOK);
         timer
             .into_iter()

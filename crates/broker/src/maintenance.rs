@@ -142,14 +142,13 @@ pub(crate) struct Maintenance {
 }
 
 impl Maintenance {
-    /// `snapshot_bytes` is how long the stored snapshot is, or about so.
-    pub(crate) fn new(reserve_bytes: Option<u64>, snapshot_bytes: u64) -> Self {
+    pub(crate) fn new(reserve_bytes: Option<u64>) -> Self {
         Self {
             threads: Threads {
                 finished: channel(),
                 running: 0,
             },
-            snapshots: Snapshots::new(snapshot_bytes),
+            snapshots: Snapshots::default(),
             cleaning: Cleaning::default(),
             room: Room::new(reserve_bytes),
             paused_until: Duration::ZERO,
@@ -175,12 +174,17 @@ impl Maintenance {
     }
 
     /// Returns how long the commit thread may sleep.
-    pub(crate) fn sleep(&self, now: Duration, journal: &dyn Journal) -> Option<Duration> {
+    pub(crate) fn sleep(
+        &self,
+        now: Duration,
+        journal: &dyn Journal,
+        owner: &Owner<ReplyTo>,
+    ) -> Option<Duration> {
         let seal = self.unsealed_since.map(|since| since + SEAL_AFTER);
         let pause = Some(self.paused_until).filter(|until| *until > now);
         let room = self
             .room
-            .next_look(journal.counters().bytes_written, journal.segment_bytes());
+            .next_look(taken_bytes(journal, owner), journal.segment_bytes());
         let times = [seal, pause, room, self.next_memory_look];
         let next = times.into_iter().flatten().min()?;
         Some(next.saturating_sub(now))
@@ -299,10 +303,11 @@ impl Maintenance {
     /// Looks now and then whether there is room for more messages. Returns whether it was time.
     fn look_for_room(&mut self, site: &mut Site<'_>) -> bool {
         let now = site.now();
-        let written_bytes = site.journal.counters().bytes_written;
-        if !self.room.is_due(now, written_bytes, site.journal.segment_bytes()) {
+        let taken_bytes = taken_bytes(site.journal, site.owner);
+        if !self.room.is_due(now, taken_bytes, site.journal.segment_bytes()) {
             return false;
         }
+        self.snapshots.follow(site.journal);
         let options = &site.shared.options;
         options.observer.cached(site.owner.contents.cached_bytes());
         let partition = site.owner.partition();
@@ -383,6 +388,12 @@ impl Maintenance {
             self.threads.running -= 1;
         }
     }
+}
+
+/// Returns a figure that grows by what requests take of the storage: the log, and the state in two snapshots. A publish to many queues
+/// writes little, and adds much to the state.
+fn taken_bytes(journal: &dyn Journal, owner: &Owner<ReplyTo>) -> u64 {
+    journal.counters().bytes_written + 2 * owner.state_bytes()
 }
 
 /// A follower whose memory runs short tells its leader, and returns when it has to do that again.

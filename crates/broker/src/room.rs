@@ -98,8 +98,9 @@ fn millis(time: Duration) -> u64 {
 pub(crate) struct Room {
     chosen: Option<u64>,
     next_look: Duration,
-    /// How much was written to the log when somebody looked.
-    written_bytes: u64,
+    /// How much requests had taken when somebody looked, and how much of that since the look before.
+    taken_bytes: u64,
+    newly_taken_bytes: u64,
     is_short: bool,
     headroom: Headroom,
 }
@@ -213,7 +214,8 @@ impl Room {
         Self {
             chosen: reserve_bytes,
             next_look: Duration::ZERO,
-            written_bytes: 0,
+            taken_bytes: 0,
+            newly_taken_bytes: 0,
             is_short: false,
             headroom: Headroom::default(),
         }
@@ -223,13 +225,14 @@ impl Room {
         self.headroom
     }
 
-    /// Whether it is time to look: some time has passed, or a good part of a segment was written.
-    pub(crate) fn is_due(&mut self, now: Duration, written_bytes: u64, segment_bytes: u64) -> bool {
-        let is_due = now >= self.next_look || self.is_far(written_bytes, segment_bytes);
+    /// Whether it is time to look: some time has passed, or requests have taken a good part of a segment.
+    pub(crate) fn is_due(&mut self, now: Duration, taken_bytes: u64, segment_bytes: u64) -> bool {
+        let is_due = now >= self.next_look || self.is_far(taken_bytes, segment_bytes);
         if is_due {
             // Also if the look fails: it is not tried again with every turn.
             self.next_look = now + LOOK_EVERY;
-            self.written_bytes = written_bytes;
+            self.newly_taken_bytes = taken_bytes.saturating_sub(self.taken_bytes);
+            self.taken_bytes = taken_bytes;
         }
         is_due
     }
@@ -247,18 +250,18 @@ impl Room {
         }
     }
 
-    /// Returns when somebody has to look, in monotonic time: at once when much was written, and now and then although nothing happens
+    /// Returns when somebody has to look, in monotonic time: at once when much was taken, and now and then although nothing happens
     /// while room is short, as it can come back by itself.
-    pub(crate) fn next_look(&self, written_bytes: u64, segment_bytes: u64) -> Option<Duration> {
-        match self.is_far(written_bytes, segment_bytes) {
+    pub(crate) fn next_look(&self, taken_bytes: u64, segment_bytes: u64) -> Option<Duration> {
+        match self.is_far(taken_bytes, segment_bytes) {
             true => Some(Duration::ZERO),
             false => self.is_short.then_some(self.next_look),
         }
     }
 
-    /// Whether a good part of a segment was written since somebody looked.
-    fn is_far(&self, written_bytes: u64, segment_bytes: u64) -> bool {
-        written_bytes - self.written_bytes >= segment_bytes / 4
+    /// Whether a good part of a segment was taken since somebody looked.
+    fn is_far(&self, taken_bytes: u64, segment_bytes: u64) -> bool {
+        taken_bytes.saturating_sub(self.taken_bytes) >= segment_bytes / 4
     }
 
     /// Takes a look into account.
@@ -268,16 +271,16 @@ impl Room {
         }
         let kept_free = reserve_bytes(self.chosen, space.total);
         let reserve = kept_free.saturating_add(snapshots.next_bytes);
-        let as_before = reserve.saturating_add(self.headroom.left);
+        let expected = reserve.saturating_add(self.headroom.after(self.newly_taken_bytes).left);
         if !self.is_short {
             // If the file has gone already, it must not count twice: it only keeps the room from shrinking.
             space.available += snapshots
                 .leaving_bytes
-                .min(as_before.saturating_sub(space.available));
+                .min(expected.saturating_sub(space.available));
         }
         if snapshots.is_running && self.headroom.left().is_some() {
             // It frees nothing before its end, even if it looks so: a store may compress it, or report its memory late.
-            space.available = space.available.min(as_before);
+            space.available = space.available.min(expected);
         }
         // A little more than the reserve to begin again, so that it does not go to and fro with every segment.
         let needed = if self.is_short {
@@ -483,6 +486,41 @@ mod tests {
         assert_eq!(left(240, 300, 200, false), 40, "and more was written");
         assert_eq!(left(440, 300, 200, false), 40, "it has gone");
         assert_eq!(left(470, 300, 200, false), 70, "and so has the log");
+    }
+
+    #[test]
+    fn a_snapshot_does_not_hide_what_requests_take_meanwhile() {
+        let mut room = Room::new(Some(100));
+        let mut left = |taken_bytes, available, snapshots| {
+            assert!(room.is_due(Duration::ZERO, taken_bytes, 4));
+            let total = 1_000;
+            room.look(Space { total, available }, snapshots);
+            room.headroom().left
+        };
+        let (is_running, leaving_bytes) = (true, 200);
+        assert_eq!(left(0, 450, next(300)), 50);
+        assert_eq!(
+            left(
+                20,
+                420,
+                SnapshotRoom {
+                    is_running,
+                    ..next(200)
+                }
+            ),
+            30
+        );
+        assert_eq!(
+            left(
+                30,
+                220,
+                SnapshotRoom {
+                    leaving_bytes,
+                    ..next(300)
+                }
+            ),
+            20
+        );
     }
 
     #[test]

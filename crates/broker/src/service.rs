@@ -48,7 +48,6 @@ impl Committer {
             journal.term()
         };
         let (reserve_bytes, cache_bytes) = (shared.options.reserve_bytes, shared.options.cache_bytes);
-        let snapshot_bytes = owner.state_bytes();
         let mut thread = Self {
             shared,
             counted: journal.counters(),
@@ -60,7 +59,7 @@ impl Committer {
             entry: Vec::new(),
             events: Vec::new(),
             output: Turn::default(),
-            maintenance: Maintenance::new(reserve_bytes, snapshot_bytes),
+            maintenance: Maintenance::new(reserve_bytes),
             parked: 0,
             synced: None,
         };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use journal::{JournalError, SnapshotReceipt, SnapshotSink};
+use journal::{Journal, JournalError, SnapshotReceipt, SnapshotSink};
 use queue_core::Command;
 use tracing::{info, warn};
 use types::{LogIndex, WallTime};
@@ -21,6 +21,7 @@ use crate::room::SnapshotRoom;
 const APPLYING_MAX: Duration = Duration::from_secs(5);
 const SNAPSHOTS_IN_APPLYING: u32 = 4;
 
+#[derive(Default)]
 pub(crate) struct Snapshots {
     is_running: bool,
     /// How much the one that runs has written.
@@ -28,10 +29,10 @@ pub(crate) struct Snapshots {
     /// How long the last one took, and how long entries since it was begun took to apply.
     took: Duration,
     applying: Duration,
-    /// How long the last one is.
+    /// How long the last one is, as the journal said when none was under way.
     bytes: u64,
-    /// How long it was expected to be.
-    expected_bytes: u64,
+    /// How long it was expected to be, if this process wrote it.
+    expected_bytes: Option<u64>,
     /// How long the one before is, until its file has been removed.
     pub(crate) leaving_bytes: u64,
     /// What the last one was begun with: the entry, and how many contents had been copied. Another one of the same would free
@@ -40,16 +41,10 @@ pub(crate) struct Snapshots {
 }
 
 impl Snapshots {
-    pub(crate) fn new(bytes: u64) -> Self {
-        Self {
-            is_running: false,
-            written: Arc::default(),
-            took: Duration::ZERO,
-            applying: Duration::ZERO,
-            bytes,
-            expected_bytes: bytes,
-            leaving_bytes: 0,
-            of: None,
+    /// Asks how long the stored snapshot is. It may be from before a restart, from another node or from another instance.
+    pub(crate) fn follow(&mut self, journal: &dyn Journal) {
+        if !self.is_running && self.bytes != journal.snapshot_bytes() {
+            (self.bytes, self.expected_bytes) = (journal.snapshot_bytes(), None);
         }
     }
 
@@ -111,7 +106,7 @@ impl Snapshots {
         };
         let shrunk_bytes = self
             .bytes
-            .min(self.expected_bytes)
+            .min(self.expected_bytes.unwrap_or(u64::MAX))
             .saturating_sub(site.owner.state_bytes());
         log_bytes > 0 && log_bytes + empty_bytes + shrunk_bytes >= worthwhile
     }
@@ -159,7 +154,7 @@ impl Snapshots {
         });
         self.of = of.filter(|_| self.is_running);
         self.applying = Duration::ZERO;
-        self.expected_bytes = site.owner.state_bytes();
+        self.expected_bytes = Some(site.owner.state_bytes());
         site.owner.footprints.begin_snapshot();
         // Once in a while is enough, and a snapshot stands for so much work anyway.
         if site.shared.options.leader.is_some() && site.owner.leads {

@@ -310,6 +310,10 @@ impl Journal for Watched {
         self.inner.log_bytes_since_snapshot()
     }
 
+    fn snapshot_bytes(&self) -> u64 {
+        self.inner.snapshot_bytes()
+    }
+
     fn copy_forward(&mut self, copies: &[u8]) -> Result<Option<Place>, JournalError> {
         self.trace.count("contents copied");
         self.inner.copy_forward(copies)

@@ -555,6 +555,10 @@ impl Journal for ClusterJournal {
         self.store.log().log_bytes_since_snapshot()
     }
 
+    fn snapshot_bytes(&self) -> u64 {
+        self.store.log().snapshot_bytes()
+    }
+
     fn copy_forward(&mut self, copies: &[u8]) -> Result<Option<Place>, JournalError> {
         self.store.log().copy_forward(self.applied, copies).map(Some)
     }

@@ -210,6 +210,10 @@ impl Journal for RedisJournal {
         }
     }
 
+    fn snapshot_bytes(&self) -> u64 {
+        self.shared.lock().manifest.bytes
+    }
+
     fn snapshot_after_bytes(&self) -> Option<u64> {
         let state = self.shared.lock();
         self.fence(&state)?;

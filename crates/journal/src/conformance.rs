@@ -354,9 +354,11 @@ pub fn entries_of_every_size_come_back<D: Driver>(driver: &mut D) {
 /// After a snapshot only what follows is replayed; the log before it goes.
 pub fn a_snapshot_replaces_the_entries_before_it<D: Driver>(driver: &mut D) {
     let mut expected = Replayed::default();
+    let mut stored_bytes = 0;
     for round in 1..6u64 {
         let (mut journal, replayed) = open(driver);
         assert_eq!(replayed, expected);
+        assert_eq!(journal.snapshot_bytes(), stored_bytes);
         let mut last = replayed.last_index();
         for i in 0..50 {
             last = commit(journal.as_mut(), &entry(round * 100 + i, 700));
@@ -365,6 +367,8 @@ pub fn a_snapshot_replaces_the_entries_before_it<D: Driver>(driver: &mut D) {
         let content = entry(round, round as usize * 99_999);
         snapshot(journal.as_mut(), last, &content);
         assert_eq!(journal.log_bytes_since_snapshot(), 0);
+        assert!(journal.snapshot_bytes() > stored_bytes);
+        stored_bytes = journal.snapshot_bytes();
         prepare(journal.as_mut());
         expected = Replayed {
             snapshot: Some((last, content)),

@@ -213,6 +213,9 @@ pub trait Journal: Debug + Send {
     /// Returns how many bytes of log would be replayed at a start.
     fn log_bytes_since_snapshot(&self) -> u64;
 
+    /// Returns how much of the storage the last complete snapshot takes, whoever wrote it; 0 if there is none.
+    fn snapshot_bytes(&self) -> u64;
+
     /// Returns after how many bytes of log the storage needs a snapshot at the latest; none while another process takes them.
     fn snapshot_after_bytes(&self) -> Option<u64> {
         Some(u64::MAX)

@@ -213,6 +213,10 @@ impl Journal for LocalJournal {
         self.log.log_bytes_since_snapshot()
     }
 
+    fn snapshot_bytes(&self) -> u64 {
+        self.log.snapshot_bytes()
+    }
+
     fn copy_forward(&mut self, copies: &[u8]) -> Result<Option<Place>, JournalError> {
         let place = self.log.write(&[NewRecord {
             kind: Kind::Copies,

@@ -79,6 +79,7 @@ pub(crate) struct Recovered {
     /// The position before which everything is known to be durable.
     pub(crate) synced_to: u64,
     pub(crate) snapshot_index: u64,
+    pub(crate) snapshot_bytes: u64,
     pub(crate) snapshot_position: u64,
     pub(crate) snapshots: Vec<u64>,
     /// What the snapshot named.
@@ -105,7 +106,7 @@ pub(crate) fn recover(
     let candidates = directory.open_needed(disk, layout, &chosen)?;
     let first_needed = candidates.first().map_or(u64::MAX, |c| c.segment.id);
     let kept = open_kept(disk, &chosen, first_needed)?;
-    visit_snapshot(disk, &chosen, visit)?;
+    let snapshot_bytes = visit_snapshot(disk, &chosen, visit)?;
 
     let (log, rest) = Log::walk(disk, layout, &chosen, candidates, visit)?;
     let end = log.end(&chosen, &rest)?;
@@ -138,6 +139,7 @@ pub(crate) fn recover(
         is_sealed: log.is_sealed,
         synced_to: if is_settled { log.position } else { log.proven },
         snapshot_index: chosen.index,
+        snapshot_bytes,
         snapshot_position: log.snapshot_position,
         snapshots: directory.snapshots,
         unused: log.unused,
@@ -150,16 +152,18 @@ pub(crate) fn recover(
     Ok((recovered, report))
 }
 
-fn visit_snapshot(disk: &dyn Disk, chosen: &Chosen, visit: &mut dyn Visit) -> Result<(), JournalError> {
+/// Replays the snapshot, and returns the length of its file.
+fn visit_snapshot(disk: &dyn Disk, chosen: &Chosen, visit: &mut dyn Visit) -> Result<u64, JournalError> {
     if chosen.index == 0 {
-        return Ok(());
+        return Ok(0);
     }
     let name = snapshot::name(chosen.index);
     let mut reader = snapshot::Reader::open(disk, &name, chosen.index)?;
     let index = LogIndex(chosen.index);
     visit
         .snapshot(index, &mut reader)
-        .map_err(|source| JournalError::Replay { index, source })
+        .map_err(|source| JournalError::Replay { index, source })?;
+    reader.file_bytes()
 }
 
 fn remove(disk: &dyn Disk, name: &str) -> Result<(), JournalError> {

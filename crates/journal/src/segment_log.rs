@@ -80,6 +80,7 @@ pub(crate) struct SegmentLog {
     garbage: Vec<String>,
     next_id: u64,
     snapshot_index: u64,
+    snapshot_bytes: u64,
     snapshot_position: u64,
     /// Where the log ended when the last snapshot was begun; at a start, where the log begins. Where contents are that
     /// were copied later, the snapshot does not say.
@@ -216,6 +217,7 @@ impl SegmentLog {
             garbage: Vec::new(),
             next_id,
             snapshot_index: recovered.snapshot_index,
+            snapshot_bytes: recovered.snapshot_bytes,
             snapshot_position: recovered.snapshot_position,
             snapshot_begun_at: begins_at,
             held: None,

@@ -18,6 +18,7 @@ use crate::store::{consume, job_entry, small};
 
 by_both_drivers!(
     a_published_message_counts_once,
+    publishes_to_many_queues_leave_room_in_a_burst_and_after_restarts,
     only_its_own_account_leaves_room_for_a_job,
     a_small_account_with_jobs_is_not_refused_before_a_large_one,
     workers_finish_the_jobs_of_an_account_that_has_its_disk,
@@ -31,12 +32,22 @@ const PATIENCE: Duration = Duration::from_secs(20);
 
 /// Returns a broker on a disk of 16 MiB, and the queue of a second account.
 async fn with_neighbour(driver: Driver) -> (Served, QueueKey) {
-    let settings = Settings {
-        reserve_bytes: Some(2 << 20),
+    with_neighbour_and(&Settings {
         has_real_time: true,
+        ..with_reserve(driver)
+    })
+    .await
+}
+
+fn with_reserve(driver: Driver) -> Settings {
+    Settings {
+        reserve_bytes: Some(2 << 20),
         ..small(driver)
-    };
-    let served = Served::with_queue(&settings).await;
+    }
+}
+
+async fn with_neighbour_and(settings: &Settings) -> (Served, QueueKey) {
+    let served = Served::with_queue(settings).await;
     served.disk.set_capacity(Some(16 << 20));
     let tenant = "000000000001".parse().unwrap();
     let queue = QueueKey { tenant, ..key("q") };
@@ -134,10 +145,10 @@ async fn is_served(served: Served) {
     served.stop();
 }
 
-async fn a_published_message_counts_once(driver: Driver) {
-    let (served, theirs) = with_neighbour(driver).await;
-    let (broker, topic) = (&served.broker, create_topic(&served, &key("q")).await);
-    for name in (0..20).map(|number| format!("group{number}")) {
+/// Subscribes new queues to a new topic of the first account, and returns a publish that reaches all of them.
+async fn fan_out(served: &Served, queues: usize, body: &str) -> Publish {
+    let (broker, topic) = (&served.broker, create_topic(served, &key("q")).await);
+    for name in (0..queues).map(|number| format!("group{number}")) {
         broker
             .create_queue(key(&name), Vec::new(), Vec::new())
             .await
@@ -148,26 +159,59 @@ async fn a_published_message_counts_once(driver: Driver) {
             .unwrap();
     }
     let known = broker.current_topic(&topic).await.unwrap();
-    let body = "x".repeat(20_000);
+    let contents = vec![SharedContent {
+        bytes: entry(body).content,
+        size_bytes: body.len().try_into().unwrap(),
+        subscriptions: known.subscriptions.keys().copied().collect(),
+    }];
+    let messages = vec![PublishEntry {
+        contents,
+        ..PublishEntry::default()
+    }];
+    Publish {
+        key: topic,
+        revision: None,
+        messages,
+    }
+}
+
+async fn a_published_message_counts_once(driver: Driver) {
+    let (served, theirs) = with_neighbour(driver).await;
+    let (broker, body) = (&served.broker, "x".repeat(20_000));
+    let publish = fan_out(&served, 20, &body).await;
     for _ in 0..30 {
-        let contents = vec![SharedContent {
-            bytes: entry(&body).content,
-            size_bytes: 20_000,
-            subscriptions: known.subscriptions.keys().copied().collect(),
-        }];
-        let messages = vec![PublishEntry {
-            contents,
-            ..PublishEntry::default()
-        }];
-        let publish = Publish {
-            key: topic.clone(),
-            revision: None,
-            messages,
-        };
-        assert_eq!(broker.publish(publish).await.unwrap()[0].delivered, 20);
+        assert_eq!(broker.publish(publish.clone()).await.unwrap()[0].delivered, 20);
     }
     while broker.enqueue(theirs.clone(), vec![entry(&body)]).await.is_ok() {}
     is_served(served).await;
+}
+
+async fn publishes_to_many_queues_leave_room_in_a_burst_and_after_restarts(driver: Driver) {
+    // The clock stands still, as in a burst.
+    let settings = Settings {
+        segment_bytes: 128 << 10,
+        ..with_reserve(driver)
+    };
+    let (mut served, theirs) = with_neighbour_and(&settings).await;
+    let mut publish = fan_out(&served, 200, "x").await;
+    publish.messages = vec![publish.messages[0].clone(); 10];
+    let mut accepted = Vec::new();
+    for _ in 0..3 {
+        served.gate.bars_snapshots.store(true, Ordering::Relaxed);
+        let mut count = 0;
+        while served.broker.publish(publish.clone()).await.is_ok() {
+            count += 1;
+        }
+        accepted.push(count);
+        served
+            .broker
+            .enqueue(theirs.clone(), vec![entry("small")])
+            .await
+            .unwrap();
+        served = Served::start(&served.stop(), &settings);
+    }
+    assert!(accepted[0] > 10 && accepted[1] + accepted[2] <= 2, "{accepted:?}");
+    served.stop();
 }
 
 /// Submits jobs until the account has its disk, and returns their number.

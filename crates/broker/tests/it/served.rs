@@ -503,6 +503,10 @@ impl Journal for GatedJournal {
         self.inner.log_bytes_since_snapshot()
     }
 
+    fn snapshot_bytes(&self) -> u64 {
+        self.inner.snapshot_bytes()
+    }
+
     fn take_preparation(&mut self) -> Option<Preparation> {
         let preparation = self.inner.take_preparation();
         self.gate.state().preparations += u64::from(preparation.is_some());

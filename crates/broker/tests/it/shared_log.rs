@@ -352,6 +352,10 @@ impl Journal for SharedJournal {
         0
     }
 
+    fn snapshot_bytes(&self) -> u64 {
+        0
+    }
+
     fn seal(&mut self) -> Result<(), JournalError> {
         Ok(())
     }

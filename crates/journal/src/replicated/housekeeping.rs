@@ -65,6 +65,11 @@ impl ReplicatedLog {
         self.log.log_bytes_since_snapshot()
     }
 
+    /// As [`Journal::snapshot_bytes`](crate::Journal::snapshot_bytes).
+    pub fn snapshot_bytes(&self) -> u64 {
+        self.log.snapshot_bytes()
+    }
+
     /// As [`Journal::take_preparation`](crate::Journal::take_preparation).
     pub fn take_preparation(&mut self) -> Option<Preparation> {
         self.log.take_preparation()

@@ -101,6 +101,7 @@ impl SegmentLog {
             self.snapshots.push(index);
         }
         self.snapshot_index = index;
+        self.snapshot_bytes = receipt.bytes();
         self.snapshot_position = receipt.log_position().max(self.snapshot_position);
         self.snapshot_begun_at = receipt.log_end();
         self.named = receipt.segments().iter().copied().collect();
@@ -113,5 +114,9 @@ impl SegmentLog {
 
     pub(crate) fn log_bytes_since_snapshot(&self) -> u64 {
         self.position - self.snapshot_position
+    }
+
+    pub(crate) fn snapshot_bytes(&self) -> u64 {
+        self.snapshot_bytes
     }
 }

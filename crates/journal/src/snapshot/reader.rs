@@ -108,6 +108,11 @@ impl<'a> Reader<'a> {
         self.header.raft.as_ref()
     }
 
+    /// Returns the length of the file.
+    pub(crate) fn file_bytes(&self) -> Result<u64, JournalError> {
+        self.file.len().map_err(|source| self.unreadable(source))
+    }
+
     fn read_segments(&mut self) -> Result<(), JournalError> {
         let count = self.read_array().map(u32::from_le_bytes)?;
         for _ in 0..count {

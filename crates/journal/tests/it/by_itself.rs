@@ -164,6 +164,11 @@ impl Journal for OneNode {
         self.unsnapshotted
     }
 
+    fn snapshot_bytes(&self) -> u64 {
+        let store = self.log.store();
+        store.snapshot.as_ref().map_or(0, |(_, bytes)| bytes.len() as u64)
+    }
+
     fn seal(&mut self) -> Result<(), JournalError> {
         Ok(())
     }
