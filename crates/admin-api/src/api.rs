@@ -6,7 +6,7 @@ use std::sync::Arc;
 use broker::Broker;
 use cluster::Cluster;
 use instances::Instance;
-use queue_core::{Note, OperatorChange};
+use queue_core::{Note, Operations, OperatorChange};
 use serde_json::{Map, Value};
 use sns_api::SnsApi;
 use sqs_api::Api;
@@ -98,14 +98,30 @@ impl AdminApi {
         self.broker.operate(note).await.map_err(|error| refused(&error))
     }
 
+    /// Looks up something that operators have created. A node that is starting may not have it yet, so it answers 503 instead of `None`.
+    pub(crate) fn look_up<T>(
+        &self,
+        look: impl FnOnce(Operations) -> Option<T>,
+    ) -> Result<Option<T>, AdminAnswer> {
+        // Asked first: the node may catch up right after the look.
+        let knows_all = self.broker.knows_keys();
+        match (look(self.directory.said()), knows_all) {
+            (None, Err(error)) => Err(refused(&error)),
+            (found, _) => Ok(found),
+        }
+    }
+
     /// Returns the account that a request names by its number or, if it is managed, by its name.
     pub(crate) fn tenant(&self, named: &str) -> Result<TenantId, AdminAnswer> {
         if let Ok(tenant) = named.parse() {
             return Ok(tenant);
         }
-        let tenants = self.directory.said().tenants;
-        let found = tenants.iter().find(|(_, tenant)| &*tenant.name == named);
-        found.map(|(id, _)| *id).ok_or_else(|| {
+        let found = self.look_up(|said| {
+            let mut tenants = said.tenants.iter();
+            tenants.find_map(|(id, tenant)| (&*tenant.name == named).then_some(*id))
+        })?;
+        found.ok_or_else(|| {
+            let tenants = self.directory.said().tenants;
             let names = tenants.values().map(|tenant| &*tenant.name);
             not_found("account", named, nearest(named, names))
         })

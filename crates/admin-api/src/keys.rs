@@ -86,11 +86,11 @@ impl AdminApi {
     }
 
     pub(crate) fn find_key(&self, id: &str) -> Result<(TenantId, AccessKey), AdminAnswer> {
-        let tenants = self.directory.said().tenants;
-        let mut keys = tenants
-            .iter()
-            .filter_map(|(tenant, managed)| Some((*tenant, managed.keys.get(id)?.clone())));
-        keys.next().ok_or_else(|| {
+        let found = self.look_up(|said| {
+            let mut tenants = said.tenants.iter();
+            tenants.find_map(|(tenant, managed)| Some((*tenant, managed.keys.get(id)?.clone())))
+        })?;
+        found.ok_or_else(|| {
             let hint = "list them: GET /api/v1/tenants/ACCOUNT/keys; to revoke a key of the configuration file, remove it there and restart";
             not_found("key", id, Some(hint.to_owned()))
         })

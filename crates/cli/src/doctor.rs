@@ -237,6 +237,7 @@ fn ready(page: &Page, called: &Result<(), Failure>) -> Finding {
     let next = match text("status").as_str() {
         "draining" => "it was drained: restart it when maintenance is over",
         "stalled" => "look for a disk that hangs or is overloaded: dmesg, iostat -x 1",
+        "recovering" if !is_redis => "wait until it has read its log",
         _ if is_redis => "do not restart it; see `holdfast redis status` and docs/operations/redis.md",
         _ => "wait, or check its log and `holdfast cluster status URL`",
     };
@@ -439,6 +440,7 @@ fn closed(common: &Common) -> Vec<Finding> {
     paused
         .chain(short_quarantines(&queues))
         .chain(items(&tenants, "tenants").flat_map(limited))
+        .chain(often_refused(&tenants))
         .collect()
 }
 
@@ -463,6 +465,23 @@ fn missing_queues(common: &Common) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// Accounts, managed or not, that have many requests refused right now.
+fn often_refused(tenants: &Value) -> impl Iterator<Item = Finding> {
+    const OFTEN_PER_SECOND: f64 = 10.0;
+    let all = items(tenants, "tenants").chain(items(tenants, "unmanaged"));
+    all.filter_map(|tenant| {
+        let refused = tenant["per_second"]["refused"].as_f64()?;
+        let name = tenant["name"].as_str().or(tenant["account"].as_str())?;
+        (refused >= OFTEN_PER_SECOND).then(|| {
+            Finding::warning(
+                "accounts",
+                format!("the server refuses {refused:.0} requests a second of account {name}"),
+                "see `holdfast tenant list`, and \"Hot tenant\" in docs/operations/runbooks.md",
+            )
+        })
+    })
 }
 
 /// Why an account is refused, if it is.
@@ -640,6 +659,25 @@ fn written(findings: &[Finding], as_json: bool) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn accounts_with_many_refusals_are_named() {
+        let tenants = serde_json::json!({
+            "tenants": [
+                { "account": "111122223333", "name": "shop", "per_second": { "refused": 0.4 } },
+                { "account": "444455556666", "name": "batch", "per_second": { "refused": 119.6 } },
+            ],
+            "unmanaged": [{ "account": "777788889999", "per_second": { "refused": 10 } }],
+        });
+        let found: Vec<_> = often_refused(&tenants).map(|finding| finding.found).collect();
+        assert_eq!(
+            found,
+            [
+                "the server refuses 120 requests a second of account batch",
+                "the server refuses 10 requests a second of account 777788889999",
+            ]
+        );
+    }
 
     #[test]
     fn every_option_has_a_help_text() {

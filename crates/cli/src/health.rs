@@ -126,7 +126,7 @@ fn explained(failure: Failure, url: &Endpoint) -> Failure {
             what: format!("{url} cannot serve now"),
             cause: format!("its status is: {status}"),
             hint: reason.map_or_else(
-                || "wait, or check its log and `holdfast cluster status URL` with the URL of its control port".to_owned(),
+                || "wait, or check its log; in a cluster, also `holdfast cluster status URL` with the URL of its control port".to_owned(),
                 str::to_owned,
             ),
             ..failure

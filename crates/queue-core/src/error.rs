@@ -90,7 +90,7 @@ pub enum QueueError {
     #[error("the account exists, or another one has this name")]
     TenantExists,
     /// The account is not managed.
-    #[error("there is no such account")]
+    #[error("the account is not managed")]
     NoSuchTenant,
     /// The account still has queues.
     #[error("the account still has queues or topics")]

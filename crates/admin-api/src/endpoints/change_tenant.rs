@@ -61,8 +61,7 @@ fn changed(
     tenant: TenantId,
     changes: Map<String, Value>,
 ) -> Result<AccountQuotas, AdminAnswer> {
-    let tenants = api.directory.said().tenants;
-    let present = tenants.get(&tenant).map(|managed| managed.quotas);
+    let present = api.look_up(|said| said.tenants.get(&tenant).map(|managed| managed.quotas))?;
     let mut all = json!(AccountQuotas::from(present.unwrap_or_default()));
     for (name, limit) in changes {
         all[name] = limit;

@@ -45,8 +45,7 @@ impl Endpoint for ListKeys {
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<KeyList, AdminAnswer> {
         let named = call.path.tenant;
         let id = api.tenant(&named)?;
-        let tenants = api.directory.said().tenants;
-        let Some(tenant) = tenants.get(&id) else {
+        let Some(tenant) = api.look_up(|said| said.tenants.get(&id).cloned())? else {
             return Err(not_found("account", &named, None));
         };
         let now = api.broker.wall_now();

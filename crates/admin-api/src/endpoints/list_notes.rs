@@ -40,7 +40,8 @@ impl Endpoint for ListNotes {
     type Reply = AuditLog;
 
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<AuditLog, AdminAnswer> {
-        let notes = api.directory.said().notes;
+        let notes = api.look_up(|said| Some(said.notes).filter(|notes| !notes.is_empty()))?;
+        let notes = notes.unwrap_or_default();
         let noted = notes.iter().rev().map(|note: &Note| AuditNote {
             at: note.at.to_rfc3339(),
             actor: note.actor.clone(),

@@ -464,6 +464,13 @@ fn a_node_that_starts_alone_does_not_show_an_empty_server() -> Result<()> {
     })?;
     let (text, code) = Shell::of(node).run(&["definitions", "export"])?;
     ensure!(code == 7, "{code}: {text}");
+    // The other nodes may have these.
+    for path in ["tenants/shop/keys", "tenants/111122223333/keys", "audit"] {
+        let reply = node.get(&format!("/api/v1/{path}"))?;
+        ensure!(reply.status == 503, "{path}: {}", reply.text());
+    }
+    let (text, code) = Shell::of(node).run(&["key", "rotate", "HFAK3NYTARFPE453AQWQ"])?;
+    ensure!(code == 7, "{code}: {text}");
     Ok(())
 }
 
