@@ -116,6 +116,14 @@ pub(crate) fn recover(
     }
     log.settle(is_settled)?;
     sync_names(disk)?;
+    // The name of the chosen snapshot is durable now. One that it has replaced would take the room that is kept for the next.
+    let (replaced, snapshots): (Vec<_>, _) = directory
+        .snapshots
+        .iter()
+        .partition(|index| **index < chosen.index);
+    for index in replaced {
+        remove(disk, &snapshot::name(index))?;
+    }
 
     let report = RecoveryReport {
         snapshot: (chosen.index > 0).then_some(LogIndex(chosen.index)),
@@ -141,7 +149,7 @@ pub(crate) fn recover(
         snapshot_index: chosen.index,
         snapshot_bytes,
         snapshot_position: log.snapshot_position,
-        snapshots: directory.snapshots,
+        snapshots,
         unused: log.unused,
         spans: log.spans,
         obsolete,

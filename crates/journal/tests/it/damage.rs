@@ -235,6 +235,16 @@ fn every_flipped_byte_of_the_only_snapshot_is_noticed() {
 }
 
 #[test]
+fn a_start_removes_the_snapshot_that_a_stop_left_behind() {
+    let (disk, names) = log_with_snapshots(true);
+    assert_eq!(names.len(), 2);
+    let (_journal, report, _) = open(&disk);
+    assert_eq!(report.snapshot, Some(LogIndex(20)));
+    let left = disk.names();
+    assert!(!left.contains(&names[0]) && left.contains(&names[1]), "{left:?}");
+}
+
+#[test]
 fn an_older_snapshot_serves_if_the_log_after_it_is_whole() {
     let (disk, names) = log_with_snapshots(true);
     assert_eq!(names.len(), 2);
