@@ -22,6 +22,7 @@ use hyper_util::service::TowerToHyperService;
 use linger::Lingering;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Semaphore;
+use tokio::task::yield_now;
 use tokio::time::{interval, timeout};
 use tokio_io_timeout::TimeoutStream;
 use tracing::debug;
@@ -41,20 +42,34 @@ const HEAD_BYTES_MAX: usize = 16 * 1024;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the accept loop rests when the process cannot open another file.
 const ACCEPT_REST: Duration = Duration::from_millis(500);
+/// How many repeated requests without the operator token are served between two polls of the sockets.
+const REPEATS_PER_POLL: usize = 16;
 
 /// How connections of the control port are served.
 #[derive(Debug, Clone)]
 pub(crate) struct ControlPort {
-    pub(crate) router: Router,
+    router: Router,
     /// The certificates; none if the port speaks plain HTTP.
-    pub(crate) tls: Option<Tls>,
-    pub(crate) gate: Gate,
-    pub(crate) refused: Arc<Refused>,
+    tls: Option<Tls>,
+    gate: Gate,
+    refused: Arc<Refused>,
     /// Addresses that were answered before: their TLS handshakes go first.
-    pub(crate) known: Arc<KnownAddresses>,
+    known: Arc<KnownAddresses>,
+    repeats: Arc<Semaphore>,
 }
 
 impl ControlPort {
+    pub(crate) fn new(gate: Gate, router: Router, tls: Option<Tls>) -> Self {
+        Self {
+            router,
+            known: tls.as_ref().map(Tls::known).unwrap_or_default(),
+            tls,
+            gate,
+            refused: Arc::new(Refused::new()),
+            repeats: Arc::new(Semaphore::new(REPEATS_PER_POLL)),
+        }
+    }
+
     /// Accepts connections for ever.
     pub(crate) async fn run(self, listener: TcpListener, connections_max: usize) {
         let visits = Arc::new(Visits::new(connections_max));
@@ -118,7 +133,7 @@ impl ControlPort {
             let answer = router.call(request);
             async move {
                 if !is_first && !is_operator {
-                    self.refused.wait_for_page(Some(client)).await;
+                    self.wait_to_repeat(client).await;
                 }
                 let mut answer = answer.await?;
                 visit.answered();
@@ -138,5 +153,55 @@ impl ControlPort {
             .serve_connection(TokioIo::new(Box::pin(stream)), service)
             .await
             .map_err(io::Error::other)
+    }
+
+    /// Lets new connections and operators go first. The pace of each address is not enough: hundreds of addresses would fill the thread.
+    async fn wait_to_repeat(&self, client: IpAddr) {
+        self.refused.wait_for_page(Some(client)).await;
+        let _turn = self.repeats.acquire().await.expect("it is never closed");
+        yield_now().await;
+    }
+}
+
+// Other systems have only one loopback address.
+#[cfg(target_os = "linux")]
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+    use std::net::SocketAddr;
+
+    use http::Uri;
+    use socket2::{Domain, Socket, Type};
+    use tokio::sync::mpsc::unbounded_channel;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_probe_overtakes_the_pipelined_requests_of_many_addresses() {
+        const ADDRESSES: u8 = 100;
+        const PIPELINED: usize = 15;
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let ask = |host: u8, path: &str, times: usize| {
+            let mut socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+            socket
+                .bind(&SocketAddr::from(([127, 0, 1, host], 0)).into())
+                .unwrap();
+            socket.connect(&listener.local_addr().unwrap().into()).unwrap();
+            let request = format!("GET {path} HTTP/1.1\r\nhost: h\r\n\r\n");
+            socket.write_all(request.repeat(times).as_bytes()).unwrap();
+            socket
+        };
+        let flood = Vec::from_iter((0..ADDRESSES).map(|host| ask(host, "/ready", PIPELINED)));
+        let _probe = ask(ADDRESSES, "/health", 1);
+
+        let (serve, mut served) = unbounded_channel();
+        let router = Router::new().fallback(move |uri: Uri| async move { serve.send(uri).unwrap() });
+        tokio::spawn(ControlPort::new(Gate::new(None, false), router, None).run(listener, 512));
+        let mut order = Vec::new();
+        while order.len() <= flood.len() * PIPELINED {
+            order.push(served.recv().await.unwrap());
+        }
+        let place = order.iter().position(|uri| uri == "/health").unwrap();
+        assert!(place < 3 * flood.len(), "{place}");
     }
 }

@@ -579,13 +579,7 @@ fn control_runtime(
         });
     }
     let tls = tls.as_ref().map(Tls::for_other_port);
-    let port = ControlPort {
-        gate: plane.health.gate.clone(),
-        router: plane.router(),
-        refused: Arc::new(Refused::new()),
-        known: tls.as_ref().map(Tls::known).unwrap_or_default(),
-        tls,
-    };
+    let port = ControlPort::new(plane.health.gate.clone(), plane.router(), tls);
     runtime.spawn(port.run(listener, open_files.for_operators()));
     Ok(runtime)
 }

@@ -5,7 +5,7 @@
 //! of the address that has most of them ends, if possible one that has had an answer, and of these the one that has been quiet for longest.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -37,7 +37,8 @@ struct Open {
 
 #[derive(Debug)]
 struct Visitor {
-    address: IpAddr,
+    /// Shared by the visitors of one address, so its reference count is their number.
+    address: Arc<IpAddr>,
     /// Whether the address comes regularly.
     is_regular: bool,
     is_answered: bool,
@@ -80,7 +81,7 @@ impl Visits {
         let id = open.last;
         let (stays, ends) = oneshot::channel();
         let visitor = Visitor {
-            address: counted_as(address),
+            address: open.share(counted_as(address)),
             is_regular: self.regulars.has(address),
             is_answered: false,
             is_operator: false,
@@ -99,14 +100,15 @@ impl Visits {
 }
 
 impl Open {
+    fn share(&self, address: IpAddr) -> Arc<IpAddr> {
+        let same = self.by_id.values().find(|visitor| *visitor.address == address);
+        same.map_or_else(|| Arc::new(address), |visitor| visitor.address.clone())
+    }
+
     fn least_missed(&self) -> Option<u64> {
-        let mut of_address = HashMap::<IpAddr, usize>::new();
-        for visitor in self.by_id.values() {
-            *of_address.entry(visitor.address).or_default() += 1;
-        }
         let rank = |visitor: &Visitor| {
             // A few of one address are as good as one: health checks come together.
-            let count = of_address[&visitor.address];
+            let count = Arc::strong_count(&visitor.address);
             let is_preferred = visitor.is_regular && count <= PREFERRED_MAX;
             (
                 visitor.is_operator,
