@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use journal::Place;
+use journal::{Place, Space};
 use types::LogIndex;
 
 use crate::key::Key;
@@ -64,6 +64,8 @@ pub struct Servers {
     pub is_replica_stalled: bool,
     /// How far behind it is said to be. It catches up only in a wait of the full length.
     pub replica_lag_bytes: u64,
+    /// The primary's `maxmemory`, which it reports and does not enforce.
+    pub memory_bytes: Option<u64>,
     /// Raising it breaks all connections.
     pub restarts: u64,
     /// The planted mistake.
@@ -193,12 +195,16 @@ impl Connect for FakeRedis {
 impl Store for FakeRedis {
     fn server(&mut self) -> Result<Server, StoreError> {
         self.call("server", |servers| {
+            let used = servers.primary.strings.values().map(|bytes| bytes.len() as u64);
             Ok(Server {
                 version: "7.0.0".to_owned(),
                 persistence: Persistence::Off,
                 replicas: servers.replica.is_some().into(),
                 replica_lag_bytes: servers.replica_lag_bytes,
-                space: None,
+                space: servers.memory_bytes.map(|total| Space {
+                    total,
+                    available: total.saturating_sub(used.sum()),
+                }),
                 eviction: None,
                 local_address: [127, 0, 0, 1].into(),
             })

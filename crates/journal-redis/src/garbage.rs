@@ -29,6 +29,16 @@ pub(crate) struct Garbage {
 }
 
 impl Garbage {
+    /// Returns how many bytes an instance could remove if it became the owner. It must not begin its term by refusing sends for them.
+    pub(crate) fn measure(store: &mut dyn Store) -> Result<u64, StoreError> {
+        let Some(manifest) = store.look()?.and_then(|head| Manifest::decode(&head.manifest)) else {
+            return Ok(0);
+        };
+        let mut unneeded = store.keys()?;
+        unneeded.retain(|key| !manifest.needs(*key));
+        Ok(store.lengths(&unneeded)?.into_iter().map(u64::from).sum())
+    }
+
     /// Returns how many bytes are left to remove later.
     pub(crate) fn collect(
         &mut self,

@@ -231,14 +231,15 @@ impl Session {
     fn inspect(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
         let garbage_bytes = match self.role {
             Role::Owner { fence, .. } => self.garbage.collect(store, &self.shared, fence)?,
-            Role::Follower | Role::Claimant => 0,
+            Role::Follower | Role::Claimant => Garbage::measure(store)?,
         };
         let server = store.server()?;
         self.writer.adapt(&server);
         let is_owner = matches!(self.role, Role::Owner { .. });
         let may_go_on = self.writer.pace(store, &server, is_owner)?;
-        self.shared.lock().status.server = Some(server);
-        self.shared.lock().garbage_bytes = garbage_bytes;
+        let mut state = self.shared.lock();
+        (state.status.server, state.garbage_bytes) = (Some(server), garbage_bytes);
+        drop(state);
         self.inspected = may_go_on.then(|| (self.shared.now(), self.shared.lock().tail.cursor().bytes));
         self.register(store)
     }

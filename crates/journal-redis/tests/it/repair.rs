@@ -66,6 +66,28 @@ fn the_owner_reports_a_replica_that_is_far_behind_and_waits_if_it_falls_further(
 }
 
 #[test]
+fn a_successor_counts_what_the_owner_left_behind_as_free_before_its_term() {
+    let (world, mut owner, mut follower) = pair(1 << 20);
+    world.redis.servers().memory_bytes = Some(1 << 30);
+    for round in 0..2 {
+        owner.commit(100 * round + 11..=100 * round + 110);
+        assert!(owner.snapshot());
+    }
+    world.run(&mut [&mut owner, &mut follower], 3);
+    let available = |node: &Node| node.journal.space().unwrap().unwrap().available;
+    let expected = available(&owner);
+    assert!(expected > owner.log.status().server.unwrap().space.unwrap().available);
+    assert_eq!(available(&follower), expected);
+
+    let mut unfinished = owner.journal.begin_snapshot(LogIndex(210), &[]).unwrap();
+    unfinished.write(&vec![0; 2 << 20]).unwrap();
+    let mut restarted = Node::new(world.options("c"));
+    restarted.step();
+    assert!(!restarted.leads());
+    assert_eq!(available(&restarted), expected);
+}
+
+#[test]
 fn a_snapshot_goes_no_faster_than_the_replica() {
     let world = World::new(1);
     world.redis.servers().replica = Some(Data::default());
