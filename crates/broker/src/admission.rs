@@ -235,8 +235,11 @@ impl<R> Owner<R> {
         }
     }
 
+    /// Whether another account has a queue, or could create one.
     pub(crate) fn has_neighbours(&self, tenant: TenantId) -> bool {
         self.partition.queue_count() as u64 > self.partition.usage(tenant).queues
+            || self.held.configured.has_other_than(tenant)
+            || self.partition.manages_other_than(tenant)
     }
 }
 

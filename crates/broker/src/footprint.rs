@@ -51,7 +51,7 @@ impl<R> Owner<R> {
         (own, (stored + 2 * self.state_bytes()).saturating_sub(own))
     }
 
-    /// Whether an account holds more than the disk still takes, while others have queues too: the rest is for them.
+    /// Whether an account holds more than the disk still takes, while there are others: the rest is for them.
     pub(crate) fn has_its_disk(&self, tenant: TenantId) -> bool {
         let (own, others) = self.footprint(tenant);
         // An account that deletes what it sends holds little, but its log can take the last room all the same.

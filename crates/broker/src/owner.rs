@@ -21,6 +21,7 @@ use crate::agreement::Checkpoint;
 use crate::allowance::{Allowance, COMMAND_WORK, TICK_WORK, Work};
 use crate::backlog::{Backlog, Waiting};
 use crate::batch::{Batch, Batches, Origin, Pending};
+use crate::configured_accounts::ConfiguredAccounts;
 use crate::contents::{Contents, ContentsSnapshot};
 use crate::copies::Copies;
 use crate::forwarded::ForwardedReceives;
@@ -84,6 +85,8 @@ pub struct HeldLimits {
     pub process_memory_max: u64,
     /// Most bytes of memory for jobs. Beyond it those that ended long ago are forgotten early.
     pub jobs_memory_max: u64,
+    /// Others leave room for these accounts before they have a queue.
+    pub configured: ConfiguredAccounts,
 }
 
 impl HeldLimits {
@@ -94,6 +97,7 @@ impl HeldLimits {
         memory_max: u64::MAX,
         process_memory_max: u64::MAX,
         jobs_memory_max: u64::MAX,
+        configured: ConfiguredAccounts::None,
     };
 }
 

@@ -485,6 +485,11 @@ impl Partition {
         self.accounts.by_tenant.get(&tenant)?.quotas.bytes_max
     }
 
+    /// Whether operators manage another account than this one.
+    pub fn manages_other_than(&self, tenant: TenantId) -> bool {
+        self.accounts.by_tenant.keys().any(|managed| *managed != tenant)
+    }
+
     /// Returns how many queues and topics an account may have.
     pub fn queues_max(&self, tenant: TenantId) -> Option<u64> {
         self.accounts.by_tenant.get(&tenant)?.quotas.queues_max

@@ -451,6 +451,7 @@ fn broker_options(
             memory_max: options.broker.state_memory_max,
             process_memory_max: options.server.memory_bytes,
             jobs_memory_max: options.broker.jobs_memory_bytes,
+            configured: options.auth.keys.iter().map(|key| key.tenant).collect(),
         },
         kick_on_push: false,
         inline: reactors() == 1,

@@ -4,19 +4,21 @@ use std::ops::Range;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use broker::{BrokerError, ReceiveOptions, Received, Take};
+use broker::{BrokerError, ReceiveOptions, Received, Take, Writable};
 use job_core::{Failure, FailureClass};
 use journal::Lag;
 use queue_core::{
-    JobCall, JobStep, Publish, PublishEntry, SharedContent, Subscription, Texts, TopicStep, WorkStep,
+    JobCall, JobStep, OperatorChange, Publish, PublishEntry, SharedContent, Subscription, Texts, TopicStep,
+    WorkStep,
 };
-use types::{QueueKey, TopicKey};
+use types::{QueueKey, TenantId, TopicKey};
 
 use crate::requests::{entry, key};
 use crate::served::{Driver, Served, Settings};
 use crate::store::{consume, job_entry, small};
 
 by_both_drivers!(
+    room_is_kept_for_an_account_without_queues,
     a_published_message_counts_once,
     publishes_to_many_queues_leave_room_in_a_burst_and_after_restarts,
     only_its_own_account_leaves_room_for_a_job,
@@ -172,6 +174,47 @@ async fn fan_out(served: &Served, queues: usize, body: &str) -> Publish {
         key: topic,
         revision: None,
         messages,
+    }
+}
+
+async fn room_is_kept_for_an_account_without_queues(driver: Driver) {
+    let (first, later) = (TenantId::DEV, "000000000001".parse().unwrap());
+    for (configured, managed, is_kept) in [
+        (&[first, first][..], first, false),
+        (&[later, first], first, true),
+        (&[later], first, true),
+        (&[], later, true),
+    ] {
+        let settings = Settings {
+            configured: configured.iter().copied().collect(),
+            ..with_reserve(driver)
+        };
+        let served = Served::with_queue(&settings).await;
+        served.disk.set_capacity(Some(16 << 20));
+        let (broker, tenant, name) = (&served.broker, managed, "team".into());
+        broker
+            .operate(OperatorChange::CreateTenant { tenant, name })
+            .await
+            .unwrap();
+        let (body, began) = ("x".repeat(20_000), Instant::now());
+        while served.send(&body).await.is_ok() || (!is_kept && broker.writable() == Writable::All) {
+            assert!(
+                began.elapsed() < PATIENCE,
+                "an account that is alone does not reach the reserve"
+            );
+        }
+        if is_kept {
+            let queue = QueueKey {
+                tenant: later,
+                ..key("q")
+            };
+            broker
+                .create_queue(queue.clone(), Vec::new(), Vec::new())
+                .await
+                .unwrap();
+            broker.enqueue(queue, vec![entry(&body)]).await.unwrap();
+        }
+        served.stop();
     }
 }
 

@@ -11,8 +11,8 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use broker::{
-    Broker, BrokerError, BrokerOptions, BudgetLimits, Commit, HeldLimits, InboxLimits, Limits, ManualClock,
-    Observer, OsClock, ReceiveOptions, Received, Recovered, SeededRandom,
+    Broker, BrokerError, BrokerOptions, BudgetLimits, Commit, ConfiguredAccounts, HeldLimits, InboxLimits,
+    Limits, ManualClock, Observer, OsClock, ReceiveOptions, Received, Recovered, SeededRandom,
 };
 use journal::{
     ClockFile, Counters, Disk, Event, File, Fsync, Journal, JournalError, Kept, Lag, LocalJournal,
@@ -54,6 +54,7 @@ pub(crate) struct Settings {
     pub(crate) deduplication_ids_max: u64,
     pub(crate) memory_max: u64,
     pub(crate) jobs_memory_max: u64,
+    pub(crate) configured: ConfiguredAccounts,
     /// Whether the clock is kept on the disk, which takes a sync whenever its thread gets to it.
     pub(crate) keeps_clock: bool,
 }
@@ -72,6 +73,7 @@ impl Settings {
             deduplication_ids_max: 1_000_000,
             memory_max: u64::MAX,
             jobs_memory_max: u64::MAX,
+            configured: ConfiguredAccounts::None,
             keeps_clock: true,
         }
     }
@@ -101,6 +103,7 @@ impl Served {
                 ids_max: settings.deduplication_ids_max,
                 memory_max: settings.memory_max,
                 jobs_memory_max: settings.jobs_memory_max,
+                configured: settings.configured,
                 ..HeldLimits::NONE
             },
             kick_on_push: settings.driver != Driver::Reactor,
