@@ -487,7 +487,7 @@ impl Partition {
 
     /// Whether operators manage another account than this one.
     pub fn manages_other_than(&self, tenant: TenantId) -> bool {
-        self.accounts.by_tenant.keys().any(|managed| *managed != tenant)
+        self.operations.tenants.keys().any(|managed| *managed != tenant)
     }
 
     /// Returns how many queues and topics an account may have.
