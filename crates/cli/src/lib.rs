@@ -14,6 +14,7 @@ pub mod check;
 pub mod cluster;
 pub mod context;
 mod control;
+mod definitions;
 pub mod doctor;
 mod dry_run;
 pub mod environment;

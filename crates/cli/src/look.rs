@@ -11,6 +11,7 @@ use client::Method;
 use serde_json::{Value, json};
 
 use crate::activity;
+use crate::definitions::import;
 use crate::failure::finish;
 use crate::failure::{Failure, Kind};
 use crate::operator::{Operator, OperatorOptions, age, items, part, text, with_schema};
@@ -352,7 +353,7 @@ fn definitions(operator: &Operator, verb: DefinitionsVerb, as_json: bool) -> Res
         DefinitionsVerb::Import { file, dry_run } => (file, dry_run),
         DefinitionsVerb::Diff { file } => (file, true),
     };
-    let document = operator.post(&format!("/definitions?dry_run={is_dry}"), read_file(&file)?)?;
+    let document = import(operator, read_file(&file)?, is_dry)?;
     let differs = items(&document, "differences").next().is_some();
     if as_json {
         let text = with_schema("definitions.import", document);

@@ -397,3 +397,36 @@ fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn definitions_of_any_size_are_imported() -> Result<()> {
+    let server = Server::start(Launch::dev())?;
+    let (shell, account) = (Shell::of(&server), "200000000001");
+    let arn = |number| format!("arn:aws:sqs:us-east-1:{account}:q{number}");
+    let tags = BTreeMap::from_iter((0..50).map(|key| (key.to_string(), "\u{1}".repeat(256))));
+    let queue = |number| json!({ "account": account, "name": format!("q{number}"), "tags": tags });
+    let filter = json!({ "kind": ["x".repeat(100_000)] }).to_string();
+    let subscription = |number| json!({ "protocol": "sqs", "endpoint": arn(number), "attributes": { "FilterPolicy": filter } });
+    let mut wanted = json!({
+        "schema": "holdfast.definitions/v1",
+        "tenants": [{ "account": account, "name": "acme", "quotas": { "queues": 2 } }],
+        "queues": Vec::from_iter((0..30).map(queue)),
+        "topics": [{ "account": account, "name": "news", "subscriptions": Vec::from_iter((0..25).map(subscription)) }],
+    });
+    let redrive = json!({ "deadLetterTargetArn": arn(29), "maxReceiveCount": 3 });
+    wanted["queues"][0]["attributes"] = json!({ "RedrivePolicy": redrive.to_string() });
+    wanted["queues"][1]["attributes"] = json!({ "DelaySeconds": "-1" });
+    let file = server.data_dir().join("definitions.json");
+    let import = ["definitions", "import", file.to_str().context("a path")?];
+
+    fs::write(&file, wanted.to_string().replace("protocol", "protokoll"))?;
+    shell.fails(&import, 2, "protokoll")?;
+    ensure!(!shell.done(&["definitions", "export"])?.contains(account));
+
+    fs::write(&file, wanted.to_string())?;
+    let diff = || shell.run(&["definitions", "diff", import[2]]);
+    assert_eq!(diff()?.0.matches("create_topic").count(), 1);
+    shell.fails(&import, 2, "200000000001/q1: ")?;
+    assert_eq!(diff()?, ("create_queue 200000000001/q1\n".to_owned(), 1));
+    Ok(())
+}
