@@ -541,7 +541,7 @@ impl End {
         let item = item(&url, &attributes);
         let messages = messages_of(&item);
         let meant = meant(name, &counted(messages, "message"));
-        let mut question = format!("This will delete {meant}");
+        let mut question = format!("This will delete {meant} in account {}", account_of(&url));
         if action == Action::DeleteQueue {
             // Only for a hint, so a key that may not ask is no failure.
             let sources = session.call(

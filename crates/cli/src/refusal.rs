@@ -136,7 +136,7 @@ pub(crate) fn hint_of(code: &str, message: &str, input: &Value) -> String {
             "use a key that may do this; operators can see the scopes with `holdfast key list --tenant ACCOUNT`"
         }
         _ if code == "RequestThrottled" || code == "Throttled" => {
-            "delete messages or wait, or ask an operator to raise the limit: holdfast tenant set-quota"
+            "slow down or consume messages, or ask an operator to raise the limit: holdfast tenant set-quota"
         }
         Kind::Auth => {
             "set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION for an access key of this server; operators create \
