@@ -146,6 +146,15 @@ groups:
           description: "Less than store.reserve_bytes is free. A single server refuses sends now; a cluster does when most of its nodes have no room."
           runbook: docs/operations/runbooks.md#disk-full
 
+      - alert: HoldfastDiskRefusesAccount
+        expr: avg_over_time(holdfast_disk_refuses_account[5m]) > 0.2
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} refuses the sends of an account for lack of space"
+          description: "The account holds more than is left, and the rest is kept for the others. The server's log names it."
+          runbook: docs/operations/runbooks.md#disk-full
+
       # Sends are refused when the reserve is touched, which is 2 GiB on a disk of 14 GiB or more.
       - alert: HoldfastDiskFullSoon
         expr: |

@@ -107,6 +107,16 @@ tests:
         exp_samples:
           - {labels: '{alertname="HoldfastDiskShort"}', value: 1}
 
+  - name: the largest account is refused before the disk is full
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_disk_refuses_account{job="holdfast", instance="a"}', values: '0x5 1x5'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - {labels: '{alertname="HoldfastDiskRefusesAccount"}', value: 1}
+
   - name: a server starts with another seal key
     interval: 1m
     input_series:

@@ -87,7 +87,7 @@ impl<R> Owner<R> {
         {
             return Ok(());
         }
-        admitted.inspect(|()| self.count_written(tenant, command))
+        admitted.inspect(|()| self.count_written(tenant, command, added))
     }
 
     fn admit_shares(&self, tenant: TenantId, added: Held) -> Result<(), Reply> {

@@ -31,7 +31,7 @@ fn copied_bytes(live: Live) -> u64 {
 }
 
 /// Whether cleaning a segment frees enough. One that is full of copies must not count as sparse, or they would be copied forever.
-fn is_sparse(live: Live, segment_bytes: u64, is_short: bool) -> bool {
+pub(crate) fn is_sparse(live: Live, segment_bytes: u64, is_short: bool) -> bool {
     let Some(average) = live.bytes.checked_div(live.contents) else {
         return false;
     };
@@ -71,10 +71,13 @@ impl Cleaning {
         if self.is_running || site.now() < self.paused_until {
             return;
         }
+        // Copies from a segment that a backup holds would take space and free none.
+        let backup = site.owner.footprints.backup.borrow();
         let candidates = site.journal.kept().into_iter().filter_map(|kept| {
             let live = site.owner.contents.live(kept.segment);
-            let is_candidate =
-                is_sparse(live, kept.bytes, is_short) && !self.unreadable.contains(&kept.segment);
+            let is_candidate = is_sparse(live, kept.bytes, is_short)
+                && !self.unreadable.contains(&kept.segment)
+                && !backup.holds(kept.segment);
             is_candidate.then_some((copied_bytes(live), kept.segment))
         });
         let Some((_, segment)) = candidates.min() else {

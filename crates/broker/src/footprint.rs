@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use journal::Journal;
 use queue_core::{Command, Held};
 use tracing::warn;
 use types::{Slot, TenantId};
@@ -56,12 +57,16 @@ impl<R> Owner<R> {
         let (own, others) = self.footprint(tenant);
         // An account that deletes what it sends holds little, but its log can take the last room all the same.
         let written = self.footprints.written.borrow().get(&tenant).copied();
-        let own = own.max(written.unwrap_or(0).saturating_sub(self.headroom.log_bytes_min()));
+        let written = written.unwrap_or(0).saturating_sub(self.headroom.log_bytes_min());
+        let own = own.max(written);
         // An account leaves room for its own jobs to run. Others need not: they would be refused for bytes that nobody has written.
         // So it leaves less the more of the disk is theirs, or it would be refused before a much larger one.
         let percent = 100 * own / (own + others).max(1);
         let growth = self.partition.open_jobs(tenant) * JOB_GROWTH_BYTES * percent / 100;
-        let is_short = self.headroom.after(growth).is_short_for(own + growth, others);
+        let held = self.footprints.backup.borrow().held_bytes();
+        let headroom = self.headroom.with_freed(held).after(growth);
+        let is_short = headroom.is_short_for(own + growth, others)
+            || (held > 0 && self.outgrows_backup(tenant, written));
         let has_its_disk = is_short && self.has_neighbours(tenant);
         if has_its_disk {
             self.footprints.refused.set(Some(tenant));
@@ -71,8 +76,22 @@ impl<R> Owner<R> {
         has_its_disk
     }
 
+    /// Whether an account has added more during a backup than is left beside it.
+    fn outgrows_backup(&self, tenant: TenantId, written: u64) -> bool {
+        let added = &self.footprints.backup.borrow().added;
+        let own = added.get(&tenant).copied().unwrap_or(0);
+        self.headroom.last_bytes().is_some()
+            && self
+                .headroom
+                .is_short_for(own.max(written), added.values().sum::<u64>() - own)
+    }
+
     /// Takes note of what an account is about to write to the log.
-    pub(crate) fn count_written(&self, tenant: TenantId, command: &Command) {
+    pub(crate) fn count_written(&self, tenant: TenantId, command: &Command, added: Held) {
+        self.footprints
+            .backup
+            .borrow_mut()
+            .count(tenant, added.bytes + added.memory);
         if self.headroom.last_bytes().is_some() {
             *self.footprints.written.borrow_mut().entry(tenant).or_default() += command.free_bytes() as u64;
         }
@@ -96,8 +115,10 @@ impl<R> Owner<R> {
     }
 
     /// Measures a little further, if the disk is so full that it could matter. To be called with each look at the disk.
-    pub(crate) fn measure_footprints(&mut self, now: Duration) {
-        if let Some(account) = self.footprints.refused.take()
+    pub(crate) fn measure_footprints(&mut self, journal: &dyn Journal, now: Duration) {
+        self.measure_backup(journal, now);
+        let refused = self.footprints.refused.take();
+        if let Some(account) = refused
             && now >= self.footprints.warn_from
         {
             self.footprints.warn_from = now + WARN_EVERY;
@@ -106,6 +127,9 @@ impl<R> Owner<R> {
         if self.headroom.last_bytes().is_none() {
             self.footprints.written.get_mut().clear();
         }
+        self.footprints
+            .refused
+            .set(refused.filter(|account| self.leads && self.has_its_disk(*account)));
         let all = self.partition.held_by_all();
         let most = all.bytes + all.memory + 2 * self.job_growth();
         // Twice that, so that the figures are there before they are needed.
@@ -113,6 +137,14 @@ impl<R> Owner<R> {
             self.footprints.marks.get_mut().clear();
         } else if self.contents.has_shared() {
             self.count_shared();
+        }
+    }
+
+    fn measure_backup(&self, journal: &dyn Journal, now: Duration) {
+        let mut backup = self.footprints.backup.borrow_mut();
+        backup.look(&self.contents, journal, self.headroom.left().unwrap_or(0), now);
+        for (tenant, added) in &mut backup.added {
+            *added = self.footprint(*tenant).0.min(*added);
         }
     }
 

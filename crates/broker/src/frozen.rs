@@ -11,6 +11,7 @@ use queue_core::{PartitionSnapshot, PayloadId};
 use tokio::time::{Instant, timeout};
 use types::{LogIndex, Slot, WallTime};
 
+use crate::backup_room::Hold;
 use crate::contents::{ContentsSnapshot, Held, Stored};
 use crate::error::BrokerError;
 use crate::handle::Broker;
@@ -52,6 +53,7 @@ pub struct Frozen {
     state: PartitionSnapshot,
     contents: ContentsSnapshot,
     segments: BTreeMap<u32, Arc<dyn File>>,
+    _hold: Hold,
 }
 
 /// A content of a frozen state.
@@ -111,6 +113,7 @@ impl Shared {
                     segments: segments
                         .filter_map(|id| Some((id, journal.segment(id)?)))
                         .collect(),
+                    _hold: owner.footprints.backup.borrow_mut().begin(&owner.contents),
                 }
             })
         });

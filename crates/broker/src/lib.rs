@@ -13,6 +13,7 @@ mod allowance;
 mod applied;
 mod arrival;
 mod backlog;
+mod backup_room;
 mod batch;
 mod budget;
 mod cache;
@@ -117,7 +118,7 @@ pub use request::{
     Submitted, Taken, WaiterId, Write,
 };
 pub use restore::{Incomplete, Restoration};
-pub use room::{Fullness, Writable, reserve_bytes, segment_bytes_max};
+pub use room::{Fullness, Refused, Writable, reserve_bytes, segment_bytes_max};
 pub use route::Asker;
 pub use salvage::Salvage;
 pub use seal::Sealer;

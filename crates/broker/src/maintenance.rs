@@ -19,7 +19,7 @@ use crate::forward::{MEMORY_LEVEL, encode_request};
 use crate::owner::Owner;
 use crate::process_memory::REPORT_EVERY;
 use crate::request::Request;
-use crate::room::{LOOK_EVERY, Room};
+use crate::room::{LOOK_EVERY, Refused, Room};
 use crate::shared::{ReplyTo, Shared};
 use crate::snapshots::Snapshots;
 
@@ -185,7 +185,9 @@ impl Maintenance {
         let room = self
             .room
             .next_look(taken_bytes(journal, owner), journal.segment_bytes());
-        let times = [seal, pause, room, self.next_memory_look];
+        // The first refusal of an account may be the last thing that happens.
+        let report = owner.footprints.refused.get().map(|_| now + LOOK_EVERY);
+        let times = [seal, pause, room, report, self.next_memory_look];
         let next = times.into_iter().flatten().min()?;
         Some(next.saturating_sub(now))
     }
@@ -325,9 +327,16 @@ impl Maintenance {
                 let has_quorum = leader.is_none_or(|leader| leader.room(space, self.room.fullness()));
                 site.owner.refuse_sends(is_short || !has_quorum);
                 site.owner.headroom = self.room.headroom();
-                site.owner.measure_footprints(now);
-                site.shared.room.refuse_sends(is_short || !has_quorum);
-                options.observer.room(space, is_short);
+                site.owner.measure_footprints(site.journal, now);
+                // A follower without space still forwards sends.
+                let is_follower = leader.is_some() && !site.owner.leads;
+                self.room.refused = match site.owner.footprints.refused.get() {
+                    _ if !has_quorum || (is_short && !is_follower) => Refused::All,
+                    Some(_) => Refused::Account,
+                    None => Refused::Nobody,
+                };
+                site.shared.room.refuse(self.room.refused);
+                options.observer.room(space, is_short, self.room.refused);
             }
             Ok(None) => {}
             Err(failure) => warn!(error = %failure, "cannot read the free disk space"),

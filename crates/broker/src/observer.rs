@@ -6,6 +6,8 @@ use std::time::Duration;
 use journal::Space;
 use queue_core::{Command, Enqueued, Operations, Outcome, QueueError};
 
+use crate::room::Refused;
+
 /// One commit of a batch.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Commit {
@@ -104,8 +106,8 @@ pub trait Observer: Debug + Send + Sync {
     fn damaged(&self, _contents: u64) {}
     /// Contents that also lie on the disk take so many bytes of memory.
     fn cached(&self, _bytes: usize) {}
-    /// There is so much room on the disk, and sends are refused if it is short.
-    fn room(&self, _space: Space, _is_short: bool) {}
+    /// There is so much room on the disk, which is short if it is less than the reserve.
+    fn room(&self, _space: Space, _is_short: bool, _refused: Refused) {}
     /// Operators have said this from now on. Whoever asked for it is answered afterwards.
     fn operated(&self, _operations: &Operations) {}
 }

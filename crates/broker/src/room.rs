@@ -9,6 +9,8 @@ use journal::Space;
 use tracing::{info, warn};
 use types::TenantId;
 
+use crate::backup_room::BackupRoom;
+
 /// The reserve is at most this, if nobody chose another.
 const RESERVE_BYTES_MAX: u64 = 2 << 30;
 /// And at most this part of the file system, in percent.
@@ -37,10 +39,23 @@ pub fn segment_bytes_max(reserve_bytes: u64) -> u64 {
 pub enum Writable {
     /// Everything.
     All,
+    /// Everything but the new messages of an account that holds more than is left.
+    NotByLargest,
     /// Everything but new messages: less is free than the reserve.
     NoSends,
     /// Nothing: the reserve is used up as well.
     Nothing,
+}
+
+/// Whose sends are refused for lack of space.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Refused {
+    /// Nobody's, as far as this node knows.
+    Nobody,
+    /// Those of an account that holds more than is left. Only the leader knows.
+    Account,
+    /// Everybody's.
+    All,
 }
 
 /// How full a disk is.
@@ -61,13 +76,17 @@ const FULL_FOR: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(crate) struct Found {
     refuses_sends: AtomicBool,
+    refuses_account: AtomicBool,
     /// Until when the journal counts as full, in monotonic milliseconds; 0 if it is not.
     full_until: AtomicU64,
 }
 
 impl Found {
-    pub(crate) fn refuse_sends(&self, refuses: bool) {
-        self.refuses_sends.store(refuses, Ordering::Relaxed);
+    pub(crate) fn refuse(&self, refused: Refused) {
+        self.refuses_sends
+            .store(refused == Refused::All, Ordering::Relaxed);
+        self.refuses_account
+            .store(refused == Refused::Account, Ordering::Relaxed);
     }
 
     /// Hears whether the journal had room for an entry.
@@ -83,6 +102,8 @@ impl Found {
             Writable::Nothing
         } else if self.refuses_sends.load(Ordering::Relaxed) {
             Writable::NoSends
+        } else if self.refuses_account.load(Ordering::Relaxed) {
+            Writable::NotByLargest
         } else {
             Writable::All
         }
@@ -102,6 +123,7 @@ pub(crate) struct Room {
     taken_bytes: u64,
     newly_taken_bytes: u64,
     is_short: bool,
+    pub(crate) refused: Refused,
     headroom: Headroom,
 }
 
@@ -158,6 +180,14 @@ impl Headroom {
         2 * segment_bytes_max(self.reserve)
     }
 
+    /// Returns what it would be if so many bytes were freed.
+    pub(crate) const fn with_freed(self, bytes: u64) -> Self {
+        Self {
+            left: self.left.saturating_add(bytes),
+            ..self
+        }
+    }
+
     /// Returns what it will be after so many more bytes.
     pub(crate) const fn after(self, bytes: u64) -> Self {
         Self {
@@ -191,6 +221,8 @@ pub(crate) struct Footprints {
     pub(crate) written: RefCell<BTreeMap<TenantId, u64>>,
     /// The part of it that the snapshot under way frees.
     pub(crate) freeing: BTreeMap<TenantId, u64>,
+    pub(crate) backup: RefCell<BackupRoom>,
+    /// The account that was refused last, for as long as it would be again.
     pub(crate) refused: Cell<Option<TenantId>>,
     pub(crate) warn_from: Duration,
 }
@@ -217,6 +249,7 @@ impl Room {
             taken_bytes: 0,
             newly_taken_bytes: 0,
             is_short: false,
+            refused: Refused::Nobody,
             headroom: Headroom::default(),
         }
     }
@@ -255,7 +288,7 @@ impl Room {
     pub(crate) fn next_look(&self, taken_bytes: u64, segment_bytes: u64) -> Option<Duration> {
         match self.is_far(taken_bytes, segment_bytes) {
             true => Some(Duration::ZERO),
-            false => self.is_short.then_some(self.next_look),
+            false => (self.is_short || self.refused != Refused::Nobody).then_some(self.next_look),
         }
     }
 

@@ -239,13 +239,27 @@ impl Arguments {
             });
         };
         let free = free as u64;
-        let is_short = metrics.metric("holdfast_disk_short") == Some(1.0);
+        let flag = |name| metrics.metric(name).map(|value| value > 0.0);
+        let is_short = flag("holdfast_disk_short").unwrap_or(false);
+        let refuses_sends = flag("holdfast_disk_refuses_sends").unwrap_or(is_short);
+        let refuses_account = flag("holdfast_disk_refuses_account").unwrap_or(false);
         let below = |threshold: Option<u64>| threshold.is_some_and(|threshold| free < threshold);
-        let more = if is_short { ", and sends are refused" } else { "" };
+        let more = match (is_short, refuses_sends) {
+            (true, true) => ", and sends are refused",
+            (true, false) => ", less than the reserve; the other nodes still accept sends",
+            (false, true) => ", but sends are refused: most nodes are almost full",
+            (false, false) if refuses_account => {
+                ", and the sends of an account are refused: the log names it"
+            }
+            (false, false) => "",
+        };
         Ok(Verdict {
             check: "disk",
             subject: None,
-            status: Status::of(below(warn), is_short || below(crit)),
+            status: Status::of(
+                refuses_account || below(warn),
+                is_short || refuses_sends || below(crit),
+            ),
             says: format!("{} MiB are free{more}", free >> 20),
             value: Some(Measured {
                 name: "free_bytes",

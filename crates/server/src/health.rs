@@ -75,6 +75,9 @@ impl Health {
         match self.broker.writable() {
             _ if self.is_stalled() => Some("a write has not finished for 3 s or more: check the disk"),
             Writable::All => None,
+            Writable::NotByLargest => {
+                Some("storage is running short: the sends of an account are refused, and the log names it")
+            }
             Writable::NoSends if self.deployment.redis().is_some() => Some(
                 "Redis is almost full: sends are refused, everything else works; consume messages, or raise maxmemory",
             ),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use admin_api::{Directory, SecretBox};
-use broker::{Commit, JobCount, Observer};
+use broker::{Commit, JobCount, Observer, Refused};
 use journal::Space;
 use queue_core::Operations;
 use telemetry::Metrics;
@@ -102,9 +102,15 @@ impl Observer for MetricsObserver {
             .set(i64::try_from(bytes).unwrap_or(i64::MAX));
     }
 
-    fn room(&self, space: Space, is_short: bool) {
+    fn room(&self, space: Space, is_short: bool, refused: Refused) {
         let available = i64::try_from(space.available).unwrap_or(i64::MAX);
         self.metrics.disk_available.set(available);
         self.metrics.disk_short.set(i64::from(is_short));
+        self.metrics
+            .disk_refuses_sends
+            .set(i64::from(refused == Refused::All));
+        self.metrics
+            .disk_refuses_account
+            .set(i64::from(refused == Refused::Account));
     }
 }

@@ -188,7 +188,11 @@ metrics! {
     disk_available: Gauge as Gauge, "holdfast_disk_available_bytes", "bytes", [],
         "Free space on the file system of the data directory, or free memory of Redis.";
     disk_short: Gauge as Gauge, "holdfast_disk_short", "", [],
-        "1 while sends are refused because the disk is almost full, else 0.";
+        "1 while less than the reserve is free on this node, else 0.";
+    disk_refuses_sends: Gauge as Gauge, "holdfast_disk_refuses_sends", "", [],
+        "1 while all sends are refused for lack of space, on this server or on most nodes of its cluster, else 0.";
+    disk_refuses_account: Gauge as Gauge, "holdfast_disk_refuses_account", "", [],
+        "1 while the sends of an account are refused to keep the last space for the others, else 0. Only the leader reports it.";
     cluster_is_leader: Reading as Gauge, "holdfast_cluster_is_leader", "", [],
         "1 while this node leads its cluster and a quorum answers it, else 0. Absent without a cluster.";
     cluster_term: Reading as Gauge, "holdfast_cluster_term", "terms", [],

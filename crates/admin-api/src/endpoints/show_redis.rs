@@ -75,9 +75,14 @@ impl Endpoint for ShowRedis {
             problem: status
                 .problem
                 .map(|(Problem::Waiting(text) | Problem::Lost(text))| text)
-                .or_else(|| {
-                    (api.broker.writable() != Writable::All)
-                        .then(|| "Redis is almost full: sends are refused".to_owned())
+                .or_else(|| match api.broker.writable() {
+                    Writable::All => None,
+                    Writable::NotByLargest => {
+                        Some("Redis is almost full: the sends of an account are refused".to_owned())
+                    }
+                    Writable::NoSends | Writable::Nothing => {
+                        Some("Redis is almost full: sends are refused".to_owned())
+                    }
                 }),
             term: status.term.0,
             instances: members.into_iter().map(shown).collect(),

@@ -19,6 +19,7 @@ use crate::store::{consume, job_entry, small};
 
 by_both_drivers!(
     room_is_kept_for_an_account_without_queues,
+    a_refill_during_a_backup_is_refused_and_a_neighbour_with_a_backlog_is_not,
     a_published_message_counts_once,
     publishes_to_many_queues_leave_room_in_a_burst_and_after_restarts,
     only_its_own_account_leaves_room_for_a_job,
@@ -216,6 +217,38 @@ async fn room_is_kept_for_an_account_without_queues(driver: Driver) {
         }
         served.stop();
     }
+}
+
+async fn a_refill_during_a_backup_is_refused_and_a_neighbour_with_a_backlog_is_not(driver: Driver) {
+    let settings = Settings {
+        has_real_time: true,
+        segment_bytes: 128 << 10,
+        ..with_reserve(driver)
+    };
+    let (served, theirs) = with_neighbour_and(&settings).await;
+    let (broker, body) = (&served.broker, "x".repeat(10_000));
+    let send_theirs = || broker.enqueue(theirs.clone(), vec![entry(&body)]);
+    // Interleaved, so that the purge leaves every segment sparse.
+    for _ in 0..150 {
+        store(&served, 20_000).await;
+        for _ in 0..4 {
+            send_theirs().await.unwrap();
+        }
+    }
+    let frozen = broker.freeze().await.unwrap();
+    broker.purge_queue(theirs.clone()).await.unwrap();
+    let began = Instant::now();
+    while send_theirs().await.is_ok() || broker.writable() != Writable::NotByLargest {
+        assert!(began.elapsed() < PATIENCE, "no refusal is reported");
+    }
+    store(&served, 100_000).await;
+    drop(frozen);
+    while broker.writable() != Writable::All {
+        assert!(began.elapsed() < PATIENCE, "the space does not come back");
+        tokio::task::yield_now().await;
+    }
+    served.send("after the backup").await.unwrap();
+    served.stop();
 }
 
 async fn a_published_message_counts_once(driver: Driver) {

@@ -321,7 +321,7 @@ impl Observer for Counts {
 
     fn cached(&self, _bytes: usize) {}
 
-    fn room(&self, _space: Space, is_short: bool) {
+    fn room(&self, _space: Space, is_short: bool, _refused: broker::Refused) {
         self.state.lock().unwrap().is_short = is_short;
     }
 }

@@ -8,6 +8,7 @@ use compat::{Launch, Refusal, Server, Sqs, wait_for};
 use serde_json::{Value, json};
 
 use crate::cluster::{LIMIT, QUEUE, Trio, create_queue, drain, patiently};
+use crate::verbs::Shell;
 
 const DISK_MEBIBYTES: u32 = 32;
 const BODY_BYTES: usize = 40_000;
@@ -153,6 +154,22 @@ fn room_that_somebody_else_takes_and_gives_back_is_noticed() -> Result<()> {
     fs::remove_file(&filler)?;
     until_taken(&mut sqs, &queue, "after")?;
     Ok(())
+}
+
+#[test]
+fn operators_see_that_an_account_is_refused_until_it_has_room_again() -> Result<()> {
+    let server = start()?;
+    let (shell, mut sqs) = (Shell::of(&server), server.sqs());
+    shell.done(&["tenant", "create", "neighbour", "--account", "200000000001"])?;
+    let queue = sqs.create_queue("q", json!({}))?;
+    let says = |words| Ok::<_, anyhow::Error>(shell.run(&["check", "disk"])?.0.contains(words));
+    wait_for("a warning", PATIENCE, || {
+        fill(&mut sqs, &queue, 0)?;
+        let is_in_ready = server.get("/ready")?.text().contains("sends of an account");
+        Ok((is_in_ready && says("warning: ")?).then_some(()))
+    })?;
+    sqs.call("PurgeQueue", json!({ "QueueUrl": queue }))?;
+    wait_for("room", PATIENCE, || Ok(says("ok: ")?.then_some(())))
 }
 
 #[test]
