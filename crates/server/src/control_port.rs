@@ -21,6 +21,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use linger::Lingering;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
 use tokio::time::{interval, timeout};
@@ -44,6 +45,19 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 const ACCEPT_REST: Duration = Duration::from_millis(500);
 /// How many repeated requests without the operator token are served between two polls of the sockets.
 const REPEATS_PER_POLL: usize = 16;
+/// Threads for handshakes, metrics, a backup and operators' lists. Without a limit, the steps of strangers' handshakes start hundreds on
+/// a busy machine, and the allocator keeps memory for each.
+const ASIDE_THREADS_MAX: usize = 7;
+
+/// Returns the threads of the control port.
+pub(crate) fn runtime() -> io::Result<Runtime> {
+    Builder::new_multi_thread()
+        .worker_threads(1)
+        .max_blocking_threads(ASIDE_THREADS_MAX)
+        .thread_name("control")
+        .enable_all()
+        .build()
+}
 
 /// How connections of the control port are served.
 #[derive(Debug, Clone)]
@@ -167,14 +181,32 @@ impl ControlPort {
 #[cfg(target_os = "linux")]
 #[cfg(test)]
 mod tests {
+    use std::collections::HashSet;
     use std::io::Write;
     use std::net::SocketAddr;
+    use std::thread;
 
     use http::Uri;
     use socket2::{Domain, Socket, Type};
     use tokio::sync::mpsc::unbounded_channel;
 
     use super::*;
+
+    #[test]
+    fn steps_that_overlap_share_a_few_threads() {
+        let runtime = runtime().unwrap();
+        let step = || {
+            // As if the system had run another thread meanwhile.
+            thread::park_timeout(Duration::from_millis(10));
+            thread::current().id()
+        };
+        let steps = Vec::from_iter((0..100).map(|_| runtime.spawn(async move { turns::aside(step) })));
+        let threads: HashSet<_> = steps
+            .into_iter()
+            .map(|step| runtime.block_on(step).unwrap())
+            .collect();
+        assert!(threads.len() <= 1 + ASIDE_THREADS_MAX, "{}", threads.len());
+    }
 
     #[tokio::test]
     async fn a_probe_overtakes_the_pipelined_requests_of_many_addresses() {

@@ -561,11 +561,7 @@ fn control_runtime(
     tls: Option<Tls>,
     open_files: OpenFiles,
 ) -> io::Result<Runtime> {
-    let runtime = Builder::new_multi_thread()
-        .worker_threads(1)
-        .thread_name("control")
-        .enable_all()
-        .build()?;
+    let runtime = crate::control_port::runtime()?;
     listener.set_nonblocking(true)?;
     let listener = {
         let _context = runtime.enter();
