@@ -85,7 +85,7 @@ impl Answers {
             false => "some queues or topics are missing or incomplete; all else was imported",
         };
         let causes = Vec::from_iter(self.refusals.into_iter().take(CAUSES_MAX));
-        let hint = "remove the causes, on the server or in the file, and try again";
+        let hint = "remove the causes, on the server or in the file, and try again; there may be more: `holdfast definitions diff` shows what is left";
         Err(Failure::new(Kind::Usage, what, causes.join(" "), hint))
     }
 }

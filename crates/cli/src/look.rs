@@ -74,7 +74,7 @@ enum DefinitionsVerb {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Shows the differences between a file and the server.
+    /// Shows what an import of a file would change. Queues and settings that only the server has are not shown.
     Diff {
         /// File written by `export`; `-` reads standard input.
         file: String,

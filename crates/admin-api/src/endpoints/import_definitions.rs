@@ -1,6 +1,6 @@
 //! `POST /api/v1/definitions`: creates what is missing and changes what differs. It deletes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use queue_core::{OperatorChange, Quotas};
 use schemars::JsonSchema;
@@ -65,6 +65,7 @@ impl Endpoint for ImportDefinitions {
             ));
         }
         let there = api.counterpart(&wanted).await?;
+        check_names(&wanted, &there)?;
         let mut import = Import {
             api,
             actor: &call.actor,
@@ -101,6 +102,30 @@ impl Endpoint for ImportDefinitions {
         }
         Ok(Differences { dry_run, differences })
     }
+}
+
+/// Refuses a new account whose name is taken, before others are created and left without their limits.
+fn check_names(wanted: &Definitions, there: &Definitions) -> Result<(), AdminAnswer> {
+    let numbers = BTreeSet::from_iter(there.tenants.iter().map(|old| &old.account));
+    let mut names = BTreeMap::from_iter(there.tenants.iter().map(|old| (&old.name, &old.account)));
+    for new in wanted
+        .tenants
+        .iter()
+        .filter(|one| !numbers.contains(&one.account))
+    {
+        if let Some(other) = names.insert(&new.name, &new.account) {
+            let cause = format!(
+                "account {} cannot be named {}: account {other} has that name",
+                new.account, new.name
+            );
+            return Err(invalid(
+                "nothing was imported",
+                cause,
+                "change the name in the file",
+            ));
+        }
+    }
+    Ok(())
 }
 
 struct Import<'a> {

@@ -428,5 +428,7 @@ fn definitions_of_any_size_are_imported() -> Result<()> {
     assert_eq!(diff()?.0.matches("create_topic").count(), 1);
     shell.fails(&import, 2, "200000000001/q1: ")?;
     assert_eq!(diff()?, ("create_queue 200000000001/q1\n".to_owned(), 1));
-    Ok(())
+
+    fs::write(&file, wanted.to_string().replace(account, "200000000002"))?;
+    shell.fails(&import, 2, "account 200000000001 has that name")
 }
