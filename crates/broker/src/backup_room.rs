@@ -12,9 +12,7 @@ use types::TenantId;
 
 use crate::cleaning::is_sparse;
 use crate::contents::Contents;
-
-/// How long the space may take to come back after a backup: sparse segments are cleaned first.
-const RETURNS_WITHIN: Duration = Duration::from_secs(30);
+use crate::peaks::RETURNS_WITHIN;
 
 /// Lives as long as a backup holds its segments.
 pub(crate) type Hold = Arc<()>;

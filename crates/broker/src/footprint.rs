@@ -10,6 +10,7 @@ use tracing::warn;
 use types::{Slot, TenantId};
 
 use crate::owner::Owner;
+use crate::peaks::Peaks;
 
 /// What a job adds to the last snapshot and the next with a few attempts, an error and a short result. It can add six times as much.
 const JOB_GROWTH_BYTES: u64 = 2 << 10;
@@ -58,7 +59,8 @@ impl<R> Owner<R> {
         // An account that deletes what it sends holds little, but its log can take the last room all the same.
         let written = self.footprints.written.borrow().get(&tenant).copied();
         let written = written.unwrap_or(0).saturating_sub(self.headroom.log_bytes_min());
-        let own = own.max(written);
+        let (own_peak, others_peak) = self.footprints.peaks.of(tenant);
+        let (own, others) = (own.max(written).max(own_peak), others.max(others_peak));
         // An account leaves room for its own jobs to run. Others need not: they would be refused for bytes that nobody has written.
         // So it leaves less the more of the disk is theirs, or it would be refused before a much larger one.
         let percent = 100 * own / (own + others).max(1);
@@ -117,6 +119,7 @@ impl<R> Owner<R> {
     /// Measures a little further, if the disk is so full that it could matter. To be called with each look at the disk.
     pub(crate) fn measure_footprints(&mut self, journal: &dyn Journal, now: Duration) {
         self.measure_backup(journal, now);
+        self.measure_peaks(now);
         let refused = self.footprints.refused.take();
         if let Some(account) = refused
             && now >= self.footprints.warn_from
@@ -138,6 +141,19 @@ impl<R> Owner<R> {
         } else if self.contents.has_shared() {
             self.count_shared();
         }
+    }
+
+    fn measure_peaks(&mut self, now: Duration) {
+        let Some(left) = self.headroom.few_bytes() else {
+            self.footprints.peaks = Peaks::default();
+            return;
+        };
+        let held = self
+            .partition
+            .holders()
+            .map(|tenant| (tenant, self.footprint(tenant).0))
+            .collect();
+        self.footprints.peaks.look(&held, left, now);
     }
 
     fn measure_backup(&self, journal: &dyn Journal, now: Duration) {

@@ -13,7 +13,7 @@ use tokio::sync::Notify;
 use crate::agreement::Checkpoint;
 use crate::arrival::Arrival;
 use crate::error::BrokerError;
-use crate::room::Fullness;
+use crate::room::{Fullness, Margin};
 
 /// An answer that is on its way from another node.
 pub type Forwarding = Pin<Box<dyn Future<Output = Result<Bytes, ForwardError>> + Send>>;
@@ -42,6 +42,11 @@ pub trait Leader: Debug + Send + Sync {
 
     /// Hears how much room this node's disk has. Returns whether a quorum of the nodes has room. Must not block.
     fn room(&self, space: Space, fullness: Fullness) -> bool;
+
+    /// Returns what the fullest node that a quorum needs has left, if its disk is tight. Must not block.
+    fn quorum_margin(&self) -> Option<Margin> {
+        None
+    }
 
     /// Whether this node leads, and yet nothing can be committed. Must not block.
     fn is_stalled(&self) -> bool {

@@ -49,6 +49,7 @@ mod observer;
 mod operators;
 mod owner;
 mod pace;
+mod peaks;
 mod permitted;
 mod policies;
 mod process;
@@ -118,7 +119,7 @@ pub use request::{
     Submitted, Taken, WaiterId, Write,
 };
 pub use restore::{Incomplete, Restoration};
-pub use room::{Fullness, Refused, Writable, reserve_bytes, segment_bytes_max};
+pub use room::{Fullness, Margin, Refused, Writable, reserve_bytes, segment_bytes_max};
 pub use route::Asker;
 pub use salvage::Salvage;
 pub use seal::Sealer;

@@ -326,7 +326,10 @@ impl Maintenance {
                 let leader = options.leader.as_deref();
                 let has_quorum = leader.is_none_or(|leader| leader.room(space, self.room.fullness()));
                 site.owner.refuse_sends(is_short || !has_quorum);
-                site.owner.headroom = self.room.headroom();
+                let of_quorum = leader
+                    .filter(|_| site.owner.leads)
+                    .and_then(|leader| leader.quorum_margin());
+                site.owner.headroom = self.room.headroom().at_most(of_quorum);
                 site.owner.measure_footprints(site.journal, now);
                 // A follower without space still forwards sends.
                 let is_follower = leader.is_some() && !site.owner.leads;

@@ -10,6 +10,7 @@ use tracing::{info, warn};
 use types::TenantId;
 
 use crate::backup_room::BackupRoom;
+use crate::peaks::Peaks;
 
 /// The reserve is at most this, if nobody chose another.
 const RESERVE_BYTES_MAX: u64 = 2 << 30;
@@ -58,13 +59,22 @@ pub enum Refused {
     All,
 }
 
+/// What a tight disk has left, in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Margin {
+    /// The free space above the reserve.
+    pub left: u64,
+    /// The reserve.
+    pub reserve: u64,
+}
+
 /// How full a disk is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Fullness {
     /// Nobody is close to being refused.
     Roomy,
     /// The largest account is refused after so many more bytes. What is only kept for convenience has to fit into them.
-    Tight { spare_bytes: u64 },
+    Tight { spare_bytes: u64, margin: Margin },
     /// Less is free than the reserve.
     Short,
 }
@@ -147,6 +157,23 @@ impl Headroom {
         (self.left < self.reserve.saturating_add(self.snapshot)).then_some(self.left)
     }
 
+    /// Returns what is left, once a burst could take that before deleted messages are freed.
+    pub(crate) fn few_bytes(self) -> Option<u64> {
+        (self.left / 4 < self.reserve).then_some(self.left)
+    }
+
+    /// Returns the headroom of another node, if that has less.
+    pub(crate) fn at_most(self, other: Option<Margin>) -> Self {
+        match other {
+            Some(Margin { left, reserve }) if self.left().is_none_or(|own| left < own) => Self {
+                left,
+                reserve,
+                ..self
+            },
+            Some(_) | None => self,
+        }
+    }
+
     /// Returns how many more bytes can be written before an account is refused, once that is near.
     fn spare_bytes(self) -> Option<u64> {
         Some(self.left.saturating_sub(self.reserve))
@@ -221,6 +248,7 @@ pub(crate) struct Footprints {
     pub(crate) written: RefCell<BTreeMap<TenantId, u64>>,
     /// The part of it that the snapshot under way frees.
     pub(crate) freeing: BTreeMap<TenantId, u64>,
+    pub(crate) peaks: Peaks,
     pub(crate) backup: RefCell<BackupRoom>,
     /// The account that was refused last, for as long as it would be again.
     pub(crate) refused: Cell<Option<TenantId>>,
@@ -276,9 +304,11 @@ impl Room {
     }
 
     pub(crate) fn fullness(&self) -> Fullness {
+        let Headroom { left, reserve, .. } = self.headroom;
+        let margin = Margin { left, reserve };
         match self.headroom.spare_bytes() {
             _ if self.is_short => Fullness::Short,
-            Some(spare_bytes) => Fullness::Tight { spare_bytes },
+            Some(spare_bytes) => Fullness::Tight { spare_bytes, margin },
             None => Fullness::Roomy,
         }
     }
@@ -288,7 +318,8 @@ impl Room {
     pub(crate) fn next_look(&self, taken_bytes: u64, segment_bytes: u64) -> Option<Duration> {
         match self.is_far(taken_bytes, segment_bytes) {
             true => Some(Duration::ZERO),
-            false => (self.is_short || self.refused != Refused::Nobody).then_some(self.next_look),
+            false => (self.headroom.last_bytes().is_some() || self.refused != Refused::Nobody)
+                .then_some(self.next_look),
         }
     }
 
@@ -332,7 +363,7 @@ impl Room {
             warn!(
                 available_bytes = space.available,
                 reserve_bytes = reserve,
-                "storage is almost full: sends are refused until there is space again"
+                "storage is almost full: sends are refused until there is space again, here or on most nodes of a cluster"
             );
         } else if !is_short && self.is_short {
             info!(
@@ -445,14 +476,21 @@ mod tests {
 
     #[test]
     fn a_disk_is_tight_shortly_before_anybody_is_refused() {
-        let tight = |spare_bytes| Fullness::Tight { spare_bytes };
+        let tight = |spare_bytes, left, reserve| Fullness::Tight {
+            spare_bytes,
+            margin: Margin { left, reserve },
+        };
         for (reserve, available, expected) in [
             (1_000, 3_000, Fullness::Roomy),
-            (1_000, 2_999, tight(999)),
-            (1_000, 1_000, tight(0)),
+            (1_000, 2_999, tight(999, 1_999, 1_000)),
+            (1_000, 1_000, tight(0, 0, 1_000)),
             (1_000, 999, Fullness::Short),
             (2 * GIB, 4 * GIB + GIB / 2, Fullness::Roomy),
-            (2 * GIB, 4 * GIB + GIB / 4, tight(GIB / 4)),
+            (
+                2 * GIB,
+                4 * GIB + GIB / 4,
+                tight(GIB / 4, 2 * GIB + GIB / 4, 2 * GIB),
+            ),
             (0, 0, Fullness::Roomy),
         ] {
             let (mut room, total) = (Room::new(Some(reserve)), 100 * GIB);

@@ -247,7 +247,7 @@ impl Arguments {
         let more = match (is_short, refuses_sends) {
             (true, true) => ", and sends are refused",
             (true, false) => ", less than the reserve; the other nodes still accept sends",
-            (false, true) => ", but sends are refused: most nodes are almost full",
+            (false, true) => ", but sends are refused: too few nodes have space",
             (false, false) if refuses_account => {
                 ", and the sends of an account are refused: the log names it"
             }

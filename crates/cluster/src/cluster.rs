@@ -6,7 +6,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use broker::{
-    Asker, Broker, Checkpoint, Clock, ForwardError, Forwarding, Fullness, Leader, Process, Random, Reply,
+    Asker, Broker, Checkpoint, Clock, ForwardError, Forwarding, Fullness, Leader, Margin, Process, Random,
+    Reply,
 };
 use bytes::Bytes;
 use journal::{Disk, JournalError, LocalOptions, Lock, ReplicatedLog, RestoreSnapshot, Space};
@@ -485,6 +486,10 @@ impl Leader for Cluster {
         let others = view.members.into_keys().filter(|id| *id != view.id);
         let lowest = self.0.levels.lowest(others, unheard);
         lowest.map_or_else(broker::level_max, |lowest| lowest.min(broker::level_max()))
+    }
+
+    fn quorum_margin(&self) -> Option<Margin> {
+        self.0.rooms.quorum_margin()
     }
 
     fn room(&self, space: Space, fullness: Fullness) -> bool {

@@ -11,6 +11,7 @@ mod agreement;
 mod clocks;
 mod cluster;
 mod counts;
+mod disks;
 mod driver;
 mod forming;
 mod founding;

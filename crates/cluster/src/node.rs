@@ -382,7 +382,7 @@ impl Node {
         let (store, metrics) = (self.store.shared(), self.raft.data_metrics());
         let kept_max = match fullness {
             Fullness::Roomy => None,
-            Fullness::Tight { spare_bytes } => Some(bytes_max + spare_bytes / 2),
+            Fullness::Tight { spare_bytes, .. } => Some(bytes_max + spare_bytes / 2),
             Fullness::Short => Some(bytes_max),
         };
         store.outgoings().limit_pinned(kept_max);

@@ -1,15 +1,10 @@
-//! Which nodes have room on their disks: what a quorum has no room for must not be accepted.
-//!
-//! A node that is below its reserve says so to the others every second, and once more when it has room again; one that is
-//! not heard for a while counts as having room, as it may be gone for another reason. A leader below its reserve hands over
-//! to a voter that has room, if a quorum has. So does one that could not send its state because contents of it are damaged, or whose
-//! disk hangs.
+//! When a leader hands over. One below its reserve hands over to a voter that has room, if a quorum has. So does one that could not send
+//! its state because contents of it are damaged, or whose disk hangs.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use broker::Fullness;
+use broker::{Fullness, Margin};
 use bytes::Bytes;
 use journal::Space;
 use link::Request;
@@ -17,16 +12,13 @@ use tokio::time::Instant;
 use tracing::warn;
 
 use crate::cluster::Cluster;
+use crate::disks::{Disk, Disks};
 use crate::messages::ROOM;
 use crate::node::Role;
 use crate::raft::codec::CodecError;
 
 /// The entries that are kept behind a snapshot take at most one part in so many of the free space.
 const KEPT_PARTS: u64 = 16;
-/// How often a node that has no room says so.
-const TELL_EVERY: Duration = Duration::from_secs(1);
-/// How long that counts.
-const COUNTS_FOR: Duration = Duration::from_secs(5);
 /// How often a leader with damaged contents tries to hand over.
 const LEAVE_DAMAGED_EVERY: Duration = Duration::from_secs(60);
 
@@ -41,11 +33,8 @@ const LOG_EVERY: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 struct State {
-    is_short: bool,
+    disks: Disks,
     used_percent: Option<u8>,
-    told_at: Option<Instant>,
-    /// When nodes last said that they are short of room.
-    short: BTreeMap<u64, Instant>,
     is_handing_over: bool,
     /// The last reason for that which was logged, and when.
     logged: Option<(&'static str, Instant)>,
@@ -62,39 +51,7 @@ struct State {
 #[derive(Debug, Default)]
 pub(crate) struct Rooms(Mutex<State>);
 
-/// What follows from it.
-#[derive(Debug, PartialEq, Eq)]
-struct Decision {
-    /// Whether a quorum of the voters has room.
-    has_quorum: bool,
-    /// Whether the others are to be told of this node.
-    tells: bool,
-    /// The voters beside this one that have room.
-    successors: BTreeSet<u64>,
-}
-
 impl State {
-    fn look(&mut self, is_short: bool, own: u64, voters: &BTreeSet<u64>, now: Instant) -> Decision {
-        let is_due = self.told_at.is_none_or(|told| now - told >= TELL_EVERY);
-        let tells = is_short != self.is_short || (is_short && is_due);
-        self.is_short = is_short;
-        if tells {
-            self.told_at = Some(now);
-        }
-        self.short.retain(|_, said| now - *said < COUNTS_FOR);
-        let others = voters.iter().filter(|voter| **voter != own);
-        let successors: BTreeSet<u64> = others
-            .filter(|voter| !self.short.contains_key(voter))
-            .copied()
-            .collect();
-        let with_room = successors.len() + usize::from(!is_short && voters.contains(&own));
-        Decision {
-            has_quorum: with_room > voters.len() / 2,
-            tells,
-            successors,
-        }
-    }
-
     /// Whether a leader with damaged contents hands over now: not again soon, as it may be the only one who can lead.
     fn may_leave_damaged(&mut self, now: Instant) -> bool {
         let may_leave = self
@@ -140,14 +97,6 @@ impl State {
         self.write = write.map(|write| (write, if is_hung { now } else { since }));
         is_hung
     }
-
-    fn hear(&mut self, node: u64, is_short: bool, now: Instant) {
-        if is_short {
-            self.short.insert(node, now);
-        } else {
-            self.short.remove(&node);
-        }
-    }
 }
 
 impl Rooms {
@@ -160,7 +109,14 @@ impl Rooms {
 
     /// Whether this node's disk was below its reserve when somebody looked last.
     pub(crate) fn is_short(&self) -> bool {
-        self.state().is_short
+        self.state().disks.own == Disk::Short
+    }
+
+    pub(crate) fn quorum_margin(&self) -> Option<Margin> {
+        match self.state().disks.of_quorum {
+            Disk::Tight(margin) => Some(margin),
+            Disk::Short | Disk::Roomy => None,
+        }
     }
 
     /// Whether this node gave up leading not long ago because the others did not answer it in time.
@@ -185,27 +141,33 @@ pub(crate) fn look(cluster: &Cluster, space: Space, fullness: Fullness) -> bool 
     let is_short = fullness == Fullness::Short;
     let view = cluster.node().view();
     let voters = view.members.iter().filter(|(_, (_, has_vote))| *has_vote);
-    let voters: BTreeSet<u64> = voters.map(|(id, _)| *id).collect();
+    let voters: Vec<u64> = voters.map(|(id, _)| *id).collect();
     if voters.is_empty() {
         return !is_short;
     }
     cluster
         .node()
         .trim(space.available / KEPT_PARTS, fullness, cluster.runtime());
-    let decision = cluster
-        .rooms()
-        .state()
-        .look(is_short, view.id, &voters, Instant::now());
-    if decision.tells {
+    let reached = Vec::from_iter(
+        voters
+            .iter()
+            .copied()
+            .filter(|id| *id == view.id || cluster.reaches(*id)),
+    );
+    let (disk, now, mut state) = (Disk::of(fullness), Instant::now(), cluster.rooms().state());
+    let tells = state.disks.measured(disk, now);
+    let with_room = state.disks.look(view.id, &reached, voters.len(), now);
+    let has_quorum = state.disks.of_quorum != Disk::Short;
+    drop(state);
+    if tells {
         for (id, (address, _)) in view.members.iter().filter(|(id, _)| **id != view.id) {
-            let request = Request::new(ROOM, Bytes::from(vec![u8::from(is_short)]));
+            let request = Request::new(ROOM, disk.encode());
             cluster.notify(*id, address.clone(), request);
         }
     }
-    let has_quorum = decision.has_quorum;
     if is_short && has_quorum {
         let reason = "the disk is almost full: leadership goes to a node that has room";
-        hand_over(cluster, reason, move |id| decision.successors.contains(&id));
+        hand_over(cluster, reason, move |id| with_room.contains(&id));
     }
     has_quorum
 }
@@ -269,22 +231,14 @@ fn hand_over(cluster: &Cluster, reason: &'static str, is_wanted: impl Fn(u64) ->
 
 /// Hears whether another node has room.
 pub(crate) fn heard(cluster: &Cluster, node: u64, body: &Bytes) -> Result<Bytes, CodecError> {
-    let is_short = match body.first() {
-        Some(0) => false,
-        Some(1) => true,
-        _ => return Err(CodecError::Invalid("whether there is room")),
-    };
-    cluster.rooms().state().hear(node, is_short, Instant::now());
+    let disk = Disk::decode(body)?;
+    cluster.rooms().state().disks.hear(node, disk, Instant::now());
     Ok(Bytes::new())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn voters() -> BTreeSet<u64> {
-        BTreeSet::from([1, 2, 3])
-    }
 
     #[test]
     fn a_leader_that_serves_nobody_gives_up_after_a_while() {
@@ -330,57 +284,11 @@ mod tests {
     }
 
     #[test]
-    fn a_quorum_needs_room_and_one_node_without_it_does_not_matter() {
-        let (mut state, now) = (State::default(), Instant::now());
-        assert!(state.look(false, 1, &voters(), now).has_quorum);
-        state.hear(2, true, now);
-        let decision = state.look(false, 1, &voters(), now);
-        assert!(decision.has_quorum);
-        assert_eq!(decision.successors, BTreeSet::from([3]));
-        assert!(
-            !state.look(true, 1, &voters(), now).has_quorum,
-            "two of three are short"
-        );
-        state.hear(3, true, now);
-        assert!(!state.look(false, 1, &voters(), now).has_quorum);
-        state.hear(3, false, now);
-        assert!(state.look(false, 1, &voters(), now).has_quorum);
-    }
-
-    #[test]
-    fn what_was_said_counts_for_a_while() {
-        let (mut state, now) = (State::default(), Instant::now());
-        state.hear(2, true, now);
-        state.hear(3, true, now);
-        assert!(!state.look(false, 1, &voters(), now + COUNTS_FOR / 2).has_quorum);
-        assert!(state.look(false, 1, &voters(), now + COUNTS_FOR).has_quorum);
-    }
-
-    #[test]
-    fn others_are_told_of_changes_and_every_second_while_there_is_no_room() {
-        let (mut state, now) = (State::default(), Instant::now());
-        assert!(!state.look(false, 1, &voters(), now).tells);
-        assert!(state.look(true, 1, &voters(), now).tells);
-        assert!(!state.look(true, 1, &voters(), now + TELL_EVERY / 2).tells);
-        assert!(state.look(true, 1, &voters(), now + TELL_EVERY).tells);
-        assert!(state.look(false, 1, &voters(), now + TELL_EVERY).tells);
-        assert!(!state.look(false, 1, &voters(), now + 10 * TELL_EVERY).tells);
-    }
-
-    #[test]
     fn a_leader_with_damage_hands_over_now_and_then() {
         let (mut state, now) = (State::default(), Instant::now());
         assert!(state.may_leave_damaged(now));
         assert!(!state.may_leave_damaged(now + LEAVE_DAMAGED_EVERY / 2));
         assert!(state.may_leave_damaged(now + LEAVE_DAMAGED_EVERY));
-    }
-
-    #[test]
-    fn a_learner_has_no_say_and_may_be_full() {
-        let (mut state, now) = (State::default(), Instant::now());
-        state.hear(4, true, now);
-        assert!(state.look(false, 1, &voters(), now).has_quorum);
-        assert!(state.look(true, 4, &voters(), now).has_quorum);
     }
 
     #[test]

@@ -472,6 +472,11 @@ impl Partition {
         account.map(|account| account.held).unwrap_or_default()
     }
 
+    /// Returns the accounts that may hold something.
+    pub fn holders(&self) -> impl Iterator<Item = TenantId> {
+        self.accounts.by_tenant.keys().copied()
+    }
+
     /// Returns what all accounts take together, with what was purged or deleted and is not free yet.
     pub fn held_by_all(&self) -> Held {
         let unfreed = self.garbage * MESSAGE_BYTES + self.jobs.stale() * JOB_BYTES;

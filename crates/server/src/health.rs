@@ -81,6 +81,9 @@ impl Health {
             Writable::NoSends if self.deployment.redis().is_some() => Some(
                 "Redis is almost full: sends are refused, everything else works; consume messages, or raise maxmemory",
             ),
+            Writable::NoSends if self.deployment.cluster().is_some() => {
+                Some("too few nodes have disk space: sends are refused, everything else works")
+            }
             Writable::NoSends => Some("the disk is almost full: sends are refused, everything else works"),
             Writable::Nothing => Some("the disk is full: nothing can be written"),
         }

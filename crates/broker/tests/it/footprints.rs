@@ -20,6 +20,7 @@ use crate::store::{consume, job_entry, small};
 by_both_drivers!(
     room_is_kept_for_an_account_without_queues,
     a_refill_during_a_backup_is_refused_and_a_neighbour_with_a_backlog_is_not,
+    a_purge_does_not_make_the_neighbour_the_largest_before_its_space_is_free,
     a_published_message_counts_once,
     publishes_to_many_queues_leave_room_in_a_burst_and_after_restarts,
     only_its_own_account_leaves_room_for_a_job,
@@ -248,6 +249,26 @@ async fn a_refill_during_a_backup_is_refused_and_a_neighbour_with_a_backlog_is_n
         tokio::task::yield_now().await;
     }
     served.send("after the backup").await.unwrap();
+    served.stop();
+}
+
+async fn a_purge_does_not_make_the_neighbour_the_largest_before_its_space_is_free(driver: Driver) {
+    let settings = Settings {
+        segment_bytes: 128 << 10,
+        ..with_reserve(driver)
+    };
+    let (served, theirs) = with_neighbour_and(&settings).await;
+    let (broker, body) = (&served.broker, "x".repeat(10_000));
+    served.gate.bars_snapshots.store(true, Ordering::Relaxed);
+    store(&served, 2 << 20).await;
+    while broker.enqueue(theirs.clone(), vec![entry(&body)]).await.is_ok() {}
+    store(&served, 500_000).await;
+    broker.purge_queue(theirs.clone()).await.unwrap();
+    for _ in 0..20 {
+        served.clock.advance(Duration::from_millis(200));
+        while broker.enqueue(theirs.clone(), vec![entry(&body)]).await.is_ok() {}
+        served.send("small").await.unwrap();
+    }
     served.stop();
 }
 

@@ -403,7 +403,8 @@ fn a_way_that_breaks_off_costs_the_part_that_was_lost() {
 
 #[test]
 fn the_entries_behind_a_state_stay_until_it_has_come_if_the_disk_can_spare_them() {
-    let tight = |spare_bytes| Fullness::Tight { spare_bytes };
+    let margin = broker::Margin { left: 0, reserve: 0 };
+    let tight = |spare_bytes| Fullness::Tight { spare_bytes, margin };
     for (fullness, stay) in [
         (Fullness::Roomy, true),
         (tight(1 << 20), true),

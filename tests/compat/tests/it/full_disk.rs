@@ -270,6 +270,13 @@ fn fill_nodes(trio: &mut Trio) -> Result<()> {
     wait_for("sends to be taken", LIMIT, || {
         Ok(send(&mut sqs, QUEUE, "after")?.ok())
     })?;
+    // A node that is down has no room to offer: the full one would be filled until nothing can be committed.
+    trio.nodes[other].stop()?;
+    wait_for("sends to be refused again", LIMIT, || {
+        let sent = send(&mut sqs, QUEUE, text)?;
+        Ok(sent.err().filter(|refusal| refusal.message.contains("room")))
+    })?;
+    ensure!(!drain(&mut trio.nodes[2].sqs())?.is_empty());
     fs::remove_file(filler)?;
     Ok(())
 }

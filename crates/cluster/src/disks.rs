@@ -1,0 +1,183 @@
+//! What a node knows of the disks of all: what a quorum has no room for must not be accepted.
+//!
+//! A node whose disk is tight or below its reserve tells the others of every change, and at least every second. One that has not said so
+//! for a while has room, but that helps only while it can be reached.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use broker::{Fullness, Margin};
+use bytes::{Buf, Bytes};
+use tokio::time::Instant;
+
+use crate::raft::codec::CodecError;
+
+/// How often a node that has little room says so.
+const TELL_EVERY: Duration = Duration::from_secs(1);
+/// How long that counts.
+const COUNTS_FOR: Duration = Duration::from_secs(5);
+
+/// How much room a node has, from least to most.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Disk {
+    Short,
+    Tight(Margin),
+    #[default]
+    Roomy,
+}
+
+impl Disk {
+    pub(crate) fn of(fullness: Fullness) -> Self {
+        match fullness {
+            Fullness::Short => Self::Short,
+            Fullness::Tight { margin, .. } => Self::Tight(margin),
+            Fullness::Roomy => Self::Roomy,
+        }
+    }
+
+    /// Earlier versions read only the first byte.
+    pub(crate) fn encode(self) -> Bytes {
+        let mut bytes = vec![u8::from(self == Self::Short)];
+        if let Self::Tight(Margin { left, reserve }) = self {
+            bytes.extend([left, reserve].into_iter().flat_map(u64::to_le_bytes));
+        }
+        bytes.into()
+    }
+
+    pub(crate) fn decode(mut body: &[u8]) -> Result<Self, CodecError> {
+        match (body.try_get_u8(), body.try_get_u64_le(), body.try_get_u64_le()) {
+            (Ok(0), Ok(left), Ok(reserve)) => Ok(Self::Tight(Margin { left, reserve })),
+            (Ok(0), ..) => Ok(Self::Roomy),
+            (Ok(1), ..) => Ok(Self::Short),
+            _ => Err(CodecError::Invalid("whether there is room")),
+        }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Disks {
+    pub(crate) own: Disk,
+    /// The disk of the fullest node that a quorum needs.
+    pub(crate) of_quorum: Disk,
+    told_at: Option<Instant>,
+    /// What the others said last, and when.
+    heard: BTreeMap<u64, (Disk, Instant)>,
+}
+
+impl Disks {
+    pub(crate) fn hear(&mut self, node: u64, disk: Disk, now: Instant) {
+        self.heard.insert(node, (disk, now));
+    }
+
+    /// Takes note of this node's disk. Returns whether the others are to be told.
+    pub(crate) fn measured(&mut self, disk: Disk, now: Instant) -> bool {
+        let is_due = self.told_at.is_none_or(|told| now - told >= TELL_EVERY);
+        let tells = disk != self.own || (disk != Disk::Roomy && is_due);
+        self.own = disk;
+        if tells {
+            self.told_at = Some(now);
+        }
+        tells
+    }
+
+    /// Works out the room of a quorum, from the voters that can be reached and the number of all. Returns those that have room.
+    pub(crate) fn look(&mut self, own: u64, reached: &[u64], voters: usize, now: Instant) -> BTreeSet<u64> {
+        self.heard.retain(|_, (_, said)| now - *said < COUNTS_FOR);
+        let disk = |node: &u64| match *node == own {
+            true => self.own,
+            false => self.heard.get(node).map_or(Disk::Roomy, |(disk, _)| *disk),
+        };
+        let with_room = reached
+            .iter()
+            .copied()
+            .filter(|node| disk(node) != Disk::Short)
+            .collect();
+        let mut disks = Vec::from_iter(reached.iter().map(disk));
+        disks.sort_unstable();
+        // Without a quorum requests fail anyway, and their error should not blame a disk that has room.
+        self.of_quorum = disks
+            .into_iter()
+            .rev()
+            .take(voters / 2 + 1)
+            .min()
+            .unwrap_or_default();
+        with_room
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Disk::{Roomy, Short};
+    use super::*;
+
+    fn tight(left: u64) -> Disk {
+        Disk::Tight(Margin { left, reserve: 9 })
+    }
+
+    #[test]
+    fn a_quorum_has_the_most_room_that_a_reachable_majority_has() {
+        let kinds = [None, Some(Short), Some(tight(1)), Some(tight(2)), Some(Roomy)];
+        for voters in 1..=5 {
+            for case in 0..5_usize.pow(voters) {
+                let nodes = (0..voters)
+                    .filter_map(|node| Some((u64::from(node), kinds[case / 5_usize.pow(node) % 5]?)));
+                let (nodes, mut disks, now) = (BTreeMap::from_iter(nodes), Disks::default(), Instant::now());
+                // Where node 0 is missing, this one is a full learner.
+                disks.measured(nodes.get(&0).copied().unwrap_or(Short), now);
+                nodes
+                    .range(1..)
+                    .for_each(|(node, disk)| disks.hear(*node, *disk, now));
+                let with_room = disks.look(0, &Vec::from_iter(nodes.keys().copied()), voters as usize, now);
+                let with_at_least = |least: &Disk| nodes.values().filter(|disk| *disk >= least).count();
+                let needed = nodes.len().min(voters as usize / 2 + 1);
+                let most = kinds
+                    .into_iter()
+                    .flatten()
+                    .rfind(|least| with_at_least(least) >= needed);
+                assert_eq!(Some(disks.of_quorum), most, "{nodes:?} of {voters}");
+                assert_eq!(with_room.len(), with_at_least(&tight(1)));
+            }
+        }
+    }
+
+    #[test]
+    fn what_was_said_counts_for_a_while() {
+        let (mut disks, now) = (Disks::default(), Instant::now());
+        disks.hear(2, Short, now);
+        for (later, expected) in [(COUNTS_FOR / 2, Short), (COUNTS_FOR, Roomy)] {
+            disks.look(1, &[1, 2], 3, now + later);
+            assert_eq!(disks.of_quorum, expected);
+        }
+    }
+
+    #[test]
+    fn others_are_told_of_changes_and_every_second_while_there_is_little_room() {
+        let (mut disks, now) = (Disks::default(), Instant::now());
+        for (seconds, disk, tells) in [
+            (0, Roomy, false),
+            (0, Short, true),
+            (0, Short, false),
+            (1, Short, true),
+            (1, tight(1), true),
+            (2, tight(1), true),
+            (2, Roomy, true),
+            (9, Roomy, false),
+        ] {
+            assert_eq!(
+                disks.measured(disk, now + seconds * TELL_EVERY),
+                tells,
+                "{disk:?} at {seconds}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_first_byte_says_what_it_said_to_earlier_versions() {
+        let of_tight = [0, 7, 0, 0, 0, 0, 0, 0, 0, 9, 0, 0, 0, 0, 0, 0, 0];
+        for (disk, bytes) in [(Roomy, &[0][..]), (Short, &[1]), (tight(7), &of_tight)] {
+            assert_eq!(disk.encode(), bytes);
+            assert_eq!(Disk::decode(bytes), Ok(disk));
+        }
+        assert!(Disk::decode(&[]).is_err() && Disk::decode(&[2]).is_err());
+    }
+}
