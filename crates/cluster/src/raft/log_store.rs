@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt::Debug;
 use std::io;
-use std::ops::{Bound, RangeBounds};
+use std::ops::{Bound, Range, RangeBounds};
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use broker::Process;
 use bytes::Bytes;
+use futures_util::{Stream, stream};
 use journal::{EntryKind, JournalError, LogReader, NewEntry, Place, ReplicatedLog, SnapshotReceipt, Ticket};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
@@ -433,21 +434,34 @@ fn writer_gone() -> io::Error {
     io::Error::other("the writer of the log has ended")
 }
 
+fn indexes(range: &impl RangeBounds<u64>) -> Range<u64> {
+    let start = match range.start_bound() {
+        Bound::Included(start) => *start,
+        Bound::Excluded(start) => start.saturating_add(1),
+        Bound::Unbounded => 0,
+    };
+    let end = match range.end_bound() {
+        Bound::Included(end) => end.saturating_add(1),
+        Bound::Excluded(end) => *end,
+        Bound::Unbounded => u64::MAX,
+    };
+    start..end
+}
+
 impl RaftLogReader<Types> for LogStore {
+    /// Reads each entry when it is applied. A node that catches up can have more of them than fit into its memory.
+    async fn entries_stream<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
+        &mut self,
+        range: RB,
+    ) -> impl Stream<Item = io::Result<Entry>> + OptionalSend {
+        stream::iter(indexes(&range).map_while(|index| self.shared.entry(index).transpose()))
+    }
+
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
     ) -> Result<Vec<Entry>, io::Error> {
-        let start = match range.start_bound() {
-            Bound::Included(start) => *start,
-            Bound::Excluded(start) => start.saturating_add(1),
-            Bound::Unbounded => 0,
-        };
-        let end = match range.end_bound() {
-            Bound::Included(end) => end.saturating_add(1),
-            Bound::Excluded(end) => *end,
-            Bound::Unbounded => u64::MAX,
-        };
+        let Range { start, end } = indexes(&range);
         self.shared.entries(start, end, usize::MAX)
     }
 
@@ -633,4 +647,52 @@ fn report(write: Write) {
 /// A panic elsewhere ends the process by itself; what it left is not read as truth.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use broker::OsProcess;
+    use futures_util::StreamExt;
+    use journal::{LocalOptions, RaftSnapshot, ReplayError, RestoreSnapshot};
+    use openraft::storage::RaftLogStorageExt;
+    use simulator::SimDisk;
+
+    use super::super::types::LeaderId;
+    use super::*;
+
+    struct NoSnapshot;
+
+    impl RestoreSnapshot for NoSnapshot {
+        fn snapshot(&mut self, _: &RaftSnapshot, _: &mut dyn io::Read) -> Result<(), ReplayError> {
+            Err("a new log has no snapshot".into())
+        }
+    }
+
+    #[tokio::test]
+    async fn entries_to_apply_are_not_read_ahead() {
+        let (log, _) = ReplicatedLog::open(
+            Arc::new(SimDisk::new(1)),
+            LocalOptions::default(),
+            &mut NoSnapshot,
+        )
+        .unwrap();
+        let mark = Mark {
+            node: 1,
+            cluster: None,
+            vote: None,
+        };
+        let mut store = LogStore::start(log, mark, Arc::new(OsProcess), Handle::current()).unwrap();
+        let leader_id = LeaderId { term: 1, node_id: 1 };
+        let entry = |index| Entry {
+            log_id: LogId { leader_id, index },
+            payload: Payload::Blank,
+        };
+        store.blocking_append([0, 1].map(entry)).await.unwrap();
+        let mut reader = store.clone();
+        let stream = reader.entries_stream(1..3).await;
+        // A stream that had read its range already would miss entry 2.
+        store.blocking_append([2, 3].map(entry)).await.unwrap();
+        let read: Vec<_> = stream.map(|entry| entry.unwrap().log_id.index).collect().await;
+        assert_eq!(read, [1, 2]);
+    }
 }
