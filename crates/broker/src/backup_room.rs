@@ -10,9 +10,9 @@ use std::time::Duration;
 use journal::Journal;
 use types::TenantId;
 
-use crate::cleaning::is_sparse;
 use crate::contents::Contents;
 use crate::peaks::RETURNS_WITHIN;
+use crate::sparse::is_sparse;
 
 /// Lives as long as a backup holds its segments.
 pub(crate) type Hold = Arc<()>;

@@ -73,6 +73,7 @@ mod share;
 mod shared;
 mod shown;
 mod snapshots;
+mod sparse;
 mod stall;
 mod state_clock;
 mod take;
