@@ -212,6 +212,14 @@ impl DataPlane {
         }
     }
 
+    /// Counts a request whose client has gone before the answer, or a flood of them would show nowhere.
+    pub(crate) fn observe_abandoned(&self, request: &Request<'_>, body: &[u8]) {
+        if let Some(tenant) = request.sender.and_then(|sender| sender.get()) {
+            let (accounts, last) = (&self.metrics.accounts, &mut LastAccount::default());
+            accounts.count(last, tenant.as_u64(), RequestKind::Other, [body.len(), 0]);
+        }
+    }
+
     /// Tells the collector of traces about a request that was answered.
     pub(crate) fn trace(&self, request: &Request<'_>, body: &[u8], answer: &Answer, started: Instant) {
         let Some(traces) = &self.traces else { return };

@@ -5,6 +5,7 @@ use std::future::poll_fn;
 use std::io;
 use std::net::IpAddr;
 use std::pin::pin;
+use std::sync::OnceLock;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
@@ -144,7 +145,8 @@ impl DataPlane {
         if self.begin(socket.connection(), &head, &mut room) {
             yield_now().await;
         }
-        let request = request_of(&head, socket.connection());
+        let sender = OnceLock::new();
+        let request = request_of(&head, socket.connection(), &sender);
         let asked = Asked {
             is_http_10: head.is_http_10,
             is_head: request.method == "HEAD",
@@ -356,7 +358,10 @@ impl DataPlane {
         poll_fn(|context| match call.as_mut().poll(context) {
             Poll::Ready(answer) => Poll::Ready(Some(answer)),
             Poll::Pending if body.len() > CANCELLED_BYTES_MAX => Poll::Pending,
-            Poll::Pending => socket.poll_gone(context).map(|()| None),
+            Poll::Pending => socket.poll_gone(context).map(|()| {
+                self.observe_abandoned(request, body);
+                None
+            }),
         })
         .await
     }
@@ -519,8 +524,13 @@ impl DataPlane {
 }
 
 /// Returns the request of a head, with what its connection has shown of the sender.
-fn request_of<'a>(head: &'a Head<'_>, connection: &Connection) -> Request<'a> {
+fn request_of<'a>(
+    head: &'a Head<'_>,
+    connection: &Connection,
+    sender: &'a OnceLock<TenantId>,
+) -> Request<'a> {
     Request {
+        sender: Some(sender),
         client: connection.client(),
         trust: connection.meter().trust(),
         ..head.request()

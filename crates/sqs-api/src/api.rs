@@ -341,6 +341,9 @@ impl Api {
             self.broker.knows_keys()?;
         }
         let principal = verified?;
+        if let Some(sender) = request.sender {
+            sender.get_or_init(|| principal.tenant);
+        }
         let at_work = self.tenant_requests.begin(principal.tenant);
         Ok((principal, at_work.ok_or(ApiError::TenantBusy)?))
     }

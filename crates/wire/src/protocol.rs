@@ -122,6 +122,7 @@ mod tests {
             authority: None,
             client: None,
             trust: crate::Trust::None,
+            sender: None,
             headers: Headers(&list),
         };
         assert_eq!(Protocol::of(&request), expected, "{method} {headers:?}");

@@ -1,6 +1,7 @@
 //! The head of a request, borrowed from the bytes that came.
 
 use std::net::IpAddr;
+use std::sync::OnceLock;
 
 use auth::Headers;
 use types::TenantId;
@@ -25,6 +26,8 @@ pub struct Request<'a> {
     pub client: Option<IpAddr>,
     /// What is known of its sender before it is verified.
     pub trust: Trust,
+    /// Gets the sender's account as soon as that is verified, for a caller that may not wait for the answer.
+    pub sender: Option<&'a OnceLock<TenantId>>,
 }
 
 /// What a connection has shown of its sender. Anybody can name an account's key, so each kind has its own share of the server.

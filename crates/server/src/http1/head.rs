@@ -138,6 +138,7 @@ impl<'a> Head<'a> {
             authority: self.target.authority,
             client: None,
             trust: Trust::None,
+            sender: None,
             headers: Headers(&self.headers),
         }
     }

@@ -141,6 +141,7 @@ pub(crate) fn head<'a>(headers: &'a [Header<'a>]) -> Request<'a> {
         headers: Headers(headers),
         client: None,
         trust: Trust::None,
+        sender: None,
     }
 }
 

@@ -388,6 +388,7 @@ fn head<'a>(parts: &'a Parts, headers: &'a [Header<'a>]) -> sqs_api::Request<'a>
         authority: parts.uri.authority().map(http::uri::Authority::as_str),
         client: None,
         trust: sqs_api::Trust::None,
+        sender: None,
         headers: Headers(headers),
     }
 }

@@ -148,3 +148,29 @@ fn whoever_does_not_pause_at_a_limit_is_read_more_slowly() -> Result<()> {
     ensure!(server.get("/metrics")?.text().contains(&series), "{series}");
     Ok(())
 }
+
+#[test]
+fn a_poll_counts_for_its_account_although_its_client_hangs_up() -> Result<()> {
+    let server = managed()?;
+    done(
+        &server,
+        "POST",
+        "/tenants",
+        json!({ "account": FLOOD, "name": "flood" }),
+    )?;
+    let key = make_key(&server, "flood", json!({}))?;
+    key.call(
+        server.sqs_address(),
+        "CreateQueue",
+        &json!({ "QueueName": "orders" }),
+    )?;
+    for _ in 0..5 {
+        let mut connection = server.connect()?;
+        let poll = json!({ "QueueUrl": "orders", "WaitTimeSeconds": 20 });
+        connection.send(&key.encode(&connection, "ReceiveMessage", &poll)?)?;
+    }
+    let counted = format!(r#"holdfast_tenant_requests_total{{tenant="{FLOOD}",kind="other"}} 6"#);
+    wait_for("the polls to be counted", LIMIT, || {
+        Ok(server.get("/metrics")?.text().contains(&counted).then_some(()))
+    })
+}
