@@ -19,7 +19,7 @@ use crate::forward::{MEMORY_LEVEL, encode_request};
 use crate::owner::Owner;
 use crate::process_memory::REPORT_EVERY;
 use crate::request::Request;
-use crate::room::{LOOK_EVERY, Refused, Room};
+use crate::room::{Fullness, LOOK_EVERY, Refused, Room};
 use crate::shared::{ReplyTo, Shared};
 use crate::snapshots::Snapshots;
 
@@ -214,8 +214,9 @@ impl Maintenance {
             }
             // Old segments may be many: they are gone through now and then, and not with every turn.
             if has_looked {
-                // The largest account is refused before room is short for all.
-                let is_tight = is_short || self.room.headroom().last_bytes().is_some();
+                // Before the largest account is refused for what others have deleted.
+                let is_tight =
+                    self.room.fullness() != Fullness::Roomy || self.room.headroom().last_bytes().is_some();
                 self.cleaning.begin(site, is_tight, &mut self.threads);
             }
         }
