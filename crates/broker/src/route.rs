@@ -12,7 +12,7 @@ use queue_core::{AttributeChange, Command};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout};
 use tracing::{error, warn};
-use types::{NodeId, TenantId};
+use types::{LogIndex, NodeId, TenantId};
 
 use crate::arrival::Arrival;
 use crate::budget::Reserved;
@@ -111,6 +111,36 @@ impl Drop for SentOn<'_> {
             let undelivered = Request::Undelivered { waiter: self.waiter };
             leader.tell_all(encode_request(&undelivered).into());
         }
+    }
+}
+
+/// What was known of rights when a receive came from another node.
+struct Checked {
+    entry: LogIndex,
+    at: Duration,
+    wait: Option<Duration>,
+}
+
+impl Checked {
+    /// A receive that is answered sooner is not asked for again, or endless changes of a policy would starve it.
+    const COUNTS_FOR: Duration = Duration::from_millis(250);
+
+    fn now(shared: &Shared, receive: &Receive) -> Self {
+        Self {
+            entry: shared.rights.last_entry(receive.key.tenant),
+            at: shared.options.clock.monotonic(),
+            wait: receive.wait,
+        }
+    }
+
+    /// Returns the answer that makes the other node ask again, if rights have changed while the receive waited. That node may hang, and
+    /// then it neither ends a receive that has lost its right nor gives its messages back.
+    fn ask_again(&self, shared: &Shared, owner: TenantId) -> Option<Reply> {
+        let waited = shared.options.clock.monotonic().saturating_sub(self.at);
+        let is_stale = waited >= Self::COUNTS_FOR && shared.rights.last_entry(owner) != self.entry;
+        // Without a time of its own, it waits long enough for the messages to come back.
+        let wait_left = Some(self.wait.map_or(TRY_FOR, |wait| wait.saturating_sub(waited)));
+        (is_stale && self.wait != Some(Duration::ZERO)).then_some(Reply::NotLeader { wait_left })
     }
 }
 
@@ -241,6 +271,7 @@ impl Broker {
         }
         let (tenant, sent_as) = (receive.key.tenant, receive.sent_as);
         let is_repeatable = receive.attempt.is_some();
+        let checked = Checked::now(&self.shared, &receive);
         let reply = self.receive_own(receive).await?;
         let Reply::Received(mut taken) = reply else {
             return Ok(reply);
@@ -252,6 +283,9 @@ impl Broker {
             self.take_over(tenant, &mut taken, is_repeatable)?,
             asker.answer_bytes_max,
         );
+        if let Some(again) = checked.ask_again(&self.shared, tenant) {
+            return Ok(again);
+        }
         let window = self.shared.windows.enter_answer(tenant, asker.node, &taken).await;
         let Received { mut messages, take } = self.fetch_for(take, taken).await?;
         let Some(mut take) = take else {

@@ -1,12 +1,14 @@
 //! Two brokers over one log: a request is answered by whoever leads, over any change.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use broker::{
-    Asker, Broker, BrokerError, ForwardError, Read, Receive, ReceiveOptions, Received, Reply, Request, Right,
+    Asker, Broker, BrokerError, Clock, ForwardError, ManualClock, OsClock, Read, Receive, ReceiveOptions,
+    Received, Reply, Request, Right,
 };
 use queue_core::{AttributeChange, QueueError, RedrivePolicy};
-use types::TenantId;
+use types::{TenantId, WallTime};
 
 use crate::node::text_of;
 use crate::requests::{self, entry, fifo_entry, key};
@@ -15,8 +17,12 @@ use crate::shared_log::{ASKER, Running, SharedLog};
 
 /// Two brokers, of which the second leads, and a queue.
 async fn pair() -> (SharedLog, Running, Running) {
+    pair_with(Arc::new(OsClock)).await
+}
+
+async fn pair_with(leaders_clock: Arc<dyn Clock>) -> (SharedLog, Running, Running) {
     let log = SharedLog::new(2);
-    let (front, leader) = (log.start(0), log.start(1));
+    let (front, leader) = (log.start(0), log.start_with(1, leaders_clock));
     log.elect(Some(1));
     leader.leads().await;
     let created = leader.broker.create_queue(key("q"), Vec::new(), Vec::new());
@@ -157,6 +163,33 @@ async fn a_receive_that_waits_at_the_leader_ends_with_its_right() {
     until("it is out", || leader.counts.now().parked == 0).await;
     send(leader.broker.clone(), "m".to_owned()).await.unwrap();
     assert_untouched(&leader).await;
+    front.stop();
+    leader.stop();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn after_a_change_of_rights_only_a_follower_that_asks_again_gets_messages() {
+    let clock = Arc::new(ManualClock::new(WallTime::from_millis(1_700_000_000_000)));
+    let (_log, front, leader) = pair_with(clock.clone()).await;
+    let (broker, request) = (
+        leader.broker.clone(),
+        broker::encode_request(&Request::Receive(requests::receive(0, "q", 20))),
+    );
+    let hung = tokio::spawn(async move { broker.serve_forwarded(&request, ASKER).await });
+    until("the first waits", || leader.counts.now().parked == 1).await;
+    let alive = tokio::spawn(receive(front.broker.clone(), 20));
+    until("both wait", || leader.counts.now().parked == 2).await;
+    clock.advance(Duration::from_secs(1));
+    close(&leader).await;
+    send(leader.broker.clone(), "m".to_owned()).await.unwrap();
+    let wait_left = Some(Duration::from_secs(19));
+    assert_eq!(
+        broker::decode_reply(&hung.await.unwrap()),
+        Ok(Reply::NotLeader { wait_left })
+    );
+    let received = alive.await.unwrap().unwrap();
+    assert_eq!(texts(&received), ["m"]);
+    assert_eq!(received.messages[0].delivery.receive_count, 1);
     front.stop();
     leader.stop();
 }
