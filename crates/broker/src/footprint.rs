@@ -60,6 +60,9 @@ impl<R> Owner<R> {
         let written = self.footprints.written.borrow().get(&tenant).copied();
         let written = written.unwrap_or(0).saturating_sub(self.headroom.log_bytes_min());
         let (own_peak, others_peak) = self.footprints.peaks.of(tenant);
+        // No snapshot is due for less, so an account that once held two large messages would wait for that space in vain.
+        let is_large = own_peak > self.headroom.log_bytes_min();
+        let own_peak = if is_large { own_peak } else { 0 };
         let (own, others) = (own.max(written).max(own_peak), others.max(others_peak));
         // An account leaves room for its own jobs to run. Others need not: they would be refused for bytes that nobody has written.
         // So it leaves less the more of the disk is theirs, or it would be refused before a much larger one.
