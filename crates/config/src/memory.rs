@@ -9,6 +9,8 @@ use crate::sources::ReadFile;
 use crate::table;
 
 const MIB: u64 = 1 << 20;
+/// Buffers cannot shrink below the largest requests, so floods can fill a process that has less than this.
+const SHARED_BYTES_MIN: u64 = 512 * MIB;
 
 /// Options whose default is at most the memory divided by the first number, and at least the second.
 static FOLLOWERS: [(&Declared, u64, u64); 6] = [
@@ -42,6 +44,18 @@ pub(crate) fn fit(raw: &mut Raw, read_file: ReadFile<'_>) -> Result<u64, ConfigE
         }
     }
     Ok(memory)
+}
+
+/// Returns a warning if the memory is too small to protect accounts from each other.
+pub(crate) fn warning(memory: u64) -> Option<String> {
+    (memory < SHARED_BYTES_MIN).then(|| {
+        format!(
+            "the server has only {} MiB of memory (server.memory_bytes), so a flood of requests can fill it and get every account \
+             throttled: give it at least {} MiB unless you trust all clients that can reach it",
+            memory / MIB,
+            SHARED_BYTES_MIN / MIB
+        )
+    })
 }
 
 fn text(option: &Declared, number: u64) -> String {

@@ -507,6 +507,7 @@ fn warnings(
                 .to_owned(),
         );
     }
+    warnings.extend(memory::warning(server.memory_bytes).filter(|_| !auth.dev));
     warnings
 }
 

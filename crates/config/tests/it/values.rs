@@ -275,6 +275,21 @@ fn keys_come_from_the_file_and_their_secrets_from_where_it_says() {
 }
 
 #[test]
+fn too_little_memory_is_pointed_out_except_under_dev() {
+    let with = |memory| Process::default().variable("HOLDFAST_MEMORY_BYTES", memory);
+    let is_warned = |process: Process| {
+        process
+            .load()
+            .unwrap()
+            .warnings
+            .concat()
+            .contains("at least 512 MiB")
+    };
+    let processes = [with("511MiB"), with("512MiB"), with("64MiB").dev()];
+    assert_eq!(processes.map(is_warned), [true, false, false]);
+}
+
+#[test]
 fn keys_under_dev_are_pointed_out() {
     let options = Process::default().config(KEY).dev().load().unwrap();
     assert!(
