@@ -22,6 +22,8 @@ const SEGMENTS_IN_RESERVE: u64 = 16;
 const TIGHT_BYTES_MAX: u64 = 512 << 20;
 /// An account that takes no more than this can go on however full the disk is, until all sends are refused.
 pub(crate) const SMALL_ACCOUNT_BYTES: u64 = 1 << 20;
+/// An account that takes no more than one part in so many of the reserve goes on for longer than larger ones.
+const MODEST_PARTS: u64 = 16;
 /// How often the room is looked at.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(100);
 
@@ -194,11 +196,14 @@ impl Headroom {
     }
 
     /// The last bytes are for small accounts, and for what cannot be refused. Many larger accounts would halve them again and again.
+    /// Half of them are open to an account with a few large messages under way, whose deleted ones take space until the next snapshot.
     const fn kept_from(self, own: u64) -> u64 {
-        if own > SMALL_ACCOUNT_BYTES {
-            self.reserve / 4
-        } else {
+        if own <= SMALL_ACCOUNT_BYTES {
             0
+        } else if own <= self.reserve / MODEST_PARTS {
+            self.reserve / 8
+        } else {
+            self.reserve / 4
         }
     }
 
@@ -433,7 +438,10 @@ mod tests {
                 prop_assert!(small_below <= small, "a small account goes on while it could double");
             }
             if large > SMALL_ACCOUNT_BYTES {
-                prop_assert!(large_below > reserve / 4, "the last quarter is for small accounts");
+                prop_assert!(large_below > reserve / 8, "the last eighth is for small accounts");
+            }
+            if large > SMALL_ACCOUNT_BYTES.max(reserve / MODEST_PARTS) {
+                prop_assert!(large_below > reserve / 4, "and the eighth before it for modest ones");
             }
         }
     }
@@ -456,22 +464,39 @@ mod tests {
         assert_eq!(refused(199), [true; 3]);
     }
 
-    #[test]
-    fn however_many_accounts_fill_the_disk_they_leave_the_last_bytes_to_small_ones() {
-        let (reserve, step) = (80 << 20, 64 << 10);
+    /// Returns what is left after so many accounts have taken all that they may, one after another.
+    fn filled_by(accounts: u32, reserve: u64) -> Headroom {
+        let step = 64 << 10;
         let mut headroom = Headroom {
-            left: 400 << 20,
+            left: 5 * reserve,
             reserve,
             snapshot: 0,
         };
-        for _ in 0..16 {
-            let (mut own, others) = (0, (400 << 20) - headroom.left);
+        for _ in 0..accounts {
+            let (mut own, others) = (0, 5 * reserve - headroom.left);
             while !headroom.is_short_for(own, others) {
                 (own, headroom) = (own + step, headroom.after(step));
             }
         }
-        assert!(headroom.left > reserve / 16, "{headroom:?}");
-        assert!(!headroom.is_short_for(SMALL_ACCOUNT_BYTES, 400 << 20));
+        headroom
+    }
+
+    #[test]
+    fn many_accounts_that_fill_the_disk_leave_the_last_bytes_to_small_ones() {
+        for (accounts, reserve) in [(16, 80 << 20), (200, 2 * GIB)] {
+            let headroom = filled_by(accounts, reserve);
+            assert!(
+                !headroom.is_short_for(SMALL_ACCOUNT_BYTES, 5 * reserve),
+                "{headroom:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn two_accounts_that_fill_the_disk_leave_room_to_send_and_delete_large_messages() {
+        let reserve = 80 << 20;
+        let headroom = filled_by(2, reserve).after(3 * segment_bytes_max(reserve));
+        assert!(!headroom.is_short_for(3 << 20, 5 * reserve), "{headroom:?}");
     }
 
     #[test]

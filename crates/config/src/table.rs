@@ -260,7 +260,8 @@ pub(crate) static SEGMENT_BYTES: Declared = Declared {
     kind: Kind::Bytes(1 << 20..=1 << 30),
     default: Some("32MiB"),
     variable: Some("HOLDFAST_SEGMENT_BYTES"),
-    doc: "The size of a journal file. Disk space is freed one file at a time.",
+    doc: "The size of a journal file. Disk space is freed one file at a time, so files shrink by up to half \
+          when fewer than 40 more would fit.",
     ..Declared::BLANK
 };
 

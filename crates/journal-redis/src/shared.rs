@@ -303,8 +303,10 @@ impl Shared {
 
     pub(crate) fn segment_bytes(&self, state: &State) -> u32 {
         let space = state.status.server.as_ref().and_then(|server| server.space);
-        let share = space.map_or(u64::MAX, |space| space.total / SEGMENTS_IN_MEMORY);
-        share.min(self.options.segment_bytes.into()) as u32
+        let most = u64::from(self.options.segment_bytes);
+        space.map_or(most, |space| {
+            space.segment_bytes(most.min(space.total / SEGMENTS_IN_MEMORY))
+        }) as u32
     }
 
     /// Tells the owner's thread that there is something to poll.

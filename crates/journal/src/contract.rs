@@ -239,7 +239,7 @@ pub trait Journal: Debug + Send {
         Vec::new()
     }
 
-    /// Returns the length of a usual segment; 0 if the driver has none.
+    /// Returns the length of the next segment; 0 if the driver has none.
     fn segment_bytes(&self) -> u64 {
         0
     }

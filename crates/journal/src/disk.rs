@@ -58,6 +58,20 @@ pub struct Space {
     pub available: u64,
 }
 
+impl Space {
+    /// Returns the length of the next segment: half the usual one when little is free. Messages that are deleted at once keep about
+    /// six segments in use, which would take most of what large accounts leave.
+    pub fn segment_bytes(self, usual: u64) -> u64 {
+        const FEW_SEGMENTS: u64 = 40;
+        // Two of the largest messages fit. In shorter segments, they leave much of the end empty.
+        const SHORT_BYTES: u64 = 9 << 18;
+        match self.available / FEW_SEGMENTS < usual {
+            true => SHORT_BYTES.clamp(usual / 2, usual),
+            false => usual,
+        }
+    }
+}
+
 /// An open file.
 pub trait File: Debug + Send + Sync {
     /// Reads at a place; less than asked for only at the end of the file.

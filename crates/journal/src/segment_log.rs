@@ -76,6 +76,8 @@ pub(crate) struct SegmentLog {
     is_sealed: bool,
     ready: Option<Segment>,
     is_preparing: bool,
+    /// The length of the next segment.
+    segment_bytes: u64,
     spares: VecDeque<String>,
     garbage: Vec<String>,
     next_id: u64,
@@ -186,8 +188,10 @@ impl SegmentLog {
         }
         let mut spares: VecDeque<String> = recovered.obsolete.into();
         let mut ready = None;
+        let segment_bytes = segments::fitting_bytes(disk.as_ref(), &options);
         for segment in recovered.unused {
-            if ready.is_none() && segment.id > last.segment.id && segment.bytes == options.segment_bytes {
+            let fits = [segment_bytes, options.segment_bytes].contains(&segment.bytes);
+            if ready.is_none() && segment.id > last.segment.id && fits {
                 ready = Some(segment);
             } else {
                 spares.push_back(segment.name);
@@ -213,6 +217,7 @@ impl SegmentLog {
             is_sealed: recovered.is_sealed,
             ready,
             is_preparing: false,
+            segment_bytes,
             spares,
             garbage: Vec::new(),
             next_id,

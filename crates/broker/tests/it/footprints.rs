@@ -21,6 +21,7 @@ by_both_drivers!(
     room_is_kept_for_an_account_without_queues,
     a_refill_during_a_backup_is_refused_and_a_neighbour_with_a_backlog_is_not,
     a_purge_does_not_make_the_neighbour_the_largest_before_its_space_is_free,
+    a_few_deleted_messages_stop_counting_before_their_space_is_free,
     a_published_message_counts_once,
     publishes_to_many_queues_leave_room_in_a_burst_and_after_restarts,
     only_its_own_account_leaves_room_for_a_job,
@@ -269,6 +270,24 @@ async fn a_purge_does_not_make_the_neighbour_the_largest_before_its_space_is_fre
         while broker.enqueue(theirs.clone(), vec![entry(&body)]).await.is_ok() {}
         served.send("small").await.unwrap();
     }
+    served.stop();
+}
+
+async fn a_few_deleted_messages_stop_counting_before_their_space_is_free(driver: Driver) {
+    let settings = Settings {
+        segment_bytes: 128 << 10,
+        reserve_bytes: Some(16 << 20),
+        ..small(driver)
+    };
+    let (served, _) = with_neighbour_and(&settings).await;
+    served.disk.set_capacity(Some(23 << 20));
+    served.gate.bars_snapshots.store(true, Ordering::Relaxed);
+    for _ in 0..3 {
+        served.clock.advance(Duration::from_millis(200));
+        while served.send(&"x".repeat(10_000)).await.is_ok() {}
+    }
+    served.broker.purge_queue(key("q")).await.unwrap();
+    served.send("small").await.unwrap();
     served.stop();
 }
 

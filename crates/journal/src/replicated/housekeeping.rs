@@ -50,9 +50,14 @@ impl ReplicatedLog {
         self.log.kept()
     }
 
-    /// Returns the length of a usual segment.
+    /// Returns the length of the next segment.
     pub fn segment_bytes(&self) -> u64 {
         self.log.segment_bytes()
+    }
+
+    /// Returns the length of a segment that is made while the disk has room.
+    pub fn usual_segment_bytes(&self) -> u64 {
+        self.log.usual_segment_bytes()
     }
 
     /// Returns how much room there is where the log is written, if that is a file system.

@@ -63,6 +63,17 @@ impl From<Span> for Active {
     }
 }
 
+/// Returns the length of a segment that is made now.
+pub(super) fn fitting_bytes(disk: &dyn Disk, options: &LocalOptions) -> u64 {
+    match disk.space() {
+        Ok(Some(space)) => space
+            .segment_bytes(options.segment_bytes)
+            .next_multiple_of(IDENTITY_BYTES),
+        // The owner reads the free space too, and reports if it cannot.
+        Ok(None) | Err(_) => options.segment_bytes,
+    }
+}
+
 /// Makes or takes the segment of a log that has none.
 pub(super) fn first_span(
     disk: &dyn Disk,
@@ -133,10 +144,7 @@ impl SegmentLog {
             None => {}
         }
         self.counters.segments_waited_for += 1;
-        let bytes = self
-            .options
-            .segment_bytes
-            .max(bytes_min.next_multiple_of(IDENTITY_BYTES));
+        let bytes = self.segment_bytes.max(bytes_min.next_multiple_of(IDENTITY_BYTES));
         let order = self.order(bytes);
         let disk = Arc::clone(&self.disk);
         order.make(disk.as_ref(), &mut self.garbage)
@@ -145,7 +153,7 @@ impl SegmentLog {
     fn order(&mut self, bytes: u64) -> Order {
         let id = self.next_id;
         self.next_id += 1;
-        let is_usual = bytes == self.options.segment_bytes;
+        let is_usual = bytes == self.segment_bytes;
         Order {
             id,
             bytes,
@@ -239,6 +247,10 @@ impl SegmentLog {
     }
 
     pub(crate) fn segment_bytes(&self) -> u64 {
+        self.segment_bytes
+    }
+
+    pub(crate) fn usual_segment_bytes(&self) -> u64 {
         self.options.segment_bytes
     }
 
@@ -255,7 +267,10 @@ impl SegmentLog {
         let free = self.retired.extract_if(.., is_free);
         self.spares.extend(free.map(|segment| segment.name));
         let order = match self.ready {
-            None => Some(self.order(self.options.segment_bytes)),
+            None => {
+                self.segment_bytes = fitting_bytes(self.disk.as_ref(), &self.options);
+                Some(self.order(self.segment_bytes))
+            }
             Some(_) => None,
         };
         while self.spares.len() > SPARE_SEGMENTS_MAX {

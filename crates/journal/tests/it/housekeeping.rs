@@ -131,6 +131,32 @@ fn files_become_smaller_when_the_segment_size_is_lowered() {
     }
 }
 
+#[test]
+fn segments_are_shorter_while_little_is_free() {
+    let (disk, mut number) = (SimDisk::new(4), 0);
+    let options = LocalOptions {
+        segment_bytes: 5 << 20,
+        ..small()
+    };
+    let (mut journal, ..) = try_open(&disk, options.clone()).unwrap();
+    for (capacity, expected) in [(1 << 30, 5 << 20), (100 << 20, 5 << 19), (1 << 30, 5 << 20)] {
+        disk.set_capacity(Some(capacity));
+        for _ in 0..6 {
+            number += 1;
+            commit(&mut journal, &entry(number, 1 << 20));
+            conformance::prepare(&mut journal);
+        }
+        let newest = disk
+            .names()
+            .into_iter()
+            .filter(|name| name.starts_with("log-"))
+            .max();
+        assert_eq!(disk.content(&newest.unwrap()).len(), expected);
+        let (_, _, replayed) = try_open(&disk.fork().crash(number), options.clone()).unwrap();
+        assert_eq!(replayed.last_index(), LogIndex(number));
+    }
+}
+
 fn stale_records(segment: &[u8]) -> usize {
     let words: Vec<&[u8]> = segment.chunks_exact(8).collect();
     let headers = (512..words.len() - 4).filter(|at| words[*at].starts_with(b"HFrc"));
