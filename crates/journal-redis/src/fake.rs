@@ -64,6 +64,8 @@ pub struct Servers {
     pub is_replica_stalled: bool,
     /// How far behind it is said to be. It catches up only in a wait of the full length.
     pub replica_lag_bytes: u64,
+    /// What is said to be buffered for a further replica that is copying the data set.
+    pub copy_buffer_bytes: Option<u64>,
     /// The primary's `maxmemory`, which it reports and does not enforce.
     pub memory_bytes: Option<u64>,
     /// Raising it breaks all connections.
@@ -201,6 +203,7 @@ impl Store for FakeRedis {
                 persistence: Persistence::Off,
                 replicas: servers.replica.is_some().into(),
                 replica_lag_bytes: servers.replica_lag_bytes,
+                copy_buffer_bytes: servers.copy_buffer_bytes,
                 space: servers.memory_bytes.map(|total| Space {
                     total,
                     available: total.saturating_sub(used.sum()),

@@ -18,6 +18,8 @@ pub struct Server {
     pub replicas: u32,
     /// How many bytes the best of them has not acknowledged; 0 without any.
     pub replica_lag_bytes: u64,
+    /// What it buffers for replicas, while one of them is copying the data set.
+    pub copy_buffer_bytes: Option<u64>,
     /// Its memory, if it names a limit.
     pub space: Option<Space>,
     /// Its `maxmemory-policy`, if that may evict the log.
@@ -88,6 +90,7 @@ impl Server {
         let replicas = fields().filter(|(name, value)| name.starts_with("slave") && answers(value));
         let offsets = Vec::from_iter(replicas.map(|(_, replica)| number_of(replica, "offset=")));
         let lag = |best: &u64| number("master_repl_offset").unwrap_or(0).saturating_sub(*best);
+        let has_copy = fields().any(|(name, value)| name.starts_with("slave") && is_copying(value));
         Ok(Self {
             version: version.to_owned(),
             persistence: match (appendfsync, field("aof_enabled")) {
@@ -99,6 +102,7 @@ impl Server {
             },
             replicas: offsets.len() as u32,
             replica_lag_bytes: offsets.iter().flatten().max().map_or(0, lag),
+            copy_buffer_bytes: has_copy.then(|| number("mem_clients_slaves").unwrap_or(0)),
             space: total.map(|total| Space {
                 total,
                 available: total.saturating_sub(used),
@@ -145,6 +149,10 @@ fn answers(replica: &str) -> bool {
     replica.contains("state=online") && number_of(replica, "lag=").is_none_or(|lag| lag <= LAG_SECONDS_MAX)
 }
 
+fn is_copying(replica: &str) -> bool {
+    replica.contains("state=") && !replica.contains("state=online")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -184,6 +192,15 @@ mod tests {
             lag("slave0:state=online,offset=10,lag=9 slave1:state=wait_bgsave,offset=0,lag=0"),
             0
         );
+    }
+
+    #[test]
+    fn the_buffer_for_replicas_counts_only_while_one_is_copying() {
+        for (state, expected) in [("wait_bgsave", Some(9)), ("send_bulk", Some(9)), ("online", None)] {
+            let info =
+                format!("mem_clients_slaves:9 slave_expires_tracked_keys:0 slave0:state={state},lag=9");
+            assert_eq!(parse(&info, None).unwrap().copy_buffer_bytes, expected);
+        }
     }
 
     #[test]

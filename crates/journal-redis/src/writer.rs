@@ -22,8 +22,18 @@ const INLINE_WAIT: Duration = Duration::from_millis(3);
 const SILENT_FOR: Duration = Duration::from_secs(3);
 /// A replica may lack one part in so many of the log that is kept in memory.
 const LAGS_IN_TAIL: u64 = 4;
+/// What Redis may buffer for a replica that is copying the data set. By default, it starts the copy again after a minute at twice that.
+const COPY_BUFFER_BYTES_MAX: u64 = 32 << 20;
 /// How long a replica is waited for only to make it report where it is.
 const GLANCE: Duration = Duration::from_millis(10);
+
+/// Returns the lag of a replica that is copying the data set, if no other could take over. Beside a flood it would never finish, and a
+/// failover would promote it with its old data.
+fn lag_of_copy(server: &Server) -> Option<Lag> {
+    let bytes = server.copy_buffer_bytes.filter(|_| server.replicas == 0)?;
+    let exceeds = Some(COPY_BUFFER_BYTES_MAX).filter(|max| bytes > *max);
+    Some(Lag { bytes, exceeds })
+}
 
 #[derive(Debug)]
 pub(crate) struct Writer {
@@ -83,7 +93,10 @@ impl Writer {
             // The owner has stopped waiting for it, so this instance must not promise more.
             state.status.waits_for = 0;
         }
-        state.lag = has_lag.then(|| (Lag { bytes, exceeds }, state.tail.cursor().bytes));
+        let lag = has_lag
+            .then_some(Lag { bytes, exceeds })
+            .or(lag_of_copy(server).filter(|_| is_owner));
+        state.lag = lag.map(|lag| (lag, state.tail.cursor().bytes));
         Ok(!runs_away || self.least_lag.is_none())
     }
 

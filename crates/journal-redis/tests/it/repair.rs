@@ -66,6 +66,23 @@ fn the_owner_reports_a_replica_that_is_far_behind_and_waits_if_it_falls_further(
 }
 
 #[test]
+fn the_owner_reports_a_copy_whose_buffer_fills_unless_another_replica_answers() {
+    let world = World::new(1);
+    let mut owner = world.owner(world.options("a"));
+    for (round, (buffered, has_other, expected)) in (0..).zip([
+        (Some(1 << 20), false, Some(None)),
+        (Some(33 << 20), false, Some(Some(32 << 20))),
+        (None, false, None),
+        (Some(33 << 20), true, None),
+    ]) {
+        world.redis.servers().copy_buffer_bytes = buffered;
+        world.redis.servers().replica = has_other.then(Data::default);
+        owner.commit(40 * round + 1..=40 * round + 40);
+        assert_eq!(owner.journal.lag().map(|lag| lag.exceeds), expected, "{round}");
+    }
+}
+
+#[test]
 fn a_successor_counts_what_the_owner_left_behind_as_free_before_its_term() {
     let (world, mut owner, mut follower) = pair(1 << 20);
     world.redis.servers().memory_bytes = Some(1 << 30);
