@@ -20,8 +20,6 @@ const GROWTH_BYTES_MIN: u64 = 256 << 10;
 const FREE_SLOT_BYTES: u64 = 24;
 /// How many slots one measurement visits: about a millisecond of work.
 const SLOTS_PER_LOOK: usize = 16_384;
-/// How often the log says that an account is refused.
-const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// Returns about how many bytes of a snapshot so many messages take, with the rest of what is held.
 pub(crate) fn state_bytes(messages: u64, held: Held) -> u64 {
@@ -125,9 +123,8 @@ impl<R> Owner<R> {
         self.measure_peaks(now);
         let refused = self.footprints.refused.take();
         if let Some(account) = refused
-            && now >= self.footprints.warn_from
+            && self.footprints.is_news(account, now)
         {
-            self.footprints.warn_from = now + WARN_EVERY;
             warn!(%account, "storage is running short: the sends of an account that holds more than is left are refused");
         }
         if self.headroom.last_bytes().is_none() {

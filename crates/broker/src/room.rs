@@ -24,6 +24,8 @@ const TIGHT_BYTES_MAX: u64 = 512 << 20;
 pub(crate) const SMALL_ACCOUNT_BYTES: u64 = 1 << 20;
 /// An account that takes no more than one part in so many of the reserve goes on for longer than larger ones.
 const MODEST_PARTS: u64 = 16;
+/// How often the log says that an account is refused.
+const WARN_EVERY: Duration = Duration::from_secs(60);
 /// How often the room is looked at.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(100);
 
@@ -257,10 +259,19 @@ pub(crate) struct Footprints {
     pub(crate) backup: RefCell<BackupRoom>,
     /// The account that was refused last, for as long as it would be again.
     pub(crate) refused: Cell<Option<TenantId>>,
-    pub(crate) warn_from: Duration,
+    /// When the log named each account, for those that it has named lately.
+    warned: BTreeMap<TenantId, Duration>,
 }
 
 impl Footprints {
+    /// Whether the log should say that an account is refused.
+    pub(crate) fn is_news(&mut self, account: TenantId, now: Duration) -> bool {
+        self.warned.retain(|_, at| now < *at + WARN_EVERY);
+        let is_news = !self.warned.contains_key(&account);
+        self.warned.entry(account).or_insert(now);
+        is_news
+    }
+
     pub(crate) fn begin_snapshot(&mut self) {
         self.freeing.clone_from(self.written.get_mut());
     }
@@ -497,6 +508,15 @@ mod tests {
         let reserve = 80 << 20;
         let headroom = filled_by(2, reserve).after(3 * segment_bytes_max(reserve));
         assert!(!headroom.is_short_for(3 << 20, 5 * reserve), "{headroom:?}");
+    }
+
+    #[test]
+    fn the_log_names_each_refused_account_once_a_minute() {
+        let mut footprints = Footprints::default();
+        let (one, other) = (TenantId::DEV, "000000000001".parse().unwrap());
+        let named = [(one, 0), (other, 1), (one, 59), (one, 60), (other, 60)]
+            .map(|(account, seconds)| footprints.is_news(account, Duration::from_secs(seconds)));
+        assert_eq!(named, [true, true, false, true, false]);
     }
 
     #[test]
