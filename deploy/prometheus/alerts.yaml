@@ -287,6 +287,16 @@ groups:
           description: "Do not restart the instances: they hold what is left."
           runbook: docs/operations/runbooks.md#redis
 
+      - alert: HoldfastRedisNoReplica
+        expr: max by (job) (holdfast_redis_replicas) == 0 and max by (job) (max_over_time(holdfast_redis_replicas[1d])) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The Redis of {{ $labels.job }} has lost its last replica"
+          description: "A failover now can lose acknowledged messages. Check INFO replication on the replica."
+          runbook: docs/operations/runbooks.md#redis
+
   - name: holdfast-tls
     rules:
       - alert: HoldfastCertificateStale

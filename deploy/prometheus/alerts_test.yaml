@@ -117,6 +117,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="HoldfastDiskRefusesAccount"}', value: 1}
 
+  - name: one Redis loses its replica, and another never had one
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_redis_replicas{job="holdfast", instance="a"}', values: '1x5 0x5'}
+      - {series: 'holdfast_redis_replicas{job="other", instance="b"}', values: '0x10'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - {labels: '{alertname="HoldfastRedisNoReplica"}', value: 1}
+
   - name: a server starts with another seal key
     interval: 1m
     input_series:
