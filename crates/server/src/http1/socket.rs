@@ -153,7 +153,7 @@ impl<S: Stream> Socket<S> {
         hold: impl Fn(&Connection) -> T,
     ) -> io::Result<()> {
         let mut slices = [IoSlice::new(&answer.start), IoSlice::new(answer.rest)];
-        let mut left = &mut slices[..];
+        let mut left = &mut slices[..if answer.rest.is_empty() { 1 } else { 2 }];
         IoSlice::advance_slices(&mut left, 0);
         let (mut taken, mut held) = (0, None);
         poll_fn(|context| {
