@@ -32,7 +32,8 @@ pub(crate) fn write_all_at(file: &dyn File, bytes: &[u8], offset: u64) -> Result
 
 /// Writes zeros from one place to another, in steps.
 pub(crate) fn write_zeros(file: &dyn File, from: u64, to: u64) -> Result<(), PartialWrite> {
-    const STEP: usize = 256 << 10;
+    // Linux caches a file in pieces as long as these writes, and each commit later goes through every block of its piece.
+    const STEP: usize = 32 << 10;
     let zeros = vec![0; STEP.min(usize::try_from(to.saturating_sub(from)).unwrap_or(STEP))];
     let mut at = from;
     while at < to {
