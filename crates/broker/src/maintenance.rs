@@ -187,7 +187,8 @@ impl Maintenance {
             .next_look(taken_bytes(journal, owner), journal.segment_bytes());
         // The first refusal of an account may be the last thing that happens.
         let report = owner.footprints.refused.get().map(|_| now + LOOK_EVERY);
-        let times = [seal, pause, room, report, self.next_memory_look];
+        let replica = owner.unreplicated.delays_maintenance(now).then(|| now + PAUSE);
+        let times = [seal, pause, room, report, replica, self.next_memory_look];
         let next = times.into_iter().flatten().min()?;
         Some(next.saturating_sub(now))
     }
@@ -202,22 +203,9 @@ impl Maintenance {
         let now = site.now();
         if now >= self.paused_until {
             self.prepare(site.shared, site.journal);
-            let is_short = self.room.is_short();
-            let is_due =
-                self.snapshots.is_due(site) || (has_looked && self.snapshots.is_worthwhile(site, is_short));
-            if is_due
-                && !self
-                    .snapshots
-                    .begin(site, self.cleaning.copied(), &mut self.threads)?
-            {
-                self.pause(now);
-            }
-            // Old segments may be many: they are gone through now and then, and not with every turn.
-            if has_looked {
-                // Before the largest account is refused for what others have deleted.
-                let is_tight =
-                    self.room.fullness() != Fullness::Roomy || self.room.headroom().last_bytes().is_some();
-                self.cleaning.begin(site, is_tight, &mut self.threads);
+            let needs_space = self.room.headroom().last_bytes().is_some();
+            if needs_space || !site.owner.unreplicated.delays_maintenance(now) {
+                self.free_space(site, has_looked)?;
             }
         }
         if self.unsealed_since.is_some_and(|since| now >= since + SEAL_AFTER) {
@@ -227,6 +215,28 @@ impl Maintenance {
                 Err(JournalError::Full { .. }) => Some(now),
                 Err(failure) => return Err(failure),
             };
+        }
+        Ok(())
+    }
+
+    /// Begins a snapshot and the cleaning of a segment, if they are due.
+    fn free_space(&mut self, site: &mut Site<'_>, has_looked: bool) -> Result<(), JournalError> {
+        let is_short = self.room.is_short();
+        let is_due =
+            self.snapshots.is_due(site) || (has_looked && self.snapshots.is_worthwhile(site, is_short));
+        if is_due
+            && !self
+                .snapshots
+                .begin(site, self.cleaning.copied(), &mut self.threads)?
+        {
+            self.pause(site.now());
+        }
+        // Old segments may be many: they are gone through now and then, and not with every turn.
+        if has_looked {
+            // Before the largest account is refused for what others have deleted.
+            let is_tight =
+                self.room.fullness() != Fullness::Roomy || self.room.headroom().last_bytes().is_some();
+            self.cleaning.begin(site, is_tight, &mut self.threads);
         }
         Ok(())
     }
@@ -318,7 +328,7 @@ impl Maintenance {
         options
             .observer
             .ledger(partition.ledger().memory_bytes(), remembered);
-        site.owner.unreplicated.look(site.journal.lag());
+        site.owner.unreplicated.look(site.journal.lag(), now);
         self.next_memory_look = self.look_at_memory(site.shared, site.owner, now);
         match site.journal.space() {
             Ok(Some(space)) => {

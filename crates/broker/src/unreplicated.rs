@@ -8,6 +8,10 @@ use types::TenantId;
 
 /// How fast the accounts that are slowed down may write together.
 const BYTES_PER_SECOND: f64 = 256.0 * 1024.0;
+/// While a replica copies, the lag does not shrink. So only what an account writes beyond this rate counts, or any would be slowed in the end.
+const STEADY_BYTES_PER_SECOND: f64 = 1024.0 * 1024.0;
+/// How long snapshots and cleaning wait for a replica. The log grows meanwhile, and a copy may never end.
+const MAINTENANCE_WAIT_MAX: Duration = Duration::from_secs(600);
 /// How soon the commit thread looks again whether the replica has caught up.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
@@ -20,16 +24,30 @@ pub(crate) struct Unreplicated {
     share: Option<u64>,
     /// Until when all accounts wait that are beyond their share, in monotonic time.
     rest_end: Duration,
+    /// When the lag was last reported, in monotonic time.
+    looked_at: Duration,
+    /// Since when the replica has been far behind or copying, in monotonic time.
+    behind_since: Option<Duration>,
 }
 
 impl Unreplicated {
     /// Hears how far the replica is behind.
-    pub(crate) fn look(&mut self, lag: Option<Lag>) {
+    pub(crate) fn look(&mut self, lag: Option<Lag>, now: Duration) {
         let Some(lag) = lag else {
             *self = Self::default();
             return;
         };
+        let is_behind = lag.is_copying || lag.exceeds.is_some();
+        self.behind_since = is_behind.then(|| self.behind_since.unwrap_or(now));
+        let passed = now.saturating_sub(std::mem::replace(&mut self.looked_at, now));
         let parts = self.by_account.get_or_insert_default();
+        if lag.is_copying {
+            let steady = (passed.as_secs_f64() * STEADY_BYTES_PER_SECOND) as u64;
+            let is_within_share = |part: &&mut u64| self.share.is_none_or(|share| **part <= share);
+            for part in parts.values_mut().filter(is_within_share) {
+                *part = part.saturating_sub(steady);
+            }
+        }
         let written: u64 = parts.values().sum();
         if written > lag.bytes {
             parts.retain(|_, part| {
@@ -43,6 +61,12 @@ impl Unreplicated {
         if self.share.is_none() {
             self.rest_end = Duration::ZERO;
         }
+    }
+
+    /// Whether snapshots and cleaning should wait. They add to the lag, and one purge can make them write gigabytes.
+    pub(crate) fn delays_maintenance(&self, now: Duration) -> bool {
+        self.behind_since
+            .is_some_and(|since| now < since + MAINTENANCE_WAIT_MAX)
     }
 
     /// Hears that an account has added so many bytes to a batch.
@@ -103,11 +127,46 @@ mod tests {
     }
 
     #[test]
+    fn during_a_long_copy_a_flood_stays_slow_and_a_steady_writer_never_rests() {
+        let (flood, steady) = ("000000000001".parse().unwrap(), "000000000002".parse().unwrap());
+        let (mut unreplicated, mut bytes, mut flooded) = (Unreplicated::default(), 0, 0);
+        for now in (0..3_000).map(|tenths| LOOK_EVERY * tenths) {
+            let exceeds = Some(32 * MIB).filter(|max| bytes > *max);
+            unreplicated.look(
+                Some(Lag {
+                    bytes,
+                    exceeds,
+                    is_copying: true,
+                }),
+                now,
+            );
+            let resting = Vec::from_iter(unreplicated.rests(now).map(|(account, _)| account));
+            assert!(!resting.contains(&steady), "{now:?}");
+            if resting.is_empty() {
+                unreplicated.wrote(Some(flood), 2 * MIB, now);
+                (bytes, flooded) = (bytes + 2 * MIB, flooded + 2 * MIB);
+            }
+            if now.subsec_millis() == 0 {
+                unreplicated.wrote(Some(steady), 1_000_000, now);
+                bytes += 1_000_000;
+            }
+        }
+        assert!(flooded < (40 + 300 / 4) * MIB, "{flooded}");
+    }
+
+    #[test]
     fn only_the_account_that_caused_the_lag_rests_and_only_while_the_replica_is_far() {
         let (heavy, light) = ("000000000001".parse().unwrap(), "000000000002".parse().unwrap());
         let (mut unreplicated, at) = (Unreplicated::default(), Duration::from_secs);
         let mut resting = |bytes, exceeds, written: &[(TenantId, u64)], now| {
-            unreplicated.look(Some(Lag { bytes, exceeds }));
+            unreplicated.look(
+                Some(Lag {
+                    bytes,
+                    exceeds,
+                    is_copying: false,
+                }),
+                now,
+            );
             for (account, bytes) in written {
                 unreplicated.wrote(Some(*account), *bytes, now);
             }

@@ -32,7 +32,11 @@ const GLANCE: Duration = Duration::from_millis(10);
 fn lag_of_copy(server: &Server) -> Option<Lag> {
     let bytes = server.copy_buffer_bytes.filter(|_| server.replicas == 0)?;
     let exceeds = Some(COPY_BUFFER_BYTES_MAX).filter(|max| bytes > *max);
-    Some(Lag { bytes, exceeds })
+    Some(Lag {
+        bytes,
+        exceeds,
+        is_copying: true,
+    })
 }
 
 #[derive(Debug)]
@@ -94,7 +98,11 @@ impl Writer {
             state.status.waits_for = 0;
         }
         let lag = has_lag
-            .then_some(Lag { bytes, exceeds })
+            .then_some(Lag {
+                bytes,
+                exceeds,
+                is_copying: false,
+            })
             .or(lag_of_copy(server).filter(|_| is_owner));
         state.lag = lag.map(|lag| (lag, state.tail.cursor().bytes));
         Ok(!runs_away || self.least_lag.is_none())

@@ -144,6 +144,8 @@ pub struct Lag {
     pub bytes: u64,
     /// How many it may lack, if it is known to lack more. Whoever writes much should slow down then.
     pub exceeds: Option<u64>,
+    /// Whether it is copying the data set. Until it has finished, the lag only grows.
+    pub is_copying: bool,
 }
 
 /// Makes entries durable and ordered.

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use broker::{BrokerError, ReceiveOptions, Received, Take, Writable};
 use job_core::{Failure, FailureClass};
-use journal::Lag;
 use queue_core::{
     JobCall, JobStep, OperatorChange, Publish, PublishEntry, SharedContent, Subscription, Texts, TopicStep,
     WorkStep,
@@ -62,41 +61,6 @@ async fn with_neighbour_and(settings: &Settings) -> (Served, QueueKey) {
         .await
         .unwrap();
     (served, queue)
-}
-
-#[tokio::test]
-async fn the_account_that_wrote_what_a_replica_lacks_waits_and_its_neighbour_does_not() {
-    let served = Served::with_queue(&Settings::of(Driver::CommitThread)).await;
-    let (broker, tenant) = (&served.broker, "000000000001".parse().unwrap());
-    let light = QueueKey { tenant, ..key("q") };
-    broker
-        .create_queue(light.clone(), Vec::new(), Vec::new())
-        .await
-        .unwrap();
-    let send_light = async || drop(broker.enqueue(light.clone(), vec![entry("light")]).await.unwrap());
-    let report = async |exceeds| {
-        *served.gate.lag.lock().unwrap() = Some(Lag {
-            bytes: 1 << 30,
-            exceeds,
-        });
-        served.clock.advance(Duration::from_millis(200));
-        // The commit thread looks at the lag between these two.
-        send_light().await;
-        send_light().await;
-    };
-    report(Some(10_000)).await;
-    broker
-        .enqueue(key("q"), vec![entry(&"x".repeat(200_000))])
-        .await
-        .unwrap();
-    let mut heavy = std::pin::pin!(broker.enqueue(key("q"), vec![entry("next")]));
-    tokio::select! {
-        biased;
-        _ = &mut heavy => panic!("it has not waited"),
-        () = async { send_light().await; send_light().await } => {}
-    }
-    report(None).await;
-    tokio::time::timeout(PATIENCE, heavy).await.unwrap().unwrap();
 }
 
 /// Creates a topic of the account of a queue.

@@ -53,6 +53,7 @@ mod polls;
 #[cfg(test)]
 mod repair;
 #[cfg(test)]
+mod replica_lag;
 mod requests;
 #[cfg(test)]
 mod restarts;

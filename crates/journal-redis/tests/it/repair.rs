@@ -79,6 +79,7 @@ fn the_owner_reports_a_copy_whose_buffer_fills_unless_another_replica_answers() 
         world.redis.servers().replica = has_other.then(Data::default);
         owner.commit(40 * round + 1..=40 * round + 40);
         assert_eq!(owner.journal.lag().map(|lag| lag.exceeds), expected, "{round}");
+        assert!(owner.journal.lag().is_none_or(|lag| lag.is_copying));
     }
 }
 

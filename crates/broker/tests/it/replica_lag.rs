@@ -1,0 +1,94 @@
+//! Who waits while a replica is far behind, and who does not.
+
+use std::time::Duration;
+
+use journal::Lag;
+use types::QueueKey;
+
+use crate::requests::{entry, key};
+use crate::served::{Driver, PATIENCE, Served, Settings};
+use crate::store::{consume, create, small};
+
+by_both_drivers!(cleaning_and_snapshots_wait_while_a_replica_copies,);
+
+#[tokio::test]
+async fn the_account_that_wrote_what_a_replica_lacks_waits_and_its_neighbour_does_not() {
+    let served = Served::with_queue(&Settings::of(Driver::CommitThread)).await;
+    let (broker, tenant) = (&served.broker, "000000000001".parse().unwrap());
+    let light = QueueKey { tenant, ..key("q") };
+    broker
+        .create_queue(light.clone(), Vec::new(), Vec::new())
+        .await
+        .unwrap();
+    let send_light = async || drop(broker.enqueue(light.clone(), vec![entry("light")]).await.unwrap());
+    let report = async |exceeds| {
+        *served.gate.lag.lock().unwrap() = Some(Lag {
+            bytes: 1 << 30,
+            exceeds,
+            is_copying: false,
+        });
+        served.clock.advance(Duration::from_millis(200));
+        // The commit thread looks at the lag between these two.
+        send_light().await;
+        send_light().await;
+    };
+    report(Some(10_000)).await;
+    broker
+        .enqueue(key("q"), vec![entry(&"x".repeat(200_000))])
+        .await
+        .unwrap();
+    let mut heavy = std::pin::pin!(broker.enqueue(key("q"), vec![entry("next")]));
+    tokio::select! {
+        biased;
+        _ = &mut heavy => panic!("it has not waited"),
+        () = async { send_light().await; send_light().await } => {}
+    }
+    report(None).await;
+    tokio::time::timeout(PATIENCE, heavy).await.unwrap().unwrap();
+}
+
+async fn cleaning_and_snapshots_wait_while_a_replica_copies(driver: Driver) {
+    let ends: [fn(&Served); 3] = [
+        |served| *served.gate.lag.lock().unwrap() = None,
+        |served| served.clock.advance(Duration::from_secs(600)),
+        |served| {
+            served
+                .disk
+                .set_capacity(Some(served.disk.bytes_used() + (3 << 20)))
+        },
+    ];
+    for end_the_wait in ends {
+        let served = Served::with_queue(&Settings {
+            reserve_bytes: Some(2 << 20),
+            ..small(driver)
+        })
+        .await;
+        create(&served, "stay").await;
+        *served.gate.lag.lock().unwrap() = Some(Lag {
+            bytes: 0,
+            exceeds: None,
+            is_copying: true,
+        });
+        for _ in 0..100 {
+            served.clock.advance(Duration::from_millis(200));
+            served
+                .broker
+                .enqueue(key("stay"), vec![entry("stays")])
+                .await
+                .unwrap();
+            served.send(&"x".repeat(10_000)).await.unwrap();
+            consume(&served, "q", 1).await;
+        }
+        let counted = served.counts.now();
+        assert_eq!((counted.snapshots, counted.copied_bytes), (0, 0));
+        end_the_wait(&served);
+        let mut rounds = 0..;
+        while served.counts.now().copied_bytes == 0 {
+            assert!(rounds.next() < Some(50_000), "it waits for as long as it may");
+            served.clock.advance(Duration::from_millis(10));
+            served.send("wakes the commit thread").await.unwrap();
+            consume(&served, "q", 1).await;
+        }
+        served.stop();
+    }
+}
