@@ -1,4 +1,5 @@
-//! Whole-state checks for tests and the simulator. They walk everything, so they are not for the hot path.
+//! Whole-state checks for tests, the simulator and restores. They walk everything, so they are not for the hot path. None may walk all
+//! messages for each group or queue: one account could then make a restore take hours.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -167,8 +168,25 @@ impl Partition {
         );
     }
 
+    /// Returns the messages that no purge has removed, each with its queue.
+    fn messages_above_floor(&self) -> impl Iterator<Item = (&Header, &Queue)> {
+        self.slab.headers.iter().filter_map(|header| {
+            let queue = self.queue(header.queue)?;
+            (header.sequence >= queue.record.floor).then_some((header, queue))
+        })
+    }
+
     fn check_groups(&self, messages: &BTreeMap<u32, u32>) {
-        for at in 0..self.groups.groups.len() {
+        let mut shares = vec![(0, 0); self.groups.groups.len()];
+        for (header, _) in self
+            .messages_above_floor()
+            .filter(|(header, _)| header.group != NO_GROUP)
+        {
+            let (available, in_flight) = &mut shares[header.group as usize];
+            *available += u32::from(header.delivery == Delivery::Available);
+            *in_flight += u32::from(header.delivery == Delivery::InFlight);
+        }
+        for (at, share) in shares.into_iter().enumerate() {
             let index = u32::try_from(at).expect("group indexes are 32 bits");
             let group = self.groups.get(index);
             assert_eq!(
@@ -184,7 +202,7 @@ impl Partition {
             }
             let fifo = match &queue.order {
                 Order::Standard(standard) => {
-                    self.check_share(queue, standard, index);
+                    self.check_share(standard, index, share);
                     continue;
                 }
                 Order::Fifo(fifo) => fifo,
@@ -219,17 +237,7 @@ impl Partition {
     }
 
     /// Checks a group of a standard queue: its counts, and its place in the order of service.
-    fn check_share(&self, queue: &Queue, standard: &Standard, index: u32) {
-        let of_group = self.slab.headers.iter().filter(|header| header.group == index);
-        let live = of_group.filter(|header| header.sequence >= queue.record.floor);
-        let (mut available, mut in_flight) = (0, 0);
-        for header in live {
-            match header.delivery {
-                Delivery::Delayed => {}
-                Delivery::Available => available += 1,
-                Delivery::InFlight => in_flight += 1,
-            }
-        }
+    fn check_share(&self, standard: &Standard, index: u32, (available, in_flight): (u32, u32)) {
         assert_eq!(
             self.groups.share_counts(index),
             (available, in_flight),
@@ -261,6 +269,16 @@ impl Partition {
             sources,
             "queues that are emptied"
         );
+        let mut left: BTreeMap<QueueId, u64> = BTreeMap::new();
+        for (header, queue) in self.messages_above_floor() {
+            if queue
+                .record
+                .moving
+                .is_some_and(|moving| header.sequence < moving.boundary)
+            {
+                *left.entry(header.queue).or_default() += 1;
+            }
+        }
         for (id, queue) in &self.queues {
             let Some(moving) = queue.record.moving else {
                 continue;
@@ -274,14 +292,8 @@ impl Partition {
                     queue.key()
                 );
             }
-            let is_left = |header: &&Header| {
-                header.queue == *id
-                    && header.sequence >= queue.record.floor
-                    && header.sequence < moving.boundary
-            };
-            let left = self.slab.headers.iter().filter(is_left).count() as u64;
             assert_eq!(
-                left,
+                left.remove(id).unwrap_or_default(),
                 moving.remaining,
                 "messages left to the task of {}",
                 queue.key()
