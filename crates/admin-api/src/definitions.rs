@@ -5,11 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use broker::KnownTopic;
-use http::StatusCode;
 use queue_core::{QueueView, Tenants};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 
 use crate::accounts::AccountQuotas;
 use crate::answer::AdminAnswer;
@@ -19,16 +17,6 @@ use crate::refusals::refused;
 
 /// The form of the document.
 pub(crate) const SCHEMA: &str = "holdfast.definitions/v1";
-/// Attributes that say how a queue is, and cannot be set.
-const STATE: [&str; 7] = [
-    "ApproximateNumberOfMessages",
-    "ApproximateNumberOfMessagesDelayed",
-    "ApproximateNumberOfMessagesNotVisible",
-    "CreatedTimestamp",
-    "FifoQueue",
-    "LastModifiedTimestamp",
-    "QueueArn",
-];
 
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -91,7 +79,7 @@ impl AdminApi {
         let (inventory, mut queues) = (self.inventory().await?, Vec::new());
         for queue in inventory.queues() {
             if named.contains(&(&*queue.key().tenant.to_string(), queue.key().name.as_str())) {
-                queues.extend(self.defined_queue(queue).await?);
+                queues.push(self.defined_queue(queue));
             }
         }
         Ok(Definitions {
@@ -103,27 +91,21 @@ impl AdminApi {
         })
     }
 
-    /// Returns the definition of a queue, unless it has been deleted meanwhile.
-    pub(crate) async fn defined_queue(&self, queue: &QueueView) -> Result<Option<DefinedQueue>, AdminAnswer> {
+    /// Returns the definition of a queue. It does not ask the broker: each request would wait behind those of the queue's account.
+    pub(crate) fn defined_queue(&self, queue: &QueueView) -> DefinedQueue {
         let key = queue.key();
-        let input = json!({ "QueueUrl": key.name.as_str(), "AttributeNames": ["All"] });
-        let output = match self.call(key.tenant, "GetQueueAttributes", &input).await {
-            Err(refusal) if refusal.status == StatusCode::NOT_FOUND => return Ok(None),
-            output => output?,
-        };
-        let attributes = output["Attributes"].as_object().into_iter().flatten();
-        let settable = attributes.filter(|(name, _)| !STATE.contains(&name.as_str()));
-        Ok(Some(DefinedQueue {
+        let attributes = self.sqs.shown_attributes(queue.attributes()).into_iter();
+        // The name says whether it is a FIFO queue.
+        let settable = attributes.filter(|(name, _)| *name != "FifoQueue");
+        DefinedQueue {
             account: key.tenant.to_string(),
             name: key.name.to_string(),
-            attributes: settable
-                .filter_map(|(name, value)| Some((name.clone(), value.as_str()?.to_owned())))
-                .collect(),
+            attributes: settable.map(|(name, value)| (name.to_owned(), value)).collect(),
             tags: queue
                 .tags()
                 .map(|(key, value)| (key.to_owned(), value.to_owned()))
                 .collect(),
-        }))
+        }
     }
 }
 

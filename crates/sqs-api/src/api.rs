@@ -177,6 +177,11 @@ impl Api {
         }
     }
 
+    /// Returns the settings of a queue as GetQueueAttributes shows them.
+    pub fn shown_attributes(&self, attributes: &queue_core::QueueAttributes) -> Vec<(&'static str, String)> {
+        crate::attribute_values::shown(attributes, &self.options)
+    }
+
     /// Carries an action out for an operator as its account would, whatever its keys and policies allow. Input and output are
     /// those of AWS JSON. Messages that are received so stay hidden for the time of their lease.
     pub async fn act_for(

@@ -68,11 +68,8 @@ async fn write(
     put(format!(r#"{{"schema":"{SCHEMA}","tenants":{tenants},"queues":["#)).await?;
     let mut comma = "";
     for queue in inventory.queues() {
-        let defined = api.defined_queue(queue).await;
-        if let Some(defined) = defined.map_err(|refusal| io::Error::other(refusal.cause()))? {
-            put(format!("{comma}{}", encode(&defined))).await?;
-            comma = ",";
-        }
+        put(format!("{comma}{}", encode(&api.defined_queue(queue)))).await?;
+        comma = ",";
     }
     // Left out if there are none, so that versions without topics can read the document.
     let mut before = r#"],"topics":["#;
