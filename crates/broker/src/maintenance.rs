@@ -203,10 +203,7 @@ impl Maintenance {
         let now = site.now();
         if now >= self.paused_until {
             self.prepare(site.shared, site.journal);
-            let needs_space = self.room.headroom().last_bytes().is_some();
-            if needs_space || !site.owner.unreplicated.delays_maintenance(now) {
-                self.free_space(site, has_looked)?;
-            }
+            self.free_space(site, has_looked)?;
         }
         if self.unsealed_since.is_some_and(|since| now >= since + SEAL_AFTER) {
             self.unsealed_since = match site.journal.seal() {
@@ -221,6 +218,10 @@ impl Maintenance {
 
     /// Begins a snapshot and the cleaning of a segment, if they are due.
     fn free_space(&mut self, site: &mut Site<'_>, has_looked: bool) -> Result<(), JournalError> {
+        let waits_for_replica = site.owner.unreplicated.delays_maintenance(site.now());
+        if waits_for_replica && self.room.headroom().last_bytes().is_none() {
+            return Ok(());
+        }
         let is_short = self.room.is_short();
         let is_due =
             self.snapshots.is_due(site) || (has_looked && self.snapshots.is_worthwhile(site, is_short));
@@ -231,8 +232,10 @@ impl Maintenance {
         {
             self.pause(site.now());
         }
+        // Cleaning waits longer than snapshots: its copies push entries out of the log that is kept in memory for a failover.
+        let may_clean = !waits_for_replica || self.room.headroom().is_running_out();
         // Old segments may be many: they are gone through now and then, and not with every turn.
-        if has_looked {
+        if has_looked && may_clean {
             // Before the largest account is refused for what others have deleted.
             let is_tight =
                 self.room.fullness() != Fullness::Roomy || self.room.headroom().last_bytes().is_some();

@@ -161,6 +161,11 @@ impl Headroom {
         (self.left < self.reserve.saturating_add(self.snapshot)).then_some(self.left)
     }
 
+    /// Whether less than half of the reserve is left. The largest account is refused long before, so it cannot cause this alone.
+    pub(crate) const fn is_running_out(self) -> bool {
+        self.left < self.reserve / 2
+    }
+
     /// Returns what is left, once a burst could take that before deleted messages are freed.
     pub(crate) fn few_bytes(self) -> Option<u64> {
         (self.left / 4 < self.reserve).then_some(self.left)

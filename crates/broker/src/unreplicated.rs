@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use journal::Lag;
+use tracing::warn;
 use types::TenantId;
 
-/// How fast the accounts that are slowed down may write together.
+/// How fast the accounts that are slowed down may write together; while a replica copies, how fast each may.
 const BYTES_PER_SECOND: f64 = 256.0 * 1024.0;
 /// While a replica copies, the lag does not shrink. So only what an account writes beyond this rate counts, or any would be slowed in the end.
 const STEADY_BYTES_PER_SECOND: f64 = 1024.0 * 1024.0;
@@ -22,8 +23,9 @@ pub(crate) struct Unreplicated {
     by_account: Option<BTreeMap<TenantId, u64>>,
     /// How much of the lag one account may have; none while the replica is near.
     share: Option<u64>,
-    /// Until when all accounts wait that are beyond their share, in monotonic time.
-    rest_end: Duration,
+    /// Until when the accounts wait that are beyond their share, in monotonic time: each by itself during a copy, else all under `None`.
+    rest_ends: BTreeMap<Option<TenantId>, Duration>,
+    is_copying: bool,
     /// When the lag was last reported, in monotonic time.
     looked_at: Duration,
     /// Since when the replica has been far behind or copying, in monotonic time.
@@ -37,6 +39,7 @@ impl Unreplicated {
             *self = Self::default();
             return;
         };
+        self.is_copying = lag.is_copying;
         let is_behind = lag.is_copying || lag.exceeds.is_some();
         self.behind_since = is_behind.then(|| self.behind_since.unwrap_or(now));
         let passed = now.saturating_sub(std::mem::replace(&mut self.looked_at, now));
@@ -59,7 +62,7 @@ impl Unreplicated {
             .exceeds
             .map(|max| share_of(max, parts.values().copied().collect()));
         if self.share.is_none() {
-            self.rest_end = Duration::ZERO;
+            self.rest_ends.clear();
         }
     }
 
@@ -78,7 +81,14 @@ impl Unreplicated {
         *part += bytes;
         if self.share.is_some_and(|share| *part > share) {
             let rest = Duration::from_secs_f64(bytes as f64 / BYTES_PER_SECOND);
-            self.rest_end = self.rest_end.max(now) + rest;
+            if self.is_copying && !self.rest_ends.contains_key(&Some(account)) {
+                warn!(%account, "an account is slowed down until the replica has copied the data set");
+            }
+            let end = self
+                .rest_ends
+                .entry(self.is_copying.then_some(account))
+                .or_default();
+            *end = now.max(*end) + rest;
         }
     }
 
@@ -87,10 +97,12 @@ impl Unreplicated {
         let parts = self
             .by_account
             .iter()
-            .filter(move |_| self.rest_end > now)
+            .filter(|_| !self.rest_ends.is_empty())
             .flatten();
-        let resting = parts.filter(|(_, part)| self.share.is_some_and(|share| **part > share));
-        resting.map(move |(account, _)| (*account, self.rest_end.min(now + LOOK_EVERY)))
+        parts.filter_map(move |(account, part)| {
+            let end = *self.rest_ends.get(&self.is_copying.then_some(*account))?;
+            (*part > self.share? && end > now).then(|| (*account, end.min(now + LOOK_EVERY)))
+        })
     }
 }
 
@@ -152,6 +164,25 @@ mod tests {
             }
         }
         assert!(flooded < (40 + 300 / 4) * MIB, "{flooded}");
+    }
+
+    #[test]
+    fn during_a_copy_an_account_rests_only_for_its_own_writes() {
+        let (flood, busy) = ("000000000001".parse().unwrap(), "000000000002".parse().unwrap());
+        let (mut unreplicated, at) = (Unreplicated::default(), Duration::from_secs);
+        unreplicated.look(
+            Some(Lag {
+                bytes: 2 * MIB,
+                exceeds: Some(MIB),
+                is_copying: true,
+            }),
+            at(0),
+        );
+        unreplicated.wrote(Some(flood), 20 * MIB, at(0));
+        unreplicated.wrote(Some(busy), 2 * MIB, at(0));
+        let resting = |now| Vec::from_iter(unreplicated.rests(now).map(|(account, _)| account));
+        assert_eq!(resting(at(7)), [flood, busy]);
+        assert_eq!(resting(at(8)), [flood]);
     }
 
     #[test]

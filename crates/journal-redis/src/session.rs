@@ -238,8 +238,19 @@ impl Session {
         let is_owner = matches!(self.role, Role::Owner { .. });
         let may_go_on = self.writer.pace(store, &server, is_owner)?;
         let mut state = self.shared.lock();
+        let (before, replicas) = (
+            state.status.server.as_ref().map(|known| known.replicas),
+            server.replicas,
+        );
         (state.status.server, state.garbage_bytes) = (Some(server), garbage_bytes);
         drop(state);
+        match (before, replicas) {
+            (Some(1..), 0) => {
+                warn!("Redis has lost its last replica: do not fail over until one has caught up")
+            }
+            (Some(0), 1..) => info!(replicas, "a replica of Redis has caught up"),
+            (_, _) => {}
+        }
         self.inspected = may_go_on.then(|| (self.shared.now(), self.shared.lock().tail.cursor().bytes));
         self.register(store)
     }

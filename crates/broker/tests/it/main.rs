@@ -54,6 +54,7 @@ mod polls;
 mod repair;
 #[cfg(test)]
 mod replica_lag;
+#[cfg(test)]
 mod requests;
 #[cfg(test)]
 mod restarts;

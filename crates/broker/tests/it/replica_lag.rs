@@ -6,7 +6,7 @@ use journal::Lag;
 use types::QueueKey;
 
 use crate::requests::{entry, key};
-use crate::served::{Driver, PATIENCE, Served, Settings};
+use crate::served::{Driver, PATIENCE, Served, Settings, until};
 use crate::store::{consume, create, small};
 
 by_both_drivers!(cleaning_and_snapshots_wait_while_a_replica_copies,);
@@ -54,7 +54,7 @@ async fn cleaning_and_snapshots_wait_while_a_replica_copies(driver: Driver) {
         |served| {
             served
                 .disk
-                .set_capacity(Some(served.disk.bytes_used() + (3 << 20)))
+                .set_capacity(Some(served.disk.bytes_used() + (5 << 19)))
         },
     ];
     for end_the_wait in ends {
@@ -81,6 +81,16 @@ async fn cleaning_and_snapshots_wait_while_a_replica_copies(driver: Driver) {
         }
         let counted = served.counts.now();
         assert_eq!((counted.snapshots, counted.copied_bytes), (0, 0));
+        // As after one account has filled the storage.
+        served
+            .disk
+            .set_capacity(Some(served.disk.bytes_used() + (7 << 19)));
+        for round in 0..20 {
+            served.clock.advance(Duration::from_millis(200));
+            served.send(&round.to_string()).await.unwrap();
+            until("a snapshot", || served.counts.now().snapshots > 0).await;
+        }
+        assert_eq!(served.counts.now().copied_bytes, 0);
         end_the_wait(&served);
         let mut rounds = 0..;
         while served.counts.now().copied_bytes == 0 {
