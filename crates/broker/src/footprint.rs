@@ -153,9 +153,6 @@ impl<R> Owner<R> {
             .holders()
             .map(|tenant| (tenant, self.footprint(tenant).0))
             .collect();
-        if self.unreplicated.delays_maintenance(now) {
-            self.footprints.peaks.postpone(now);
-        }
         self.footprints.peaks.look(&held, left, now);
     }
 

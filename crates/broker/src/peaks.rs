@@ -32,13 +32,6 @@ impl Peaks {
         (own, self.sum - own)
     }
 
-    /// Restarts the time in which space has to come back. It cannot while cleaning waits.
-    pub(crate) fn postpone(&mut self, now: Duration) {
-        for peak in self.by_account.values_mut() {
-            peak.shrunk = peak.shrunk.map(|(held, _)| (held, now));
-        }
-    }
-
     /// Takes note of what the accounts hold, and of the free space above the reserve.
     pub(crate) fn look(&mut self, held: &BTreeMap<TenantId, u64>, left: u64, now: Duration) {
         let capacity = left + held.values().sum::<u64>();
@@ -69,19 +62,6 @@ impl Peaks {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn deleted_bytes_are_not_overdue_while_cleaning_waits() {
-        let (mut peaks, at) = (Peaks::default(), Duration::from_secs);
-        let holding = |bytes| BTreeMap::from([(TenantId::DEV, bytes)]);
-        peaks.look(&holding(300), 70, at(0));
-        peaks.look(&holding(100), 70, at(1));
-        peaks.postpone(at(100));
-        for (seconds, counted) in [(129, 300), (130, 100)] {
-            peaks.look(&holding(100), 70, at(seconds));
-            assert_eq!(peaks.of(TenantId::DEV).0, counted);
-        }
-    }
 
     #[test]
     fn deleted_bytes_count_until_their_space_is_back_or_overdue() {
