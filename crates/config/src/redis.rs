@@ -34,6 +34,8 @@ pub struct RedisOptions {
     pub leader_interval: Duration,
     /// How long Redis may take to answer.
     pub timeout: Duration,
+    /// How much of the log is kept on disk while Redis is without its replica.
+    pub spill_bytes_max: u64,
     /// How instances reach each other.
     pub links: LinkOptions,
     /// Whether `store.kind` says `redis`, so that a journal in the data directory is no mistake.
@@ -104,6 +106,7 @@ pub(crate) fn check(
         leader_ttl,
         leader_interval,
         timeout: raw.duration(&table::TIMEOUT)?,
+        spill_bytes_max: raw.number(&table::SPILL_BYTES_MAX)?,
         links: cluster::check_links(raw, environment, read_file, warnings)?,
         is_explicit: chosen.is_some(),
         needs_data_dir: raw.given(&DATA_DIR).is_some(),

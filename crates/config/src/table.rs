@@ -561,6 +561,7 @@ pub static OPTIONS: &[&Declared] = &[
     &redis::LEADER_ELECTION,
     &redis::LEADER_TTL,
     &redis::LEADER_INTERVAL,
+    &redis::SPILL_BYTES_MAX,
     &redis::TIMEOUT,
     &ADMIN_TOKEN,
     &API_KEY,

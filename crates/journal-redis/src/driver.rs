@@ -262,7 +262,7 @@ impl Journal for RedisJournal {
     }
 
     fn clock_file(&self) -> Option<ClockFile> {
-        self.shared.options.clock_file.clone()
+        self.shared.options.disk.clone().map(ClockFile::new)
     }
 
     fn came_in_its_term(&self, index: LogIndex) -> bool {

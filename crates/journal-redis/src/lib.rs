@@ -29,6 +29,7 @@ mod server;
 mod session;
 mod shared;
 mod snapshot;
+mod spill;
 mod store;
 mod tail;
 mod writer;

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use journal::ClockFile;
+use journal::Disk;
 use rustix::time::{ClockId, clock_gettime};
 use types::LogIndex;
 
@@ -38,10 +38,12 @@ pub struct Options {
     pub segment_bytes: u32,
     /// How much of the log stays in memory.
     pub tail_bytes: u64,
+    /// How much more of it is kept on disk while Redis is without its replica.
+    pub spill_bytes_max: u64,
+    /// The data directory, if there is one.
+    pub disk: Option<Arc<dyn Disk>>,
     /// What the instance noted before it was last stopped.
     pub marker: Option<Marker>,
-    /// Where the owner keeps readings of its clock.
-    pub clock_file: Option<ClockFile>,
 }
 
 impl Options {
@@ -59,8 +61,9 @@ impl Options {
             replicas: Replicas::Auto,
             segment_bytes: 4 << 20,
             tail_bytes: 64 << 20,
+            spill_bytes_max: 1 << 30,
+            disk: None,
             marker: None,
-            clock_file: None,
         }
     }
 }

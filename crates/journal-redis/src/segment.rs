@@ -16,11 +16,23 @@ pub(crate) struct Segment {
 }
 
 impl Segment {
-    fn in_memory(&self, offset: u64, bytes: usize) -> Option<Vec<u8>> {
-        let place = Place {
+    fn place(&self, offset: u64) -> Option<Place> {
+        Some(Place {
             segment: self.number,
             offset: offset.try_into().ok()?,
-        };
+        })
+    }
+
+    /// Completes a short read: after a failover, Redis lacks the spilled records until they are written again.
+    fn or_spilled(&self, read: Vec<u8>, offset: u64, bytes: usize) -> Vec<u8> {
+        let missing = self.place(offset).filter(|_| read.len() < bytes);
+        missing
+            .and_then(|place| self.shared.spill().slice(place, bytes))
+            .unwrap_or(read)
+    }
+
+    fn in_memory(&self, offset: u64, bytes: usize) -> Option<Vec<u8>> {
+        let place = self.place(offset)?;
         let state = self.shared.lock();
         let pending = || {
             state
@@ -62,12 +74,12 @@ impl File for Segment {
                 .read(|store| store.read(Key::Segment(self.number), &ranges)),
         };
         let mut fetched = fetched.map(Vec::into_iter);
-        let part = |found: Option<Vec<u8>>| match (found, &mut fetched) {
+        let part = |(found, &(offset, bytes)): (Option<Vec<u8>>, _)| match (found, &mut fetched) {
             (Some(found), _) => Ok(found),
-            (None, Ok(fetched)) => Ok(fetched.next().unwrap_or_default()),
+            (None, Ok(fetched)) => Ok(self.or_spilled(fetched.next().unwrap_or_default(), offset, bytes)),
             (None, Err(error)) => Err(away(error.clone())),
         };
-        found.into_iter().map(part).collect()
+        found.into_iter().zip(parts).map(part).collect()
     }
 
     fn write_at(&self, _bytes: &[u8], _offset: u64) -> io::Result<usize> {

@@ -234,6 +234,7 @@ impl Session {
             Role::Follower | Role::Claimant => Garbage::measure(store)?,
         };
         let server = store.server()?;
+        self.shared.watch_replicas(&server);
         self.writer.adapt(&server);
         let is_owner = matches!(self.role, Role::Owner { .. });
         let may_go_on = self.writer.pace(store, &server, is_owner)?;
@@ -244,6 +245,9 @@ impl Session {
         );
         (state.status.server, state.garbage_bytes) = (Some(server), garbage_bytes);
         drop(state);
+        if is_owner {
+            self.writer.release_spill();
+        }
         match (before, replicas) {
             (Some(1..), 0) => {
                 warn!("Redis has lost its last replica: do not fail over until one has caught up")
@@ -356,6 +360,9 @@ impl Session {
         };
         if let (Stored::Same, Some(holder)) = (stored, &head.holder) {
             self.agreed_millis = holder.since_millis;
+        }
+        if is_follower && stored == Stored::Same {
+            self.writer.release_spill();
         }
         if is_follower && stored == Stored::Longer {
             return Ok(LOOK_EVERY / 10);
@@ -491,6 +498,9 @@ impl Session {
     }
 
     fn compare(&self, head: &Head) -> Stored {
+        if self.shared.spill().after(head.end).is_some() {
+            return Stored::Shorter;
+        }
         let state = self.shared.lock();
         match state.tail.compare(head.end) {
             // A former primary is back with a history that ended terms ago. It must not replace the newer one.

@@ -14,6 +14,7 @@ use crate::options::Options;
 use crate::reader::Loaded;
 use crate::record::{Cursor, Kind, Record};
 use crate::server::Server;
+use crate::spill::Spill;
 use crate::store::{Fence, Holder, Store, StoreError};
 use crate::tail::Tail;
 
@@ -231,6 +232,8 @@ pub(crate) struct Shared {
     pub(crate) instance: u64,
     pub(crate) waker: OnceLock<Waker>,
     state: Mutex<State>,
+    /// It is locked before the state, which never waits for the disk.
+    spill: Mutex<Spill>,
     nudged: Condvar,
     readers: Mutex<Readers>,
     reader_returned: Condvar,
@@ -278,6 +281,7 @@ impl Shared {
             options,
             waker: OnceLock::new(),
             state: Mutex::new(state),
+            spill: Mutex::default(),
             nudged: Condvar::new(),
             readers: Mutex::default(),
             reader_returned: Condvar::new(),
@@ -287,6 +291,21 @@ impl Shared {
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
         // Every change is whole.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Writes what has left the tail to the spill file, and returns that.
+    pub(crate) fn spill(&self) -> MutexGuard<'_, Spill> {
+        let mut spill = self.spill.lock().unwrap_or_else(PoisonError::into_inner);
+        let trimmed = self.lock().tail.take_trimmed(spill.is_active());
+        spill.append(trimmed);
+        spill
+    }
+
+    /// Begins to spill if Redis has lost its last replica.
+    pub(crate) fn watch_replicas(&self, server: &Server) {
+        self.spill().watch(server, &self.options);
+        // The tail collects from this call on.
+        drop(self.spill());
     }
 
     pub(crate) fn now(&self) -> Duration {

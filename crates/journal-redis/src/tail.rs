@@ -24,13 +24,28 @@ pub(crate) struct Tail {
     ring: Ring,
     run_bytes: u64,
     bytes_max: u64,
+    /// None unless the spill file takes it.
+    trimmed: Option<Trimmed>,
+}
+
+/// The runs that were dropped after a position, with their bytes.
+#[derive(Debug, Clone)]
+pub(crate) struct Trimmed {
+    pub(crate) start: End,
+    pub(crate) runs: Vec<(Run, Vec<u8>)>,
 }
 
 /// Consecutive records of one segment. They are parsed and dropped together.
 #[derive(Debug, Clone, Copy)]
-struct Run {
-    before: Cursor,
-    after: Cursor,
+pub(crate) struct Run {
+    pub(crate) before: Cursor,
+    pub(crate) after: Cursor,
+}
+
+impl Run {
+    pub(crate) fn bytes(&self) -> u64 {
+        self.after.bytes - self.before.bytes
+    }
 }
 
 /// How the log in Redis compares with a tail.
@@ -56,6 +71,7 @@ impl Tail {
             ring: Ring::new(start.bytes, run_bytes as usize * RUNS_IN_CHUNK),
             run_bytes,
             bytes_max,
+            trimmed: None,
         }
     }
 
@@ -80,9 +96,7 @@ impl Tail {
         );
         before.end.place = record.place();
         match self.runs.back_mut() {
-            Some(run) if run.after == before && before.bytes - run.before.bytes < self.run_bytes => {
-                run.after = after
-            }
+            Some(run) if run.after == before && run.bytes() < self.run_bytes => run.after = after,
             Some(_) | None => self.runs.push_back(Run { before, after }),
         }
         self.ring.push(&record.bytes);
@@ -96,8 +110,22 @@ impl Tail {
             .pop_front_if(|oldest| end - oldest.after.bytes >= self.bytes_max)
         {
             self.start = oldest.after;
+            if let Some(trimmed) = &mut self.trimmed {
+                trimmed
+                    .runs
+                    .push((oldest, self.ring.read(oldest.before.bytes..oldest.after.bytes)));
+            }
         }
         self.ring.free_before(self.start.bytes);
+    }
+
+    /// Returns what was dropped since the last call, if that call asked to collect it.
+    pub(crate) fn take_trimmed(&mut self, collects: bool) -> Option<Trimmed> {
+        let next = collects.then_some(Trimmed {
+            start: self.start.end,
+            runs: Vec::new(),
+        });
+        std::mem::replace(&mut self.trimmed, next)
     }
 
     pub(crate) fn compare(&self, stored: End) -> Stored {

@@ -11,6 +11,7 @@ use crate::record::{End, Record};
 use crate::server::Server;
 use crate::shared::{Pending, Shared};
 use crate::store::{Append, Fence, REPLICA_WAIT, Store, StoreError};
+use crate::tail::Stored;
 
 /// How much is appended at a time, unless one record is longer.
 const APPEND_BYTES: usize = 1 << 20;
@@ -106,6 +107,15 @@ impl Writer {
             .or(lag_of_copy(server).filter(|_| is_owner));
         state.lag = lag.map(|lag| (lag, state.tail.cursor().bytes));
         Ok(!runs_away || self.least_lag.is_none())
+    }
+
+    /// Frees the spill file if a replica is near. Call it only while Redis has the whole log.
+    pub(crate) fn release_spill(&self) {
+        let lag_max = self.shared.options.tail_bytes / LAGS_IN_TAIL;
+        let is_near = |server: &Server| server.replicas > 0 && server.replica_lag_bytes <= lag_max;
+        if self.shared.lock().status.server.as_ref().is_some_and(is_near) {
+            self.shared.spill().release();
+        }
     }
 
     fn wait_for(&mut self, replicas: u32) {
@@ -211,7 +221,11 @@ impl Writer {
     ) -> Result<(), StoreError> {
         let mut end = stored;
         loop {
-            let records = batch(self.shared.lock().tail.after(end.place));
+            let is_spilled = self.shared.lock().tail.compare(end) == Stored::BeyondRepair;
+            let records = match is_spilled {
+                true => self.shared.spill().after(end).ok_or(StoreError::Length)?,
+                false => batch(self.shared.lock().tail.after(end.place)),
+            };
             let Some(last) = records.last() else { break };
             self.append(store, fence, end.place, &records)?;
             self.shared.lock().status.entries_written_again += last.after.end.index.0 - end.index.0;

@@ -6,7 +6,7 @@ use broker::Clock;
 use config::{Options, RedisOptions};
 use http::StatusCode;
 use instances::{Instance, PARTITION, Settings};
-use journal::{ClockFile, Disk};
+use journal::Disk;
 use journal_redis::{Connector, Endpoint, Marker, Problem, Replicas, Status};
 use serde::Serialize;
 use serde_json::json;
@@ -68,7 +68,8 @@ impl OverRedis {
             marker: marker
                 .map_err(|error| ServeError::Redis(error.to_string()))?
                 .flatten(),
-            clock_file: disk.clone().map(ClockFile::new),
+            spill_bytes_max: redis.spill_bytes_max,
+            disk: disk.clone(),
             ..usual
         };
         let settings = Settings {

@@ -157,3 +157,14 @@ pub(crate) static TIMEOUT: Declared = Declared {
           unknown, and the instance connects again.",
     ..Declared::BLANK
 };
+
+pub(crate) static SPILL_BYTES_MAX: Declared = Declared {
+    name: "redis.spill_bytes_max",
+    kind: Kind::Bytes(0..=1 << 40),
+    default: Some("1GiB"),
+    variable: Some("HOLDFAST_REDIS_SPILL_BYTES_MAX"),
+    doc: "How much of the log an instance keeps in its data directory after Redis has lost its last replica, to \
+          write it again after a failover. It also takes at most half of the free disk space and half as much as \
+          Redis has memory. With 0, no message is written to the local disk.",
+    ..Declared::BLANK
+};

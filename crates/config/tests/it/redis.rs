@@ -85,7 +85,7 @@ fn mistakes_refuse_the_start() {
 fn every_option_of_the_file_is_read() {
     let file = "[store]\nkind = 'redis'\n[redis]\nurl = 'rediss://a'\npassword = 'p'\nsentinel_password = 's'\ntls_ca = 'ca'\n\
                 tls_cert = 'cert'\ntls_key = 'key'\nprefix = 'x'\nreplicas = 2\nready = 'owner'\nleader_ttl = '7s'\n\
-                leader_interval = '2s'\ntimeout = '9s'";
+                spill_bytes_max = 0\nleader_interval = '2s'\ntimeout = '9s'";
     let options = Process::default().config(file).load().unwrap();
     for setting in options
         .origins()

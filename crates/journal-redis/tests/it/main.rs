@@ -9,4 +9,6 @@ mod repair;
 #[cfg(test)]
 mod simulation;
 #[cfg(test)]
+mod spill;
+#[cfg(test)]
 mod world;

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use journal_redis::fake::{Bug, Data, Fate};
 use journal_redis::{End, Machine, Options, Peers, RedisLog, Replicas};
+use simulator::SimDisk;
 use types::LogIndex;
 
 use crate::world::{Node, TICK, World};
@@ -84,6 +85,7 @@ impl Run {
             peers: Arc::new(Links(Arc::downgrade(self))),
             replicas: Replicas::Exactly((self.weather == Weather::Replicated).into()),
             tail_bytes: [300, u64::MAX, u64::MAX][self.below(3)],
+            disk: Some(Arc::new(SimDisk::new(0))),
             ..self.world.options(&number.to_string())
         });
         self.notes().logs[number] = Some(node.log.clone());
@@ -172,6 +174,7 @@ impl Run {
             (0, _) => servers.primary.lease_until = Duration::ZERO,
             (1, _) => servers.primary.lease_until = Duration::MAX,
             (2..8, _) => servers.is_replica_stalled = self.below(5) == 0,
+            (10, _) => servers.copy_buffer_bytes = Some(0),
             (8 | 9, Weather::Replicated) => {
                 (servers.primary, servers.restarts) = (servers.replica.clone().unwrap(), servers.restarts + 1)
             }
