@@ -19,6 +19,8 @@ use crate::sparse::{PIECE_BYTES, copied_bytes, is_sparse};
 const PINNED_PIECE_BYTES: usize = 1 << 20;
 /// How long cleaning rests after a segment that held nothing to copy.
 const PAUSE: Duration = Duration::from_secs(1);
+/// How fast contents are copied while cleaning is throttled.
+const THROTTLED_BYTES_PER_SECOND: f64 = 256.0 * 1024.0;
 
 #[derive(Default)]
 pub(crate) struct Cleaning {
@@ -28,6 +30,8 @@ pub(crate) struct Cleaning {
     of_segment: u64,
     /// In monotonic time; until then no segment is cleaned.
     paused_until: Duration,
+    /// While cleaning is throttled: the monotonic time up to which its allowance is spent.
+    spent_until: Option<Duration>,
     /// Segments with contents that cannot be read: they stay.
     unreadable: BTreeSet<u32>,
     /// The stored form of copies.
@@ -45,6 +49,11 @@ impl Cleaning {
         self.paused_until = Duration::ZERO;
     }
 
+    /// Throttles cleaning, or ends that. The allowance is saved up before it is spent, so a dense segment never delays a sparse one.
+    pub(crate) fn throttle(&mut self, is_throttled: bool, now: Duration) {
+        self.spent_until = is_throttled.then(|| self.spent_until.unwrap_or(now));
+    }
+
     /// Begins to clean the segment of which least is needed, if that is little enough.
     pub(crate) fn begin(&mut self, site: &Site<'_>, is_short: bool, threads: &mut Threads) {
         if self.is_running || site.now() < self.paused_until {
@@ -59,12 +68,19 @@ impl Cleaning {
                 && !backup.holds(kept.segment);
             is_candidate.then_some((copied_bytes(live), kept.segment))
         });
-        let Some((_, segment)) = candidates.min() else {
+        let Some((bytes, segment)) = candidates.min() else {
             return;
         };
         let Some(file) = site.journal.segment(segment) else {
             return;
         };
+        if let Some(spent_until) = &mut self.spent_until {
+            let until = *spent_until + Duration::from_secs_f64(bytes as f64 / THROTTLED_BYTES_PER_SECOND);
+            if until > site.now() {
+                return;
+            }
+            *spent_until = until;
+        }
         self.of_segment = 0;
         let (state, contents) = site.owner.snapshot();
         let read = move || Finished::Read(Segment::begin(segment, file, &state, &contents).read());

@@ -68,6 +68,9 @@ impl<R> Owner<R> {
         let growth = self.partition.open_jobs(tenant) * JOB_GROWTH_BYTES * percent / 100;
         let held = self.footprints.backup.borrow().held_bytes();
         let headroom = self.headroom.with_freed(held).after(growth);
+        // The second largest counts as at most half as large, or a little garbage would get it refused with the largest.
+        let is_smaller = self.footprints.peaks.has_larger(own + growth);
+        let others = if is_smaller { others.max(2 * own) } else { others };
         let is_short = headroom.is_short_for(own + growth, others)
             || (held > 0 && self.outgrows_backup(tenant, written));
         let has_its_disk = is_short && self.has_neighbours(tenant);
@@ -153,6 +156,9 @@ impl<R> Owner<R> {
             .holders()
             .map(|tenant| (tenant, self.footprint(tenant).0))
             .collect();
+        if self.unreplicated.delays_maintenance(now) {
+            self.footprints.peaks.postpone(now);
+        }
         self.footprints.peaks.look(&held, left, now);
     }
 

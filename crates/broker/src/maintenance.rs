@@ -16,7 +16,7 @@ use crate::agreement::Checkpoint;
 use crate::cleaning::{Cleaning, ReadContents};
 use crate::defragment::Defragmenter;
 use crate::forward::{MEMORY_LEVEL, encode_request};
-use crate::owner::Owner;
+use crate::owner::{Now, Owner};
 use crate::process_memory::REPORT_EVERY;
 use crate::request::Request;
 use crate::room::{Fullness, LOOK_EVERY, Refused, Room};
@@ -198,12 +198,13 @@ impl Maintenance {
         while let Some(finished) = self.threads.next_finished() {
             self.take(finished, site)?;
         }
-        self.keep_clock(site);
-        let has_looked = self.look_for_room(site);
-        let now = site.now();
+        let now = site.shared.now();
+        self.keep_clock(site, now);
+        let now = now.monotonic;
+        let has_looked = self.look_for_room(site, now);
         if now >= self.paused_until {
             self.prepare(site.shared, site.journal);
-            self.free_space(site, has_looked)?;
+            self.free_space(site, has_looked, now)?;
         }
         if self.unsealed_since.is_some_and(|since| now >= since + SEAL_AFTER) {
             self.unsealed_since = match site.journal.seal() {
@@ -217,9 +218,18 @@ impl Maintenance {
     }
 
     /// Begins a snapshot and the cleaning of a segment, if they are due.
-    fn free_space(&mut self, site: &mut Site<'_>, has_looked: bool) -> Result<(), JournalError> {
-        let waits_for_replica = site.owner.unreplicated.delays_maintenance(site.now());
-        if waits_for_replica && self.room.headroom().last_bytes().is_none() {
+    fn free_space(
+        &mut self,
+        site: &mut Site<'_>,
+        has_looked: bool,
+        now: Duration,
+    ) -> Result<(), JournalError> {
+        let headroom = self.room.headroom();
+        let waits_for_replica = site.owner.unreplicated.delays_maintenance(now);
+        // Copies push entries out of the log that is kept in memory for a failover.
+        self.cleaning
+            .throttle(waits_for_replica && !headroom.is_running_out(), now);
+        if waits_for_replica && headroom.last_bytes().is_none() {
             return Ok(());
         }
         let is_short = self.room.is_short();
@@ -232,13 +242,10 @@ impl Maintenance {
         {
             self.pause(site.now());
         }
-        // Cleaning waits longer than snapshots: its copies push entries out of the log that is kept in memory for a failover.
-        let may_clean = !waits_for_replica || self.room.headroom().is_running_out();
         // Old segments may be many: they are gone through now and then, and not with every turn.
-        if has_looked && may_clean {
+        if has_looked {
             // Before the largest account is refused for what others have deleted.
-            let is_tight =
-                self.room.fullness() != Fullness::Roomy || self.room.headroom().last_bytes().is_some();
+            let is_tight = self.room.fullness() != Fullness::Roomy || headroom.last_bytes().is_some();
             self.cleaning.begin(site, is_tight, &mut self.threads);
         }
         Ok(())
@@ -296,8 +303,7 @@ impl Maintenance {
     }
 
     /// Keeps a reading of the clock once a minute, and when it goes another way than the last one says.
-    fn keep_clock(&mut self, site: &Site<'_>) {
-        let now = site.shared.now();
+    fn keep_clock(&mut self, site: &Site<'_>, now: Now) {
         let reading = site.owner.clock_reading(now);
         let is_known = self.clock.is_some_and(|kept| {
             let passed = now.monotonic.saturating_sub(kept.monotonic.unwrap_or_default());
@@ -317,8 +323,7 @@ impl Maintenance {
     }
 
     /// Looks now and then whether there is room for more messages. Returns whether it was time.
-    fn look_for_room(&mut self, site: &mut Site<'_>) -> bool {
-        let now = site.now();
+    fn look_for_room(&mut self, site: &mut Site<'_>, now: Duration) -> bool {
         let taken_bytes = taken_bytes(site.journal, site.owner);
         if !self.room.is_due(now, taken_bytes, site.journal.segment_bytes()) {
             return false;

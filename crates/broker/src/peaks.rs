@@ -14,6 +14,7 @@ pub(crate) const RETURNS_WITHIN: Duration = Duration::from_secs(30);
 pub(crate) struct Peaks {
     by_account: BTreeMap<TenantId, Peak>,
     sum: u64,
+    largest: u64,
 }
 
 #[derive(Debug, Default)]
@@ -30,6 +31,18 @@ impl Peaks {
     pub(crate) fn of(&self, tenant: TenantId) -> (u64, u64) {
         let own = self.by_account.get(&tenant).map_or(0, |peak| peak.bytes);
         (own, self.sum - own)
+    }
+
+    /// Whether an account is clearly larger than this. Without the margin, two that fill the disk would overtake each other in turn.
+    pub(crate) const fn has_larger(&self, bytes: u64) -> bool {
+        self.largest > bytes + bytes / 16
+    }
+
+    /// Restarts the time in which space has to come back. It cannot while cleaning waits.
+    pub(crate) fn postpone(&mut self, now: Duration) {
+        for peak in self.by_account.values_mut() {
+            peak.shrunk = peak.shrunk.map(|(held, _)| (held, now));
+        }
     }
 
     /// Takes note of what the accounts hold, and of the free space above the reserve.
@@ -56,12 +69,26 @@ impl Peaks {
             peak.bytes > 0
         });
         self.sum = self.by_account.values().map(|peak| peak.bytes).sum();
+        self.largest = self.by_account.values().map(|peak| peak.bytes).max().unwrap_or(0);
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn deleted_bytes_are_not_overdue_while_cleaning_waits() {
+        let (mut peaks, at) = (Peaks::default(), Duration::from_secs);
+        let holding = |bytes| BTreeMap::from([(TenantId::DEV, bytes)]);
+        peaks.look(&holding(300), 70, at(0));
+        peaks.look(&holding(100), 70, at(1));
+        peaks.postpone(at(100));
+        for (seconds, counted) in [(129, 300), (130, 100)] {
+            peaks.look(&holding(100), 70, at(seconds));
+            assert_eq!(peaks.of(TenantId::DEV).0, counted);
+        }
+    }
 
     #[test]
     fn deleted_bytes_count_until_their_space_is_back_or_overdue() {

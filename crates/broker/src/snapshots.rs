@@ -100,7 +100,9 @@ impl Snapshots {
                 .or(headroom.last_bytes())
                 .map_or(u64::MAX, |left| (left / 2).max(2 * site.journal.segment_bytes()));
             // On a small disk that is too late for the largest account, which is refused from then on.
-            let early = headroom.left().map_or(u64::MAX, |left| left / 4);
+            // Once it is refused, garbage must stay small, or it gets the second largest refused too.
+            let parts = if headroom.last_bytes().is_some() { 8 } else { 4 };
+            let early = headroom.left().map_or(u64::MAX, |left| left / parts);
             let early = early.max(self.bytes).max(2 * site.journal.segment_bytes());
             self.log_bytes_max(site).min(last_room).min(early)
         };

@@ -21,6 +21,7 @@ by_both_drivers!(
     a_refill_during_a_backup_is_refused_and_a_neighbour_with_a_backlog_is_not,
     a_purge_does_not_make_the_neighbour_the_largest_before_its_space_is_free,
     a_few_deleted_messages_stop_counting_before_their_space_is_free,
+    garbage_does_not_get_the_second_largest_account_refused,
     a_published_message_counts_once,
     publishes_to_many_queues_leave_room_in_a_burst_and_after_restarts,
     only_its_own_account_leaves_room_for_a_job,
@@ -233,6 +234,24 @@ async fn a_purge_does_not_make_the_neighbour_the_largest_before_its_space_is_fre
         served.clock.advance(Duration::from_millis(200));
         while broker.enqueue(theirs.clone(), vec![entry(&body)]).await.is_ok() {}
         served.send("small").await.unwrap();
+    }
+    served.stop();
+}
+
+async fn garbage_does_not_get_the_second_largest_account_refused(driver: Driver) {
+    let (served, theirs) = with_neighbour_and(&Settings {
+        segment_bytes: 128 << 10,
+        ..with_reserve(driver)
+    })
+    .await;
+    let (broker, body) = (&served.broker, "x".repeat(10_000));
+    served.gate.bars_snapshots.store(true, Ordering::Relaxed);
+    store(&served, 5_000_000).await;
+    for _ in 0..25 {
+        served.clock.advance(Duration::from_millis(200));
+        while broker.enqueue(theirs.clone(), vec![entry(&body)]).await.is_ok() {}
+        store(&served, 20_000).await;
+        consume(&served, "q", 1).await;
     }
     served.stop();
 }

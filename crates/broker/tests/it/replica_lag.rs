@@ -9,7 +9,10 @@ use crate::requests::{entry, key};
 use crate::served::{Driver, PATIENCE, Served, Settings, until};
 use crate::store::{consume, create, small};
 
-by_both_drivers!(cleaning_and_snapshots_wait_while_a_replica_copies,);
+by_both_drivers!(
+    cleaning_and_snapshots_wait_while_a_replica_copies,
+    cleaning_of_full_storage_is_throttled_while_a_replica_copies,
+);
 
 #[tokio::test]
 async fn the_account_that_wrote_what_a_replica_lacks_waits_and_its_neighbour_does_not() {
@@ -51,10 +54,11 @@ async fn cleaning_and_snapshots_wait_while_a_replica_copies(driver: Driver) {
     let ends: [fn(&Served); 3] = [
         |served| *served.gate.lag.lock().unwrap() = None,
         |served| served.clock.advance(Duration::from_secs(600)),
+        // As after one account has filled the storage.
         |served| {
             served
                 .disk
-                .set_capacity(Some(served.disk.bytes_used() + (5 << 19)))
+                .set_capacity(Some(served.disk.bytes_used() + (7 << 19)))
         },
     ];
     for end_the_wait in ends {
@@ -81,16 +85,6 @@ async fn cleaning_and_snapshots_wait_while_a_replica_copies(driver: Driver) {
         }
         let counted = served.counts.now();
         assert_eq!((counted.snapshots, counted.copied_bytes), (0, 0));
-        // As after one account has filled the storage.
-        served
-            .disk
-            .set_capacity(Some(served.disk.bytes_used() + (7 << 19)));
-        for round in 0..20 {
-            served.clock.advance(Duration::from_millis(200));
-            served.send(&round.to_string()).await.unwrap();
-            until("a snapshot", || served.counts.now().snapshots > 0).await;
-        }
-        assert_eq!(served.counts.now().copied_bytes, 0);
         end_the_wait(&served);
         let mut rounds = 0..;
         while served.counts.now().copied_bytes == 0 {
@@ -101,4 +95,40 @@ async fn cleaning_and_snapshots_wait_while_a_replica_copies(driver: Driver) {
         }
         served.stop();
     }
+}
+
+async fn cleaning_of_full_storage_is_throttled_while_a_replica_copies(driver: Driver) {
+    let served = Served::with_queue(&Settings {
+        reserve_bytes: Some(64 << 20),
+        ..small(driver)
+    })
+    .await;
+    create(&served, "stay").await;
+    served.disk.set_capacity(Some(120 << 20));
+    *served.gate.lag.lock().unwrap() = Some(Lag {
+        bytes: 0,
+        exceeds: None,
+        is_copying: true,
+    });
+    let write_sparse_segments = async || {
+        for _ in 0..100 {
+            let stays = vec![entry(&"x".repeat(3_000))];
+            served.broker.enqueue(key("stay"), stays).await.unwrap();
+            served.send(&"x".repeat(10_000)).await.unwrap();
+            consume(&served, "q", 1).await;
+        }
+    };
+    write_sparse_segments().await;
+    until("a snapshot", || served.counts.now().snapshots > 0).await;
+    assert_eq!(served.counts.now().copied_bytes, 0, "no time has passed");
+    served.clock.advance(Duration::from_millis(250));
+    write_sparse_segments().await;
+    until("cleaning", || served.counts.now().copied_bytes > 0).await;
+    assert!(served.counts.now().copied_bytes <= 65 << 10);
+
+    // The reserve is near, so cleaning goes at full speed.
+    served.disk.set_capacity(Some(90 << 20));
+    write_sparse_segments().await;
+    until("more cleaning", || served.counts.now().copied_bytes > 65 << 10).await;
+    served.stop();
 }
