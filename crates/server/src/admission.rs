@@ -13,6 +13,8 @@ use crate::open_files::OpenFiles;
 
 /// The part of an IPv6 address that names a network; the rest of it one client can choose as it likes.
 const IPV6_NETWORK: u128 = !(u64::MAX as u128);
+/// Connections of one address from which on it has many.
+pub(crate) const FEW: usize = 8;
 
 /// Counts the open connections, and refuses those that are too many.
 #[derive(Debug)]
@@ -39,6 +41,8 @@ struct Open {
 pub(crate) struct Admitted {
     admission: Arc<Admission>,
     client: IpAddr,
+    /// Whether its address had few connections when it came.
+    pub(crate) is_one_of_few: bool,
 }
 
 impl Admission {
@@ -82,6 +86,7 @@ impl Admission {
         Ok(Admitted {
             admission: self.clone(),
             client,
+            is_one_of_few: (own as usize) < FEW,
         })
     }
 

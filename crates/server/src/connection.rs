@@ -222,6 +222,10 @@ impl Connection {
         self.0.place.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    pub(crate) fn is_one_of_few(&self) -> bool {
+        self.place().as_ref().is_some_and(|place| place.is_one_of_few)
+    }
+
     /// Whether it may end for another: not with work that a client with a key waits for.
     fn may_end(&self) -> bool {
         !self.has_known_key() || self.seen().phase() != Phase::Busy
@@ -383,7 +387,9 @@ impl Connections {
     /// Ends some connections for others, of one address or of all, and returns how many. First those end whose clients have
     /// shown no key, unless they are few or among the newest, then those that have sent no whole request; of these, those of the
     /// account and then of the address that has most, and the quietest and oldest of them. Their places are free at once.
-    pub(crate) fn make_room(&self, of: Option<IpAddr>, accounts: &AccountAddresses) -> usize {
+    pub(crate) fn make_room(&mut self, of: Option<IpAddr>, accounts: &AccountAddresses) -> usize {
+        // In a flood, the closed ones soon outnumber the open ones a hundred times.
+        self.0.retain(|connection| connection.strong_count() > 0);
         let of = of.map(counted_as);
         let open = self.0.iter().filter_map(Weak::upgrade).map(Connection);
         let open: Vec<_> = open

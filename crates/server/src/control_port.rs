@@ -43,6 +43,8 @@ const HEAD_BYTES_MAX: usize = 16 * 1024;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the accept loop rests when the process cannot open another file.
 const ACCEPT_REST: Duration = Duration::from_millis(500);
+/// How many connections are accepted between two polls of the sockets. Each step of a handshake or a request waits for that many.
+const ACCEPTS_PER_POLL: u64 = 16;
 /// How many repeated requests without the operator token are served between two polls of the sockets.
 const REPEATS_PER_POLL: usize = 16;
 /// Threads for handshakes, metrics, a backup and operators' lists. Without a limit, the steps of strangers' handshakes start hundreds on
@@ -89,7 +91,10 @@ impl ControlPort {
         let visits = Arc::new(Visits::new(connections_max));
         // Those that have ended for others are still there for a moment.
         let open = Arc::new(Semaphore::new(2 * connections_max));
-        loop {
+        for accepts in 1_u64.. {
+            if accepts.is_multiple_of(ACCEPTS_PER_POLL) {
+                yield_now().await;
+            }
             let place = Arc::clone(&open)
                 .acquire_owned()
                 .await
@@ -206,6 +211,18 @@ mod tests {
             .map(|step| runtime.block_on(step).unwrap())
             .collect();
         assert!(threads.len() <= 1 + ASIDE_THREADS_MAX, "{}", threads.len());
+    }
+
+    #[tokio::test]
+    async fn a_request_is_read_before_the_connections_behind_it_replace_it() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let connect = || std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let mut probe = connect();
+        probe.write_all(b"GET / HTTP/1.1\r\nhost: h\r\n\r\n").unwrap();
+        let _flood = Vec::from_iter((0..100).map(|_| connect()));
+        tokio::spawn(ControlPort::new(Gate::new(None, false), Router::new(), None).run(listener, 64));
+        let answered = tokio::task::spawn_blocking(move || probe.peek(&mut [0]));
+        assert_eq!(answered.await.unwrap().unwrap(), 1);
     }
 
     #[tokio::test]

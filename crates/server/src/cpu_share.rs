@@ -24,6 +24,8 @@ use turns::TurnsHeld;
 const SLICE: Duration = Duration::from_millis(5);
 /// How many connections of a line may be ready to run at once, for each processor.
 const RUNNABLE_PER_PROCESSOR: usize = 4;
+/// The polls that a connection needs to read its first request: one finds the socket not ready yet.
+const FIRST_POLLS: u8 = 2;
 
 /// How often a reactor has run out of work.
 static IDLE_TIMES: AtomicU64 = AtomicU64::new(0);
@@ -76,6 +78,8 @@ struct Charged {
     current: Option<Arc<Share>>,
     /// The share that let the running poll begin, if an account has taken over since. It pays too, or it would never be spent.
     admitted_by: Option<Arc<Share>>,
+    /// How many more polls go ahead of the current payer's line.
+    polls_ahead: u8,
 }
 
 impl CpuShares {
@@ -103,6 +107,7 @@ impl CpuShares {
             };
             let share = lock(&self.shares).entry(payer).or_insert_with(new).clone();
             let previous = charged.current.replace(share);
+            charged.polls_ahead = 0;
             if matches!(payer, Payer::Client(Trust::Proved(_))) {
                 charged.admitted_by = previous;
             }
@@ -155,10 +160,20 @@ impl Meter {
         self.is_hurried.store(true, Ordering::Relaxed);
     }
 
+    /// Lets a new connection say whose it is without waiting. In line behind a flood, it would be replaced before it was read.
+    pub(crate) fn read_first(&self) {
+        lock(&self.shares).polls_ahead = FIRST_POLLS;
+    }
+
+    /// Whether the running poll is one of those.
+    pub(crate) fn reads_first(&self) -> bool {
+        lock(&self.shares).polls_ahead > 0
+    }
+
     /// Returns what the connection has to wait for before it goes on, if anything. Boxed, as it is rare.
     fn delay(&self) -> Option<Pin<Box<impl Future<Output = ()> + use<>>>> {
         let charged = lock(&self.shares);
-        let share = charged.current.as_ref()?;
+        let share = charged.current.as_ref().filter(|_| charged.polls_ahead == 0)?;
         (share.is_spent() || share.line.available_permits() == 0)
             .then(|| Box::pin(share.clone().wait(self.address)))
     }
@@ -178,6 +193,7 @@ impl Meter {
 
     fn charge(&self, time: Duration) {
         let mut charged = lock(&self.shares);
+        charged.polls_ahead = charged.polls_ahead.saturating_sub(1);
         for share in charged.admitted_by.take().iter().chain(&charged.current) {
             let idle_times = IDLE_TIMES.load(Ordering::Relaxed);
             if share.idle_times.load(Ordering::Relaxed) != idle_times {
@@ -293,6 +309,31 @@ mod tests {
         });
         let place = reactor.place_of_neighbour().await;
         assert!(place < 150, "{place}");
+    }
+
+    #[test]
+    fn a_new_connection_is_read_at_once_but_then_waits_like_any_other() {
+        let (shares, newcomer) = (
+            CpuShares::new(),
+            Payer::Newcomer {
+                is_known_address: false,
+            },
+        );
+        let [probe, forger, flood] = [newcomer, newcomer, STRANGER].map(|payer| {
+            let meter = Meter::new(None);
+            shares.assign(&meter, payer);
+            meter.charge(SLICE);
+            meter
+        });
+        probe.read_first();
+        for is_delayed in [false, false, true] {
+            shares.assign(&probe, newcomer);
+            assert_eq!(probe.is_delayed(), is_delayed);
+            probe.charge(SLICE);
+        }
+        forger.read_first();
+        shares.assign(&forger, STRANGER);
+        assert!(forger.is_delayed() && flood.is_delayed());
     }
 
     #[tokio::test]

@@ -162,7 +162,7 @@ impl DataPlane {
     }
 
     /// Finds a place for a new connection, for which others may end.
-    fn place(&self, tcp: &TcpStream, address: IpAddr, connections: &Connections) -> Option<Admitted> {
+    fn place(&self, tcp: &TcpStream, address: IpAddr, connections: &mut Connections) -> Option<Admitted> {
         let admit = || self.admission.admit(address, tcp);
         let admitted = admit().or_else(|reason| {
             let ended = match reason {

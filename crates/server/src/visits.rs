@@ -12,11 +12,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
 use tracing::debug;
 
-use crate::admission::counted_as;
+use crate::admission::{FEW, counted_as};
 use crate::known_addresses::KnownAddresses;
 
-/// Connections of one address from which on it has many.
-const FEW: usize = 8;
 /// Most connections of a regular address that are preferred. All regulars together must leave room for an address that is new.
 const PREFERRED_MAX: usize = 3;
 
