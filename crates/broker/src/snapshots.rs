@@ -45,6 +45,8 @@ impl Snapshots {
     pub(crate) fn follow(&mut self, journal: &dyn Journal) {
         if !self.is_running && self.bytes != journal.snapshot_bytes() {
             (self.bytes, self.expected_bytes) = (journal.snapshot_bytes(), None);
+            // A failover of Redis can bring an older one back, and then the same state is worth writing again.
+            self.of = None;
         }
     }
 

@@ -208,6 +208,7 @@ impl Store for FakeRedis {
                     total,
                     available: total.saturating_sub(used.sum()),
                 }),
+                spare_bytes: None,
                 eviction: None,
                 local_address: [127, 0, 0, 1].into(),
             })

@@ -22,6 +22,8 @@ pub struct Server {
     pub copy_buffer_bytes: Option<u64>,
     /// Its memory, if it names a limit.
     pub space: Option<Space>,
+    /// The memory of its machine that it does not use, if it says.
+    pub spare_bytes: Option<u64>,
     /// Its `maxmemory-policy`, if that may evict the log.
     pub eviction: Option<String>,
     /// The address from which this instance reaches it.
@@ -107,6 +109,7 @@ impl Server {
                 total,
                 available: total.saturating_sub(used),
             }),
+            spare_bytes: number("total_system_memory").map(|all| all.saturating_sub(used)),
             eviction: field("maxmemory_policy").filter(evicts).map(str::to_owned),
             local_address,
         })

@@ -8,6 +8,7 @@ mod loss;
 use std::sync::Arc;
 use std::time::Duration;
 
+use journal::Place;
 use tracing::{error, info, warn};
 use types::{LogIndex, Term};
 
@@ -86,6 +87,8 @@ pub(crate) struct Session {
     /// The beat at which this instance raised the floor.
     demanded: Option<u64>,
     lost_since: Option<Duration>,
+    /// While Redis lacks entries: where its log ended at the last look, and until when to wait because it has grown.
+    repair: Option<(Place, Duration)>,
     /// When the term began in which this instance last had the same log as Redis, by the clock of its owner.
     agreed_millis: u64,
     /// An instance that has more than Redis, its last entry, and until when to wait for it should it stop answering.
@@ -108,6 +111,7 @@ impl Session {
             disturbed: Duration::ZERO,
             demanded: None,
             lost_since: None,
+            repair: None,
             agreed_millis: 0,
             awaited: None,
         }
@@ -373,6 +377,11 @@ impl Session {
             self.adopt(&head);
             return Ok(Duration::ZERO);
         }
+        if self.is_being_repaired(&head) && is_follower {
+            return Err(Stop::Blocked(
+                "another instance is writing again what Redis has lost".to_owned(),
+            ));
+        }
         let has = self.shared.lock().tip().end.index.max(head.end.index);
         if stored == Stored::BeyondRepair || has < head.floor {
             if head
@@ -397,6 +406,18 @@ impl Session {
             return Ok(Duration::ZERO);
         }
         Ok(LOOK_EVERY)
+    }
+
+    /// Whether the log grows back. That can take longer than the lease, which is not renewed until the log is whole.
+    fn is_being_repaired(&mut self, head: &Head) -> bool {
+        let now = self.shared.now();
+        let until = match self.repair {
+            Some((place, _)) if place < head.end.place => now + self.shared.options.ttl,
+            Some((_, until)) => until,
+            None => now,
+        };
+        self.repair = (head.end.index < head.floor).then_some((head.end.place, until));
+        self.repair.is_some() && now < until
     }
 
     /// Reads the head, and takes note of who owns the log.

@@ -50,7 +50,8 @@ impl Spill {
             Self::Unneeded if server.copy_buffer_bytes.is_none() => {}
             Self::Unneeded | Self::Replicated => {
                 // The promoted replica has to take all of it, on top of its old data.
-                let fits = server.space.map_or(u64::MAX, |space| space.total / 2);
+                let memory = [server.space.map(|space| space.total), server.spare_bytes];
+                let fits = memory.into_iter().flatten().min().unwrap_or(u64::MAX) / 2;
                 match Spilled::create(disk, fits.min(options.spill_bytes_max)) {
                     Ok(spilled) => *self = Self::Active(spilled),
                     Err(error) => self.fail(&error),
@@ -73,7 +74,14 @@ impl Spill {
     pub(crate) fn append(&mut self, trimmed: Option<Trimmed>) {
         let Self::Active(spilled) = self else { return };
         match trimmed.map(|trimmed| spilled.append(trimmed)) {
-            None => (spilled.start, spilled.runs) = (None, Vec::new()),
+            None => {
+                if !spilled.runs.is_empty() {
+                    warn!(
+                        "this instance has read its state from Redis again, so it drops the log that it kept on disk"
+                    );
+                }
+                (spilled.start, spilled.runs) = (None, Vec::new());
+            }
             Some(Ok(())) => {}
             Some(Err(error)) => self.fail(&error),
         }

@@ -1,13 +1,13 @@
 //! A failover to a replica that lacks more than instances keep in memory.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use journal::Disk;
 use journal_redis::Options;
-use journal_redis::fake::Data;
+use journal_redis::fake::{Data, Fate};
 use simulator::SimDisk;
 
-use crate::world::{Node, World};
+use crate::world::{Node, TICK, World};
 
 fn start(world: &World, name: &str, disk: &SimDisk) -> Node {
     world.redis.servers().replica.get_or_insert_default();
@@ -105,5 +105,38 @@ fn without_the_whole_file_writes_go_on_and_a_loss_is_reported() {
         world.restore(stale);
         world.run(&mut [&mut owner], 8);
         assert!(owner.has_lost(), "{cause}");
+    }
+}
+
+#[test]
+fn a_follower_neither_interrupts_a_slow_repair_nor_reports_a_loss() {
+    for tail_bytes in [500, u64::MAX] {
+        let (world, watcher) = (World::new(1), Arc::new(Mutex::new(None::<Node>)));
+        let (machine, watching) = (world.machine.clone(), watcher.clone());
+        let slow = move |call| {
+            if let ("append", Some(follower)) = (call, &mut *watching.lock().unwrap()) {
+                machine.advance(3 * TICK);
+                follower.step();
+                assert!(!follower.has_lost() && !follower.leads());
+            }
+            Fate::Answered
+        };
+        let mut owner = world.owner(Options {
+            connect: Arc::new(world.redis.over(Arc::new(slow))),
+            ..world.options("a")
+        });
+        let (stale, mut follower) = (
+            world.data(),
+            Node::new(Options {
+                tail_bytes,
+                ..world.options("b")
+            }),
+        );
+        owner.commit(1..=200);
+        follower.step();
+        world.restore(stale);
+        *watcher.lock().unwrap() = Some(follower);
+        world.run(&mut [&mut owner], 1);
+        assert_eq!(owner.log.status().entries_written_again, 200);
     }
 }
