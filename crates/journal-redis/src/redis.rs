@@ -84,12 +84,16 @@ redis.call('APPEND', KEYS[2], ARGV[4])"
 );
 
 /// Checks the length of the segment before: that the new one is empty would not show a loss.
+///
+/// It then replaces that segment with a copy, which has no spare capacity. What `APPEND` allocates depends on the lengths of the writes, so a
+/// log that was written again could take a sixth more memory than before.
 const BEGIN_SEGMENT: &str = fenced!(
     "
 if last ~= ARGV[2] or redis.call('STRLEN', KEYS[2]) ~= tonumber(ARGV[3]) then return redis.error_reply('LENGTH log') end
 redis.call('SADD', KEYS[4], 'log:' .. ARGV[5])
 redis.call('SET', KEYS[3], ARGV[4])
-redis.call('HSET', KEYS[1], 'last', ARGV[5])"
+redis.call('HSET', KEYS[1], 'last', ARGV[5])
+if redis.pcall('COPY', KEYS[2], KEYS[5], 'REPLACE') == 1 then redis.pcall('RENAME', KEYS[5], KEYS[2]) end"
 );
 
 const PUT: &str = fenced!(
@@ -217,7 +221,12 @@ impl Redis {
             true => self.script(APPEND, &[last]),
             false => self.script(
                 BEGIN_SEGMENT,
-                &[last, self.segment(segment), self.names.of("keys")],
+                &[
+                    last,
+                    self.segment(segment),
+                    self.names.of("keys"),
+                    self.names.of("copy"),
+                ],
             ),
         };
         let script = script

@@ -306,3 +306,25 @@ fn the_scripts_leave_the_lease_of_another_program_alone() -> Result<()> {
     ensure!(redis.command(&["GET", "ssq:leader"])? == "other-1");
     Ok(())
 }
+
+#[test]
+fn a_finished_segment_keeps_no_spare_capacity() -> Result<()> {
+    in_parallel(&[Flavor::Redis, Flavor::Valkey], |flavor| {
+        let redis = Redis::start_as(*flavor, &[])?;
+        let mut store = Log::create(&redis, "ssq")?.0.connect()?;
+        let head = store.look()?.context("no head")?;
+        store.take(&head, FIRST, &holder(1), TTL)?;
+        let bytes = &vec![7; 500_000];
+        for (offset, segment) in [(0, 1), (500_000, 1), (1_000_000, 2)] {
+            let end = at(1, offset);
+            store.append(FIRST, Append { end, segment, bytes }, 0)?;
+        }
+        let used = redis.command(&["MEMORY", "USAGE", "{ssq:leader}:log:1"])?;
+        ensure!(
+            used.as_u64()
+                .is_some_and(|used| (1_000_000..1_100_000).contains(&used)),
+            "{used}"
+        );
+        Ok(())
+    })
+}
