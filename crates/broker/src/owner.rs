@@ -434,16 +434,17 @@ impl<R> Owner<R> {
         let mut encoder = EntryEncoder::begin(entry, at, now.wall);
         let mut work = self.go_on_with_takes(at, &held_back, &mut encoder, turn);
         // New requests have their own allowance, so that woken receives cannot keep them out.
-        let (work_max, mut page_bytes) = (self.work(&encoder) + self.allowance.work(), 0);
-        while encoder.len() + encoder.extra_work() + page_bytes < BATCH_BYTES
+        let (work_max, mut unwritten) = (self.work(&encoder) + self.allowance.work(), 0);
+        while encoder.len() + encoder.extra_work() + unwritten < BATCH_BYTES
             && self.work(&encoder) < work_max
             && let Some(input) = self.backlog.pop(&held_back).or_else(|| inputs.next())
         {
-            page_bytes += input.request.page_bytes();
+            let lookups = input.request.lookups();
             let (account, before, len) = (input.request.tenant(), self.work(&encoder), encoder.len());
             self.accept(input, now, at, &mut encoder, turn);
             work.add(account, self.work(&encoder) - before);
             let written = (encoder.len() - len) as u64;
+            unwritten += if written == 0 { lookups } else { 0 };
             self.unreplicated.wrote(account, written, now.monotonic);
         }
         self.backlog.extend(inputs);

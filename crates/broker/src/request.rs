@@ -201,15 +201,20 @@ impl Request {
 
     /// Returns what it costs the commit thread, as bytes of sends.
     pub(crate) fn weight(&self) -> usize {
+        self.free_bytes() + self.lookups()
+    }
+
+    /// Returns the part of that which it takes even if nothing is written: a publish is refused only after a look at each of its queues.
+    pub(crate) fn lookups(&self) -> usize {
         if let Self::Write(write) = self {
-            write.command.free_bytes() + write.command.extra_work()
+            write.command.extra_work()
         } else {
             self.page_bytes()
         }
     }
 
     /// Returns how long the page of names can be that it asks for.
-    pub(crate) fn page_bytes(&self) -> usize {
+    fn page_bytes(&self) -> usize {
         if let Self::Read(Read::ListQueues { max, .. } | Read::ListDeadLetterSources { max, .. }) = self {
             limits::LIST_QUEUES_PAGE_MAX.min(*max) * limits::QUEUE_NAME_BYTES_MAX
         } else {

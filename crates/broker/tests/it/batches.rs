@@ -4,8 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker::{Look, Named, Pool, Read, Receive, Reply, Request, Write};
-use queue_core::{Command, LEVEL, OperatorChange, PeekOptions, QueueError};
-use types::{QueueKey, Sequence, TenantId};
+use queue_core::{
+    Command, LEVEL, OperatorChange, PeekOptions, Publish, PublishEntry, QueueError, SharedContent,
+};
+use types::{QueueKey, Sequence, TenantId, TopicKey};
 
 use crate::node::Node;
 use crate::requests::{create, describe, entry, key, send, send_delayed};
@@ -153,22 +155,43 @@ fn missing() -> Reply {
 }
 
 #[test]
-fn a_neighbour_does_not_wait_for_thousands_of_lists() {
-    let mut node = Node::with(&[create("q", &[])]);
-    for _ in 0..2_000 {
-        node.submit(Request::Read(Read::ListQueues {
-            tenant: "000000000001".parse().unwrap(),
-            prefix: String::new(),
-            after: None,
-            max: 1_000,
-        }));
+fn a_neighbour_does_not_wait_for_thousands_of_lists_or_refused_publishes() {
+    let (tenant, name) = ("000000000001".parse().unwrap(), "t".parse().unwrap());
+    let list = Request::Read(Read::ListQueues {
+        tenant,
+        prefix: String::new(),
+        after: None,
+        max: 1_000,
+    });
+    let contents = vec![SharedContent {
+        bytes: entry("m").content,
+        size_bytes: 1,
+        subscriptions: (0..1_000).collect(),
+    }];
+    let messages = vec![PublishEntry {
+        contents,
+        ..PublishEntry::default()
+    }];
+    let publish = Publish {
+        key: TopicKey { tenant, name },
+        revision: None,
+        messages,
+    };
+    let command = Command::Publish(publish.into());
+    for request in [list, Request::Write(Write { key: None, command })] {
+        let mut node = Node::with(&[create("q", &[])]);
+        for _ in 0..2_000 {
+            node.submit(request.clone());
+        }
+        let neighbour = node.submit(send("q", &["m"]));
+        let first = node.turn();
+        assert_eq!(first.commands, [], "nothing is written for them");
+        let answered = first.replies.len() + node.turn().replies.len();
+        assert!(
+            answered < 20 && node.take_reply(neighbour).is_some(),
+            "{answered}"
+        );
     }
-    let neighbour = node.submit(send("q", &["m"]));
-    let answered = node.turn().replies.len() + node.turn().replies.len();
-    assert!(
-        answered < 20 && node.take_reply(neighbour).is_some(),
-        "{answered}"
-    );
 }
 
 #[test]
