@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use admin_api::{AdminApi, answer, authorization, json};
 use axum::extract::{Query, State};
-use axum::http::{HeaderMap, Method, StatusCode, header};
+use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
 use axum::middleware::from_fn;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get, post};
@@ -27,6 +27,8 @@ use crate::web_pages;
 
 /// How long the metrics wait for those of queues.
 const QUEUES_WITHIN: Duration = Duration::from_millis(500);
+/// Longest query of the metrics. It is parsed for strangers too, on the thread that answers probes.
+const QUERY_BYTES_MAX: usize = 256;
 /// How many characters of a subscription's id are in metrics: 48 of its 122 random bits.
 const ID_SHOWN: usize = 13;
 
@@ -127,6 +129,16 @@ struct Wanted {
     queues: usize,
 }
 
+fn wanted(uri: &Uri) -> Result<Wanted, (StatusCode, String)> {
+    if uri.query().is_some_and(|query| query.len() > QUERY_BYTES_MAX) {
+        let text =
+            format!("the query is longer than {QUERY_BYTES_MAX} bytes: the only parameter is queues=N\n");
+        return Err((StatusCode::URI_TOO_LONG, text));
+    }
+    let Query(wanted) = Query::try_from_uri(uri).map_err(|error| (error.status(), error.body_text()))?;
+    Ok(wanted)
+}
+
 const fn queues_max() -> usize {
     telemetry::QUEUES_MAX
 }
@@ -218,9 +230,13 @@ async fn cloudwatch(
 async fn metrics(
     State(plane): State<ControlPlane>,
     Extension(asker): Extension<Asker>,
-    Query(wanted): Query<Wanted>,
+    uri: Uri,
     headers: HeaderMap,
 ) -> Response {
+    let wanted = match wanted(&uri) {
+        Ok(wanted) => wanted,
+        Err(refusal) => return refusal.into_response(),
+    };
     let page = async {
         let waiting = plane.health.broker.waiting();
         plane
@@ -289,6 +305,19 @@ fn duration(text: &str) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_long_query_is_not_parsed() {
+        let with = |pairs| {
+            wanted(
+                &format!("/metrics?queues=5{}", "&a".repeat(pairs))
+                    .parse()
+                    .unwrap(),
+            )
+        };
+        assert_eq!(with(124).unwrap().queues, 5);
+        assert_eq!(with(125).unwrap_err().0, StatusCode::URI_TOO_LONG);
+    }
 
     #[test]
     fn durations_have_a_unit() {

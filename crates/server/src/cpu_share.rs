@@ -165,11 +165,6 @@ impl Meter {
         lock(&self.shares).polls_ahead = FIRST_POLLS;
     }
 
-    /// Whether the running poll is one of those.
-    pub(crate) fn reads_first(&self) -> bool {
-        lock(&self.shares).polls_ahead > 0
-    }
-
     /// Returns what the connection has to wait for before it goes on, if anything. Boxed, as it is rare.
     fn delay(&self) -> Option<Pin<Box<impl Future<Output = ()> + use<>>>> {
         let charged = lock(&self.shares);

@@ -38,8 +38,6 @@ const BODY_BYTES_MAX: u64 = 6 * 1024 * 1024 + 256 * 1024;
 const STRANGER_BYTES_MAX: u64 = 64 * 1024;
 /// Longest head that counts as a health probe.
 const PROBE_BYTES_MAX: usize = 512;
-/// Longest first request that is verified as soon as it is read: that costs less than to accept its connection.
-const VERIFIED_FIRST_BYTES_MAX: u64 = 2 << 10;
 /// The least that an unread answer counts as. Its client can have filled the kernel's buffers in both directions.
 const UNREAD_BYTES_MIN: usize = 128 * 1024;
 /// A call with a longer body goes on when its client goes. Ending it would free its account's room while the bytes are still
@@ -233,17 +231,15 @@ impl DataPlane {
             query: None,
             ..head.request()
         };
+        // A query can carry a signature and a whole call.
+        let is_short = head.len <= PROBE_BYTES_MAX && head.request().query.is_none();
         let payer = match self.api.claimed_account(&request) {
             Some(account) => Payer::Client(self.trust(account, connection.client())),
-            None if head.len <= PROBE_BYTES_MAX && matches!(head.framing, Framing::Length(0)) => {
-                self.newcomer(connection)
-            }
+            None if is_short && matches!(head.framing, Framing::Length(0)) => self.newcomer(connection),
             None => Payer::Client(Trust::None),
         };
-        let is_short = matches!(head.framing, Framing::Length(bytes) if bytes.saturating_add(head.len as u64) <= VERIFIED_FIRST_BYTES_MAX);
-        let goes_first = is_short && connection.meter().reads_first();
         self.cpu.assign(connection.meter(), payer);
-        !goes_first && connection.meter().is_delayed()
+        connection.meter().is_delayed()
     }
 
     /// Says how far a connection is trusted that names a key of the account, and counts its try.
