@@ -410,8 +410,7 @@ impl<R> Owner<R> {
         turn: &mut Turn<R>,
     ) -> bool {
         debug_assert!(self.may_step(), "no more batches than are allowed");
-        self.monotonic = now.monotonic;
-        self.stepped = now;
+        (self.monotonic, self.stepped) = (now.monotonic, now);
         self.cancel(inputs);
         // Mostly everything fits, in the order in which it came.
         let mut inputs = inputs.drain(..);

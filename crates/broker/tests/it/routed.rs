@@ -507,9 +507,11 @@ async fn batches_on_their_way_when_a_term_ends_are_answered_when_their_outcome_i
             }
         }
         assert!(unknown >= proposed.min(1), "{unknown} of {proposed}");
+        // The new leader has applied what was committed late once it answers a write.
+        send(front.broker.clone(), "e".to_owned()).await.unwrap();
         let counters = front.broker.describe_queue(key("q")).await.unwrap().counters;
         let lost = if commits { 0 } else { unknown };
-        assert_eq!(counters.visible, 4 - lost as u64, "commits: {commits}");
+        assert_eq!(counters.visible, 5 - lost as u64, "commits: {commits}");
         front.stop();
         leader.stop();
     }
