@@ -4,7 +4,7 @@
 //! clock nor sets a timer for it.
 
 use std::cmp::Reverse;
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::future::poll_fn;
 use std::net::IpAddr;
 use std::pin::Pin;
@@ -39,6 +39,8 @@ const ENDED_AT_ONCE: usize = 64;
 const NEWEST: usize = 4;
 /// One of so many may be older and still without a key, before these end first: a first request can be slow.
 const SLOW_STARTERS: usize = 8;
+/// The connections of the smallest accounts end last, up to one of so many.
+const SPARED: usize = 3;
 
 /// What a connection is doing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -248,6 +250,17 @@ impl Connection {
         }
     }
 
+    /// Returns the account whose key it has shown.
+    fn key_account(&self) -> Option<TenantId> {
+        match self.meter().trust() {
+            Trust::Proved(account)
+            | Trust::KnownAddress(account)
+            | Trust::NewAddress(account)
+            | Trust::Unproved(account) => self.has_known_key().then_some(account),
+            Trust::None => None,
+        }
+    }
+
     /// Closes it, whatever it is doing.
     pub(crate) fn close(&self) {
         self.give(Order::Close);
@@ -346,6 +359,19 @@ impl Connection {
     }
 }
 
+/// Returns the accounts with the fewest connections, as many as have at most `max` together.
+fn smallest_accounts(of_connections: impl Iterator<Item = TenantId>, max: usize) -> HashSet<TenantId> {
+    let mut counts = HashMap::<TenantId, usize>::new();
+    of_connections.for_each(|account| *counts.entry(account).or_default() += 1);
+    let mut counts = Vec::from_iter(counts);
+    counts.sort_unstable_by_key(|(account, count)| (*count, *account));
+    let fitting = counts.into_iter().scan(max, |left, (account, count)| {
+        *left = left.checked_sub(count)?;
+        Some(account)
+    });
+    fitting.collect()
+}
+
 /// The open connections of a listener.
 #[derive(Debug, Default)]
 pub(crate) struct Connections(Vec<Weak<State>>);
@@ -406,6 +432,11 @@ impl Connections {
             *of_address.entry(*address).or_default() += 1;
             *of_account.entry(*account).or_default() += 1;
         }
+        // Beside an account whose connections are all busy or new, only theirs would be left to end.
+        let with_keys = open
+            .iter()
+            .filter_map(|(connection, ..)| connection.key_account());
+        let spared = smallest_accounts(with_keys, open.len() / SPARED);
         let old = open.len() - open.len() / NEWEST;
         let keyless = open[..old]
             .iter()
@@ -418,6 +449,7 @@ impl Connections {
         let mut may_end: Vec<_> = may_end
             .map(|(age, (connection, address, account))| {
                 let worth = match connection.has_known_key() {
+                    true if matches!(account, Some(Trust::Proved(account)) if spared.contains(account)) => 3,
                     false if age >= old => 2,
                     false if are_many_keyless => 0,
                     true | false => 1,
@@ -613,6 +645,29 @@ mod tests {
             }));
             assert_eq!(connections.make_room(None, &accounts), 1);
             assert_eq!(open[ended].order(), Order::Close, "{first:?}, {keyless}");
+        }
+    }
+
+    #[test]
+    fn a_small_account_keeps_its_connections_beside_one_whose_own_are_all_busy_or_new() {
+        let [calm, greedy] = ["000000000001", "000000000002"].map(|digits| digits.parse().unwrap());
+        for (of_calm, ended) in [(13, 30), (14, 0)] {
+            let admission = Admission::new(40, None, OpenFiles::raise(0), Arc::new(Metrics::new(&[])));
+            let (mut connections, cpu) = (Connections::default(), CpuShares::new());
+            let open = Vec::from_iter((0..40).map(|age| {
+                let connection = connections.open(admission.admit([10, 0, 0, age].into(), &0).ok());
+                let (trust, phase) = match age {
+                    _ if age < of_calm => (Trust::Proved(calm), Phase::Idle),
+                    ..30 => (Trust::Unproved(greedy), Phase::Busy),
+                    30.. => (Trust::None, Phase::Idle),
+                };
+                cpu.assign(connection.meter(), Payer::Client(trust));
+                connection.show_key(trust != Trust::None);
+                connection.enter(phase);
+                connection
+            }));
+            assert_eq!(connections.make_room(None, &AccountAddresses::default()), 1);
+            assert_eq!(open[ended].order(), Order::Close, "{of_calm}");
         }
     }
 
