@@ -16,6 +16,10 @@ const RECORD_UNITS: u32 = 8;
 const AHEAD_BYTES: usize = 1_024;
 /// Type, version and length.
 const HEADER_BYTES: u8 = 5;
+/// The type of the records of a handshake.
+pub(crate) const HANDSHAKE: u8 = 22;
+/// The least that such a record counts as, or a hello could come in thousands.
+const HANDSHAKE_RECORD_BYTES_MIN: usize = 64;
 
 #[derive(Debug)]
 pub(crate) struct RecordPace<S> {
@@ -26,20 +30,28 @@ pub(crate) struct RecordPace<S> {
     body_bytes: usize,
     /// What the records that were read have not paid yet.
     owed_units: u32,
+    is_handshake: bool,
+    /// How many more bytes the records of the handshake may have; none once they had too many.
+    handshake_bytes_left: Option<usize>,
 }
 
 impl<S> RecordPace<S> {
-    pub(crate) fn new(stream: S) -> Self {
+    pub(crate) fn new(stream: S, handshake_bytes_max: usize) -> Self {
         Self {
             stream,
             header: (0, 0),
             body_bytes: 0,
             owed_units: 0,
+            is_handshake: false,
+            handshake_bytes_left: Some(handshake_bytes_max),
         }
     }
 
     fn count(&mut self, mut bytes: &[u8]) {
         while let Some([byte, rest @ ..]) = bytes.get(self.body_bytes..) {
+            if self.header.0 == 0 {
+                self.is_handshake = *byte == HANDSHAKE;
+            }
             self.header = (
                 (self.header.0 + 1) % HEADER_BYTES,
                 self.header.1 << 8 | u16::from(*byte),
@@ -47,6 +59,12 @@ impl<S> RecordPace<S> {
             let is_whole = self.header.0 == 0;
             self.body_bytes = if is_whole { self.header.1.into() } else { 0 };
             self.owed_units += RECORD_UNITS * u32::from(is_whole);
+            if is_whole && self.is_handshake {
+                let counted = self.body_bytes.max(HANDSHAKE_RECORD_BYTES_MIN);
+                self.handshake_bytes_left = self
+                    .handshake_bytes_left
+                    .and_then(|left| left.checked_sub(counted));
+            }
             bytes = rest;
         }
         self.body_bytes -= bytes.len();
@@ -67,6 +85,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for RecordPace<S> {
         let mut part = ReadBuf::new(buffer.initialize_unfilled_to(most));
         ready!(Pin::new(&mut self.stream).poll_read(context, &mut part))?;
         self.count(part.filled());
+        if self.handshake_bytes_left.is_none() {
+            return Poll::Ready(Err(io::Error::other("its handshake is too long")));
+        }
         let read = part.filled().len();
         buffer.advance(read);
         Poll::Ready(Ok(()))
@@ -118,7 +139,7 @@ mod tests {
         ]
         .concat()
         .repeat(records);
-        let (mut pace, mut room) = (RecordPace::new(&*sent), vec![0; sent.len()]);
+        let (mut pace, mut room) = (RecordPace::new(&*sent, 0), vec![0; sent.len()]);
         let mut read = ReadBuf::new(&mut room);
         tokio::task::yield_now().await;
         poll_fn(|context| {
@@ -134,5 +155,22 @@ mod tests {
     async fn many_short_records_give_way_and_a_few_long_ones_do_not() {
         assert_eq!(read_at_once(2_000, 22).await, AHEAD_BYTES);
         assert_eq!(read_at_once(15, 16_000).await, 15 * 16_005);
+    }
+
+    #[tokio::test]
+    async fn a_handshake_is_bounded_in_bytes_and_records_and_data_is_not() {
+        for (kind, length, count, is_read) in [
+            (22, 128, 8, true),
+            (22, 129, 8, false),
+            (22, 1, 17, false),
+            (23, 200, 99, true),
+        ] {
+            let records = [vec![kind, 3, 3, 0, length], vec![22; length.into()]]
+                .concat()
+                .repeat(count);
+            let read =
+                tokio::io::copy(&mut RecordPace::new(&records[..], 1_024), &mut tokio::io::sink()).await;
+            assert_eq!(read.is_ok(), is_read, "{count} of {length}");
+        }
     }
 }

@@ -30,16 +30,18 @@ use types::TenantId;
 use crate::admission::counted_as;
 use crate::http1::{Asked, Next, encode};
 use crate::known_addresses::KnownAddresses;
-use crate::record_pace::RecordPace;
+use crate::record_pace::{HANDSHAKE, RecordPace};
 
 /// Longest that a client may take until it has begun.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Most bytes of a handshake without a client certificate. A post-quantum hello has 2 KiB, and one of 64 KiB is costly to parse.
+const HANDSHAKE_BYTES_MAX: usize = 8 << 10;
 /// A handshake that has waited so long for a turn makes way for newer ones.
 const OVERDUE_AFTER: Duration = Duration::from_millis(500);
 /// How often the files are looked at.
 const LOOK: Duration = Duration::from_secs(2);
 /// The first bytes of whoever speaks TLS: a record of a handshake, and a version that begins with 3.
-const HANDSHAKE_RECORD: [u8; 2] = [22, 3];
+const HANDSHAKE_RECORD: [u8; 2] = [HANDSHAKE, 3];
 /// The only protocol on top of TLS. A client that wants HTTP/2 and nothing else is told so before it asks anything.
 const ALPN: &[u8] = b"http/1.1";
 /// What a client reads that speaks plain HTTP.
@@ -141,7 +143,11 @@ impl Tls {
                 false if self.returning.has(address) => &self.returning_beginning,
                 false => &self.beginning,
             };
-            let mut accepting = Box::pin(TlsAcceptor::from(serving).accept(RecordPace::new(tcp)));
+            let bytes_max = match self.state.files.client_ca {
+                None => HANDSHAKE_BYTES_MAX,
+                Some(_) => usize::MAX,
+            };
+            let mut accepting = Box::pin(TlsAcceptor::from(serving).accept(RecordPace::new(tcp, bytes_max)));
             let lines = account.map_or([hash(&address), 0], |account| [hash(&account), !hash(&account)]);
             let stream = in_turns(turns, lines, accepting.as_mut()).await?;
             if !is_known {
