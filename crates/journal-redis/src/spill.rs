@@ -149,7 +149,7 @@ impl Spilled {
             let offset = self.offset(&run);
             if offset + run.bytes() > self.bytes_max {
                 return Err(io::Error::other(format!(
-                    "it has reached {} bytes, the least of redis.spill_bytes_max, half of Redis's memory and half of the free disk space",
+                    "it has reached {} bytes, the least of redis.spill_bytes_max, half of Redis's memory, half of the RAM that Redis does not use, and half of the free disk space",
                     self.bytes_max
                 )));
             }

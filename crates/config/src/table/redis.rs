@@ -164,7 +164,8 @@ pub(crate) static SPILL_BYTES_MAX: Declared = Declared {
     default: Some("1GiB"),
     variable: Some("HOLDFAST_REDIS_SPILL_BYTES_MAX"),
     doc: "How much of the log an instance keeps in its data directory after Redis has lost its last replica, to \
-          write it again after a failover. It also takes at most half of the free disk space and half as much as \
-          Redis has memory. With 0, no message is written to the local disk.",
+          write it again after a failover. It also takes at most half of the free disk space, half as much as \
+          Redis has memory, and half of the RAM that Redis does not use on its host. With 0, \
+          no message is written to the local disk.",
     ..Declared::BLANK
 };
