@@ -20,6 +20,7 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use linger::Lingering;
+use listen_queue::ListenQueue;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Semaphore;
@@ -31,6 +32,7 @@ use tracing::debug;
 use crate::http1::{Stream, date};
 use crate::known_addresses::KnownAddresses;
 use crate::pages::Asker;
+use crate::read_allowance::{ReadAllowance, ReadTurns};
 use crate::refused::Refused;
 use crate::tls::Tls;
 use crate::visits::{Visit, Visits};
@@ -72,6 +74,7 @@ pub(crate) struct ControlPort {
     /// Addresses that were answered before: their TLS handshakes go first.
     known: Arc<KnownAddresses>,
     repeats: Arc<Semaphore>,
+    long_reads: ReadTurns,
 }
 
 impl ControlPort {
@@ -83,6 +86,7 @@ impl ControlPort {
             gate,
             refused: Arc::new(Refused::new()),
             repeats: Arc::new(Semaphore::new(REPEATS_PER_POLL)),
+            long_reads: ReadTurns::new(),
         }
     }
 
@@ -91,6 +95,7 @@ impl ControlPort {
         let visits = Arc::new(Visits::new(connections_max));
         // Those that have ended for others are still there for a moment.
         let open = Arc::new(Semaphore::new(2 * connections_max));
+        let mut queue = ListenQueue::default();
         for accepts in 1_u64.. {
             if accepts.is_multiple_of(ACCEPTS_PER_POLL) {
                 yield_now().await;
@@ -99,7 +104,10 @@ impl ControlPort {
                 .acquire_owned()
                 .await
                 .expect("it is never closed");
-            let (tcp, client) = match listener.accept().await {
+            let accepted = listener.accept().await;
+            let client = accepted.as_ref().ok().map(|(_, client)| client.ip());
+            queue.accepted(&listener, client, || visits.known());
+            let (tcp, client) = match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     debug!(%error, "cannot accept connections to the control port");
@@ -143,11 +151,13 @@ impl ControlPort {
         let router = TowerToHyperService::new(self.router.clone());
         // Whoever waits may end for others, so that the first page of each connection comes at once.
         let has_asked = AtomicBool::new(false);
+        let allowance = ReadAllowance::new();
         let service = service_fn(|mut request: Request<Incoming>| {
             request.extensions_mut().insert(Asker(client));
             let authorization = authorization(request.headers());
             let is_operator = self.gate.check(authorization).is_ok();
             visit.asks(is_operator);
+            allowance.renew(is_operator);
             let is_first = !has_asked.swap(true, Ordering::Relaxed);
             let answer = router.call(request);
             async move {
@@ -163,7 +173,7 @@ impl ControlPort {
                 Ok::<_, Infallible>(answer)
             }
         });
-        let mut stream = TimeoutStream::new(stream);
+        let mut stream = TimeoutStream::new(allowance.limit(stream, &self.long_reads));
         stream.set_write_timeout(Some(ANSWER_TIMEOUT));
         http1::Builder::new()
             .timer(TokioTimer::new())

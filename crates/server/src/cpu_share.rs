@@ -16,8 +16,9 @@ use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
 use sqs_api::Trust;
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 use tokio::task::yield_now;
+use tokio::time::timeout;
 use turns::TurnsHeld;
 
 /// How long a payer runs before the others get a turn.
@@ -29,10 +30,17 @@ const FIRST_POLLS: u8 = 2;
 
 /// How often a reactor has run out of work.
 static IDLE_TIMES: AtomicU64 = AtomicU64::new(0);
+static IDLE: Notify = Notify::const_new();
 
 /// Hears that a reactor has nothing to do. Nobody waits for one then, so all slices begin anew.
 pub(crate) fn note_idle() {
     IDLE_TIMES.fetch_add(1, Ordering::Relaxed);
+    IDLE.notify_waiters();
+}
+
+/// Waits until a reactor has nothing to do, or the time is over.
+pub(crate) async fn wait_for_idle(at_most: Duration) {
+    timeout(at_most, IDLE.notified()).await.unwrap_or_default();
 }
 
 /// Who is charged for the time of a connection.

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use linger::Lingering;
+use listen_queue::ListenQueue;
 use sns_api::SnsApi;
 use sqs_api::{Answer, Api, Request};
 use telemetry::{ActionLabel, LastAccount, Metrics, OK, RefusalReason, RequestKind, TracedRequest, Traces};
@@ -19,7 +20,7 @@ use types::QueueName;
 use crate::admission::{Admission, Admitted};
 use crate::body_room::BodyRoom;
 use crate::connection::{Connection, Connections, Order, WATCHDOG};
-use crate::cpu_share::CpuShares;
+use crate::cpu_share::{CpuShares, wait_for_idle};
 use crate::health::Health;
 use crate::known_addresses::{AccountAddresses, KnownAddresses};
 use crate::refused::Refused;
@@ -30,6 +31,10 @@ use crate::tries::Tries;
 const ACCEPT_REST: Duration = Duration::from_millis(50);
 /// Connections that may be accepted and not begun. The others wait in the system, and not before those that are served.
 const ACCEPTED_MAX: usize = 64;
+/// After so many connections, the accept loop waits until a reactor is idle, but no longer than [`ROUND_REST`]. A reactor prefers the
+/// tasks that it started itself, so a flood would otherwise hold up those that the commit thread wakes.
+const ACCEPTS_PER_ROUND: u64 = 128;
+const ROUND_REST: Duration = Duration::from_millis(5);
 
 /// How long a server that stops waits for requests that have not come whole.
 const UNFINISHED_FOR: Duration = Duration::from_secs(2);
@@ -54,6 +59,8 @@ pub(crate) struct DataPlane {
     pub(crate) known: Arc<KnownAddresses>,
     /// The same by account.
     pub(crate) accounts: AccountAddresses,
+    /// Addresses that ask for `/health` or `/ready` regularly.
+    pub(crate) probes: KnownAddresses,
     pub(crate) tries: Tries,
     pub(crate) refused: Refused,
     pub(crate) cpu: CpuShares,
@@ -91,13 +98,25 @@ impl DataPlane {
     ) {
         let mut connections = Connections::default();
         let accepted = Arc::new(Semaphore::new(ACCEPTED_MAX));
-        let accept = async || {
+        let (mut queue, mut accepts) = (ListenQueue::default(), 0_u64);
+        let mut accept = async || {
+            accepts += 1;
+            if accepts.is_multiple_of(ACCEPTS_PER_ROUND) {
+                wait_for_idle(ROUND_REST).await;
+            }
             let place = accepted
                 .clone()
                 .acquire_owned()
                 .await
                 .expect("it is never closed");
-            listener.accept().await.map(|accepted| (accepted, place))
+            let accepted = listener.accept().await;
+            let client = accepted.as_ref().ok().map(|(_, client)| client.ip());
+            queue.accepted(&listener, client, || {
+                let mut owners = self.accounts.all();
+                owners.push(self.probes.all());
+                owners
+            });
+            accepted.map(|accepted| (accepted, place))
         };
         let mut watchdog = interval(WATCHDOG);
         watchdog.set_missed_tick_behavior(MissedTickBehavior::Delay);

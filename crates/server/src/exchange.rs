@@ -518,6 +518,9 @@ impl DataPlane {
         socket.write_holding(&encoded, keep).await?;
         socket.end_request();
         let connection = socket.connection();
+        if let Some(client) = connection.client() {
+            self.probes.add_regular(client);
+        }
         if next == Next::KeepAlive && !self.health.gate.is_dev && !connection.has_known_key() {
             // Whoever looks now and then does not notice.
             Box::pin(self.refused.wait_for_page(connection.client())).await;

@@ -1,5 +1,6 @@
 //! Addresses whose clients have proved something before: they do not wait for, or end for, strangers.
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -46,6 +47,13 @@ impl KnownAddresses {
         }
     }
 
+    /// Returns the addresses, the latest first.
+    pub(crate) fn all(&self) -> Vec<IpAddr> {
+        let mut all = Vec::from_iter(self.lock().clone());
+        all.sort_unstable_by_key(|(_, noted)| Reverse(*noted));
+        all.into_iter().map(|(address, _)| address).collect()
+    }
+
     pub(crate) fn has(&self, address: IpAddr) -> bool {
         self.lock().contains_key(&counted_as(address))
     }
@@ -59,6 +67,12 @@ impl AccountAddresses {
     pub(crate) fn add(&self, account: TenantId, address: IpAddr) {
         let mut accounts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         accounts.entry(account).or_default().add(address);
+    }
+
+    /// Returns the addresses of each account.
+    pub(crate) fn all(&self) -> Vec<Vec<IpAddr>> {
+        let accounts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        accounts.values().map(KnownAddresses::all).collect()
     }
 
     /// Returns an account that has used an address.

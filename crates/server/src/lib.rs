@@ -33,6 +33,7 @@ mod observer;
 mod open_files;
 mod pages;
 mod process;
+mod read_allowance;
 mod record_pace;
 mod redis;
 mod refused;

@@ -513,6 +513,7 @@ fn data_plane(
     let bodies = BodyRoom::new(options.server.request_bytes_in_flight_max, metrics.clone());
     DataPlane {
         accounts: Default::default(),
+        probes: Default::default(),
         tries: Default::default(),
         known: tls.as_ref().map(Tls::known).unwrap_or_default(),
         sns: sns_api::SnsApi::new(api.clone()),

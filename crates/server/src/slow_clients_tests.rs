@@ -100,6 +100,7 @@ fn plane(broker: &Broker) -> DataPlane {
         tls: None,
         traces: None,
         accounts: Default::default(),
+        probes: Default::default(),
         tries: Default::default(),
         bodies: BodyRoom::new(1 << 20, metrics.clone()),
         cpu: CpuShares::new(),

@@ -24,6 +24,7 @@ pub(crate) struct Visits {
     max: usize,
     open: Mutex<Open>,
     regulars: KnownAddresses,
+    operators: KnownAddresses,
 }
 
 #[derive(Debug, Default)]
@@ -62,6 +63,7 @@ impl Visits {
             max,
             open: Mutex::default(),
             regulars: KnownAddresses::default(),
+            operators: KnownAddresses::default(),
         }
     }
 
@@ -89,6 +91,12 @@ impl Visits {
         open.by_id.insert(id, visitor);
         let visits = self.clone();
         (Visit { visits, id, address }, ends)
+    }
+
+    /// Returns the addresses of operators as one owner, and each that comes regularly as another.
+    pub(crate) fn known(&self) -> Vec<Vec<IpAddr>> {
+        let regulars = self.regulars.all().into_iter().map(|address| vec![address]);
+        regulars.chain([self.operators.all()]).collect()
     }
 
     fn lock(&self) -> MutexGuard<'_, Open> {
@@ -124,6 +132,9 @@ impl Open {
 impl Visit {
     /// A request has come.
     pub(crate) fn asks(&self, is_operator: bool) {
+        if is_operator {
+            self.visits.operators.add(self.address);
+        }
         let mut open = self.visits.lock();
         open.last += 1;
         let last = open.last;

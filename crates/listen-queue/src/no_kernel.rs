@@ -1,0 +1,14 @@
+//! Other systems do not say how full a listen queue is, so nothing is filtered.
+
+use std::io;
+use std::os::fd::BorrowedFd;
+
+use crate::rule::Rule;
+
+pub(crate) const fn quarters_full(_: BorrowedFd<'_>) -> Option<u32> {
+    None
+}
+
+pub(crate) fn filter(_: BorrowedFd<'_>, _: Option<Rule>) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}

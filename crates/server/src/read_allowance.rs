@@ -1,0 +1,129 @@
+//! Paces what the control port reads from clients without the operator token.
+//!
+//! One thread accepts and parses everything there, and a long request can cost as much as dozens of probes. So only the first bytes of
+//! each request are read at once. For the rest, all such clients take turns.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, ReadBuf};
+use tokio::sync::Mutex;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep_until};
+
+use crate::http1::Stream;
+
+/// What is read of each request without a turn. Probes, scrapers and the CLI send a few hundred bytes of headers.
+const FREE_BYTES: usize = 1_024;
+/// What is read in one turn.
+const TURN_BYTES: usize = 16 * 1024;
+/// The time between two turns.
+const TURN_INTERVAL: Duration = Duration::from_millis(2);
+
+/// When the next turn begins. A connection that is dropped while it waits delays nobody.
+#[derive(Debug, Clone)]
+pub(crate) struct ReadTurns(Arc<Mutex<Instant>>);
+
+impl ReadTurns {
+    pub(crate) fn new() -> Self {
+        Self(Arc::new(Mutex::new(Instant::now())))
+    }
+
+    async fn next(self) {
+        let mut begins = self.0.lock().await;
+        sleep_until(*begins).await;
+        *begins = Instant::now() + TURN_INTERVAL;
+    }
+}
+
+/// How many more bytes are read from a connection before it needs a turn.
+#[derive(Debug)]
+pub(crate) struct ReadAllowance(AtomicUsize);
+
+impl ReadAllowance {
+    pub(crate) const fn new() -> Self {
+        Self(AtomicUsize::new(FREE_BYTES))
+    }
+
+    /// Begins anew after the headers of a request.
+    pub(crate) fn renew(&self, is_operator: bool) {
+        let bytes = if is_operator { usize::MAX } else { FREE_BYTES };
+        self.0.store(bytes, Ordering::Relaxed);
+    }
+
+    /// Returns a stream that is read within this allowance.
+    pub(crate) fn limit<'a>(&'a self, stream: impl Stream, turns: &'a ReadTurns) -> impl Stream {
+        let (reader, writer) = tokio::io::split(stream);
+        let reader = Limited {
+            reader,
+            bytes_left: &self.0,
+            turns,
+            turn: JoinSet::new(),
+        };
+        tokio::io::join(reader, writer)
+    }
+}
+
+struct Limited<'a, R> {
+    reader: R,
+    bytes_left: &'a AtomicUsize,
+    turns: &'a ReadTurns,
+    /// Waits in a task of its own: a reader that is no longer polled must not keep the turn.
+    turn: JoinSet<()>,
+}
+
+impl<R: AsyncRead + Unpin> AsyncRead for Limited<'_, R> {
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let this = self.get_mut();
+        if this.bytes_left.load(Ordering::Relaxed) == 0 {
+            if this.turn.is_empty() {
+                this.turn.spawn(this.turns.clone().next());
+            }
+            ready!(this.turn.poll_join_next(context)).transpose()?;
+            this.bytes_left.store(TURN_BYTES, Ordering::Relaxed);
+        }
+        let most = buffer.remaining().min(this.bytes_left.load(Ordering::Relaxed));
+        let mut part = ReadBuf::new(buffer.initialize_unfilled_to(most));
+        ready!(Pin::new(&mut this.reader).poll_read(context, &mut part))?;
+        let read = part.filled().len();
+        buffer.advance(read);
+        this.bytes_left.fetch_sub(read, Ordering::Relaxed);
+        Poll::Ready(Ok(()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+    use tokio::io::{AsyncReadExt, join, repeat, sink};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_long_requests_of_strangers_wait_and_a_stalled_one_keeps_no_turn() {
+        let (turns, mut room) = (ReadTurns::new(), vec![0; 10 * TURN_BYTES]);
+        let allowances = [(); 2].map(|()| ReadAllowance::new());
+        let [mut stream, mut stalled] = allowances
+            .each_ref()
+            .map(|own| own.limit(join(repeat(0), sink()), &turns));
+        assert!(stalled.read_exact(&mut room).now_or_never().is_none());
+        for (is_operator, bytes, waits) in [
+            (false, FREE_BYTES, 0),
+            (true, room.len(), 0),
+            (false, room.len(), 10),
+        ] {
+            let started = Instant::now();
+            allowances[0].renew(is_operator);
+            stream.read_exact(&mut room[..bytes]).await.unwrap();
+            assert_eq!(started.elapsed(), waits * TURN_INTERVAL);
+        }
+    }
+}
