@@ -45,7 +45,7 @@ pub struct ListenQueue {
 }
 
 impl ListenQueue {
-    /// Hears of an `accept`, with its client if it succeeded, and sets the filter by how full the queue is now.
+    /// Records an `accept`, with its client if it succeeded, and sets the filter by how full the queue is now.
     ///
     /// `known` returns the addresses that deserve room, grouped by their owner. It is called only in a flood.
     pub fn accepted(

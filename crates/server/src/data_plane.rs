@@ -31,8 +31,8 @@ use crate::tries::Tries;
 const ACCEPT_REST: Duration = Duration::from_millis(50);
 /// Connections that may be accepted and not begun. The others wait in the system, and not before those that are served.
 const ACCEPTED_MAX: usize = 64;
-/// After so many connections, the accept loop waits until a reactor is idle, but no longer than [`ROUND_REST`]. A reactor prefers the
-/// tasks that it started itself, so a flood would otherwise hold up those that the commit thread wakes.
+/// After so many connections, the accept loop waits until a reactor is idle, but no longer than [`ROUND_REST`]. Without the pause,
+/// a flood delays open connections by seconds (decision 0015).
 const ACCEPTS_PER_ROUND: u64 = 128;
 const ROUND_REST: Duration = Duration::from_millis(5);
 
