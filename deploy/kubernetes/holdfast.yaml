@@ -76,6 +76,9 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            # Keeps probes out of floods. With some network plugins they come from the node's bridge instead: list that address then.
+            - name: HOLDFAST_PRIORITY_NETWORKS
+              valueFrom: { fieldRef: { fieldPath: status.hostIP } }
             - { name: HOLDFAST_BIND, value: "0.0.0.0" }
             - { name: HOLDFAST_CLUSTER_LISTEN, value: "0.0.0.0:7901" }
             - { name: HOLDFAST_CLUSTER_ADVERTISE, value: "$(POD_NAME).holdfast-nodes:7901" }

@@ -20,6 +20,7 @@ mod foreign;
 mod keys;
 mod memory;
 mod misspelt;
+mod networks;
 mod node_address;
 mod node_file;
 mod options;

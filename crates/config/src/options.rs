@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use auth::Key;
+use ipnet::IpNet;
 use types::Region;
 use zeroize::Zeroizing;
 
@@ -20,6 +21,7 @@ use crate::foreign;
 use crate::keys;
 use crate::memory;
 use crate::misspelt;
+use crate::networks;
 use crate::node_file;
 use crate::origin::{Origin, Setting};
 use crate::queues::{self, QueueOptions};
@@ -87,6 +89,8 @@ pub struct ServerOptions {
     pub connections_max: u32,
     /// How many of them one address may have; `None` for as many as there are.
     pub connections_per_address_max: Option<u32>,
+    /// Networks whose connections do not wait behind a flood.
+    pub priority_networks: Vec<IpNet>,
     /// How many requests of one tenant are worked on at once; `None` for any number.
     pub requests_per_tenant_max: Option<u32>,
     /// How many of all tenants, if none may have more of them than it leaves free.
@@ -391,6 +395,7 @@ fn server_options(raw: &Raw, is_dev: bool, memory_bytes: u64) -> Result<ServerOp
         memory_bytes,
         connections_max,
         connections_per_address_max: most(raw, &table::CONNECTIONS_PER_ADDRESS_MAX, share)?,
+        priority_networks: networks::check(raw, &table::PRIORITY_NETWORKS, networks::PRIORITY_MAX)?,
         requests_per_tenant_max: most(raw, &table::REQUESTS_PER_TENANT_MAX, 0)?,
         // Under --dev nobody is a stranger.
         requests_max: (!is_dev && raw.text(&table::REQUESTS_PER_TENANT_MAX).is_none())

@@ -203,6 +203,18 @@ pub(crate) static CONNECTIONS_PER_ADDRESS_MAX: Declared = Declared {
     ..Declared::BLANK
 };
 
+pub(crate) static PRIORITY_NETWORKS: Declared = Declared {
+    name: "server.priority_networks",
+    kind: Kind::Text(
+        "up to 16 networks or IP addresses, such as \"10.1.0.0/24,192.168.0.7\"; in the file also a list",
+    ),
+    variable: Some("HOLDFAST_PRIORITY_NETWORKS"),
+    doc: "Networks whose connections do not wait behind a [flood](../operations/tenants.md#floods-of-connections), on \
+          both ports. List the hosts of health probes, monitoring and operators, but no proxy that strangers use. This \
+          grants no rights.",
+    ..Declared::BLANK
+};
+
 pub(crate) static REQUESTS_PER_TENANT_MAX: Declared = Declared {
     name: "server.requests_per_tenant_max",
     kind: Kind::Number {
@@ -224,7 +236,7 @@ pub(crate) static REQUEST_BYTES_IN_FLIGHT_MAX: Declared = Declared {
     variable: Some("HOLDFAST_REQUEST_BYTES_IN_FLIGHT_MAX"),
     doc: "The maximum memory for request bodies and long headers. Bytes count when they arrive, whatever length a request declares. \
           At the limit, unfinished uploads get 503 and can be retried: first those that name no access key of this \
-          server, then those from the address that takes the most room. With little memory, the default is 1/16 of it, \
+          server, then those of whoever takes the most room. With little memory, the default is 1/16 of it, \
           and at least 32 MiB.",
     ..Declared::BLANK
 };
@@ -517,6 +529,7 @@ pub static OPTIONS: &[&Declared] = &[
     &MEMORY_BYTES,
     &CONNECTIONS_MAX,
     &CONNECTIONS_PER_ADDRESS_MAX,
+    &PRIORITY_NETWORKS,
     &REQUESTS_PER_TENANT_MAX,
     &REQUEST_BYTES_IN_FLIGHT_MAX,
     &redis::STORE,

@@ -1,7 +1,7 @@
 //! Keeps room in the kernel's listen queue for clients that do not flood it.
 //!
 //! A full queue drops everybody's SYNs, so whoever connects faster than the server accepts keeps the others out. Here a socket filter
-//! drops the SYNs of the busiest addresses earlier. They see what they would see of a shorter queue: their system tries again after a
+//! drops the handshakes of the busiest addresses earlier. They see what they would see of a shorter queue: their system tries again after a
 //! second. Open connections are never affected. It works on Linux only.
 
 #[cfg_attr(not(target_os = "linux"), path = "no_kernel.rs")]
@@ -13,86 +13,120 @@ mod tests;
 
 use std::collections::VecDeque;
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsFd, BorrowedFd};
+use std::time::{Duration, Instant};
 
+use ipnet::IpNet;
 use tracing::warn;
 
-use crate::rule::{Rule, Source};
+pub use crate::rule::Known;
+use crate::rule::{Entry, Rule, Source};
 
 /// How many of the latest connections say who floods. A filter is renewed when half of them are new.
 const SAMPLE: usize = 2_048;
-
-/// Who may join the queue.
-#[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Entry {
-    #[default]
-    Everybody,
-    /// From when the queue is half full.
-    AllButBusiest,
-    /// From three quarters: the flood has too many addresses to list.
-    KnownOnly,
-}
+/// The shortest time between two lines of the log.
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Guards the queue of one listener.
 #[derive(Debug, Default)]
 pub struct ListenQueue {
+    port: &'static str,
+    priority: Vec<IpNet>,
     latest: VecDeque<Source>,
     entry: Entry,
+    /// Twice the most that wait if the filter works, which is when the queue shrinks by one for every two accepted connections.
+    expected_twice: u32,
     /// How many connections were accepted since the filter was set.
     filter_age: usize,
-    has_warned: bool,
+    has_filtered: bool,
+    warned: Option<Instant>,
 }
 
 impl ListenQueue {
-    /// Records an `accept`, with its client if it succeeded, and sets the filter by how full the queue is now.
-    ///
-    /// `known` returns the addresses that deserve room, grouped by their owner. It is called only in a flood.
-    pub fn accepted(
-        &mut self,
-        listener: &impl AsFd,
-        client: Option<IpAddr>,
-        known: impl FnOnce() -> Vec<Vec<IpAddr>>,
-    ) {
-        self.latest.truncate(SAMPLE - 1);
-        if let Some(client) = client {
-            self.latest.push_front(client.into());
-        }
-        self.filter_age = self.filter_age.saturating_add(1);
-        if let Err(error) = self.adjust(listener.as_fd(), known)
-            && !std::mem::replace(&mut self.has_warned, true)
-        {
-            warn!(%error, "cannot filter a flood of new connections, so it can delay other clients; limit connection rates in a firewall or proxy");
+    /// Guards the port with this name in the log. No filter keeps out a priority network, unless it floods.
+    pub fn new(port: &'static str, priority: &[IpNet]) -> Self {
+        Self {
+            port,
+            priority: priority.to_vec(),
+            ..Self::default()
         }
     }
 
-    fn adjust(
+    /// Records an `accept`, with its connection if it succeeded, and sets the filter by how full the queue is now.
+    ///
+    /// `known` is called only in a flood.
+    pub fn accepted(
         &mut self,
-        listener: BorrowedFd<'_>,
-        known: impl FnOnce() -> Vec<Vec<IpAddr>>,
-    ) -> io::Result<()> {
-        let quarters = kernel::quarters_full(listener);
-        if quarters.is_none() {
+        listener: &impl AsFd,
+        connection: Option<&(impl AsFd, SocketAddr)>,
+        known: impl FnOnce() -> Known,
+    ) {
+        self.filter_age = self.filter_age.saturating_add(1);
+        self.expected_twice = self.expected_twice.saturating_sub(1);
+        let recorded = connection.map_or(Ok(()), |(socket, client)| {
+            self.record(socket.as_fd(), client.ip())
+        });
+        match recorded.and(self.adjust(listener.as_fd(), known)) {
+            Err(error) if self.may_warn() => {
+                warn!(port = self.port, %error, "cannot filter a flood of new connections, so it can delay other clients; limit connection rates in a firewall or proxy");
+            }
+            Ok(()) if self.entry != Entry::Everybody && self.latest.len() == SAMPLE && self.may_warn() => {
+                self.report()
+            }
+            Ok(()) | Err(_) => {}
+        }
+    }
+
+    fn record(&mut self, socket: BorrowedFd<'_>, client: IpAddr) -> io::Result<()> {
+        self.latest.truncate(SAMPLE - 1);
+        self.latest.push_front(client.into());
+        match self.has_filtered {
+            // A connection inherits the listener's filter, which could drop its data.
+            true => kernel::filter(socket, None),
+            false => Ok(()),
+        }
+    }
+
+    fn adjust(&mut self, listener: BorrowedFd<'_>, known: impl FnOnce() -> Known) -> io::Result<()> {
+        let [waiting, capacity] = kernel::queue(listener).unwrap_or_default();
+        if waiting == 0 {
             // Earlier connections say nothing about the next flood.
             self.latest.clear();
         }
-        // A filter stays until the queue is below a quarter, or it would be set for every other connection.
-        let entry = match quarters.unwrap_or(0) {
-            0 => Entry::Everybody,
-            1 => self.entry,
-            2 => self.entry.max(Entry::AllButBusiest),
-            _ => Entry::KnownOnly,
-        };
-        if entry == self.entry && (entry == Entry::Everybody || self.filter_age < self.latest.len() / 2) {
+        let sixteenths = waiting.saturating_mul(16).checked_div(capacity).unwrap_or(0);
+        let entry = self.entry.next(sixteenths, waiting <= self.expected_twice / 2);
+        if entry != self.entry {
+            self.expected_twice = waiting.saturating_add(capacity / 64).saturating_mul(2);
+        } else if entry == Entry::Everybody || self.filter_age < self.latest.len() / 2 {
             return Ok(());
         }
-        (self.entry, self.filter_age) = (entry, 0);
-        let latest = self.latest.make_contiguous();
-        let rule = match entry {
-            Entry::Everybody => None,
-            Entry::AllButBusiest => Some(Rule::all_but_busiest(latest, known())),
-            Entry::KnownOnly => Some(Rule::known_only(latest, known())),
-        };
-        kernel::filter(listener, rule)
+        (self.entry, self.filter_age, self.has_filtered) = (entry, 0, true);
+        let rule = || Rule::new(entry, self.latest.make_contiguous(), &self.priority, known());
+        kernel::filter(listener, (entry != Entry::Everybody).then(rule))
+    }
+
+    fn may_warn(&mut self) -> bool {
+        let is_due = self
+            .warned
+            .is_none_or(|warned| warned.elapsed() >= WARNING_INTERVAL);
+        if is_due {
+            self.warned = Some(Instant::now());
+        }
+        is_due
+    }
+
+    fn report(&mut self) {
+        let counts = rule::busiest_first(self.latest.make_contiguous());
+        if let Some((busiest, count)) = counts.first() {
+            warn!(
+                port = self.port,
+                addresses = counts.len(),
+                %busiest,
+                busiest_percent = 100 * count / SAMPLE,
+                "connections arrive faster than the server accepts them, so it delays those of the busiest addresses; \
+                 make these clients reuse connections, or block them"
+            );
+        }
     }
 }

@@ -5,7 +5,7 @@ use std::os::fd::BorrowedFd;
 
 use crate::rule::Rule;
 
-pub(crate) const fn quarters_full(_: BorrowedFd<'_>) -> Option<u32> {
+pub(crate) const fn queue(_: BorrowedFd<'_>) -> Option<[u32; 2]> {
     None
 }
 

@@ -2,10 +2,15 @@
 
 use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
-use std::net::IpAddr;
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// Most sources of a rule. The kernel compares each SYN with all of them, and older kernels allow a filter only 20 KiB.
+use ipnet::IpNet;
+
+/// Most sources of a list. The kernel compares each SYN with all of them, and older kernels allow a filter only 20 KiB.
 pub(crate) const SOURCES_MAX: usize = 256;
+/// How many of the busiest are listed in addition to that many known sources.
+pub(crate) const BUSIEST_BESIDE_KNOWN: usize = 16;
 /// Those who together made at most one of so many of the latest connections do not flood.
 const QUIET: usize = 4;
 
@@ -25,42 +30,142 @@ impl From<IpAddr> for Source {
     }
 }
 
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Rule {
-    AllBut(HashSet<Source>),
-    /// A few of the others still pass, or known sources that flood in turn could keep them out for good.
-    Only(HashSet<Source>),
+impl fmt::Display for Source {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.0 {
+            [IPV4, address] => Ipv4Addr::from_bits(address).fmt(out),
+            [high, low] => write!(
+                out,
+                "{}/64",
+                Ipv6Addr::from_bits(u128::from(high) << 96 | u128::from(low) << 64)
+            ),
+        }
+    }
+}
+
+/// The sources of a network.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Prefix {
+    pub(crate) words: [u32; 2],
+    pub(crate) masks: [u32; 2],
+}
+
+impl Prefix {
+    pub(crate) fn new(network: &IpNet) -> Self {
+        let [words, masks] = [network.network(), network.netmask()].map(|address| Source::from(address).0);
+        Self { words, masks }
+    }
+
+    fn has(self, Source([first, second]): Source) -> bool {
+        [first & self.masks[0], second & self.masks[1]] == self.words
+    }
+}
+
+/// Who may join the queue.
+#[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Entry {
+    #[default]
+    Everybody,
+    AllButBusiest,
+    /// The flood has too many addresses to list. A few unknown ones pass, or known ones that flood in turn could keep them out for good.
+    MostlyKnown,
+    /// Even those few fill the queue.
+    KnownOnly,
+    /// Known owners flood in turn.
+    PriorityOnly,
+}
+
+impl Entry {
+    /// Returns who may join a queue of which so many sixteenths are taken. A stricter filter is set only if this one does not drain it.
+    pub(crate) const fn next(self, sixteenths: u32, is_draining: bool) -> Self {
+        match (self, sixteenths) {
+            // A filter stays until the queue is below a quarter, or it would be set for every other connection.
+            (_, ..4) => Self::Everybody,
+            (Self::Everybody, 8..) => Self::AllButBusiest,
+            (Self::AllButBusiest, 12..) if !is_draining => Self::MostlyKnown,
+            (Self::MostlyKnown, 14..) if !is_draining => Self::KnownOnly,
+            (Self::KnownOnly, 15..) if !is_draining => Self::PriorityOnly,
+            (Self::PriorityOnly, ..14) => Self::KnownOnly,
+            (Self::KnownOnly, ..12) => Self::MostlyKnown,
+            (_, _) => self,
+        }
+    }
+}
+
+/// The addresses that deserve room while they do not flood.
+#[derive(Debug, Default)]
+pub struct Known {
+    /// Those that have sent credentials, grouped by whose they are.
+    pub owners: Vec<Vec<IpAddr>>,
+    /// Those that only come regularly.
+    pub regulars: Vec<IpAddr>,
+}
+
+/// The first field that matches a source decides.
+#[derive(Debug, Default)]
+pub(crate) struct Rule {
+    /// These pass.
+    pub(crate) priority: Vec<Prefix>,
+    /// These do not.
+    pub(crate) busiest: Vec<Source>,
+    /// These pass.
+    pub(crate) known: Vec<Source>,
+    /// How many of 16 other connections pass.
+    pub(crate) sixteenths: u32,
 }
 
 impl Rule {
-    /// Keeps out the fewest sources that leave the rest quiet, except those of quiet owners.
-    pub(crate) fn all_but_busiest(latest: &[Source], known: Vec<Vec<IpAddr>>) -> Self {
-        let spared: HashSet<_> = quiet_owners(latest, known).into_iter().flatten().collect();
-        let mut counts = Vec::from_iter(counts(latest));
-        counts.retain(|(source, _)| !spared.contains(source));
-        counts.sort_unstable_by_key(|(_, count)| Reverse(*count));
-        let busiest = counts.into_iter().scan(latest.len(), |rest, (source, count)| {
-            let floods = *rest > latest.len() / QUIET;
-            *rest -= count;
-            floods.then_some(source)
-        });
-        Self::AllBut(busiest.take(SOURCES_MAX).collect())
+    pub(crate) fn new(entry: Entry, latest: &[Source], priority: &[IpNet], known: Known) -> Self {
+        let (busiest_max, known_max, sixteenths) = match entry {
+            Entry::Everybody => (0, 0, 16),
+            Entry::AllButBusiest => (SOURCES_MAX, 0, 16),
+            Entry::MostlyKnown => (BUSIEST_BESIDE_KNOWN, SOURCES_MAX, 1),
+            Entry::KnownOnly => (0, SOURCES_MAX, 0),
+            Entry::PriorityOnly => (0, 0, 0),
+        };
+        let is_quiet = |prefix: &Prefix| {
+            latest.iter().filter(|source| prefix.has(**source)).count() <= latest.len() / QUIET
+        };
+        // Strangers can be regulars, so all regulars together get one owner's room, and take none from the others.
+        let regulars = known.regulars.into_iter().map(|address| vec![address]);
+        let mut owners = vec![quiet_owners(latest, regulars.collect()).concat()];
+        owners.extend(quiet_owners(latest, known.owners));
+        Self {
+            priority: priority.iter().map(Prefix::new).filter(is_quiet).collect(),
+            busiest: busiest(latest, &owners).take(busiest_max).collect(),
+            known: in_turn(&owners).take(known_max).collect(),
+            sixteenths,
+        }
     }
+}
 
-    /// Lets in the sources of quiet owners. If they are too many, each owner gets the same number, active owners first.
-    pub(crate) fn known_only(latest: &[Source], known: Vec<Vec<IpAddr>>) -> Self {
-        let owners = quiet_owners(latest, known);
-        let in_turn =
-            (0..SOURCES_MAX).flat_map(|nth| owners.iter().rev().filter_map(move |owner| owner.get(nth)));
-        let mut seen = HashSet::new();
-        Self::Only(
-            in_turn
-                .copied()
-                .filter(|source| seen.insert(*source))
-                .take(SOURCES_MAX)
-                .collect(),
-        )
-    }
+/// Returns the fewest sources that leave the rest quiet, and those that are nearly as busy, except those of quiet owners.
+fn busiest(latest: &[Source], quiet_owners: &[Vec<Source>]) -> impl Iterator<Item = Source> {
+    let spared: HashSet<_> = quiet_owners.iter().flatten().collect();
+    let mut counts = busiest_first(latest);
+    counts.retain(|(source, _)| !spared.contains(source));
+    let (mut rest, mut least) = (latest.len(), 0);
+    counts.into_iter().map_while(move |(source, count)| {
+        if rest > latest.len() / QUIET {
+            (rest, least) = (rest - count, count);
+        }
+        (count > least / 3).then_some(source)
+    })
+}
+
+/// Returns one source of each owner, then the next one of each, active owners first.
+fn in_turn(owners: &[Vec<Source>]) -> impl Iterator<Item = Source> {
+    let mut seen = HashSet::new();
+    (0..SOURCES_MAX)
+        .flat_map(|nth| owners.iter().rev().filter_map(move |owner| owner.get(nth)))
+        .copied()
+        .filter(move |source| seen.insert(*source))
+}
+
+pub(crate) fn busiest_first(latest: &[Source]) -> Vec<(Source, usize)> {
+    let mut counts = Vec::from_iter(counts(latest));
+    counts.sort_unstable_by_key(|(_, count)| Reverse(*count));
+    counts
 }
 
 fn counts(latest: &[Source]) -> HashMap<Source, usize> {

@@ -7,14 +7,22 @@ use std::time::Duration;
 use socket2::{Domain, Socket, Type};
 
 use super::*;
-use crate::rule::SOURCES_MAX;
+use crate::rule::{BUSIEST_BESIDE_KNOWN, Prefix, SOURCES_MAX};
 
 const BACKLOG: i32 = 64;
 const KNOWN: u32 = 60_000;
 const UNKNOWN: u32 = 60_001;
+const PRIORITY: u32 = 70_000;
 
 fn host(number: u32) -> IpAddr {
     Ipv4Addr::from_bits(0x7f10_0001 + number).into()
+}
+
+fn owners(owners: [Vec<IpAddr>; 2]) -> Known {
+    Known {
+        owners: owners.into(),
+        regulars: Vec::new(),
+    }
 }
 
 fn bound(address: IpAddr) -> io::Result<Socket> {
@@ -34,7 +42,7 @@ impl Port {
         listener.set_nonblocking(true).unwrap();
         Self {
             listener,
-            queue: ListenQueue::default(),
+            queue: ListenQueue::new("test", &[IpNet::new_assert(host(PRIORITY), 20)]),
         }
     }
 
@@ -54,11 +62,11 @@ impl Port {
 
     fn accept(&mut self) -> Option<Socket> {
         let (socket, client) = self.listener.accept().ok()?;
-        let client = client.as_socket().map(|client| client.ip());
-        self.queue.accepted(&self.listener, client, || {
-            vec![vec![host(0)], vec![host(0), host(KNOWN)]]
+        let connection = (socket, client.as_socket()?);
+        self.queue.accepted(&self.listener, Some(&connection), || {
+            owners([vec![host(0)], vec![host(0), host(KNOWN)]])
         });
-        Some(socket)
+        Some(connection.0)
     }
 
     /// Connects three times as fast as the port accepts, until the port has that filter.
@@ -89,53 +97,133 @@ fn an_address_that_floods_waits_until_the_queue_is_short_and_no_other_does() {
 #[test]
 fn a_flood_from_ever_new_addresses_leaves_room_for_known_ones() {
     let mut port = Port::new(bound(host(0)).unwrap());
-    port.flood(KNOWN, Entry::KnownOnly);
+    port.flood(KNOWN, Entry::MostlyKnown);
     assert!(port.keeps_out(host(UNKNOWN)) && port.lets_in(host(KNOWN)));
+    assert!((0..4).all(|number| port.lets_in(host(PRIORITY + number))));
     while port.accept().is_some() {}
     assert!(port.lets_in(host(UNKNOWN)));
 }
 
 #[test]
-fn the_longest_filter_knows_both_families_and_lets_data_pass() {
+fn the_longest_filter_knows_both_families() {
     for address in ["127.0.0.1", "::ffff:127.0.0.1", "::1"].map(|text| text.parse::<IpAddr>().unwrap()) {
         let port = match bound(address) {
             // Some containers have no IPv6.
             Err(_) if address.is_ipv6() => continue,
             listener => Port::new(listener.unwrap()),
         };
-        let others = (1..SOURCES_MAX as u32).map(|number| Source([!number, Source::from(address).0[1]]));
-        let sources = || others.clone().chain([address.into()]).collect();
-        kernel::filter(
-            port.listener.as_fd(),
-            Some(Rule::AllBut(others.clone().collect())),
-        )
-        .unwrap();
-        port.listener.set_nonblocking(false).unwrap();
-        assert!(port.lets_in(address) && port.listener.accept().is_ok());
-        kernel::filter(port.listener.as_fd(), Some(Rule::AllBut(sources()))).unwrap();
-        assert!(port.keeps_out(address), "{address}");
-        kernel::filter(port.listener.as_fd(), Some(Rule::Only(sources()))).unwrap();
-        let mut client = port.connect(address, Duration::from_secs(10)).unwrap();
-
-        let mut accepted = port.listener.accept().unwrap().0;
-        kernel::filter(accepted.as_fd(), Some(Rule::AllBut(sources()))).unwrap();
-        accepted.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
-        client.write_all(b"x").unwrap();
-        accepted.read_exact(&mut [0]).unwrap();
+        let (own, [high, low]) = (Source::from(address), Source::from(address).0);
+        let others = |count| (1..count as u32).map(|number| Source([high ^ number, low]));
+        let far = Prefix::new(&"2001:db8::/32".parse().unwrap());
+        for (is_priority, is_busiest, is_known, sixteenths, passes) in [
+            (false, false, false, 16, true),
+            (false, false, false, 0, false),
+            (false, false, true, 0, true),
+            (false, true, true, 16, false),
+            (true, true, false, 0, true),
+        ] {
+            let near = is_priority.then(|| Prefix::new(&IpNet::new_assert(address.to_canonical(), 12)));
+            let rule = Rule {
+                priority: [far; 15].into_iter().chain(near).collect(),
+                busiest: others(BUSIEST_BESIDE_KNOWN)
+                    .chain(is_busiest.then_some(own))
+                    .collect(),
+                known: others(SOURCES_MAX).chain(is_known.then_some(own)).collect(),
+                sixteenths,
+            };
+            kernel::filter(port.listener.as_fd(), Some(rule)).unwrap();
+            assert!(
+                if passes {
+                    port.lets_in(address)
+                } else {
+                    port.keeps_out(address)
+                },
+                "{address}"
+            );
+        }
     }
+}
+
+#[test]
+fn a_filter_drops_more_than_syns_but_nothing_of_an_accepted_connection() {
+    let mut port = Port::new(bound(host(0)).unwrap());
+    port.listener.set_nonblocking(false).unwrap();
+    let mut client = port.connect(host(1), Duration::from_secs(10)).unwrap();
+    let mut accepted = port.listener.accept().unwrap().0;
+    port.flood(1, Entry::AllButBusiest);
+    // As if the listener's filter had changed during the handshake.
+    kernel::filter(accepted.as_fd(), Some(Rule::default())).unwrap();
+    client.write_all(b"x").unwrap();
+    accepted
+        .set_read_timeout(Some(Duration::from_millis(20)))
+        .unwrap();
+    assert!(accepted.read_exact(&mut [0]).is_err());
+    port.queue.accepted(
+        &port.listener,
+        Some(&(&accepted, (host(1), 1).into())),
+        Known::default,
+    );
+    accepted.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+    accepted.read_exact(&mut [0]).unwrap();
+}
+
+#[test]
+fn a_queue_that_one_address_fills_at_once_stays_open_to_unknown_ones() {
+    let mut port = Port::new(bound(host(0)).unwrap());
+    assert!((0..BACKLOG).all(|_| port.lets_in(host(0))));
+    for _ in 0..BACKLOG / 2 {
+        port.accept().unwrap();
+        assert_eq!(port.queue.entry, Entry::AllButBusiest);
+    }
+}
+
+#[test]
+fn a_priority_network_that_floods_waits_too() {
+    let latest = Vec::from_iter((0..2_000).map(|number| Source::from(host(number % 40))));
+    let rule = Rule::new(
+        Entry::AllButBusiest,
+        &latest,
+        &[IpNet::new_assert(host(0), 24)],
+        Known::default(),
+    );
+    assert_eq!((rule.priority.len(), rule.busiest.len()), (0, 40));
 }
 
 #[test]
 fn an_owner_gains_nothing_by_many_addresses() {
     let (many, own) = (Vec::from_iter((0..1_000).map(host)), Source::from(host(KNOWN)));
-    let known = || vec![many.clone(), vec![host(KNOWN)]];
+    let rule = |entry, latest| Rule::new(entry, latest, &[], owners([many.clone(), vec![host(KNOWN)]]));
     // The neighbour's one address is busier than each of the flood's.
     let latest = Vec::from_iter(many.iter().copied().map(Source::from).chain([own; 100]));
-    assert_eq!(Rule::known_only(&latest, known()), Rule::Only([own].into()));
-    assert!(
-        matches!(Rule::all_but_busiest(&latest, known()), Rule::AllBut(out) if out.len() == SOURCES_MAX && !out.contains(&own))
+    assert_eq!(rule(Entry::MostlyKnown, &latest).known, [own]);
+    let (busiest, known) = (
+        rule(Entry::AllButBusiest, &latest).busiest,
+        rule(Entry::KnownOnly, &[]).known,
     );
-    assert!(
-        matches!(Rule::known_only(&[], known()), Rule::Only(only) if only.len() == SOURCES_MAX && only.contains(&own))
+    assert!(busiest.len() == SOURCES_MAX && !busiest.contains(&own));
+    assert!(known.len() == SOURCES_MAX && known.contains(&own));
+}
+
+#[test]
+fn regulars_take_no_room_from_owners() {
+    let (regulars, own) = (Vec::from_iter((0..128).map(host)), Source::from(host(KNOWN)));
+    let latest = Vec::from_iter(
+        regulars
+            .repeat(15)
+            .into_iter()
+            .map(Source::from)
+            .chain([own; 100]),
     );
+    let known = Known {
+        owners: vec![vec![host(KNOWN)]],
+        regulars,
+    };
+    assert_eq!(Rule::new(Entry::KnownOnly, &latest, &[], known).known[0], own);
+}
+
+#[test]
+fn the_end_of_a_queue_that_no_filter_drains_is_kept_for_priority_networks() {
+    let settled = |from, sixteenths| (0..4).fold(from, |entry: Entry, _| entry.next(sixteenths, false));
+    assert_eq!(settled(Entry::Everybody, 15), Entry::PriorityOnly);
+    assert_eq!(settled(Entry::PriorityOnly, 11), Entry::MostlyKnown);
 }

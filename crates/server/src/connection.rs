@@ -17,9 +17,9 @@ use sqs_api::Trust;
 use tracing::debug;
 use types::TenantId;
 
-use crate::admission::{Admitted, counted_as};
+use crate::admission::{Admitted, PREFERRED_MAX, counted_as};
 use crate::cpu_share::Meter;
-use crate::known_addresses::AccountAddresses;
+use crate::known_addresses::{AccountAddresses, Addresses};
 
 /// How often the watchdog looks. Each limit below can be exceeded by so much.
 pub(crate) const WATCHDOG: Duration = Duration::from_secs(5);
@@ -411,9 +411,9 @@ impl Connections {
     }
 
     /// Ends some connections for others, of one address or of all, and returns how many. First those end whose clients have
-    /// shown no key, unless they are few or among the newest, then those that have sent no whole request; of these, those of the
+    /// shown no key, unless they are few, new or have priority, then those that have sent no whole request; of these, those of the
     /// account and then of the address that has most, and the quietest and oldest of them. Their places are free at once.
-    pub(crate) fn make_room(&mut self, of: Option<IpAddr>, accounts: &AccountAddresses) -> usize {
+    pub(crate) fn make_room(&mut self, of: Option<IpAddr>, addresses: &Addresses) -> usize {
         // In a flood, the closed ones soon outnumber the open ones a hundred times.
         self.0.retain(|connection| connection.strong_count() > 0);
         let of = of.map(counted_as);
@@ -422,7 +422,7 @@ impl Connections {
             .filter_map(|connection| {
                 let address = connection.place().as_ref()?.address();
                 let is_meant = of.is_none_or(|of| of == address);
-                let account = connection.account(accounts);
+                let account = connection.account(&addresses.accounts);
                 is_meant.then_some((connection, address, account))
             })
             .collect();
@@ -448,13 +448,14 @@ impl Connections {
             .filter(|(_, (connection, ..))| connection.may_end());
         let mut may_end: Vec<_> = may_end
             .map(|(age, (connection, address, account))| {
+                let neighbours = of_address[address];
+                let has_priority = |client| neighbours <= PREFERRED_MAX && addresses.has_priority(client);
                 let worth = match connection.has_known_key() {
                     true if matches!(account, Some(Trust::Proved(account)) if spared.contains(account)) => 3,
-                    false if age >= old => 2,
+                    false if age >= old || connection.client().is_some_and(has_priority) => 2,
                     false if are_many_keyless => 0,
                     true | false => 1,
                 };
-                let neighbours = of_address.get(address);
                 let rank = (
                     worth,
                     Reverse(of_account.get(account)),
@@ -627,8 +628,10 @@ mod tests {
         ] {
             let admission = Admission::new(40, None, OpenFiles::raise(0), Arc::new(Metrics::new(&[])));
             let (mut connections, cpu) = (Connections::default(), CpuShares::new());
-            let accounts = AccountAddresses::default();
-            accounts.add(calm, [10, 0, u8::from(!is_known), 0].into());
+            let addresses = Addresses::default();
+            addresses
+                .accounts
+                .add(calm, [10, 0, u8::from(!is_known), 0].into());
             let open = Vec::from_iter((0..40).map(|age| {
                 let connection = connections.open(admission.admit([10, 0, 0, age].into(), &0).ok());
                 let (trust, phase) = match age {
@@ -643,7 +646,7 @@ mod tests {
                 connection.enter(phase);
                 connection
             }));
-            assert_eq!(connections.make_room(None, &accounts), 1);
+            assert_eq!(connections.make_room(None, &addresses), 1);
             assert_eq!(open[ended].order(), Order::Close, "{first:?}, {keyless}");
         }
     }
@@ -666,7 +669,7 @@ mod tests {
                 connection.enter(phase);
                 connection
             }));
-            assert_eq!(connections.make_room(None, &AccountAddresses::default()), 1);
+            assert_eq!(connections.make_room(None, &Addresses::default()), 1);
             assert_eq!(open[ended].order(), Order::Close, "{of_calm}");
         }
     }
@@ -698,10 +701,10 @@ mod tests {
         for (ended, connection) in in_order.iter().enumerate() {
             assert_eq!(connection.order(), Order::Serve, "{ended}");
             let address = (ended == 2).then(|| "10.0.0.2".parse().unwrap());
-            assert_eq!(connections.make_room(address, &AccountAddresses::default()), 1);
+            assert_eq!(connections.make_room(address, &Addresses::default()), 1);
             assert_eq!(connection.order(), Order::Close, "{ended}");
         }
-        assert_eq!(connections.make_room(None, &AccountAddresses::default()), 0);
+        assert_eq!(connections.make_room(None, &Addresses::default()), 0);
         assert!(
             working
                 .iter()

@@ -8,7 +8,7 @@ use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use admin_api::{Gate, authorization};
 use axum::Router;
@@ -30,7 +30,7 @@ use tokio_io_timeout::TimeoutStream;
 use tracing::debug;
 
 use crate::http1::{Stream, date};
-use crate::known_addresses::KnownAddresses;
+use crate::known_addresses::{Addresses, ByRank};
 use crate::pages::Asker;
 use crate::read_allowance::{ReadAllowance, ReadTurns};
 use crate::refused::Refused;
@@ -47,8 +47,8 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 const ACCEPT_REST: Duration = Duration::from_millis(500);
 /// How many connections are accepted between two polls of the sockets. Each step of a handshake or a request waits for that many.
 const ACCEPTS_PER_POLL: u64 = 16;
-/// How many repeated requests without the operator token are served between two polls of the sockets.
-const REPEATS_PER_POLL: usize = 16;
+/// How many repeated requests without the operator token are served between two polls of the sockets, for each rank.
+const REPEATS_PER_POLL: usize = 8;
 /// Threads for handshakes, metrics, a backup and operators' lists. Without a limit, the steps of strangers' handshakes start hundreds on
 /// a busy machine, and the allocator keeps memory for each.
 const ASIDE_THREADS_MAX: usize = 7;
@@ -64,29 +64,28 @@ pub(crate) fn runtime() -> io::Result<Runtime> {
 }
 
 /// How connections of the control port are served.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct ControlPort {
     router: Router,
     /// The certificates; none if the port speaks plain HTTP.
     tls: Option<Tls>,
     gate: Gate,
-    refused: Arc<Refused>,
-    /// Addresses that were answered before: their TLS handshakes go first.
-    known: Arc<KnownAddresses>,
-    repeats: Arc<Semaphore>,
-    long_reads: ReadTurns,
+    refused: Refused,
+    addresses: Addresses,
+    repeats: ByRank<Semaphore>,
+    long_reads: ByRank<ReadTurns>,
 }
 
 impl ControlPort {
-    pub(crate) fn new(gate: Gate, router: Router, tls: Option<Tls>) -> Self {
+    pub(crate) fn new(gate: Gate, router: Router, tls: Option<Tls>, addresses: Addresses) -> Self {
         Self {
             router,
-            known: tls.as_ref().map(Tls::known).unwrap_or_default(),
+            addresses,
             tls,
             gate,
-            refused: Arc::new(Refused::new()),
-            repeats: Arc::new(Semaphore::new(REPEATS_PER_POLL)),
-            long_reads: ReadTurns::new(),
+            refused: Refused::new(),
+            repeats: ByRank::new(|| Semaphore::new(REPEATS_PER_POLL)),
+            long_reads: ByRank::new(ReadTurns::new),
         }
     }
 
@@ -95,7 +94,8 @@ impl ControlPort {
         let visits = Arc::new(Visits::new(connections_max));
         // Those that have ended for others are still there for a moment.
         let open = Arc::new(Semaphore::new(2 * connections_max));
-        let mut queue = ListenQueue::default();
+        let mut queue = ListenQueue::new("control", &self.addresses.priority);
+        let port = Arc::new(self);
         for accepts in 1_u64.. {
             if accepts.is_multiple_of(ACCEPTS_PER_POLL) {
                 yield_now().await;
@@ -105,8 +105,7 @@ impl ControlPort {
                 .await
                 .expect("it is never closed");
             let accepted = listener.accept().await;
-            let client = accepted.as_ref().ok().map(|(_, client)| client.ip());
-            queue.accepted(&listener, client, || visits.known());
+            queue.accepted(&listener, accepted.as_ref().ok(), || port.addresses.known());
             let (tcp, client) = match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
@@ -117,8 +116,9 @@ impl ControlPort {
                     continue;
                 }
             };
-            let port = self.clone();
-            let (visit, ends) = visits.begin(client.ip());
+            let port = port.clone();
+            port.addresses.connected(client.ip(), Instant::now());
+            let (visit, ends) = visits.begin(client.ip(), port.addresses.rank(client.ip()));
             tokio::spawn(async move {
                 let _place = place;
                 tokio::select! {
@@ -131,13 +131,13 @@ impl ControlPort {
         }
     }
 
-    async fn open(self, tcp: TcpStream, client: IpAddr, visit: &Visit) -> io::Result<()> {
+    async fn open(&self, tcp: TcpStream, client: IpAddr, visit: &Visit) -> io::Result<()> {
         let mut socket = Lingering::new(tcp);
         let tcp = &mut socket.tcp;
         tcp.set_nodelay(true)?;
         let served = match &self.tls {
             None => self.serve(tcp, client, visit).await,
-            Some(tls) => match tls.accept(tcp, None).await {
+            Some(tls) => match tls.accept(tcp, &self.addresses).await {
                 Ok(stream) => self.serve(stream, client, visit).await,
                 Err(error) => Err(error),
             },
@@ -156,6 +156,9 @@ impl ControlPort {
             request.extensions_mut().insert(Asker(client));
             let authorization = authorization(request.headers());
             let is_operator = self.gate.check(authorization).is_ok();
+            if is_operator {
+                self.addresses.add_proved(client);
+            }
             visit.asks(is_operator);
             allowance.renew(is_operator);
             let is_first = !has_asked.swap(true, Ordering::Relaxed);
@@ -166,14 +169,15 @@ impl ControlPort {
                 }
                 let mut answer = answer.await?;
                 visit.answered();
-                self.known.add(client);
+                self.addresses.answered(client, Instant::now());
                 // Without it the library would go on with the latest date that it knew, although the clock was put back.
                 let date = HeaderValue::from_bytes(&date()).expect("a date is text");
                 answer.headers_mut().insert(header::DATE, date);
                 Ok::<_, Infallible>(answer)
             }
         });
-        let mut stream = TimeoutStream::new(allowance.limit(stream, &self.long_reads));
+        let turns = self.long_reads.of(self.addresses.rank(client));
+        let mut stream = TimeoutStream::new(allowance.limit(stream, turns));
         stream.set_write_timeout(Some(ANSWER_TIMEOUT));
         http1::Builder::new()
             .timer(TokioTimer::new())
@@ -187,7 +191,8 @@ impl ControlPort {
     /// Lets new connections and operators go first. The pace of each address is not enough: hundreds of addresses would fill the thread.
     async fn wait_to_repeat(&self, client: IpAddr) {
         self.refused.wait_for_page(Some(client)).await;
-        let _turn = self.repeats.acquire().await.expect("it is never closed");
+        let repeats = self.repeats.of(self.addresses.rank(client));
+        let _turn = repeats.acquire().await.expect("it is never closed");
         yield_now().await;
     }
 }
@@ -197,7 +202,7 @@ impl ControlPort {
 #[cfg(test)]
 mod tests {
     use std::collections::HashSet;
-    use std::io::Write;
+    use std::io::{Read, Write};
     use std::net::SocketAddr;
     use std::thread;
 
@@ -206,6 +211,61 @@ mod tests {
     use tokio::sync::mpsc::unbounded_channel;
 
     use super::*;
+
+    const PRIORITY: u8 = 250;
+
+    fn port(router: Router) -> ControlPort {
+        let addresses = Addresses::new(vec![IpAddr::from([127, 0, 1, PRIORITY]).into()]);
+        ControlPort::new(Gate::new(None, false), router, None, addresses)
+    }
+
+    fn get(path: &str, padding: usize) -> String {
+        format!(
+            "GET {path} HTTP/1.1\r\nhost: h\r\nx: {}\r\n\r\n",
+            "x".repeat(padding)
+        )
+    }
+
+    fn send(listener: &TcpListener, host: u8, text: &str) -> Socket {
+        let mut socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
+        socket
+            .bind(&SocketAddr::from(([127, 0, 1, host], 0)).into())
+            .unwrap();
+        socket.connect(&listener.local_addr().unwrap().into()).unwrap();
+        socket.write_all(text.as_bytes()).unwrap();
+        socket
+    }
+
+    #[tokio::test]
+    async fn priority_and_shorter_headers_overtake_the_long_headers_of_strangers() {
+        for (host, padding) in [(PRIORITY, 15_000), (100, 2_000)] {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let _flood = Vec::from_iter((0..100).map(|host| send(&listener, host, &get("/ready", 15_000))));
+            let _probe = send(&listener, host, &get("/health", padding));
+            let (serve, mut served) = unbounded_channel();
+            let router = Router::new().fallback(move |uri: Uri| async move { drop(serve.send(uri)) });
+            tokio::spawn(port(router).run(listener, 512));
+            let mut place = 0;
+            while served.recv().await.unwrap() != "/health" {
+                place += 1;
+            }
+            assert!(place < 50, "{host}: {place}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_silent_connection_with_priority_outlasts_a_flood_from_many_addresses() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut probe = send(&listener, PRIORITY, "");
+        let flood = Vec::from_iter((0..100).map(|host| send(&listener, host, "")));
+        tokio::spawn(port(Router::new()).run(listener, 8));
+        let answered = tokio::task::spawn_blocking(move || {
+            assert!(matches!((&flood[50]).read(&mut [0]), Ok(0) | Err(_)));
+            probe.write_all(get("/", 0).as_bytes())?;
+            probe.read(&mut [0])
+        });
+        assert_eq!(answered.await.unwrap().unwrap(), 1);
+    }
 
     #[test]
     fn steps_that_overlap_share_a_few_threads() {
@@ -230,7 +290,7 @@ mod tests {
         let mut probe = connect();
         probe.write_all(b"GET / HTTP/1.1\r\nhost: h\r\n\r\n").unwrap();
         let _flood = Vec::from_iter((0..100).map(|_| connect()));
-        tokio::spawn(ControlPort::new(Gate::new(None, false), Router::new(), None).run(listener, 64));
+        tokio::spawn(port(Router::new()).run(listener, 64));
         let answered = tokio::task::spawn_blocking(move || probe.peek(&mut [0]));
         assert_eq!(answered.await.unwrap().unwrap(), 1);
     }
@@ -240,22 +300,13 @@ mod tests {
         const ADDRESSES: u8 = 100;
         const PIPELINED: usize = 15;
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let ask = |host: u8, path: &str, times: usize| {
-            let mut socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
-            socket
-                .bind(&SocketAddr::from(([127, 0, 1, host], 0)).into())
-                .unwrap();
-            socket.connect(&listener.local_addr().unwrap().into()).unwrap();
-            let request = format!("GET {path} HTTP/1.1\r\nhost: h\r\n\r\n");
-            socket.write_all(request.repeat(times).as_bytes()).unwrap();
-            socket
-        };
+        let ask = |host, path: &str, times| send(&listener, host, &get(path, 0).repeat(times));
         let flood = Vec::from_iter((0..ADDRESSES).map(|host| ask(host, "/ready", PIPELINED)));
         let _probe = ask(ADDRESSES, "/health", 1);
 
         let (serve, mut served) = unbounded_channel();
         let router = Router::new().fallback(move |uri: Uri| async move { serve.send(uri).unwrap() });
-        tokio::spawn(ControlPort::new(Gate::new(None, false), router, None).run(listener, 512));
+        tokio::spawn(port(router).run(listener, 512));
         let mut order = Vec::new();
         while order.len() <= flood.len() * PIPELINED {
             order.push(served.recv().await.unwrap());

@@ -21,6 +21,8 @@ use tokio::task::yield_now;
 use tokio::time::timeout;
 use turns::TurnsHeld;
 
+use crate::known_addresses::Rank;
+
 /// How long a payer runs before the others get a turn.
 const SLICE: Duration = Duration::from_millis(5);
 /// How many connections of a line may be ready to run at once, for each processor.
@@ -47,7 +49,7 @@ pub(crate) async fn wait_for_idle(at_most: Duration) {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Payer {
     /// It has sent nothing yet, or only probes.
-    Newcomer { is_known_address: bool },
+    Newcomer(Rank),
     /// It has sent a request.
     Client(Trust),
 }
@@ -185,7 +187,7 @@ impl Meter {
     pub(crate) fn trust(&self) -> Trust {
         match lock(&self.shares).current.as_ref().map(|share| share.payer) {
             Some(Payer::Client(trust)) => trust,
-            Some(Payer::Newcomer { .. }) | None => Trust::None,
+            Some(Payer::Newcomer(_)) | None => Trust::None,
         }
     }
 
@@ -316,12 +318,7 @@ mod tests {
 
     #[test]
     fn a_new_connection_is_read_at_once_but_then_waits_like_any_other() {
-        let (shares, newcomer) = (
-            CpuShares::new(),
-            Payer::Newcomer {
-                is_known_address: false,
-            },
-        );
+        let (shares, newcomer) = (CpuShares::new(), Payer::Newcomer(Rank::Unknown));
         let [probe, forger, flood] = [newcomer, newcomer, STRANGER].map(|payer| {
             let meter = Meter::new(None);
             shares.assign(&meter, payer);
@@ -355,9 +352,8 @@ mod tests {
     fn the_first_request_of_a_connection_delays_the_next_new_connection() {
         let (shares, account) = (CpuShares::new(), TenantId::DEV);
         let [first, next, probe] = [None; 3].map(Meter::new);
-        let is_known_address = true;
         for meter in [&first, &next, &probe] {
-            shares.assign(meter, Payer::Newcomer { is_known_address });
+            shares.assign(meter, Payer::Newcomer(Rank::Proved));
         }
         for meter in [&first, &next] {
             shares.assign(meter, Payer::Client(Trust::KnownAddress(account)));

@@ -22,7 +22,7 @@ use crate::body_room::BodyRoom;
 use crate::connection::{Connection, Connections, Order, WATCHDOG};
 use crate::cpu_share::{CpuShares, wait_for_idle};
 use crate::health::Health;
-use crate::known_addresses::{AccountAddresses, KnownAddresses};
+use crate::known_addresses::Addresses;
 use crate::refused::Refused;
 use crate::tls::Tls;
 use crate::tries::Tries;
@@ -55,12 +55,7 @@ pub(crate) struct DataPlane {
     /// None if nobody wants to know.
     pub(crate) traces: Option<Arc<Traces>>,
     pub(crate) bodies: BodyRoom,
-    /// Addresses from which a key was accepted.
-    pub(crate) known: Arc<KnownAddresses>,
-    /// The same by account.
-    pub(crate) accounts: AccountAddresses,
-    /// Addresses that ask for `/health` or `/ready` regularly.
-    pub(crate) probes: KnownAddresses,
+    pub(crate) addresses: Addresses,
     pub(crate) tries: Tries,
     pub(crate) refused: Refused,
     pub(crate) cpu: CpuShares,
@@ -98,7 +93,7 @@ impl DataPlane {
     ) {
         let mut connections = Connections::default();
         let accepted = Arc::new(Semaphore::new(ACCEPTED_MAX));
-        let (mut queue, mut accepts) = (ListenQueue::default(), 0_u64);
+        let (mut queue, mut accepts) = (ListenQueue::new("sqs", &self.addresses.priority), 0_u64);
         let mut accept = async || {
             accepts += 1;
             if accepts.is_multiple_of(ACCEPTS_PER_ROUND) {
@@ -110,12 +105,7 @@ impl DataPlane {
                 .await
                 .expect("it is never closed");
             let accepted = listener.accept().await;
-            let client = accepted.as_ref().ok().map(|(_, client)| client.ip());
-            queue.accepted(&listener, client, || {
-                let mut owners = self.accounts.all();
-                owners.push(self.probes.all());
-                owners
-            });
+            queue.accepted(&listener, accepted.as_ref().ok(), || self.addresses.known());
             accepted.map(|accepted| (accepted, place))
         };
         let mut watchdog = interval(WATCHDOG);
@@ -156,6 +146,7 @@ impl DataPlane {
         connections: &mut Connections,
         (held, accepted): (mpsc::Sender<()>, OwnedSemaphorePermit),
     ) {
+        self.addresses.connected(address, Instant::now());
         let Some(place) = self.place(&tcp, address, connections) else {
             return;
         };
@@ -185,11 +176,11 @@ impl DataPlane {
         let admit = || self.admission.admit(address, tcp);
         let admitted = admit().or_else(|reason| {
             let ended = match reason {
-                RefusalReason::AddressConnections => connections.make_room(Some(address), &self.accounts),
+                RefusalReason::AddressConnections => connections.make_room(Some(address), &self.addresses),
                 // Files are free when those that were told to end have done so.
                 RefusalReason::OpenFiles if connections.are_ending() => 0,
                 RefusalReason::OpenFiles | RefusalReason::Connections => {
-                    connections.make_room(None, &self.accounts)
+                    connections.make_room(None, &self.addresses)
                 }
                 RefusalReason::InboxFull | RefusalReason::RequestBytes => 0,
             };

@@ -29,6 +29,7 @@ use crate::http1::{
     Asked, Came, Chunked, ChunkedError, Encoded, Framing, Head, HeadError, Next, Socket, Stream, bare,
     encode, head,
 };
+use crate::known_addresses::Rank;
 use crate::tls::{self, Tls};
 use crate::web_pages;
 
@@ -97,10 +98,7 @@ impl DataPlane {
     pub(crate) async fn serve_tls(&self, tls: &Tls, tcp: &mut TcpStream, connection: &Connection) {
         // Nothing was asked yet that a server that stops would have to answer.
         let begun = {
-            let account = connection
-                .client()
-                .and_then(|client| self.accounts.account_at(client));
-            let accepting = pin!(tls.accept(tcp, account));
+            let accepting = pin!(tls.accept(tcp, &self.addresses));
             connection.unless(Order::Finish, accepting).await
         };
         match begun {
@@ -200,9 +198,7 @@ impl DataPlane {
         let connection = socket.connection();
         room.grow(bytes, connection, || match connection.meter().trust() {
             Trust::Proved(account) if self.asks_for_keys() => Standing::Known(account),
-            _ if connection.client().is_some_and(|client| self.known.has(client)) && self.asks_for_keys() => {
-                Standing::NamesKey
-            }
+            _ if self.rank(connection) >= Rank::Proved && self.asks_for_keys() => Standing::NamesKey,
             Trust::None
             | Trust::Unproved(_)
             | Trust::NewAddress(_)
@@ -245,7 +241,7 @@ impl DataPlane {
     /// Says how far a connection is trusted that names a key of the account, and counts its try.
     fn trust(&self, account: TenantId, client: Option<IpAddr>) -> Trust {
         match client {
-            Some(client) if self.accounts.has(account, client) => Trust::KnownAddress(account),
+            Some(client) if self.addresses.accounts.has(account, client) => Trust::KnownAddress(account),
             Some(client) if self.tries.is_first(account, client, Instant::now()) => {
                 Trust::NewAddress(account)
             }
@@ -254,9 +250,13 @@ impl DataPlane {
     }
 
     fn newcomer(&self, connection: &Connection) -> Payer {
-        Payer::Newcomer {
-            is_known_address: connection.client().is_some_and(|client| self.known.has(client)),
-        }
+        Payer::Newcomer(self.rank(connection))
+    }
+
+    fn rank(&self, connection: &Connection) -> Rank {
+        connection
+            .client()
+            .map_or(Rank::Unknown, |client| self.addresses.rank(client))
     }
 
     /// Takes note of an answer, and of whether its client has a key that is accepted.
@@ -272,9 +272,9 @@ impl DataPlane {
             .filter(|account| last.account() != Some(account.as_u64()))
             && let Some(client) = socket.connection().client()
         {
-            self.known.add(client);
+            self.addresses.add_proved(client);
             if self.asks_for_keys() {
-                self.accounts.add(account, client);
+                self.addresses.accounts.add(account, client);
             }
         }
         if let Some(account) = answer.tenant {
@@ -374,7 +374,7 @@ impl DataPlane {
         // Where nobody is asked for a key, all are the same.
         match account.filter(|_| self.asks_for_keys()) {
             None => Standing::Stranger,
-            Some(account) if client.is_some_and(|client| self.accounts.has(account, client)) => {
+            Some(account) if client.is_some_and(|client| self.addresses.accounts.has(account, client)) => {
                 Standing::Known(account)
             }
             Some(account) if trust == Trust::NewAddress(account) => Standing::NewAddress,
@@ -519,7 +519,7 @@ impl DataPlane {
         socket.end_request();
         let connection = socket.connection();
         if let Some(client) = connection.client() {
-            self.probes.add_regular(client);
+            self.addresses.answered(client, Instant::now());
         }
         if next == Next::KeepAlive && !self.health.gate.is_dev && !connection.has_known_key() {
             // Whoever looks now and then does not notice.

@@ -1,4 +1,4 @@
-//! Addresses whose clients have proved something before: they do not wait for, or end for, strangers.
+//! What a port knows about a client before its first request. Each [`Rank`] has its own line wherever new connections wait.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -6,9 +6,12 @@ use std::net::IpAddr;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use ipnet::IpNet;
+use listen_queue::Known;
 use types::TenantId;
 
 use crate::admission::counted_as;
+use crate::connection_rates::ConnectionRates;
 
 /// Most addresses that are remembered; the one that was seen longest ago is forgotten first.
 const KNOWN_MAX: usize = 1_024;
@@ -16,9 +19,114 @@ const KNOWN_MAX: usize = 1_024;
 const REGULARS_MAX: usize = 128;
 const REGULAR_FOR: Duration = Duration::from_secs(120);
 
+/// How much is known about an address.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) enum Rank {
+    /// It opens many connections, and has proved nothing.
+    Flooding,
+    Unknown,
+    /// It was answered lately and does not flood, like a health probe.
+    Regular,
+    /// It has sent a valid key, or the operator token.
+    Proved,
+    /// It is in `server.priority_networks`.
+    Priority,
+}
+
+/// One value for each rank.
+#[derive(Debug)]
+pub(crate) struct ByRank<T>([T; Rank::Priority as usize + 1]);
+
+impl<T> ByRank<T> {
+    pub(crate) fn new(value: impl Fn() -> T) -> Self {
+        Self(std::array::from_fn(|_| value()))
+    }
+
+    pub(crate) const fn of(&self, rank: Rank) -> &T {
+        &self.0[rank as usize]
+    }
+}
+
+/// The ranks of the clients of one port.
+#[derive(Debug, Default)]
+pub(crate) struct Addresses {
+    pub(crate) priority: Vec<IpNet>,
+    pub(crate) accounts: AccountAddresses,
+    proved: KnownAddresses,
+    regulars: KnownAddresses,
+    rates: ConnectionRates,
+}
+
+impl Addresses {
+    pub(crate) fn new(priority: Vec<IpNet>) -> Self {
+        Self {
+            priority,
+            ..Self::default()
+        }
+    }
+
+    pub(crate) fn has_priority(&self, address: IpAddr) -> bool {
+        self.priority
+            .iter()
+            .any(|network| network.contains(&address.to_canonical()))
+    }
+
+    pub(crate) fn rank(&self, address: IpAddr) -> Rank {
+        if self.has_priority(address) {
+            Rank::Priority
+        } else if self.proved.has(address) {
+            Rank::Proved
+        } else if self.regulars.has(address) {
+            Rank::Regular
+        } else if self.rates.floods(address, Instant::now()) {
+            Rank::Flooding
+        } else {
+            Rank::Unknown
+        }
+    }
+
+    /// Counts a new connection. A regular that floods loses its place.
+    pub(crate) fn connected(&self, address: IpAddr, now: Instant) {
+        self.rates.count(address, now);
+        if self.rates.floods(address, now) {
+            self.regulars.remove(address);
+        }
+    }
+
+    /// Makes an address a regular if a place is free. It pushes out none that still comes.
+    pub(crate) fn answered(&self, address: IpAddr, now: Instant) {
+        if self.rates.floods(address, now) {
+            return;
+        }
+        let (address, mut regulars) = (counted_as(address), self.regulars.lock());
+        regulars.retain(|_, noted| now - *noted < REGULAR_FOR);
+        if regulars.len() < REGULARS_MAX || regulars.contains_key(&address) {
+            regulars.insert(address, now);
+        }
+    }
+
+    pub(crate) fn add_proved(&self, address: IpAddr) {
+        self.proved.add(address);
+        // Its TLS handshake has taken a place that a probe may need.
+        self.regulars.remove(address);
+    }
+
+    pub(crate) fn known(&self) -> Known {
+        let mut owners = self.accounts.all();
+        if owners.is_empty() {
+            // On the control port, all operators are one owner.
+            owners.push(self.proved.all());
+        }
+        Known {
+            owners,
+            regulars: self.regulars.all(),
+        }
+    }
+}
+
 /// The addresses, each with when it was last noted.
 #[derive(Debug, Default)]
-pub(crate) struct KnownAddresses(Mutex<HashMap<IpAddr, Instant>>);
+struct KnownAddresses(Mutex<HashMap<IpAddr, Instant>>);
 
 impl KnownAddresses {
     fn lock(&self) -> MutexGuard<'_, HashMap<IpAddr, Instant>> {
@@ -26,7 +134,7 @@ impl KnownAddresses {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn add(&self, address: IpAddr) {
+    fn add(&self, address: IpAddr) {
         let address = counted_as(address);
         let mut addresses = self.lock();
         if addresses.len() >= KNOWN_MAX && !addresses.contains_key(&address) {
@@ -38,23 +146,18 @@ impl KnownAddresses {
         addresses.insert(address, Instant::now());
     }
 
-    /// Adds an address that has proved little. It pushes out none that still comes regularly.
-    pub(crate) fn add_regular(&self, address: IpAddr) {
-        let (address, now, mut addresses) = (counted_as(address), Instant::now(), self.lock());
-        addresses.retain(|_, noted| now - *noted < REGULAR_FOR);
-        if addresses.len() < REGULARS_MAX || addresses.contains_key(&address) {
-            addresses.insert(address, now);
-        }
-    }
-
     /// Returns the addresses, the latest first.
-    pub(crate) fn all(&self) -> Vec<IpAddr> {
+    fn all(&self) -> Vec<IpAddr> {
         let mut all = Vec::from_iter(self.lock().clone());
         all.sort_unstable_by_key(|(_, noted)| Reverse(*noted));
         all.into_iter().map(|(address, _)| address).collect()
     }
 
-    pub(crate) fn has(&self, address: IpAddr) -> bool {
+    fn remove(&self, address: IpAddr) {
+        self.lock().remove(&counted_as(address));
+    }
+
+    fn has(&self, address: IpAddr) -> bool {
         self.lock().contains_key(&counted_as(address))
     }
 }
@@ -70,7 +173,7 @@ impl AccountAddresses {
     }
 
     /// Returns the addresses of each account.
-    pub(crate) fn all(&self) -> Vec<Vec<IpAddr>> {
+    fn all(&self) -> Vec<Vec<IpAddr>> {
         let accounts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         accounts.values().map(KnownAddresses::all).collect()
     }
@@ -96,15 +199,34 @@ mod tests {
 
     #[test]
     fn thousands_of_addresses_push_out_neither_a_regular_nor_another_account() {
-        let (regulars, accounts) = (KnownAddresses::default(), AccountAddresses::default());
+        let (regulars, accounts) = (Addresses::default(), AccountAddresses::default());
         let address = |number: u32| IpAddr::from(number.to_be_bytes());
         accounts.add(TenantId::DEV, address(0));
         for number in 0..2_000 {
-            regulars.add_regular(address(number));
+            regulars.answered(address(number), Instant::now());
             accounts.add("000000000001".parse().unwrap(), address(number + 1));
         }
-        assert!(regulars.has(address(0)) && !regulars.has(address(1_999)));
+        assert_eq!(
+            [0, 1_999].map(|number| regulars.rank(address(number))),
+            [Rank::Regular, Rank::Unknown]
+        );
         assert_eq!(accounts.account_at(address(0)), Some(TenantId::DEV));
+    }
+
+    #[test]
+    fn a_regular_that_floods_loses_its_place() {
+        let (addresses, start) = (Addresses::default(), Instant::now());
+        let address = |number: usize| IpAddr::from([10, 0, 0, number as u8]);
+        (0..REGULARS_MAX).for_each(|number| addresses.answered(address(number), start));
+        for _ in 0..1_000 {
+            addresses.connected(address(1), start);
+            addresses.answered(address(1), start);
+        }
+        assert_eq!(
+            [0, 1].map(|number| addresses.rank(address(number))),
+            [Rank::Regular, Rank::Flooding]
+        );
+        assert_eq!(addresses.known().regulars.len(), REGULARS_MAX - 1);
     }
 
     #[test]

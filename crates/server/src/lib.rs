@@ -12,6 +12,7 @@ mod admission;
 mod body_room;
 mod cluster;
 mod connection;
+mod connection_rates;
 mod control_plane;
 mod control_port;
 mod cpu_share;

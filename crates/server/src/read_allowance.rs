@@ -1,7 +1,7 @@
 //! Paces what the control port reads from clients without the operator token.
 //!
 //! One thread accepts and parses everything there, and a long request can cost as much as dozens of probes. So only the first bytes of
-//! each request are read at once. For the rest, all such clients take turns.
+//! each request are read at once. For the rest, the clients of each rank take turns.
 
 use std::io;
 use std::pin::Pin;
@@ -19,10 +19,12 @@ use crate::http1::Stream;
 
 /// What is read of each request without a turn. Probes, scrapers and the CLI send a few hundred bytes of headers.
 const FREE_BYTES: usize = 1_024;
-/// What is read in one turn.
-const TURN_BYTES: usize = 16 * 1024;
+/// What is read in one turn. Turns are short, so that a short request does not wait for the whole of each long one.
+const TURN_BYTES: usize = 2 * 1024;
 /// The time between two turns.
-const TURN_INTERVAL: Duration = Duration::from_millis(2);
+const TURN_INTERVAL: Duration = Duration::from_micros(500);
+/// How far turns may run ahead of that. Timers are too coarse to wait for each.
+const AHEAD: Duration = Duration::from_millis(4);
 
 /// When the next turn begins. A connection that is dropped while it waits delays nobody.
 #[derive(Debug, Clone)]
@@ -35,8 +37,10 @@ impl ReadTurns {
 
     async fn next(self) {
         let mut begins = self.0.lock().await;
-        sleep_until(*begins).await;
-        *begins = Instant::now() + TURN_INTERVAL;
+        if *begins > Instant::now() + AHEAD {
+            sleep_until(*begins).await;
+        }
+        *begins = Instant::now().max(*begins) + TURN_INTERVAL;
     }
 }
 
@@ -109,7 +113,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_long_requests_of_strangers_wait_and_a_stalled_one_keeps_no_turn() {
-        let (turns, mut room) = (ReadTurns::new(), vec![0; 10 * TURN_BYTES]);
+        let (turns, mut room) = (ReadTurns::new(), vec![0; 100 * TURN_BYTES]);
         let allowances = [(); 2].map(|()| ReadAllowance::new());
         let [mut stream, mut stalled] = allowances
             .each_ref()
@@ -118,12 +122,13 @@ mod tests {
         for (is_operator, bytes, waits) in [
             (false, FREE_BYTES, 0),
             (true, room.len(), 0),
-            (false, room.len(), 10),
+            (false, room.len(), 100),
         ] {
             let started = Instant::now();
             allowances[0].renew(is_operator);
             stream.read_exact(&mut room[..bytes]).await.unwrap();
-            assert_eq!(started.elapsed(), waits * TURN_INTERVAL);
+            let expected = waits * TURN_INTERVAL;
+            assert!(started.elapsed().abs_diff(expected) <= expected / 5);
         }
     }
 }

@@ -35,6 +35,7 @@ use crate::endpoints::Endpoints;
 use crate::error::ServeError;
 use crate::faults::Machine;
 use crate::health::Health;
+use crate::known_addresses::Addresses;
 use crate::leadership::Leadership;
 use crate::observer::MetricsObserver;
 use crate::open_files::OpenFiles;
@@ -143,7 +144,7 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
     let api = api(options, &broker, verifier.clone(), open_files);
     let host = sqs.local_addr()?.to_string();
     let control_plane = control_plane(options, &api, directory, host, health.clone(), metrics.clone());
-    let control_runtime = control_runtime(control, control_plane, tls.clone(), open_files)?;
+    let control_runtime = control_runtime(options, control, control_plane, tls.clone(), open_files)?;
     data_runtime.spawn(broker.clone().drive());
     let traces = traces(options, &control_runtime).map(Arc::new);
     let plane = Arc::new(DataPlane {
@@ -512,10 +513,8 @@ fn data_plane(
     );
     let bodies = BodyRoom::new(options.server.request_bytes_in_flight_max, metrics.clone());
     DataPlane {
-        accounts: Default::default(),
-        probes: Default::default(),
+        addresses: Addresses::new(options.server.priority_networks.clone()),
         tries: Default::default(),
-        known: tls.as_ref().map(Tls::known).unwrap_or_default(),
         sns: sns_api::SnsApi::new(api.clone()),
         api,
         health,
@@ -557,6 +556,7 @@ fn data_runtime() -> io::Result<Runtime> {
 }
 
 fn control_runtime(
+    options: &Options,
     listener: TcpListener,
     plane: ControlPlane,
     tls: Option<Tls>,
@@ -577,7 +577,8 @@ fn control_runtime(
         });
     }
     let tls = tls.as_ref().map(Tls::for_other_port);
-    let port = ControlPort::new(plane.health.gate.clone(), plane.router(), tls);
+    let addresses = Addresses::new(options.server.priority_networks.clone());
+    let port = ControlPort::new(plane.health.gate.clone(), plane.router(), tls, addresses);
     runtime.spawn(port.run(listener, open_files.for_operators()));
     Ok(runtime)
 }

@@ -99,13 +99,11 @@ fn plane(broker: &Broker) -> DataPlane {
         admission: Admission::new(1, None, OpenFiles::raise(0), metrics.clone()),
         tls: None,
         traces: None,
-        accounts: Default::default(),
-        probes: Default::default(),
+        addresses: Default::default(),
         tries: Default::default(),
         bodies: BodyRoom::new(1 << 20, metrics.clone()),
         cpu: CpuShares::new(),
         refused: Refused::new(),
-        known: Arc::default(),
         metrics,
     }
 }

@@ -10,7 +10,7 @@ use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::task::Poll;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use certificates::{CertificateError, unusable};
 use config::TlsOptions;
@@ -25,11 +25,10 @@ use tokio_rustls::rustls::{Error as RustlsError, ServerConfig, version};
 use tokio_rustls::server::TlsStream;
 use tracing::{info, warn};
 use turns::{Turns, aside};
-use types::TenantId;
 
 use crate::admission::counted_as;
 use crate::http1::{Asked, Next, encode};
-use crate::known_addresses::KnownAddresses;
+use crate::known_addresses::{Addresses, ByRank, Rank};
 use crate::record_pace::{HANDSHAKE, RecordPace};
 
 /// Longest that a client may take until it has begun.
@@ -69,13 +68,7 @@ pub(crate) struct Tls {
     state: Arc<State>,
     /// Clients of a port begin one after the other, those of each address in a line of their own: it takes much longer than a
     /// request, and nobody has shown a key yet.
-    beginning: Arc<Turns>,
-    /// Addresses that are known do not wait for the others.
-    known: Arc<KnownAddresses>,
-    known_beginning: Arc<Turns>,
-    /// Nor do those that have completed a handshake before: a health probe never shows a key.
-    returning: Arc<KnownAddresses>,
-    returning_beginning: Arc<Turns>,
+    beginning: Arc<ByRank<Turns>>,
 }
 
 #[derive(Debug)]
@@ -106,24 +99,15 @@ impl Tls {
     fn for_port(state: Arc<State>) -> Self {
         Self {
             state,
-            beginning: Arc::new(Turns::new(1)),
-            known: Arc::default(),
-            known_beginning: Arc::new(Turns::new(1)),
-            returning: Arc::default(),
-            returning_beginning: Arc::new(Turns::new(1)),
+            beginning: Arc::new(ByRank::new(|| Turns::new(1))),
         }
-    }
-
-    /// Returns the addresses that need not wait for strangers.
-    pub(crate) fn known(&self) -> Arc<KnownAddresses> {
-        Arc::clone(&self.known)
     }
 
     /// Begins TLS with a client. All addresses of an account share one line.
     pub(crate) async fn accept<'a>(
         &self,
         tcp: &'a mut TcpStream,
-        account: Option<TenantId>,
+        addresses: &Addresses,
     ) -> io::Result<Box<TlsStream<RecordPace<&'a mut TcpStream>>>> {
         let begin = async {
             if !is_tls(tcp).await? {
@@ -136,22 +120,20 @@ impl Tls {
                 .read()
                 .unwrap_or_else(PoisonError::into_inner)
                 .clone();
-            let address = counted_as(tcp.peer_addr()?.ip());
-            let is_known = account.is_some() || self.known.has(address);
-            let turns = match is_known {
-                true => &self.known_beginning,
-                false if self.returning.has(address) => &self.returning_beginning,
-                false => &self.beginning,
-            };
+            let client = tcp.peer_addr()?.ip();
+            let (address, account) = (counted_as(client), addresses.accounts.account_at(client));
+            let rank = addresses
+                .rank(client)
+                .max(account.map_or(Rank::Flooding, |_| Rank::Proved));
             let bytes_max = match self.state.files.client_ca {
                 None => HANDSHAKE_BYTES_MAX,
                 Some(_) => usize::MAX,
             };
             let mut accepting = Box::pin(TlsAcceptor::from(serving).accept(RecordPace::new(tcp, bytes_max)));
             let lines = account.map_or([hash(&address), 0], |account| [hash(&account), !hash(&account)]);
-            let stream = in_turns(turns, lines, accepting.as_mut()).await?;
-            if !is_known {
-                self.returning.add_regular(address);
+            let stream = in_turns(self.beginning.of(rank), lines, accepting.as_mut()).await?;
+            if rank < Rank::Proved {
+                addresses.answered(client, Instant::now());
             }
             Ok(Box::new(stream))
         };

@@ -1,7 +1,7 @@
 //! Who is connected to the control port, and whose connection ends when another needs its place.
 //!
 //! Somebody always has to get in: an orchestrator that is not answered kills the process. So nobody is refused; instead the
-//! connection ends that is missed least. Those of operators stay longest, then those of addresses that come regularly. Of the others one
+//! connection ends that is missed least. Those of operators stay longest, then those of known addresses, by rank. Of the others one
 //! of the address that has most of them ends, if possible one that has had an answer, and of these the one that has been quiet for longest.
 
 use std::cmp::Reverse;
@@ -12,19 +12,17 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
 use tracing::debug;
 
-use crate::admission::{FEW, counted_as};
-use crate::known_addresses::KnownAddresses;
+use crate::admission::{FEW, PREFERRED_MAX, counted_as};
+use crate::known_addresses::Rank;
 
 /// Most connections of a regular address that are preferred. All regulars together must leave room for an address that is new.
-const PREFERRED_MAX: usize = 3;
+const REGULAR_MAX: usize = 3;
 
 /// The open connections, of which there are only so many.
 #[derive(Debug)]
 pub(crate) struct Visits {
     max: usize,
     open: Mutex<Open>,
-    regulars: KnownAddresses,
-    operators: KnownAddresses,
 }
 
 #[derive(Debug, Default)]
@@ -38,8 +36,7 @@ struct Open {
 struct Visitor {
     /// Shared by the visitors of one address, so its reference count is their number.
     address: Arc<IpAddr>,
-    /// Whether the address comes regularly.
-    is_regular: bool,
+    rank: Rank,
     is_answered: bool,
     /// Whether the last request was one of an operator, who may wait long for its answer.
     is_operator: bool,
@@ -54,7 +51,6 @@ struct Visitor {
 pub(crate) struct Visit {
     visits: Arc<Visits>,
     id: u64,
-    address: IpAddr,
 }
 
 impl Visits {
@@ -62,14 +58,12 @@ impl Visits {
         Self {
             max,
             open: Mutex::default(),
-            regulars: KnownAddresses::default(),
-            operators: KnownAddresses::default(),
         }
     }
 
     /// Counts a connection as open, for which another may end. It is to end itself when the receiver hears that its place is
     /// needed.
-    pub(crate) fn begin(self: &Arc<Self>, address: IpAddr) -> (Visit, oneshot::Receiver<()>) {
+    pub(crate) fn begin(self: &Arc<Self>, address: IpAddr, rank: Rank) -> (Visit, oneshot::Receiver<()>) {
         let mut open = self.lock();
         while open.by_id.len() >= self.max
             && let Some(id) = open.least_missed()
@@ -82,7 +76,7 @@ impl Visits {
         let (stays, ends) = oneshot::channel();
         let visitor = Visitor {
             address: open.share(counted_as(address)),
-            is_regular: self.regulars.has(address),
+            rank,
             is_answered: false,
             is_operator: false,
             last: id,
@@ -90,13 +84,7 @@ impl Visits {
         };
         open.by_id.insert(id, visitor);
         let visits = self.clone();
-        (Visit { visits, id, address }, ends)
-    }
-
-    /// Returns the addresses of operators as one owner, and each that comes regularly as another.
-    pub(crate) fn known(&self) -> Vec<Vec<IpAddr>> {
-        let regulars = self.regulars.all().into_iter().map(|address| vec![address]);
-        regulars.chain([self.operators.all()]).collect()
+        (Visit { visits, id }, ends)
     }
 
     fn lock(&self) -> MutexGuard<'_, Open> {
@@ -112,19 +100,27 @@ impl Open {
     }
 
     fn least_missed(&self) -> Option<u64> {
-        let rank = |visitor: &Visitor| {
+        let worth = |visitor: &Visitor| {
             // A few of one address are as good as one: health checks come together.
             let count = Arc::strong_count(&visitor.address);
-            let is_preferred = visitor.is_regular && count <= PREFERRED_MAX;
+            let rank = match visitor.rank {
+                _ if count > PREFERRED_MAX => Rank::Flooding,
+                Rank::Regular if count > REGULAR_MAX => Rank::Unknown,
+                // A shared proxy can look like a flood, so its newest connections get the time to be read.
+                Rank::Flooding if self.last - visitor.last < self.by_id.len() as u64 / 4 => Rank::Unknown,
+                rank @ (Rank::Flooding | Rank::Unknown | Rank::Regular | Rank::Proved | Rank::Priority) => {
+                    rank
+                }
+            };
             (
                 visitor.is_operator,
-                is_preferred,
+                rank,
                 Reverse(count / FEW),
                 !visitor.is_answered,
                 visitor.last,
             )
         };
-        let least = self.by_id.iter().min_by_key(|(_, visitor)| rank(visitor));
+        let least = self.by_id.iter().min_by_key(|(_, visitor)| worth(visitor));
         least.map(|(id, _)| *id)
     }
 }
@@ -132,9 +128,6 @@ impl Open {
 impl Visit {
     /// A request has come.
     pub(crate) fn asks(&self, is_operator: bool) {
-        if is_operator {
-            self.visits.operators.add(self.address);
-        }
         let mut open = self.visits.lock();
         open.last += 1;
         let last = open.last;
@@ -145,7 +138,6 @@ impl Visit {
 
     /// A request has been answered.
     pub(crate) fn answered(&self) {
-        self.visits.regulars.add_regular(self.address);
         if let Some(visitor) = self.visits.lock().by_id.get_mut(&self.id) {
             visitor.is_answered = true;
         }
@@ -168,7 +160,11 @@ mod tests {
     }
 
     fn visit(visits: &Arc<Visits>, address: &str) -> Visited {
-        let (visit, ends) = visits.begin(address.parse().unwrap());
+        ranked(visits, address, Rank::Unknown)
+    }
+
+    fn ranked(visits: &Arc<Visits>, address: &str, rank: Rank) -> Visited {
+        let (visit, ends) = visits.begin(address.parse().unwrap(), rank);
         Visited { visit, ends }
     }
 
@@ -205,7 +201,6 @@ mod tests {
     #[test]
     fn a_flood_from_many_addresses_ends_neither_a_regular_nor_a_newcomer_that_waits() {
         let visits = Arc::new(Visits::new(512));
-        visit(&visits, "10.0.0.1").visit.answered();
         let (mut flood, mut probes) = (Vec::new(), Vec::new());
         for number in 0..4_000 {
             flood.push(visit(
@@ -214,11 +209,24 @@ mod tests {
             ));
             flood[number].visit.answered();
             if number == 3_000 {
-                probes.extend(["10.0.0.1", "10.0.0.2"].map(|address| visit(&visits, address)));
+                probes.extend([
+                    ranked(&visits, "10.0.0.1", Rank::Regular),
+                    visit(&visits, "10.0.0.2"),
+                ]);
                 probes[0].visit.answered();
             }
         }
         assert_eq!(ended(&visits, &mut Vec::from_iter(&mut probes)), None);
+    }
+
+    #[test]
+    fn an_unknown_address_outlasts_those_that_flood() {
+        let visits = Arc::new(Visits::new(512));
+        let mut probe = visit(&visits, "10.0.0.1");
+        let flood =
+            (0..2_000).map(|number| ranked(&visits, &format!("10.1.0.{}", number % 140), Rank::Flooding));
+        let _flood = Vec::from_iter(flood);
+        assert_eq!(ended(&visits, &mut [&mut probe]), None);
     }
 
     #[test]

@@ -2,21 +2,20 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-/// An address, and the length of its prefix in bits.
-type Network = (IpAddr, u32);
+use ipnet::IpNet;
 
 /// Loopback and private networks, which a development server may reach.
-const PRIVATE: [Network; 6] = [
+const PRIVATE: [IpNet; 6] = [
     v4([10, 0, 0, 0], 8),
     v4([127, 0, 0, 0], 8),
     v4([172, 16, 0, 0], 12),
     v4([192, 168, 0, 0], 16),
-    (IpAddr::V6(Ipv6Addr::LOCALHOST), 128),
+    IpNet::new_assert(IpAddr::V6(Ipv6Addr::LOCALHOST), 128),
     v6(0xfc00, 0, 7),
 ];
 
 /// Networks that only an operator can allow.
-const RESERVED: [Network; 15] = [
+const RESERVED: [IpNet; 15] = [
     v4([0, 0, 0, 0], 8),        // This host.
     v4([100, 64, 0, 0], 10),    // Carrier-grade NAT.
     v4([168, 63, 129, 16], 32), // The host services of Azure.
@@ -35,13 +34,13 @@ const RESERVED: [Network; 15] = [
 ];
 
 /// All public addresses are in here.
-const GLOBAL: [Network; 2] = [v4([0, 0, 0, 0], 0), v6(0x2000, 0, 3)];
+const GLOBAL: [IpNet; 2] = [v4([0, 0, 0, 0], 0), v6(0x2000, 0, 3)];
 
 /// Keeps webhooks out of the server's own network. The default allows public addresses only.
 #[derive(Debug, Clone, Default)]
 pub struct Guard {
-    /// Further networks that may be reached, each with the length of its prefix.
-    pub allowed: Vec<Network>,
+    /// Further networks that may be reached.
+    pub allowed: Vec<IpNet>,
     /// Whether loopback and private addresses may be reached.
     pub allows_private: bool,
 }
@@ -65,7 +64,7 @@ impl Guard {
                 _ => {}
             }
         }
-        let is_in = |networks: &[Network]| networks.iter().any(|network| contains(*network, address));
+        let is_in = |networks: &[IpNet]| networks.iter().any(|network| network.contains(&address));
         let is_open = if is_in(&PRIVATE) {
             self.allows_private
         } else {
@@ -75,18 +74,10 @@ impl Guard {
     }
 }
 
-fn contains((network, bits): Network, address: IpAddr) -> bool {
-    match (network, address) {
-        (IpAddr::V4(one), IpAddr::V4(other)) => (one.to_bits() ^ other.to_bits()).leading_zeros() >= bits,
-        (IpAddr::V6(one), IpAddr::V6(other)) => (one.to_bits() ^ other.to_bits()).leading_zeros() >= bits,
-        _ => false,
-    }
+const fn v4(octets: [u8; 4], bits: u8) -> IpNet {
+    IpNet::new_assert(IpAddr::V4(Ipv4Addr::from_octets(octets)), bits)
 }
 
-const fn v4(octets: [u8; 4], bits: u32) -> Network {
-    (IpAddr::V4(Ipv4Addr::from_octets(octets)), bits)
-}
-
-const fn v6(first: u16, second: u16, bits: u32) -> Network {
-    (IpAddr::V6(Ipv6Addr::new(first, second, 0, 0, 0, 0, 0, 0)), bits)
+const fn v6(first: u16, second: u16, bits: u8) -> IpNet {
+    IpNet::new_assert(IpAddr::V6(Ipv6Addr::new(first, second, 0, 0, 0, 0, 0, 0)), bits)
 }

@@ -63,6 +63,7 @@ fn every_option_of_the_file_is_read() {
         tls_client_ca = '/tls/ca.pem'
         connections_max = 1_000
         connections_per_address_max = 0
+        priority_networks = ['10.2.0.7']
         requests_per_tenant_max = 7
         memory_bytes = '1GiB'
         request_bytes_in_flight_max = '1GiB'
@@ -139,8 +140,9 @@ fn every_option_of_the_file_is_read() {
     assert!(!options.delivery.signs_all);
     assert_eq!(
         format!("{:?}", options.delivery.webhook_allow),
-        "[(10.1.0.0, 16), (::1, 128)]"
+        "[10.1.0.0/16, ::1/128]"
     );
+    assert_eq!(format!("{:?}", options.server.priority_networks), "[10.2.0.7/32]");
     assert_eq!(options.traces.collector.as_deref(), Some("http://c:4318"));
     assert!(options.auth.dev);
     assert!(
@@ -197,7 +199,7 @@ fn every_variable_and_flag_is_read() {
             "log.level" => "trace",
             "log.format" => "json",
             "topics.sign" => "all",
-            "topics.webhook_allow" => "10.1.0.0/16",
+            "server.priority_networks" | "topics.webhook_allow" => "10.1.0.0/16",
             "traces.collector" => "http://c:4318",
             _ => "77",
         };

@@ -42,8 +42,7 @@ fn only_public_addresses_are_allowed_and_private_ones_in_development() {
 
 #[test]
 fn an_operator_opens_just_the_networks_that_are_listed() {
-    let allowed = [("10.1.0.0", 16), ("100.64.0.7", 32), ("::", 0)]
-        .map(|(address, bits)| (address.parse().unwrap(), bits));
+    let allowed = ["10.1.0.0/16", "100.64.0.7/32", "::/0"].map(|network| network.parse().unwrap());
     let guard = Guard {
         allowed: allowed.into(),
         allows_private: false,

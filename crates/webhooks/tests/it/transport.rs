@@ -31,7 +31,7 @@ fn endpoint(start: &'static str, endless: &'static str) -> (u16, JoinHandle<Vec<
 /// Returns a transport that may reach one private address, and whose resolver gives these answers in turn.
 fn transport(allowed: &str, answers: &'static [&str]) -> Transport {
     let guard = Guard {
-        allowed: vec![(allowed.parse().unwrap(), 32)],
+        allowed: vec![format!("{allowed}/32").parse().unwrap()],
         allows_private: false,
     };
     let answers = Mutex::new(answers.iter());
