@@ -76,9 +76,11 @@ spec:
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            # Keeps probes out of floods. With some network plugins they come from the node's bridge instead: list that address then.
-            - name: HOLDFAST_PRIORITY_NETWORKS
+            - name: NODE_IP
               valueFrom: { fieldRef: { fieldPath: status.hostIP } }
+            # Keeps probes out of floods. With some network plugins they come from the node's bridge instead: list that address then.
+            # Add other networks here, after commas: this replaces the list in the configuration file.
+            - { name: HOLDFAST_PRIORITY_NETWORKS, value: "$(NODE_IP)" }
             - { name: HOLDFAST_BIND, value: "0.0.0.0" }
             - { name: HOLDFAST_CLUSTER_LISTEN, value: "0.0.0.0:7901" }
             - { name: HOLDFAST_CLUSTER_ADVERTISE, value: "$(POD_NAME).holdfast-nodes:7901" }

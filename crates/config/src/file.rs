@@ -194,7 +194,7 @@ impl Reader<'_> {
             }
             (Kind::Boolean, DeValue::Boolean(value)) => Ok(value.to_string()),
             (kind, DeValue::Array(list))
-                if (matches!(kind, Kind::NodeAddresses) || crate::networks::are_listed_by(option))
+                if (matches!(kind, Kind::NodeAddresses) || crate::table::lists_networks(option))
                     && list.iter().all(is_text) =>
             {
                 let texts: Vec<&str> = list.iter().filter_map(|item| item.get_ref().as_str()).collect();

@@ -7,22 +7,32 @@ use ipnet::IpNet;
 use crate::declared::Declared;
 use crate::error::ConfigError;
 use crate::raw::Raw;
-use crate::table;
 
 /// Most priority networks. The kernel compares each SYN of a flood with all of them.
 pub(crate) const PRIORITY_MAX: usize = 16;
 
-pub(crate) fn are_listed_by(option: &Declared) -> bool {
-    [&table::WEBHOOK_ALLOW, &table::PRIORITY_NETWORKS].contains(&option)
-}
-
 pub(crate) fn check(raw: &Raw, option: &Declared, max: usize) -> Result<Vec<IpNet>, ConfigError> {
-    let networks = |text: &str| {
-        let listed = text.split(',').map(str::trim).filter(|one| !one.is_empty());
-        let networks: Vec<_> = listed.map(network).collect::<Option<_>>()?;
-        (networks.len() <= max).then_some(networks)
+    let refuse = |cause: String, hint: &str| {
+        ConfigError::new(format!("{} is invalid", option.name), cause, hint).at(raw.origin(option))
     };
-    Ok(raw.parse_given(option, networks)?.unwrap_or_default())
+    let parse = |text| {
+        network(text).ok_or_else(|| {
+            refuse(
+                format!("{text:?} is not a network or an IP address"),
+                "write it like 10.1.0.0/24, 192.168.0.7 or 2001:db8::/48",
+            )
+        })
+    };
+    let listed = raw.text(option).unwrap_or_default().split(',').map(str::trim);
+    let networks: Vec<_> = listed
+        .filter(|one| !one.is_empty())
+        .map(parse)
+        .collect::<Result<_, _>>()?;
+    if networks.len() > max {
+        let cause = format!("it lists {} networks, and the maximum is {max}", networks.len());
+        return Err(refuse(cause, "merge some of them into a larger network"));
+    }
+    Ok(networks)
 }
 
 fn network(text: &str) -> Option<IpNet> {

@@ -475,6 +475,10 @@ pub(crate) static WEBHOOK_ALLOW: Declared = Declared {
     ..Declared::BLANK
 };
 
+pub(crate) fn lists_networks(option: &Declared) -> bool {
+    [&WEBHOOK_ALLOW, &PRIORITY_NETWORKS].contains(&option)
+}
+
 pub(crate) static LOG_LEVEL: Declared = Declared {
     name: "log.level",
     kind: Kind::Text(

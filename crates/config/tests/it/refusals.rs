@@ -293,3 +293,17 @@ fn nothing_open_to_the_network_without_a_token() {
         Process::default().flag("bind", address).dev().load().unwrap();
     }
 }
+
+#[test]
+fn a_list_of_networks_is_refused_with_its_wrong_entry_or_its_length() {
+    let many = ["::1"; 17].join(",");
+    for (text, cause) in [
+        ("::1, 10.0.0.0/33", "\"10.0.0.0/33\" is not"),
+        (&many, "17 networks, and the maximum is 16"),
+    ] {
+        check(
+            &Process::default().variable("HOLDFAST_PRIORITY_NETWORKS", text),
+            &[cause],
+        );
+    }
+}
