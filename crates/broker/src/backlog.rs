@@ -6,17 +6,18 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
+use queue_core::Partition;
 use types::TenantId;
 
 use crate::allowance::{COMMAND_WORK, Work};
-use crate::request::{Input, Request};
+use crate::request::{Input, Read, Request};
 
 /// An account gives so many bytes before it is the next one's turn; one request always goes.
 const TURN_BYTES: u64 = 16 * 1024;
 /// A request that brings work is refused once earlier requests of its account have taken so long to apply.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// Requests that wait, and the bytes of their contents.
+/// Requests that wait and need room, and the bytes of their contents.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Waiting {
     pub(crate) requests: u64,
@@ -25,12 +26,12 @@ pub(crate) struct Waiting {
 
 impl Waiting {
     pub(crate) fn add(&mut self, request: &Request) {
-        self.requests += 1;
+        self.requests += u64::from(!request.makes_room());
         self.bytes += request.free_bytes() as u64;
     }
 
     fn remove(&mut self, request: &Request) {
-        self.requests -= 1;
+        self.requests -= u64::from(!request.makes_room());
         self.bytes -= request.free_bytes() as u64;
     }
 
@@ -76,9 +77,14 @@ impl<R> Backlog<R> {
         self.turns.is_empty()
     }
 
-    /// Adds a request behind those of its account.
-    pub(crate) fn push(&mut self, input: Input<R>) {
-        let account = input.request.tenant();
+    /// Adds each request behind those of its account.
+    pub(crate) fn add(&mut self, inputs: impl IntoIterator<Item = Input<R>>, partition: &Partition) {
+        for input in inputs {
+            self.push(input.request.payer(partition), input);
+        }
+    }
+
+    pub(crate) fn push(&mut self, account: Option<TenantId>, input: Input<R>) {
         let turns = &mut self.turns;
         let line = self.lines.entry(account).or_insert_with(|| {
             turns.push_back(account);
@@ -109,7 +115,7 @@ impl<R> Backlog<R> {
         let line = self.lines.get_mut(&account)?;
         let (_, input) = line.inputs.pop_front()?;
         line.waiting.remove(&input.request);
-        self.given_bytes += (COMMAND_WORK + input.request.weight()) as u64;
+        self.given_bytes += turn_bytes(&input.request);
         let is_over = line.inputs.is_empty();
         if is_over || self.given_bytes >= TURN_BYTES {
             self.given_bytes = 0;
@@ -174,18 +180,28 @@ impl<R> Backlog<R> {
     }
 }
 
+/// Returns how much of its line's turn a request takes.
+fn turn_bytes(request: &Request) -> u64 {
+    // These write nothing. Any account can cause thousands, and they share their line with operators and readiness checks.
+    let is_free = matches!(
+        request,
+        Request::Read(Read::LastEntry | Read::Settle)
+            | Request::Delivered { .. }
+            | Request::Undelivered { .. }
+    );
+    if is_free {
+        0
+    } else {
+        (COMMAND_WORK + request.weight()) as u64
+    }
+}
+
 /// Takes everything out, in its order.
 impl<R> Iterator for Backlog<R> {
     type Item = Input<R>;
 
     fn next(&mut self) -> Option<Input<R>> {
         self.pop(&BTreeSet::new())
-    }
-}
-
-impl<R> Extend<Input<R>> for Backlog<R> {
-    fn extend<T: IntoIterator<Item = Input<R>>>(&mut self, inputs: T) {
-        inputs.into_iter().for_each(|input| self.push(input));
     }
 }
 
@@ -226,6 +242,17 @@ mod tests {
         }
     }
 
+    #[test]
+    fn thousands_of_reads_of_the_last_entry_go_in_one_turn() {
+        let mut backlog = Backlog::default();
+        for _ in 0..5_000 {
+            let request = Request::Read(Read::LastEntry);
+            backlog.push(None, Input { request, reply: None });
+        }
+        backlog.push(Some(TenantId::DEV), send(0, 0, 0));
+        assert_eq!(backlog.position(|input| input.reply.is_some()), Some(5_000));
+    }
+
     proptest! {
         #[test]
         fn each_account_keeps_its_order_and_none_waits_for_all_of_another(
@@ -233,7 +260,8 @@ mod tests {
         ) {
             let mut backlog = Backlog::default();
             for (number, (account, bytes)) in sends.iter().enumerate() {
-                backlog.push(send(*account, number as u64, *bytes));
+                let input = send(*account, number as u64, *bytes);
+                backlog.push(input.request.tenant(), input);
             }
             let waiting = backlog.waiting().into_values().fold(Waiting::default(), Waiting::plus);
             prop_assert_eq!(waiting.requests, sends.len() as u64);

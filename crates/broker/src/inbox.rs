@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use types::TenantId;
 
 use crate::backlog::Waiting;
-use crate::request::{Input, Request};
+use crate::request::Input;
 use crate::share::{self, Shortage};
 
 /// How much may wait for the commit thread; beyond it clients are told to come back later.
@@ -33,7 +33,7 @@ impl Default for InboxLimits {
 
 /// Requests that make a commit worthwhile although the reactors still have work.
 pub(crate) const KICK_REQUESTS: usize = 256;
-const KICK_BYTES: usize = 256 * 1024;
+const KICK_BYTES: u64 = 256 * 1024;
 /// Oldest that a request gets while a reactor never runs out of work.
 const KICK_AGE: Duration = Duration::from_millis(1);
 /// The age is looked at with every so many requests: reading the clock costs more than the rest of a push.
@@ -42,7 +42,8 @@ const REQUESTS_PER_LOOK: usize = 8;
 #[derive(Debug)]
 struct State<R> {
     inputs: Vec<Input<R>>,
-    bytes: usize,
+    /// The room that `inputs` take.
+    new: Waiting,
     /// When the first of `inputs` came.
     since: Option<Instant>,
     is_kicked: bool,
@@ -60,10 +61,7 @@ impl<R> State<R> {
     fn check(&mut self, limits: InboxLimits, tenant: Option<TenantId>, bytes: usize) -> Result<(), Shortage> {
         let (requests_max, bytes_max) = (limits.requests_max as u64, limits.bytes_max as u64);
         let bytes = bytes as u64;
-        let all = self.all_taken.plus(Waiting {
-            requests: self.inputs.len() as u64,
-            bytes: self.bytes as u64,
-        });
+        let all = self.all_taken.plus(self.new);
         // Of less than half nobody can have more than is free. So it goes but for moments in which commits stand still.
         if 2 * (all.requests + 1) <= requests_max && 2 * (all.bytes + bytes) <= bytes_max {
             return Ok(());
@@ -115,7 +113,7 @@ impl<R> Inbox<R> {
     pub(crate) fn new(limits: InboxLimits, kick_on_push: bool) -> Self {
         let state = State {
             inputs: Vec::new(),
-            bytes: 0,
+            new: Waiting::default(),
             since: None,
             is_kicked: false,
             is_closed: false,
@@ -141,13 +139,8 @@ impl<R> Inbox<R> {
         if state.is_closed {
             return Err(Refusal::Closed);
         }
-        // What undoes a take or frees a waiter is never refused: it makes room.
-        let is_release = matches!(
-            input.request,
-            Request::Release(_) | Request::Cancel { .. } | Request::EndPolls
-        );
         let tenant = input.request.tenant();
-        if !is_release {
+        if !input.request.makes_room() {
             state
                 .check(self.limits, tenant, bytes)
                 .map_err(|shortage| match shortage {
@@ -158,11 +151,11 @@ impl<R> Inbox<R> {
         if let Some(held) = &mut state.held {
             held.entry(tenant).or_default().add(&input.request);
         }
-        state.bytes += bytes;
+        state.new.add(&input.request);
         state.inputs.push(input);
         let is_due = self.kick_on_push
             || state.inputs.len() >= KICK_REQUESTS
-            || state.bytes >= KICK_BYTES
+            || state.new.bytes >= KICK_BYTES
             || state.is_old();
         if state.since.is_none() {
             state.since = Some(Instant::now());
@@ -239,7 +232,7 @@ impl<R> Inbox<R> {
         debug_assert!(inputs.is_empty(), "the last batch was taken whole");
         let mut state = self.lock();
         std::mem::swap(&mut state.inputs, inputs);
-        (state.bytes, state.since, state.held) = (0, None, None);
+        (state.new, state.since, state.held) = (Waiting::default(), None, None);
         state.all_taken = taken.values().copied().fold(Waiting::default(), Waiting::plus);
         state.taken = taken;
         self.has_inputs.store(false, Ordering::Release);
@@ -286,4 +279,23 @@ fn waiting<R>(inputs: &[Input<R>]) -> BTreeMap<Option<TenantId>, Waiting> {
         held.entry(request.tenant()).or_default().add(request);
     }
     held
+}
+
+#[cfg(test)]
+mod tests {
+    use queue_core::Command;
+
+    use super::*;
+    use crate::request::{Read, Request};
+
+    #[test]
+    fn releases_fill_the_inbox_for_nobody() {
+        let inbox = Inbox::<()>::new(InboxLimits::default(), false);
+        let push = |request| inbox.push(Input { request, reply: None });
+        for _ in 0..=inbox.limits.requests_max {
+            let (queue, handles) = Default::default();
+            push(Request::Release(Command::GiveBack { queue, handles })).unwrap();
+        }
+        assert_eq!(push(Request::Read(Read::LastEntry)), Ok(()));
+    }
 }

@@ -416,7 +416,7 @@ impl<R> Owner<R> {
         let mut inputs = inputs.drain(..);
         let held_back = self.held_back();
         if !self.leads || !self.backlog.is_empty() || !held_back.is_empty() {
-            self.backlog.extend(inputs.by_ref());
+            self.backlog.add(inputs.by_ref(), &self.partition);
         }
         self.go_on(now.monotonic);
         if !self.leads {
@@ -438,15 +438,15 @@ impl<R> Owner<R> {
             && self.work(&encoder) < work_max
             && let Some(input) = self.backlog.pop(&held_back).or_else(|| inputs.next())
         {
-            let lookups = input.request.lookups();
-            let (account, before, len) = (input.request.tenant(), self.work(&encoder), encoder.len());
+            let (account, lookups) = (input.request.payer(&self.partition), input.request.lookups());
+            let (before, len) = (self.work(&encoder), encoder.len());
             self.accept(input, now, at, &mut encoder, turn);
             work.add(account, self.work(&encoder) - before);
             let written = (encoder.len() - len) as u64;
             unwritten += if written == 0 { lookups } else { 0 };
             self.unreplicated.wrote(account, written, now.monotonic);
         }
-        self.backlog.extend(inputs);
+        self.backlog.add(inputs, &self.partition);
         self.end_waits(now, turn);
         self.take_what_comes(&mut encoder);
         let has_tick = self.push_what_is_due(at, &mut work, &mut encoder);

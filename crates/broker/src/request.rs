@@ -199,6 +199,20 @@ impl Request {
         }
     }
 
+    /// Whether it undoes a take or frees a waiter. Such a request is never refused, and no other is refused because of it.
+    pub(crate) const fn makes_room(&self) -> bool {
+        matches!(self, Self::Release(_) | Self::Cancel { .. } | Self::EndPolls)
+    }
+
+    /// Returns the account that is charged for it. A release names only the id of its queue.
+    pub(crate) fn payer(&self, partition: &queue_core::Partition) -> Option<TenantId> {
+        if let Self::Release(Command::GiveBack { queue, .. } | Command::Withhold { queue, .. }) = self {
+            Some(partition.queue(*queue)?.key().tenant)
+        } else {
+            self.tenant()
+        }
+    }
+
     /// Returns what it costs the commit thread, as bytes of sends.
     pub(crate) fn weight(&self) -> usize {
         self.free_bytes() + self.lookups()

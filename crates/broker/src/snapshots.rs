@@ -163,7 +163,7 @@ impl Snapshots {
         // Once in a while is enough, and a snapshot stands for so much work anyway.
         if site.shared.options.leader.is_some() && site.owner.leads {
             let request = Request::Internal(Command::Compare);
-            site.owner.backlog.push(Input { request, reply: None });
+            site.owner.backlog.push(None, Input { request, reply: None });
         }
         Ok(true)
     }

@@ -42,6 +42,7 @@ pub use delivery::DeliveryOptions;
 pub use election_silence::ElectionSilence;
 pub use error::ConfigError;
 pub use flags::{Flags, arguments};
+pub use networks::PRIORITY_NETWORKS_MAX;
 pub use node_address::NodeAddress;
 pub use node_file::{NODE_FILE, NodeFile};
 pub use options::{

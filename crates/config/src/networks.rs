@@ -9,7 +9,7 @@ use crate::error::ConfigError;
 use crate::raw::Raw;
 
 /// Most priority networks. The kernel compares each SYN of a flood with all of them.
-pub(crate) const PRIORITY_MAX: usize = 16;
+pub const PRIORITY_NETWORKS_MAX: usize = 16;
 
 pub(crate) fn check(raw: &Raw, option: &Declared, max: usize) -> Result<Vec<IpNet>, ConfigError> {
     let refuse = |cause: String, hint: &str| {

@@ -395,7 +395,7 @@ fn server_options(raw: &Raw, is_dev: bool, memory_bytes: u64) -> Result<ServerOp
         memory_bytes,
         connections_max,
         connections_per_address_max: most(raw, &table::CONNECTIONS_PER_ADDRESS_MAX, share)?,
-        priority_networks: networks::check(raw, &table::PRIORITY_NETWORKS, networks::PRIORITY_MAX)?,
+        priority_networks: networks::check(raw, &table::PRIORITY_NETWORKS, networks::PRIORITY_NETWORKS_MAX)?,
         requests_per_tenant_max: most(raw, &table::REQUESTS_PER_TENANT_MAX, 0)?,
         // Under --dev nobody is a stranger.
         requests_max: (!is_dev && raw.text(&table::REQUESTS_PER_TENANT_MAX).is_none())

@@ -15,8 +15,6 @@ use crate::open_files::OpenFiles;
 const IPV6_NETWORK: u128 = !(u64::MAX as u128);
 /// Connections of one address from which on it has many.
 pub(crate) const FEW: usize = 8;
-/// With more connections than this, an address no longer keeps them for its rank.
-pub(crate) const PREFERRED_MAX: usize = 64;
 
 /// Counts the open connections, and refuses those that are too many.
 #[derive(Debug)]

@@ -17,9 +17,9 @@ use sqs_api::Trust;
 use tracing::debug;
 use types::TenantId;
 
-use crate::admission::{Admitted, PREFERRED_MAX, counted_as};
+use crate::admission::{Admitted, counted_as};
 use crate::cpu_share::Meter;
-use crate::known_addresses::{AccountAddresses, Addresses};
+use crate::known_addresses::{AccountAddresses, Addresses, ByRank};
 
 /// How often the watchdog looks. Each limit below can be exceeded by so much.
 pub(crate) const WATCHDOG: Duration = Duration::from_secs(5);
@@ -442,6 +442,11 @@ impl Connections {
             .iter()
             .filter(|(connection, ..)| !connection.has_known_key());
         let are_many_keyless = keyless.count() > open.len() / SLOW_STARTERS;
+        let priority = |connection: &Connection| {
+            addresses.priority_rank(connection.client().filter(|_| !connection.has_known_key())?)
+        };
+        let of_rank = ByRank::count(open.iter().filter_map(|(connection, ..)| priority(connection)));
+        let is_preferred = |rank| *of_rank.of(rank) <= open.len() / SLOW_STARTERS;
         let may_end = open
             .iter()
             .enumerate()
@@ -449,10 +454,9 @@ impl Connections {
         let mut may_end: Vec<_> = may_end
             .map(|(age, (connection, address, account))| {
                 let neighbours = of_address[address];
-                let has_priority = |client| neighbours <= PREFERRED_MAX && addresses.has_priority(client);
                 let worth = match connection.has_known_key() {
                     true if matches!(account, Some(Trust::Proved(account)) if spared.contains(account)) => 3,
-                    false if age >= old || connection.client().is_some_and(has_priority) => 2,
+                    false if age >= old || priority(connection).is_some_and(is_preferred) => 2,
                     false if are_many_keyless => 0,
                     true | false => 1,
                 };
@@ -672,6 +676,24 @@ mod tests {
             assert_eq!(connections.make_room(None, &Addresses::default()), 1);
             assert_eq!(open[ended].order(), Order::Close, "{of_calm}");
         }
+    }
+
+    #[test]
+    fn a_priority_network_is_preferred_unless_it_fills_the_port() {
+        let admission = Admission::new(1_000, None, OpenFiles::raise(0), Arc::new(Metrics::new(&[])));
+        let addresses = Addresses::new(
+            ["10.0.1.0/24", "10.0.2.0/24"]
+                .map(|text| text.parse().unwrap())
+                .into(),
+        );
+        let mut connections = Connections::default();
+        let mut open =
+            |address: [u8; 4]| connections.open(Some(admission.admit(address.into(), &0).unwrap()));
+        let (probe, client) = (open([10, 0, 1, 1]), open([10, 0, 0, 1]));
+        client.show_key(true);
+        let _flood = Vec::from_iter((0..200).map(|host| open([10, 0, 2, host])));
+        assert!(connections.make_room(None, &addresses) > 2);
+        assert_eq!([probe.order(), client.order()], [Order::Serve; 2]);
     }
 
     #[test]

@@ -7,8 +7,8 @@ use std::time::Instant;
 
 use crate::admission::counted_as;
 
-/// Addresses share so many counters. A secret hash picks one, so nobody can aim at that of another.
-const COUNTERS: usize = 1 << 15;
+/// Addresses share so many counters. A secret hash picks four and the lowest counts, so an address is rarely blamed for others.
+const COUNTERS: usize = 1 << 16;
 /// An address may open one connection in each tick, and a burst on top of that.
 const TICKS_PER_SECOND: u32 = 10;
 const BURST: u32 = 50;
@@ -37,8 +37,9 @@ impl ConnectionRates {
     /// Counts a connection. Only the accept loop calls this.
     pub(crate) fn count(&self, address: IpAddr, now: Instant) {
         let ahead = (self.ahead(address, now) + 1).min(BURST + PENALTY_TICKS);
-        self.counter(address)
-            .store(self.tick(now).saturating_add(ahead), Ordering::Relaxed);
+        for counter in self.counters(address) {
+            counter.fetch_max(self.tick(now).saturating_add(ahead), Ordering::Relaxed);
+        }
     }
 
     pub(crate) fn floods(&self, address: IpAddr, now: Instant) -> bool {
@@ -46,13 +47,18 @@ impl ConnectionRates {
     }
 
     fn ahead(&self, address: IpAddr, now: Instant) -> u32 {
-        self.counter(address)
-            .load(Ordering::Relaxed)
+        let used_until = self
+            .counters(address)
+            .map(|counter| counter.load(Ordering::Relaxed));
+        used_until
+            .into_iter()
+            .fold(u32::MAX, u32::min)
             .saturating_sub(self.tick(now))
     }
 
-    fn counter(&self, address: IpAddr) -> &AtomicU32 {
-        &self.used_until[self.hasher.hash_one(counted_as(address)) as usize % COUNTERS]
+    fn counters(&self, address: IpAddr) -> [&AtomicU32; 4] {
+        let hash = self.hasher.hash_one(counted_as(address));
+        [0, 16, 32, 48].map(|shift| &self.used_until[(hash >> shift) as usize % COUNTERS])
     }
 
     fn tick(&self, now: Instant) -> u32 {
@@ -65,6 +71,18 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+
+    #[test]
+    fn a_flood_from_hundreds_of_addresses_is_not_blamed_on_others() {
+        let (rates, now) = (ConnectionRates::default(), Instant::now());
+        let address = |number: u32| IpAddr::from(number.to_be_bytes());
+        (0..60_000).for_each(|number| rates.count(address(number % 600), now));
+        let blamed = (0..10_000)
+            .filter(|number| rates.floods(address(*number), now))
+            .count();
+        // Chance adds one in 60 runs.
+        assert!((600..610).contains(&blamed), "{blamed}");
+    }
 
     #[test]
     fn an_address_floods_above_the_documented_rate_and_for_a_minute_at_most() {

@@ -29,13 +29,31 @@ pub(crate) enum Rank {
     Regular,
     /// It has sent a valid key, or the operator token.
     Proved,
-    /// It is in `server.priority_networks`.
-    Priority,
+    /// It is in that entry of `server.priority_networks`. Neither another entry nor a neighbour that floods shares its line.
+    Priority {
+        floods: bool,
+        network: u8,
+    },
+}
+
+impl Rank {
+    const COUNT: usize = 4 + 2 * config::PRIORITY_NETWORKS_MAX;
+
+    /// Returns a number below [`Rank::COUNT`] that no other rank has.
+    const fn index(self) -> usize {
+        match self {
+            Self::Flooding => 0,
+            Self::Unknown => 1,
+            Self::Regular => 2,
+            Self::Proved => 3,
+            Self::Priority { floods, network } => 4 + 2 * network as usize + floods as usize,
+        }
+    }
 }
 
 /// One value for each rank.
 #[derive(Debug)]
-pub(crate) struct ByRank<T>([T; Rank::Priority as usize + 1]);
+pub(crate) struct ByRank<T>([T; Rank::COUNT]);
 
 impl<T> ByRank<T> {
     pub(crate) fn new(value: impl Fn() -> T) -> Self {
@@ -43,7 +61,15 @@ impl<T> ByRank<T> {
     }
 
     pub(crate) const fn of(&self, rank: Rank) -> &T {
-        &self.0[rank as usize]
+        &self.0[rank.index()]
+    }
+}
+
+impl ByRank<usize> {
+    pub(crate) fn count(ranks: impl Iterator<Item = Rank>) -> Self {
+        let mut counts = [0; Rank::COUNT];
+        ranks.for_each(|rank| counts[rank.index()] += 1);
+        Self(counts)
     }
 }
 
@@ -65,15 +91,19 @@ impl Addresses {
         }
     }
 
-    pub(crate) fn has_priority(&self, address: IpAddr) -> bool {
-        self.priority
-            .iter()
-            .any(|network| network.contains(&address.to_canonical()))
+    /// Returns the rank of an address in a priority network. Of networks that overlap, the smallest counts.
+    pub(crate) fn priority_rank(&self, address: IpAddr) -> Option<Rank> {
+        let (network, _) = (0..config::PRIORITY_NETWORKS_MAX as u8)
+            .zip(&self.priority)
+            .filter(|(_, network)| network.contains(&address.to_canonical()))
+            .max_by_key(|(_, network)| network.prefix_len())?;
+        let floods = self.rates.floods(address, Instant::now());
+        Some(Rank::Priority { floods, network })
     }
 
     pub(crate) fn rank(&self, address: IpAddr) -> Rank {
-        if self.has_priority(address) {
-            Rank::Priority
+        if let Some(rank) = self.priority_rank(address) {
+            rank
         } else if self.proved.has(address) {
             Rank::Proved
         } else if self.regulars.has(address) {
@@ -227,6 +257,25 @@ mod tests {
             [Rank::Regular, Rank::Flooding]
         );
         assert_eq!(addresses.known().regulars.len(), REGULARS_MAX - 1);
+    }
+
+    #[test]
+    fn a_priority_address_that_floods_shares_no_line_with_its_neighbour_or_another_network() {
+        let addresses = Addresses::new(
+            ["10.0.0.0/8", "10.0.0.3/32"]
+                .map(|text| text.parse().unwrap())
+                .into(),
+        );
+        let hosts = [1, 2, 3].map(|host| IpAddr::from([10, 0, 0, host]));
+        (0..1_000).for_each(|_| addresses.connected(hosts[0], Instant::now()));
+        let ranks = hosts.map(|host| addresses.rank(host));
+        let lines = ByRank::count(ranks.into_iter());
+        assert!(
+            ranks
+                .iter()
+                .all(|rank| *rank > Rank::Proved && *lines.of(*rank) == 1),
+            "{ranks:?}"
+        );
     }
 
     #[test]

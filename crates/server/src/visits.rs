@@ -12,11 +12,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::oneshot;
 use tracing::debug;
 
-use crate::admission::{FEW, PREFERRED_MAX, counted_as};
-use crate::known_addresses::Rank;
+use crate::admission::{FEW, counted_as};
+use crate::known_addresses::{ByRank, Rank};
 
 /// Most connections of a regular address that are preferred. All regulars together must leave room for an address that is new.
 const REGULAR_MAX: usize = 3;
+/// The same for any other address, and for a whole priority network.
+const PREFERRED_MAX: usize = 64;
 
 /// The open connections, of which there are only so many.
 #[derive(Debug)]
@@ -100,17 +102,21 @@ impl Open {
     }
 
     fn least_missed(&self) -> Option<u64> {
+        let of_rank = ByRank::count(self.by_id.values().map(|visitor| visitor.rank));
         let worth = |visitor: &Visitor| {
             // A few of one address are as good as one: health checks come together.
             let count = Arc::strong_count(&visitor.address);
             let rank = match visitor.rank {
                 _ if count > PREFERRED_MAX => Rank::Flooding,
+                Rank::Priority { .. } if *of_rank.of(visitor.rank) > PREFERRED_MAX => Rank::Flooding,
                 Rank::Regular if count > REGULAR_MAX => Rank::Unknown,
                 // A shared proxy can look like a flood, so its newest connections get the time to be read.
                 Rank::Flooding if self.last - visitor.last < self.by_id.len() as u64 / 4 => Rank::Unknown,
-                rank @ (Rank::Flooding | Rank::Unknown | Rank::Regular | Rank::Proved | Rank::Priority) => {
-                    rank
-                }
+                rank @ (Rank::Flooding
+                | Rank::Unknown
+                | Rank::Regular
+                | Rank::Proved
+                | Rank::Priority { .. }) => rank,
             };
             (
                 visitor.is_operator,
@@ -227,6 +233,21 @@ mod tests {
             (0..2_000).map(|number| ranked(&visits, &format!("10.1.0.{}", number % 140), Rank::Flooding));
         let _flood = Vec::from_iter(flood);
         assert_eq!(ended(&visits, &mut [&mut probe]), None);
+    }
+
+    #[test]
+    fn a_priority_network_that_fills_the_port_replaces_only_its_own() {
+        let visits = Arc::new(Visits::new(512));
+        let priority = |network| Rank::Priority {
+            floods: false,
+            network,
+        };
+        let mut probes =
+            [Rank::Unknown, Rank::Regular, priority(0)].map(|rank| ranked(&visits, "10.0.0.1", rank));
+        let flood =
+            (0..2_000).map(|number| ranked(&visits, &format!("10.1.0.{}", number % 140), priority(1)));
+        let _flood = Vec::from_iter(flood);
+        assert_eq!(ended(&visits, &mut Vec::from_iter(&mut probes)), None);
     }
 
     #[test]

@@ -295,6 +295,18 @@ fn an_account_rests_after_expensive_work_and_its_neighbour_goes_on() {
     assert_eq!(node.take_reply(resting), Some(Reply::Done));
 }
 
+#[test]
+fn messages_that_an_account_gives_back_do_not_delay_a_readiness_check() {
+    let mut node = Node::with(&[create("q", &[])]);
+    node.ask(send("q", &["m"]));
+    let taken = [node.take("q").unwrap()];
+    (0..20_000).for_each(|_| node.give_back(&taken));
+    node.turn();
+    let check = node.submit(Request::Read(Read::LastEntry));
+    node.turn();
+    assert!(node.take_reply(check).is_some());
+}
+
 /// Returns what becomes of sends that each fill a batch and take 300 ms to apply, if so many accounts bring ten each.
 fn slow_sends(accounts: u64, is_stopping: bool) -> Vec<Reply> {
     let mut node = Node::with(&[]);
