@@ -10,7 +10,7 @@ use queue_core::Partition;
 use types::TenantId;
 
 use crate::allowance::{COMMAND_WORK, Work};
-use crate::request::{Input, Read, Request};
+use crate::request::{Input, Request};
 
 /// An account gives so many bytes before it is the next one's turn; one request always goes.
 const TURN_BYTES: u64 = 16 * 1024;
@@ -115,7 +115,7 @@ impl<R> Backlog<R> {
         let line = self.lines.get_mut(&account)?;
         let (_, input) = line.inputs.pop_front()?;
         line.waiting.remove(&input.request);
-        self.given_bytes += turn_bytes(&input.request);
+        self.given_bytes += turn_bytes(account, &input.request);
         let is_over = line.inputs.is_empty();
         if is_over || self.given_bytes >= TURN_BYTES {
             self.given_bytes = 0;
@@ -181,14 +181,10 @@ impl<R> Backlog<R> {
 }
 
 /// Returns how much of its line's turn a request takes.
-fn turn_bytes(request: &Request) -> u64 {
-    // These write nothing. Any account can cause thousands, and they share their line with operators and readiness checks.
-    let is_free = matches!(
-        request,
-        Request::Read(Read::LastEntry | Read::Settle)
-            | Request::Delivered { .. }
-            | Request::Undelivered { .. }
-    );
+fn turn_bytes(account: Option<TenantId>, request: &Request) -> u64 {
+    // These are cheap, any account can cause thousands, and operators and readiness checks wait behind them. A release has no
+    // account once its queue is deleted.
+    let is_free = account.is_none() && matches!(request, Request::Read(_) | Request::Release(_));
     if is_free {
         0
     } else {
@@ -212,7 +208,7 @@ mod tests {
     use types::{MessageId, QueueId, QueueKey};
 
     use super::*;
-    use crate::request::Write;
+    use crate::request::{Read, Write};
 
     /// A send of an account, with a number to know it by.
     fn send(account: u64, number: u64, bytes: usize) -> Input<u64> {

@@ -24,7 +24,7 @@ use crate::forward::{
 };
 use crate::handle::{Broker, Received};
 use crate::leader::{ForwardError, Leader};
-use crate::request::{Receive, ReceivedMessage, Reply, Request, Taken, WaiterId};
+use crate::request::{Read, Receive, ReceivedMessage, Reply, Request, Taken, WaiterId};
 use crate::share::Pool;
 use crate::shared::{Shared, Status};
 
@@ -243,8 +243,8 @@ impl Broker {
 
     /// Whether whoever leads answers, in the way in which every request goes there. It is waited for as long as for them.
     pub async fn is_answered(&self) -> bool {
-        let page = self.list_queues(TenantId::DEV, String::new(), None, 0).await;
-        page.is_ok()
+        // It belongs to no account, so it waits behind none.
+        self.ask::<LogIndex>(Request::Read(Read::LastEntry)).await.is_ok()
     }
 
     async fn serve(&self, request: Request) -> Result<Reply, BrokerError> {

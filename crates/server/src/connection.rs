@@ -19,7 +19,7 @@ use types::TenantId;
 
 use crate::admission::{Admitted, counted_as};
 use crate::cpu_share::Meter;
-use crate::known_addresses::{AccountAddresses, Addresses, ByRank};
+use crate::known_addresses::{AccountAddresses, Addresses, ByRank, Rank};
 
 /// How often the watchdog looks. Each limit below can be exceeded by so much.
 pub(crate) const WATCHDOG: Duration = Duration::from_secs(5);
@@ -132,6 +132,8 @@ struct State {
     client: Option<IpAddr>,
     /// An account that has used this address, once that was needed.
     address_account: OnceLock<Option<TenantId>>,
+    /// The rank that its address had when that was first needed.
+    rank: OnceLock<Rank>,
     meter: Meter,
 }
 
@@ -148,6 +150,7 @@ impl Connection {
             waker: Mutex::new(None),
             client: place.as_ref().map(Admitted::client),
             address_account: OnceLock::new(),
+            rank: OnceLock::new(),
             meter: Meter::new(place.as_ref().map(Admitted::address)),
             place: Mutex::new(place),
         }))
@@ -226,6 +229,12 @@ impl Connection {
 
     pub(crate) fn is_one_of_few(&self) -> bool {
         self.place().as_ref().is_some_and(|place| place.is_one_of_few)
+    }
+
+    /// Returns the rank of its address, unless it has shown a key.
+    fn keyless_rank(&self, addresses: &Addresses) -> Option<Rank> {
+        let client = self.client().filter(|_| !self.has_known_key())?;
+        Some(*self.0.rank.get_or_init(|| addresses.rank(client)))
     }
 
     /// Whether it may end for another: not with work that a client with a key waits for.
@@ -442,28 +451,28 @@ impl Connections {
             .iter()
             .filter(|(connection, ..)| !connection.has_known_key());
         let are_many_keyless = keyless.count() > open.len() / SLOW_STARTERS;
-        let priority = |connection: &Connection| {
-            addresses.priority_rank(connection.client().filter(|_| !connection.has_known_key())?)
-        };
-        let of_rank = ByRank::count(open.iter().filter_map(|(connection, ..)| priority(connection)));
-        let is_preferred = |rank| *of_rank.of(rank) <= open.len() / SLOW_STARTERS;
+        let of_rank = ByRank::count(
+            open.iter()
+                .filter_map(|(connection, ..)| connection.keyless_rank(addresses)),
+        );
+        let is_small = |rank: &Rank| *of_rank.of(*rank) <= open.len() / SLOW_STARTERS;
         let may_end = open
             .iter()
             .enumerate()
             .filter(|(_, (connection, ..))| connection.may_end());
         let mut may_end: Vec<_> = may_end
             .map(|(age, (connection, address, account))| {
-                let neighbours = of_address[address];
+                let preferred = connection.keyless_rank(addresses).filter(is_small);
                 let worth = match connection.has_known_key() {
                     true if matches!(account, Some(Trust::Proved(account)) if spared.contains(account)) => 3,
-                    false if age >= old || priority(connection).is_some_and(is_preferred) => 2,
-                    false if are_many_keyless => 0,
+                    false if age >= old || preferred > Some(Rank::Proved) => 2,
+                    false if are_many_keyless && preferred < Some(Rank::Regular) => 0,
                     true | false => 1,
                 };
                 let rank = (
                     worth,
                     Reverse(of_account.get(account)),
-                    Reverse(neighbours),
+                    Reverse(of_address[address]),
                     Reverse(connection.seen().looks()),
                     age,
                 );
@@ -679,7 +688,7 @@ mod tests {
     }
 
     #[test]
-    fn a_priority_network_is_preferred_unless_it_fills_the_port() {
+    fn known_addresses_are_preferred_unless_they_fill_the_port() {
         let admission = Admission::new(1_000, None, OpenFiles::raise(0), Arc::new(Metrics::new(&[])));
         let addresses = Addresses::new(
             ["10.0.1.0/24", "10.0.2.0/24"]
@@ -691,9 +700,14 @@ mod tests {
             |address: [u8; 4]| connections.open(Some(admission.admit(address.into(), &0).unwrap()));
         let (probe, client) = (open([10, 0, 1, 1]), open([10, 0, 0, 1]));
         client.show_key(true);
+        let regular = open([10, 0, 0, 2]);
+        addresses.answered([10, 0, 0, 2].into(), std::time::Instant::now());
         let _flood = Vec::from_iter((0..200).map(|host| open([10, 0, 2, host])));
         assert!(connections.make_room(None, &addresses) > 2);
-        assert_eq!([probe.order(), client.order()], [Order::Serve; 2]);
+        assert_eq!(
+            [probe.order(), client.order(), regular.order()],
+            [Order::Serve; 3]
+        );
     }
 
     #[test]

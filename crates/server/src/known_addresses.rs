@@ -31,7 +31,7 @@ pub(crate) enum Rank {
     Proved,
     /// It is in that entry of `server.priority_networks`. Neither another entry nor a neighbour that floods shares its line.
     Priority {
-        floods: bool,
+        is_quiet: bool,
         network: u8,
     },
 }
@@ -46,7 +46,7 @@ impl Rank {
             Self::Unknown => 1,
             Self::Regular => 2,
             Self::Proved => 3,
-            Self::Priority { floods, network } => 4 + 2 * network as usize + floods as usize,
+            Self::Priority { is_quiet, network } => 4 + 2 * network as usize + is_quiet as usize,
         }
     }
 }
@@ -92,13 +92,13 @@ impl Addresses {
     }
 
     /// Returns the rank of an address in a priority network. Of networks that overlap, the smallest counts.
-    pub(crate) fn priority_rank(&self, address: IpAddr) -> Option<Rank> {
+    fn priority_rank(&self, address: IpAddr) -> Option<Rank> {
         let (network, _) = (0..config::PRIORITY_NETWORKS_MAX as u8)
             .zip(&self.priority)
             .filter(|(_, network)| network.contains(&address.to_canonical()))
             .max_by_key(|(_, network)| network.prefix_len())?;
-        let floods = self.rates.floods(address, Instant::now());
-        Some(Rank::Priority { floods, network })
+        let is_quiet = !self.rates.floods(address, Instant::now());
+        Some(Rank::Priority { is_quiet, network })
     }
 
     pub(crate) fn rank(&self, address: IpAddr) -> Rank {
@@ -269,6 +269,7 @@ mod tests {
         let hosts = [1, 2, 3].map(|host| IpAddr::from([10, 0, 0, host]));
         (0..1_000).for_each(|_| addresses.connected(hosts[0], Instant::now()));
         let ranks = hosts.map(|host| addresses.rank(host));
+        assert!(ranks[0] < ranks[1]);
         let lines = ByRank::count(ranks.into_iter());
         assert!(
             ranks

@@ -17,7 +17,7 @@ use crate::known_addresses::{ByRank, Rank};
 
 /// Most connections of a regular address that are preferred. All regulars together must leave room for an address that is new.
 const REGULAR_MAX: usize = 3;
-/// The same for any other address, and for a whole priority network.
+/// The same for any other address, and for each priority rank as a whole.
 const PREFERRED_MAX: usize = 64;
 
 /// The open connections, of which there are only so many.
@@ -239,7 +239,7 @@ mod tests {
     fn a_priority_network_that_fills_the_port_replaces_only_its_own() {
         let visits = Arc::new(Visits::new(512));
         let priority = |network| Rank::Priority {
-            floods: false,
+            is_quiet: true,
             network,
         };
         let mut probes =
