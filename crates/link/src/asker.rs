@@ -225,7 +225,15 @@ impl Asker {
                 .begin(frame.take_u32()?, self.limits.body_bytes_max)?;
         }
         let is_last = frame.has(LAST);
-        let Some(body) = pending.body.add(frame.payload, is_last)? else {
+        // Adding a piece can copy megabytes, and every caller needs the lock.
+        let mut assembly = std::mem::take(&mut pending.body);
+        drop(state);
+        let whole = assembly.add(frame.payload, is_last)?;
+        let mut state = self.state();
+        let Some(body) = whole else {
+            if let Some(pending) = state.pending.get_mut(&call) {
+                pending.body = assembly;
+            }
             return Ok(());
         };
         let Some(pending) = state.pending.remove(&call) else {
