@@ -14,13 +14,15 @@ pub trait Random: Debug + Send + Sync {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct OsRandom;
 
+const BLOCK_BYTES: usize = 4_096;
+
 struct Block {
-    bytes: [u8; 512],
+    bytes: [u8; BLOCK_BYTES],
     used: usize,
 }
 
 thread_local! {
-    static BLOCK: RefCell<Block> = const { RefCell::new(Block { bytes: [0; 512], used: 512 }) };
+    static BLOCK: RefCell<Block> = const { RefCell::new(Block { bytes: [0; BLOCK_BYTES], used: BLOCK_BYTES }) };
 }
 
 impl Random for OsRandom {

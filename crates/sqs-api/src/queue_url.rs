@@ -20,18 +20,21 @@ pub(crate) fn resolve(text: &str, tenant: TenantId) -> Result<QueueKey, ApiError
         Some(at) => text[at + 3..].split_once(is_slash).map_or("", |(_, path)| path),
         None => text,
     };
-    let mut segments = path.trim_end_matches('/').rsplit(is_slash);
-    let name: QueueName = segments
-        .next()
-        .and_then(|name| name.parse().ok())
-        .ok_or(ApiError::QueueDoesNotExist)?;
-    match segments.next() {
-        None | Some("" | LEGACY_SEGMENT) => Ok(QueueKey { tenant, name }),
-        Some(account) => match account.parse() {
+    let (rest, name) = last_segment(path.trim_end_matches('/'));
+    let name: QueueName = name.parse().map_err(|_| ApiError::QueueDoesNotExist)?;
+    match last_segment(rest).1 {
+        "" | LEGACY_SEGMENT => Ok(QueueKey { tenant, name }),
+        account => match account.parse() {
             Ok(tenant) => Ok(QueueKey { tenant, name }),
             Err(_) => Err(ApiError::QueueDoesNotExist),
         },
     }
+}
+
+/// Splits a path at its last slash.
+fn last_segment(path: &str) -> (&str, &str) {
+    let slash = path.bytes().rposition(|byte| byte == b'/');
+    slash.map_or(("", path), |at| (&path[..at], &path[at + 1..]))
 }
 
 /// Returns the name of the queue that a request is about, whoever may do so: for whoever traces requests.
