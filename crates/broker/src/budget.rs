@@ -38,6 +38,10 @@ impl BudgetLimits {
     const fn half(self) -> u64 {
         self.bytes_max / 2
     }
+
+    fn small(self) -> u64 {
+        SMALL_BYTES.min(self.bytes_max / SMALL_PARTS)
+    }
 }
 
 /// Counts what is in flight.
@@ -118,6 +122,18 @@ impl Budget {
         Ok(reserved)
     }
 
+    /// Returns how many bytes a tenant can take in place of `replaced` ones, and still leave as many free as it holds.
+    ///
+    /// A tenant's first reservation may be larger, but an answer that can be shorter keeps to this. Otherwise three tenants with one
+    /// answer each could fill a small server.
+    pub(crate) fn share_left(&self, tenant: TenantId, replaced: u64) -> u64 {
+        let (held, limits) = (self.lock(), self.limits);
+        let own = held.of(tenant);
+        let others = held.bytes - own.min(limits.half());
+        let share = limits.bytes_max.saturating_sub(others) / 2;
+        share.saturating_sub(own - replaced).max(limits.small())
+    }
+
     fn lock(&self) -> MutexGuard<'_, Held> {
         // Every change is whole: a panic elsewhere leaves the counts as they were.
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
@@ -129,9 +145,9 @@ impl Reserved {
         self.bytes
     }
 
-    /// Returns the largest share that a tenant can have.
+    /// Returns how many bytes this may count as now, if its tenant is to hold no more than stays free.
     pub(crate) fn share_max(&self) -> u64 {
-        self.budget.limits.half()
+        self.budget.share_left(self.tenant, self.bytes)
     }
 
     /// Counts as so many bytes from now on, unless that would be too many beside all others.
@@ -140,7 +156,7 @@ impl Reserved {
         let mut held = self.budget.lock();
         let own = held.of(self.tenant);
         let (others, own) = (held.bytes - own.min(limits.half()), own - self.bytes);
-        if bytes > SMALL_BYTES.min(limits.bytes_max / SMALL_PARTS) {
+        if bytes > limits.small() {
             share::check(limits.bytes_max, others + own, own, bytes)?;
         }
         if own > 0 && own + bytes > limits.tenant_bytes_max {

@@ -420,11 +420,13 @@ impl Broker {
         is_repeatable: bool,
     ) -> Result<Take, BrokerError> {
         let (handle, mut count) = (|taken: &Taken| taken.delivery.handle, taken.len());
+        let length = |taken: &Taken| u64::from(taken.delivery.content_bytes);
+        let bytes = |count| taken.iter().take(count).map(length).sum::<u64>();
+        while !is_repeatable && count > 1 && bytes(count) > self.shared.budget.share_left(tenant, 0) {
+            count -= 1;
+        }
         let reserved = loop {
-            let lengths = taken[..count]
-                .iter()
-                .map(|taken| u64::from(taken.delivery.content_bytes));
-            let reserved = self.shared.budget.reserve(tenant, lengths.sum());
+            let reserved = self.shared.budget.reserve(tenant, bytes(count));
             if reserved.is_ok() {
                 break reserved;
             }

@@ -25,6 +25,7 @@ by_both_drivers!(
     contents_of_an_earlier_version_are_moved_to_the_disk,
     contents_in_flight_are_bounded_and_a_refused_receive_takes_nothing,
     a_receive_gets_fewer_messages_if_not_all_fit,
+    the_first_answer_of_an_account_leaves_as_much_room_as_it_takes,
     deduplication_ids_are_bounded_and_none_is_forgotten_early,
     no_account_takes_all_the_memory,
     jobs_that_ended_are_forgotten_when_memory_is_short,
@@ -562,6 +563,23 @@ async fn a_receive_gets_fewer_messages_if_not_all_fit(driver: Driver) {
     let mut alone = take(&served, "q", 3).await;
     let fitted = alone.take.unwrap().fit(&mut alone.messages, false, |_| 200_000);
     assert_eq!(fitted, Ok(400_000), "no more than half of all");
+    served.stop();
+}
+
+async fn the_first_answer_of_an_account_leaves_as_much_room_as_it_takes(driver: Driver) {
+    let budget = broker::BudgetLimits {
+        bytes_max: 30_000,
+        tenant_bytes_max: 30_000,
+    };
+    let served = Served::with_queue(&Settings {
+        budget,
+        ..small(driver)
+    })
+    .await;
+    for _ in 0..7 {
+        served.send(&"x".repeat(4_000)).await.unwrap();
+    }
+    assert_eq!(take(&served, "q", 10).await.messages.len(), 3);
     served.stop();
 }
 

@@ -1,6 +1,6 @@
 //! Takes messages, or looks at them.
 
-use broker::{Peeked, ReceiveOptions, Received, ReceivedMessage, Take};
+use broker::{BrokerError, Peeked, ReceiveOptions, Received, ReceivedMessage, Take};
 use bytes::Bytes;
 use http::StatusCode;
 use queue_core::{MessageState, Page, PeekOptions};
@@ -24,6 +24,8 @@ use crate::{Access, ApiError, Context, Reply};
 const MESSAGES_MAX: usize = 100;
 /// No more messages are fetched for an answer whose contents have reached this size.
 const ENOUGH_BYTES: usize = 1 << 20;
+/// An answer with more contents takes tenths of a second to write.
+const SLOW_BYTES: usize = 4 << 20;
 
 pub(in crate::rest) struct ConsumeMessages;
 
@@ -204,10 +206,10 @@ async fn read(context: &Context<'_>, name: &Name, options: &Options) -> Result<R
             });
         answer(context, &Vec::from_iter(shown), options.limit)
     };
-    let reply = context
-        .long_work
-        .run(|| Some(queue.tenant), bytes(&messages), write)
-        .await;
+    let reply = match bytes(&messages) {
+        SLOW_BYTES.. => Box::pin(context.long_work.run_slow(queue.tenant, write)).await,
+        bytes => context.long_work.run(|| Some(queue.tenant), bytes, write).await,
+    };
     let reply = reply.with_take(takes.pop())?;
     Ok(Reply {
         sequel: Some(Box::new(Sequel::Settle(Consumed {
@@ -258,7 +260,7 @@ async fn take(
         options.max = u32::try_from(limit - all.len())
             .unwrap_or(u32::MAX)
             .min(limits::RECEIVE_MESSAGES_MAX);
-        let Received { messages, take } = match context.receive(queue, options.clone()).await? {
+        let Received { messages, take } = match context.receive(queue, options.clone()).await?.and_then(fit) {
             // The client gets what there is, and the error with its next call.
             Err(_) if !all.is_empty() => break,
             received => received?,
@@ -278,6 +280,16 @@ async fn take(
         options.wait_seconds = Some(0);
     }
     Ok((all, takes))
+}
+
+/// Keeps as many messages as there is room for in the answer, where each appears as text and in base64.
+fn fit(mut received: Received) -> Result<Received, BrokerError> {
+    if let Some(take) = &mut received.take {
+        take.fit(&mut received.messages, false, |content| {
+            content.len() as u64 * 7 / 3
+        })?;
+    }
+    Ok(received)
 }
 
 fn bytes(messages: &[ReceivedMessage]) -> usize {
