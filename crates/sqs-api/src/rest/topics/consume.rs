@@ -10,7 +10,7 @@ use topics::Recipient;
 use types::{QueueKey, Sequence, limits};
 
 use super::group::{Group, Start};
-use super::message::Shown;
+use super::message::{Shown, shown_bytes};
 use super::name::Name;
 use super::parameters::{NamedQueue, seconds};
 use super::topic;
@@ -260,7 +260,8 @@ async fn take(
         options.max = u32::try_from(limit - all.len())
             .unwrap_or(u32::MAX)
             .min(limits::RECEIVE_MESSAGES_MAX);
-        let Received { messages, take } = match context.receive(queue, options.clone()).await?.and_then(fit) {
+        let received = context.receive(queue, options.clone()).await?;
+        let Received { messages, take } = match Box::pin(fit(context, queue, received)).await {
             // The client gets what there is, and the error with its next call.
             Err(_) if !all.is_empty() => break,
             received => received?,
@@ -282,12 +283,17 @@ async fn take(
     Ok((all, takes))
 }
 
-/// Keeps as many messages as there is room for in the answer, where each appears as text and in base64.
-fn fit(mut received: Received) -> Result<Received, BrokerError> {
+/// Keeps as many messages as there is room for in the answer.
+async fn fit(
+    context: &Context<'_>,
+    queue: &QueueKey,
+    received: Result<Received, BrokerError>,
+) -> Result<Received, BrokerError> {
+    let mut received = received?;
     if let Some(take) = &mut received.take {
-        take.fit(&mut received.messages, false, |content| {
-            content.len() as u64 * 7 / 3
-        })?;
+        let bytes = bytes(&received.messages);
+        let fit = || take.fit(&mut received.messages, false, shown_bytes);
+        context.long_work.run(|| Some(queue.tenant), bytes, fit).await?;
     }
     Ok(received)
 }

@@ -76,6 +76,22 @@ impl<'a> Incoming<'a> {
     }
 }
 
+/// Estimates the length of a stored message as a [`Shown`]. A text appears twice: escaped, and in base64.
+pub(super) fn shown_bytes(stored: &[u8]) -> u64 {
+    let is_text = |content: &Content<'_>| {
+        content
+            .attributes
+            .iter()
+            .all(|attribute| attribute.name != ENCODING)
+    };
+    let text = Content::decode(stored)
+        .ok()
+        .filter(is_text)
+        .map_or("", |content| content.body);
+    let escapes = text.bytes().filter(|byte| matches!(byte, b'"' | b'\\' | ..b' '));
+    (stored.len() + escapes.count() + text.len() * 4 / 3) as u64
+}
+
 /// A message as a client sees it.
 #[derive(Serialize, JsonSchema)]
 pub(super) struct Shown<'a> {
@@ -154,4 +170,35 @@ fn header_name(attribute: &str) -> String {
         });
     }
     name
+}
+
+#[cfg(test)]
+mod tests {
+    use queue_core::content::Attribute;
+
+    use super::*;
+
+    #[test]
+    fn the_estimate_is_close_to_the_length_of_the_answer() {
+        for (unit, name) in [("x", "a"), ("\"\n", "a"), ("AAAA", ENCODING)] {
+            let stored = Content {
+                message_id: MessageId::from_random([1; 16]),
+                body_md5: [0; 16],
+                sender: "key",
+                group: None,
+                deduplication_id: None,
+                trace_header: None,
+                attributes: vec![Attribute {
+                    name,
+                    data_type: "String",
+                    value: AttributeValue::Text(BASE64),
+                }],
+                body: &unit.repeat(10_000),
+            }
+            .encode();
+            let shown = Shown::new("t", &stored, None, WallTime::from_millis(0), 0);
+            let length = serde_json::to_vec(&shown).unwrap().len() as u64;
+            assert!(shown_bytes(&stored).abs_diff(length) < 500, "{unit}");
+        }
+    }
 }
