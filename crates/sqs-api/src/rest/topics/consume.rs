@@ -67,7 +67,8 @@ impl Call for ConsumeMessages {
     const METHOD: &'static str = "GET";
     const PATH: &'static str = "/consume/{topic}";
     const SUMMARY: &'static str = "Leases a message of the group, which is created if it is missing, or of the queue with this name. With `limit`, \
-        the answer is an array; it stops growing after 1 MiB. 204 if there is no message. `peek` shows waiting messages and changes nothing.";
+        the answer is an array; it grows by up to ten messages at a time until it has 1 MiB of payloads. \
+        204 if there is no message. `peek` shows waiting messages and changes nothing.";
     const TAKES: &'static str = "`?group`, `wait` or `timeout` (cut to 20s), `limit` (1 to 100), `visibility` (the lease), `auto_ack=true`, `peek=true`, \
         `create=true`; for a new group `from`, `filter_key`, `filter_val`";
     const ACCESS: Access = Access::Policy("ReceiveMessage");
