@@ -201,7 +201,7 @@ impl Goodbye {
     }
 }
 
-/// One body that comes in pieces. It grows by what came, never by what was announced.
+/// One body that comes in pieces. Its memory is at most eight times what came, whatever was announced.
 #[derive(Debug, Default)]
 pub(crate) struct Assembly {
     announced: usize,
@@ -236,6 +236,11 @@ impl Assembly {
         if !is_last {
             if piece.is_empty() {
                 return Err(Lost::Malformed("empty piece"));
+            }
+            if length > self.parts.capacity() {
+                // Each growth copies all that has come, so it grows rarely.
+                self.parts
+                    .reserve_exact((8 * length).min(self.announced) - self.parts.len());
             }
             self.parts.extend_from_slice(&piece);
             return Ok(None);

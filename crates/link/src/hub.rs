@@ -5,6 +5,7 @@ use std::future::Future;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
@@ -29,6 +30,8 @@ pub(crate) struct Hub {
     pub(crate) outside: Outside,
     pub(crate) handler: Arc<dyn AnyHandler>,
     state: Mutex<State>,
+    /// Where the links were started. On the runtime of whoever dials first, a link and that runtime's clients would delay each other.
+    runtime: Handle,
     tasks: Mutex<JoinSet<()>>,
     accepting: Mutex<Option<AbortHandle>>,
     /// How many connections there are, of both sides.
@@ -79,6 +82,7 @@ impl Hub {
             outside,
             handler,
             state: Mutex::new(state),
+            runtime: Handle::current(),
             tasks: Mutex::default(),
             accepting: Mutex::default(),
             connections: Condition::new(0),
@@ -103,7 +107,7 @@ impl Hub {
                 tracing::error!(%error, "a task of the links panicked");
             }
         }
-        tasks.spawn(task)
+        tasks.spawn_on(task, &self.runtime)
     }
 
     /// Runs what accepts connections.

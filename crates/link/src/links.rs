@@ -140,7 +140,7 @@ impl fmt::Debug for Links {
 }
 
 impl Links {
-    /// Listens, and from then on serves what others ask.
+    /// Listens, and from then on serves what others ask. All connections run on the current runtime, whoever uses them.
     ///
     /// # Errors
     ///

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, split};
-use tokio::task::coop::has_budget_remaining;
+use tokio::task::coop::{consume_budget, has_budget_remaining};
 use tokio::task::yield_now;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -28,6 +28,9 @@ const READ_BYTES: usize = 64 << 10;
 
 /// Room below which more is made before reading.
 const READ_BYTES_MIN: usize = 4 << 10;
+
+/// So many bytes cost one of the 128 units of a task's budget, so that other tasks get a turn after about 1 MiB.
+const BUDGET_UNIT_BYTES: usize = 8 << 10;
 
 /// A connection after its handshake.
 pub(crate) struct Wire {
@@ -99,6 +102,13 @@ async fn both(
     written.await?.map_err(|error| Lost::Io(error.to_string()))
 }
 
+/// Charges bytes to the task's budget. tokio charges a read or write one unit, however long it is.
+async fn charge(bytes: usize) {
+    for _ in 0..bytes / BUDGET_UNIT_BYTES {
+        consume_budget().await;
+    }
+}
+
 struct Reader<'a, R> {
     read: R,
     buffer: BytesMut,
@@ -124,7 +134,10 @@ impl<R: AsyncRead + Unpin> Reader<'_, R> {
                 Ok(Err(error)) => return Err(Lost::Io(error.to_string())),
                 Ok(Ok(0)) if self.buffer.is_empty() => return Err(Lost::Closed),
                 Ok(Ok(0)) => return Err(Lost::Truncated),
-                Ok(Ok(_)) => self.heard.iter().for_each(|heard| heard.now()),
+                Ok(Ok(bytes)) => {
+                    self.heard.iter().for_each(|heard| heard.now());
+                    charge(bytes).await;
+                }
             }
         }
     }
@@ -215,8 +228,10 @@ impl<W: AsyncWrite + Unpin> Writer<'_, W> {
         self.observer.sent(frames.len() as u64, buffer.len() as u64);
         frames.clear();
         self.write.write_all(buffer).await?;
+        self.write.flush().await?;
+        charge(buffer.len()).await;
         buffer.clear();
-        self.write.flush().await
+        Ok(())
     }
 }
 
@@ -270,6 +285,31 @@ mod tests {
                 Ok(())
             };
             assert_eq!(both(reading, writing).await, ended);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_busy_writer_lets_other_tasks_run_after_a_mebibyte() {
+        let mut writer = Writer {
+            write: Vec::new(),
+            sealing: seals(&Protection::Tls, &[2; 32], Side::Accepted).0,
+            observer: &NoObserver,
+            outbox: &Outbox::default(),
+            heard: &Heard::never(),
+            ping_after: None,
+            gathers_frames: false,
+        };
+        let other = tokio::spawn(async {});
+        while !other.is_finished() {
+            let frame = Frame {
+                piece: vec![0; PIECE_BYTES_MAX].into(),
+                ..Frame::control(Kind::Piece, 0, &[])
+            };
+            writer
+                .write(&mut vec![frame], &mut BytesMut::new())
+                .await
+                .unwrap();
+            assert!(writer.write.len() < 2 << 20);
         }
     }
 

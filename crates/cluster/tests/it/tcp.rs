@@ -53,6 +53,14 @@ async fn requests_and_streams_over_each_security() {
     }
 }
 
+#[test]
+fn a_link_does_not_run_on_the_runtime_of_its_first_caller() {
+    let [own, callers] = [(); 2].map(|()| tokio::runtime::Runtime::new().unwrap());
+    let [one, two] = [1, 2].map(|id| own.block_on(start(id, with_secret(7))));
+    callers.block_on(one.ask(&two, ECHO, "connects")).unwrap();
+    assert_eq!(callers.metrics().num_alive_tasks(), 0);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_tasks_ask_and_give_up_at_once() {
     let (one, two) = (start(1, with_secret(7)).await, start(2, with_secret(7)).await);
