@@ -48,8 +48,8 @@ pub fn aside_threads_max() -> usize {
 impl LongWork {
     fn new(turns: usize, slow: usize) -> Self {
         Self {
-            turns: Turns::new(turns),
-            slow: Turns::new(slow),
+            turns: Turns::by_time(turns),
+            slow: Turns::by_time(slow),
         }
     }
 

@@ -12,6 +12,8 @@ use tokio::time::{Instant, sleep_until};
 
 /// After a turn of at least this length, those who wait in other lines get as much time.
 const LONG_TURN: Duration = Duration::from_millis(10);
+/// How long a line's long turns count against it, even if nobody waits in it meanwhile.
+const DEBT_FOR: Duration = Duration::from_secs(2);
 
 /// Lets a few work at a time. Whoever comes again and again waits behind itself, and the others get their turn in between.
 #[derive(Debug)]
@@ -19,6 +21,44 @@ pub struct Turns {
     turns: Semaphore,
     /// A line for everyone who waits, of which the first waits for the turn.
     lines: Lines,
+    debts: Option<Debts>,
+}
+
+/// Deficit round robin: a line skips one round for each [`LONG_TURN`] that its turn took.
+#[derive(Debug, Default)]
+struct Debts(Mutex<HashMap<u64, Debt>>);
+
+#[derive(Debug)]
+struct Debt {
+    time: Duration,
+    until: Instant,
+}
+
+impl Debts {
+    fn add(&self, who: u64, took: Duration) {
+        let (mut debts, now) = (
+            self.0.lock().unwrap_or_else(PoisonError::into_inner),
+            Instant::now(),
+        );
+        debts.retain(|_, debt| now < debt.until);
+        let time = debts.get(&who).map_or(took, |debt| debt.time + took);
+        debts.insert(
+            who,
+            Debt {
+                time,
+                until: now + DEBT_FOR,
+            },
+        );
+    }
+
+    /// Pays for one round. Returns false if the line owes none.
+    fn skip_round(&self, who: u64) -> bool {
+        let mut debts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let debt = debts
+            .get_mut(&who)
+            .filter(|debt| debt.time >= LONG_TURN && Instant::now() < debt.until);
+        debt.map(|debt| debt.time -= LONG_TURN).is_some()
+    }
 }
 
 #[derive(Debug, Default)]
@@ -32,6 +72,7 @@ struct Line {
 
 struct Turn<'a> {
     place: Place<'a>,
+    debts: Option<&'a Debts>,
     began: Instant,
     _permit: SemaphorePermit<'a>,
     _held: Held,
@@ -73,6 +114,9 @@ impl Drop for Turn<'_> {
             && let Some(line) = lines.get_mut(&self.place.who)
         {
             line.yields_until = Some(Instant::now() + took);
+            if let Some(debts) = self.debts {
+                debts.add(self.place.who, took);
+            }
         }
     }
 }
@@ -93,6 +137,15 @@ impl Turns {
         Self {
             turns: Semaphore::new(at_a_time),
             lines: Lines::default(),
+            debts: None,
+        }
+    }
+
+    /// Gives the lines equal time instead of equally many turns, for work whose length a client chooses.
+    pub(crate) fn by_time(at_a_time: usize) -> Self {
+        Self {
+            debts: Some(Debts::default()),
+            ..Self::new(at_a_time)
         }
     }
 
@@ -103,6 +156,9 @@ impl Turns {
         let held = Held::new();
         let permit = loop {
             let permit = self.turns.acquire().await.expect("it is never closed");
+            if self.debts.as_ref().is_some_and(|debts| debts.skip_round(who)) {
+                continue;
+            }
             let yields_until = self
                 .lines
                 .lock()
@@ -117,6 +173,7 @@ impl Turns {
         drop(first);
         Turn {
             place,
+            debts: self.debts.as_ref(),
             began: Instant::now(),
             _permit: permit,
             _held: held,
@@ -227,5 +284,28 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_long_turn_lets_many_short_ones_go_first() {
         assert_eq!(order_after(LONG_TURN, [1, 1, 2, 2, 2]).await, [2, 2, 2, 1, 1]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn short_turns_do_not_wait_for_a_long_one_of_every_other_line() {
+        for connections in [1, 4] {
+            let turns = Arc::new(Turns::by_time(1));
+            for who in (1..=8).cycle().take(8 * connections) {
+                let turns = turns.clone();
+                tokio::spawn(async move {
+                    loop {
+                        let _turn = turns.next(who).await;
+                        sleep_until(Instant::now() + 10 * LONG_TURN).await;
+                    }
+                });
+            }
+            sleep_until(Instant::now() + Duration::from_secs(5)).await;
+            let began = Instant::now();
+            for _ in 0..50 {
+                drop(turns.next(0).await);
+            }
+            // Plain rounds would take 40 s.
+            assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
+        }
     }
 }
