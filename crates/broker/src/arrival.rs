@@ -41,7 +41,10 @@ impl Arrival {
                 answer,
                 _reserved: reserved,
             }),
-            Err(_) => Bytes::new(),
+            Err(_) => {
+                self.budget.refused_whole(self.tenant, answer.len() as u64);
+                Bytes::new()
+            }
         }
     }
 }

@@ -4,7 +4,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use turns::Turns;
 use types::TenantId;
 
@@ -15,6 +17,16 @@ const READS_MAX: usize = 16;
 /// So many bytes always find room, unless they are more than one part in so many of it. The limit on requests bounds their sum.
 const SMALL_BYTES: u64 = 8 * 1024;
 const SMALL_PARTS: u64 = 4_096;
+/// An account that holds more than this is a large user. It is enough for one message, unless that is mostly escapes.
+const MODEST_BYTES: u64 = 3 << 20;
+/// Large users leave this much free, or a quarter of the budget if that is less.
+const KEPT_BYTES: u64 = 8 << 20;
+/// A refusal of a longer answer shortens the next ones.
+const LONG_BYTES: u64 = 1 << 20;
+/// The longest that one message becomes in an answer.
+const ESCAPED_BYTES_MAX: u64 = 6 << 20;
+/// How long an account's receives stay short after a long answer was refused. SDKs wait up to 20 s before they retry.
+const SHORT_FOR: Duration = Duration::from_secs(30);
 
 /// Most bytes that may be in flight.
 #[derive(Debug, Clone, Copy)]
@@ -42,6 +54,32 @@ impl BudgetLimits {
     fn small(self) -> u64 {
         SMALL_BYTES.min(self.bytes_max / SMALL_PARTS)
     }
+
+    /// Returns an account's share while the other accounts hold `others`.
+    fn share(self, others: u64) -> u64 {
+        let left = self.bytes_max.saturating_sub(others);
+        let unkept = left.saturating_sub(KEPT_BYTES.min(self.bytes_max / 4));
+        (left / 2).min(unkept.max(MODEST_BYTES))
+    }
+
+    /// Says whether an account that holds `own` may take `more`.
+    fn check(self, others: u64, own: u64, more: u64) -> Result<(), Shortage> {
+        if own > 0 && own + more > self.tenant_bytes_max {
+            return Err(Shortage::Own);
+        }
+        if more <= self.small() {
+            return Ok(());
+        }
+        if own + more <= MODEST_BYTES {
+            return share::check(self.bytes_max, others + own, own, more);
+        }
+        // An answer that exceeds every share passes while the server is quiet.
+        let is_alone = own == 0 && others <= self.bytes_max / 8;
+        match is_alone || own + more <= self.share(others) {
+            true => Ok(()),
+            false => Err(Shortage::Own),
+        }
+    }
 }
 
 /// Counts what is in flight.
@@ -58,6 +96,8 @@ struct Held {
     bytes: u64,
     /// Tenants that hold something.
     by_tenant: BTreeMap<TenantId, u64>,
+    /// Tenants that were refused a long answer, and until when their receives stay short.
+    short_until: BTreeMap<TenantId, Instant>,
 }
 
 impl Held {
@@ -111,27 +151,49 @@ impl Budget {
         }
     }
 
-    /// Counts bytes of a tenant as in flight, unless that would be too many. What is alone is never too much.
-    pub(crate) fn reserve(self: &Arc<Self>, tenant: TenantId, bytes: u64) -> Result<Reserved, Shortage> {
-        let mut reserved = Reserved {
+    /// Returns an empty reservation.
+    pub(crate) fn nothing(self: &Arc<Self>, tenant: TenantId) -> Reserved {
+        Reserved {
             budget: self.clone(),
             tenant,
             bytes: 0,
-        };
+        }
+    }
+
+    /// Counts bytes of a tenant as in flight, unless that would be too many. What is alone is never too much.
+    pub(crate) fn reserve(self: &Arc<Self>, tenant: TenantId, bytes: u64) -> Result<Reserved, Shortage> {
+        let mut reserved = self.nothing(tenant);
         reserved.change(bytes)?;
         Ok(reserved)
     }
 
     /// Returns how many bytes a tenant can take in place of `replaced` ones, and still leave as many free as it holds.
-    ///
-    /// A tenant's first reservation may be larger, but an answer that can be shorter keeps to this. Otherwise three tenants with one
-    /// answer each could fill a small server.
-    pub(crate) fn share_left(&self, tenant: TenantId, replaced: u64) -> u64 {
+    fn share_left(&self, tenant: TenantId, replaced: u64) -> u64 {
         let (held, limits) = (self.lock(), self.limits);
         let own = held.of(tenant);
         let others = held.bytes - own.min(limits.half());
-        let share = limits.bytes_max.saturating_sub(others) / 2;
-        share.saturating_sub(own - replaced).max(limits.small())
+        limits
+            .share(others)
+            .saturating_sub(own - replaced)
+            .max(limits.small())
+    }
+
+    /// Notes that an answer was refused whole, because it can be repeated or came from the leader. Its retry must ask for less.
+    pub(crate) fn refused_whole(&self, tenant: TenantId, bytes: u64) {
+        let (mut held, now) = (self.lock(), Instant::now());
+        if bytes > LONG_BYTES && held.short_until.insert(tenant, now + SHORT_FOR).is_none() {
+            held.short_until.retain(|_, until| now < *until);
+        }
+    }
+
+    /// Returns how many of the `wanted` messages a receive should ask for, if its answer could be refused whole.
+    pub(crate) fn messages_max(&self, tenant: TenantId, wanted: u32) -> u32 {
+        let until = self.lock().short_until.get(&tenant).copied();
+        if until.is_none_or(|until| until <= Instant::now()) {
+            return wanted;
+        }
+        let fitting = (self.share_left(tenant, 0) / ESCAPED_BYTES_MAX).max(1);
+        wanted.min(fitting.try_into().unwrap_or(wanted))
     }
 
     fn lock(&self) -> MutexGuard<'_, Held> {
@@ -145,6 +207,10 @@ impl Reserved {
         self.bytes
     }
 
+    pub(crate) const fn tenant(&self) -> TenantId {
+        self.tenant
+    }
+
     /// Returns how many bytes this may count as now, if its tenant is to hold no more than stays free.
     pub(crate) fn share_max(&self) -> u64 {
         self.budget.share_left(self.tenant, self.bytes)
@@ -156,12 +222,7 @@ impl Reserved {
         let mut held = self.budget.lock();
         let own = held.of(self.tenant);
         let (others, own) = (held.bytes - own.min(limits.half()), own - self.bytes);
-        if bytes > limits.small() {
-            share::check(limits.bytes_max, others + own, own, bytes)?;
-        }
-        if own > 0 && own + bytes > limits.tenant_bytes_max {
-            return Err(Shortage::Own);
-        }
+        limits.check(others, own, bytes)?;
         held.set(self.tenant, own + bytes, limits);
         drop(held);
         self.bytes = bytes;
@@ -219,10 +280,42 @@ mod tests {
         let (a, b) = (tenant("000000000001"), tenant("000000000002"));
         for mebibytes in [129, 256, 1_000] {
             let _long = budget.reserve(a, mebibytes << 20).unwrap();
-            assert_eq!(budget.reserve(b, 129 << 20).err(), Some(Shortage::All));
+            assert_eq!(budget.reserve(b, 65 << 20).err(), Some(Shortage::Own));
             let others = Vec::from_iter((0..100).map_while(|_| budget.reserve(b, 1 << 20).ok()));
             assert_eq!(others.len(), 64);
         }
+    }
+
+    fn of_a_small_server() -> Arc<Budget> {
+        Arc::new(Budget::new(BudgetLimits {
+            bytes_max: 32 << 20,
+            ..BudgetLimits::default()
+        }))
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn long_answers_of_many_accounts_leave_room_for_single_messages(
+            lengths in proptest::collection::vec(MODEST_BYTES + 1..20 << 20, 1..40),
+        ) {
+            let budget = of_a_small_server();
+            let answer = |(number, bytes)| budget.reserve(tenant(&format!("{number:012}")), bytes);
+            let _long = Vec::from_iter((2..).zip(lengths).map(answer));
+            let messages = [1 << 20; 3].map(|bytes| answer((1, bytes)));
+            proptest::prop_assert!(messages.iter().all(Result::is_ok));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn receives_are_short_for_a_while_after_a_long_answer_was_refused() {
+        let budget = of_a_small_server();
+        let (a, b) = (tenant("000000000001"), tenant("000000000002"));
+        let _long = budget.reserve(a, 16 << 20).unwrap();
+        budget.refused_whole(a, LONG_BYTES);
+        budget.refused_whole(b, 10 << 20);
+        assert_eq!([a, b].map(|who| budget.messages_max(who, 10)), [10, 1]);
+        tokio::time::advance(SHORT_FOR).await;
+        assert_eq!(budget.messages_max(b, 10), 10);
     }
 
     #[test]
@@ -231,7 +324,7 @@ mod tests {
         let (a, b) = (tenant("000000000001"), tenant("000000000002"));
         let _large = [
             budget.reserve(a, 156 << 20).unwrap(),
-            budget.reserve(b, 100 << 20).unwrap(),
+            budget.reserve(b, 64 << 20).unwrap(),
         ];
         assert!(budget.reserve(b, SMALL_BYTES).is_ok());
         assert_eq!(budget.reserve(b, SMALL_BYTES + 1).err(), Some(Shortage::Own));

@@ -393,6 +393,9 @@ impl Broker {
     pub(crate) async fn receive_own(&self, mut receive: Receive) -> Result<Reply, BrokerError> {
         let waiter = WaiterId(self.last_waiter.fetch_add(1, Ordering::Relaxed));
         receive.waiter = waiter;
+        if receive.attempt.is_some() {
+            receive.max = self.shared.budget.messages_max(receive.key.tenant, receive.max);
+        }
         let reply = self.submit(Request::Receive(receive))?;
         let poll = PendingReceive {
             shared: self.shared.clone(),
@@ -411,38 +414,21 @@ impl Broker {
         reserved.map(Some).map_err(refusal_of_contents)
     }
 
-    /// Counts the contents of taken messages as in flight. While there is no room for them, the later half goes back, or all
-    /// if the receive can be repeated: it has to give the same messages each time.
+    /// Counts the contents of taken messages as in flight. Those for which there is no room go back.
     pub(crate) fn take_over(
         &self,
         tenant: TenantId,
         taken: &mut Vec<Taken>,
         is_repeatable: bool,
     ) -> Result<Take, BrokerError> {
-        let (handle, mut count) = (|taken: &Taken| taken.delivery.handle, taken.len());
+        // From here on an error, or a client that goes, gives everything back.
+        let handles = taken.iter().map(|taken| taken.delivery.handle).collect();
+        let mut take = Take::new(self.shared.clone(), handles, self.shared.budget.nothing(tenant));
         let length = |taken: &Taken| u64::from(taken.delivery.content_bytes);
-        let bytes = |count| taken.iter().take(count).map(length).sum::<u64>();
-        while !is_repeatable && count > 1 && bytes(count) > self.shared.budget.share_left(tenant, 0) {
-            count -= 1;
-        }
-        let reserved = loop {
-            let reserved = self.shared.budget.reserve(tenant, bytes(count));
-            if reserved.is_ok() {
-                break reserved;
-            }
-            count = if is_repeatable { 0 } else { count / 2 };
-            if count == 0 {
-                break reserved;
-            }
-        };
-        self.shared.give_back(taken.split_off(count).iter().map(handle));
-        let reserved = reserved.map_err(refusal_of_contents)?;
-        // From here on a client that goes gives everything back.
-        Ok(Take::new(
-            self.shared.clone(),
-            taken.iter().map(handle).collect(),
-            reserved,
-        ))
+        let bytes = |count| taken.iter().take(count).map(length).sum();
+        let count = take.shorten(is_repeatable, bytes, Take::count_as)?;
+        taken.truncate(count);
+        Ok(take)
     }
 
     /// Reads the contents of a take. Messages that are damaged are left out of the answer.

@@ -480,6 +480,7 @@ impl Broker {
         if self.shared.drain.is_begun() {
             receive.wait = Some(Duration::ZERO);
         }
+        receive.max = self.shared.budget.messages_max(receive.key.tenant, receive.max);
         let within = receive.wait.unwrap_or(OWN_WAIT_MAX) + PATIENCE;
         let is_short = receive.wait == Some(Duration::ZERO);
         let sent_on = SentOn::name(&self.shared, &mut receive);

@@ -17,6 +17,7 @@ const HEADS_BYTES: u64 = 64 << 10;
 #[must_use = "dropping a take gives its messages back"]
 pub struct Take {
     shared: Arc<Shared>,
+    /// In the order of the answer.
     handles: Vec<Handle>,
     /// The name of the receive at the node that leads, if that waits to hear what becomes of its answer.
     sent_on: WaiterId,
@@ -39,12 +40,15 @@ impl Take {
         if answer_bytes <= 2 * self.reserved.bytes() + HEADS_BYTES {
             return Ok(());
         }
-        let grown = self.reserved.change(answer_bytes);
-        grown.map_err(refusal_of_contents)
+        self.count_as(answer_bytes)
     }
 
-    /// Takes room for an answer before it is written. `length` says how long a content becomes in it. While there is no room, the
-    /// later half of the messages goes back, unless the receive can be repeated. Returns the length of those that stay.
+    pub(crate) fn count_as(&mut self, bytes: u64) -> Result<(), BrokerError> {
+        self.reserved.change(bytes).map_err(refusal_of_contents)
+    }
+
+    /// Takes room for an answer before it is written, and drops the messages for which there is none. `length` says how long a
+    /// content becomes in it. Returns the length of those that stay.
     pub fn fit(
         &mut self,
         messages: &mut Vec<ReceivedMessage>,
@@ -52,22 +56,37 @@ impl Take {
         length: impl Fn(&[u8]) -> u64,
     ) -> Result<u64, BrokerError> {
         let lengths = Vec::from_iter(messages.iter().map(|message| length(&message.content)));
-        let mut count = messages.len();
-        // Only an answer that cannot be shorter may exceed the account's share.
-        while !is_repeatable && count > 1 && lengths[..count].iter().sum::<u64>() > self.reserved.share_max()
-        {
+        let bytes = |count| lengths.iter().take(count).sum();
+        let count = self.shorten(is_repeatable, bytes, Self::written)?;
+        messages.truncate(count);
+        Ok(bytes(count))
+    }
+
+    /// Keeps as many messages as fit into the account's share, gives the rest back, and returns how many stay. `bytes` returns the
+    /// length of the first so many. A receive that can be repeated keeps all or fails: it has to give the same messages each time.
+    pub(crate) fn shorten(
+        &mut self,
+        is_repeatable: bool,
+        bytes: impl Fn(usize) -> u64,
+        reserve: fn(&mut Self, u64) -> Result<(), BrokerError>,
+    ) -> Result<usize, BrokerError> {
+        let mut count = self.handles.len();
+        while !is_repeatable && count > 1 && bytes(count) > self.reserved.share_max() {
             count -= 1;
         }
-        while let Err(refusal) = self.written(lengths[..count].iter().sum()) {
-            count = if is_repeatable { 0 } else { count / 2 };
-            if count == 0 {
+        while let Err(refusal) = reserve(self, bytes(count)) {
+            if is_repeatable {
+                self.shared
+                    .budget
+                    .refused_whole(self.reserved.tenant(), bytes(count));
+            }
+            count /= 2;
+            if is_repeatable || count == 0 {
                 return Err(refusal);
             }
         }
-        let left = Vec::from_iter(messages.drain(count..).map(|message| message.delivery.handle));
-        self.leave_out(&left);
-        self.shared.give_back(left.into_iter());
-        Ok(lengths[..count].iter().sum())
+        self.shared.give_back(self.handles.drain(count..));
+        Ok(count)
     }
 
     /// Names the receive for the node that answered it.

@@ -32,6 +32,12 @@ pub fn result_body(
     }
 }
 
+/// Returns about how long a text becomes in JSON.
+pub fn json_bytes(text: &[u8]) -> u64 {
+    let escapes = text.iter().filter(|byte| matches!(byte, b'"' | b'\\' | ..b' '));
+    (text.len() + escapes.count()) as u64
+}
+
 /// Returns the body of an error. `json_type` names it in AWS JSON, `code` in Query.
 pub fn error_body(
     dialect: Dialect,

@@ -1,6 +1,6 @@
 //! ReceiveMessage: takes messages that are due, and waits for them if it is asked to.
 
-use broker::{BrokerError, ReceiveOptions, Received};
+use broker::{BrokerError, ReceiveOptions, Received, ReceivedMessage};
 use queue_core::Content;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
@@ -14,8 +14,8 @@ use crate::{Access, ApiError, Code, Context, Reply, Subject};
 
 /// Most names in each list of attribute names. A message has at most ten attributes.
 const NAMES_MAX: usize = 100;
-/// A longer answer is mostly escapes, and takes tenths of a second to write.
-const SLOW_BYTES: u64 = 20 << 20;
+/// An answer that escapes lengthen by more than this is slow to write.
+const SLOW_ESCAPES_BYTES: usize = 2 << 20;
 
 pub(crate) struct ReceiveMessage;
 
@@ -141,14 +141,20 @@ async fn answer(
     is_repeatable: bool,
 ) -> Result<Reply, BrokerError> {
     let (long_work, account) = (context.long_work, context.principal.tenant);
-    let (bytes, mut is_slow) = (
-        messages.iter().map(|received| received.content.len()).sum(),
-        false,
-    );
-    if let (Protocol::QueryXml, Some(take)) = (context.protocol, &mut take) {
-        // It can be six times as long as the contents.
-        let fit = || take.fit(&mut messages, is_repeatable, wire::escaped_bytes);
-        is_slow = long_work.run(|| Some(account), bytes, fit).await? > SLOW_BYTES;
+    let contents =
+        |messages: &[ReceivedMessage]| messages.iter().map(|received| received.content.len()).sum();
+    let (bytes, mut is_slow): (usize, _) = (contents(&messages), false);
+    // XML can be six times as long as the contents, and JSON twice.
+    let is_xml = context.protocol == Protocol::QueryXml;
+    if let Some(take) = take.as_mut().filter(|_| is_xml || bytes > SLOW_ESCAPES_BYTES) {
+        let length = if is_xml {
+            wire::escaped_bytes
+        } else {
+            wire::json_bytes
+        };
+        let fit = || take.fit(&mut messages, is_repeatable, length);
+        let length = long_work.run(|| Some(account), bytes, fit).await?;
+        is_slow = length > (contents(&messages) + SLOW_ESCAPES_BYTES) as u64;
     }
     let write = || {
         let messages = messages
@@ -170,7 +176,7 @@ async fn answer(
 fn message<'a>(
     context: &Context<'_>,
     key: &QueueKey,
-    received: &'a broker::ReceivedMessage,
+    received: &'a ReceivedMessage,
     wanted: &Wanted<'_>,
 ) -> Option<Message<'a>> {
     let delivery = &received.delivery;

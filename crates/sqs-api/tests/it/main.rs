@@ -13,6 +13,7 @@ mod field_messages;
 mod field_queues;
 mod flat;
 mod limits;
+mod long_answers;
 mod long_polls;
 mod neighbours;
 mod policies;

@@ -32,6 +32,7 @@ pub(crate) struct World {
     clock: Arc<ManualClock>,
     disk: Arc<dyn Disk>,
     longest: Arc<LongestEntry>,
+    budget: broker::BudgetLimits,
     mode: Mode,
     public_url: Option<String>,
     hour: Hour,
@@ -111,9 +112,11 @@ impl World {
     pub(crate) fn with(mode: Mode, public_url: Option<&str>) -> Self {
         let clock = Arc::new(ManualClock::new(BEGINNING));
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new(1));
+        let budget = broker::BudgetLimits::default();
         let longest = Arc::<LongestEntry>::default();
-        let (broker, commit_thread) = start(clock.clone(), disk.clone(), longest.clone());
+        let (broker, commit_thread) = start(clock.clone(), disk.clone(), longest.clone(), budget);
         Self {
+            budget,
             longest,
             api: api(&broker, mode, public_url, None),
             broker,
@@ -128,6 +131,26 @@ impl World {
                 .build()
                 .unwrap(),
         }
+    }
+
+    /// Makes a server with so much room for contents in flight.
+    pub(crate) fn with_room(bytes_max: u64) -> Self {
+        let mut world = Self::new();
+        world.budget.bytes_max = bytes_max;
+        world.restart();
+        world
+    }
+
+    /// Receives from a queue and holds the answer, like a client that does not read.
+    pub(crate) fn hold(&self, key: types::QueueKey, max: u32) -> broker::Received {
+        let options = broker::ReceiveOptions {
+            max,
+            visibility_timeout_seconds: None,
+            wait_seconds: Some(0),
+            attempt: None,
+            worker: None,
+        };
+        self.runtime.block_on(self.broker.receive(key, options)).unwrap()
     }
 
     /// Makes a server that works on no request of any tenant, as if each had too many already.
@@ -158,7 +181,12 @@ impl World {
     pub(crate) fn restart(&mut self) {
         self.broker.stop();
         self.commit_thread.take().unwrap().join().unwrap();
-        let (broker, commit_thread) = start(self.clock.clone(), self.disk.clone(), self.longest.clone());
+        let (broker, commit_thread) = start(
+            self.clock.clone(),
+            self.disk.clone(),
+            self.longest.clone(),
+            self.budget,
+        );
         self.api = api(&broker, self.mode, self.public_url.as_deref(), None);
         self.broker = broker;
         self.commit_thread = Some(commit_thread);
@@ -257,11 +285,12 @@ fn start(
     clock: Arc<ManualClock>,
     disk: Arc<dyn Disk>,
     longest: Arc<LongestEntry>,
+    budget: broker::BudgetLimits,
 ) -> (Broker, JoinHandle<()>) {
     let options = BrokerOptions {
         limits: Limits::STRICT,
         inbox: InboxLimits::default(),
-        budget: broker::BudgetLimits::default(),
+        budget,
         held: HeldLimits {
             ids_max: IDS_MAX,
             memory_max: u64::MAX,

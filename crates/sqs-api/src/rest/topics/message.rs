@@ -76,20 +76,24 @@ impl<'a> Incoming<'a> {
     }
 }
 
+/// Whether the body is the base64 of a payload. Any sender can set the attribute, so the body is checked too.
+fn is_encoded(content: &Content<'_>) -> bool {
+    let mut attributes = content.attributes.iter();
+    attributes.any(|attribute| {
+        matches!(
+            (attribute.name, attribute.value),
+            (ENCODING, AttributeValue::Text(BASE64))
+        )
+    }) && BASE64_STANDARD.decode(content.body).is_ok()
+}
+
 /// Estimates the length of a stored message as a [`Shown`]. A text appears twice: escaped, and in base64.
 pub(super) fn shown_bytes(stored: &[u8]) -> u64 {
-    let is_text = |content: &Content<'_>| {
-        content
-            .attributes
-            .iter()
-            .all(|attribute| attribute.name != ENCODING)
-    };
     let text = Content::decode(stored)
         .ok()
-        .filter(is_text)
+        .filter(|content| !is_encoded(content))
         .map_or("", |content| content.body);
-    let escapes = text.bytes().filter(|byte| matches!(byte, b'"' | b'\\' | ..b' '));
-    (stored.len() + escapes.count() + text.len() * 4 / 3) as u64
+    wire::json_bytes(text.as_bytes()) + (stored.len() + text.len() / 3) as u64
 }
 
 /// A message as a client sees it.
@@ -125,12 +129,10 @@ impl<'a> Shown<'a> {
         let content = Content::decode(stored)
             .inspect_err(|error| tracing::error!(topic, %error, "unreadable message"))
             .ok()?;
-        let (mut headers, mut is_encoded, mut retries) = (BTreeMap::new(), false, 0);
+        let (mut headers, is_encoded, mut retries) = (BTreeMap::new(), is_encoded(&content), 0);
         for attribute in &content.attributes {
             match (attribute.name, attribute.value) {
-                (ENCODING, AttributeValue::Text(BASE64)) => {
-                    is_encoded = BASE64_STANDARD.decode(content.body).is_ok()
-                }
+                (ENCODING, AttributeValue::Text(BASE64)) => {}
                 (RETRIES, AttributeValue::Text(text)) if let Ok(count) = text.parse() => retries = count,
                 (name, AttributeValue::Text(text)) => headers.extend([(header_name(name), Cow::from(text))]),
                 (name, AttributeValue::Binary(bytes)) => {
@@ -180,7 +182,7 @@ mod tests {
 
     #[test]
     fn the_estimate_is_close_to_the_length_of_the_answer() {
-        for (unit, name) in [("x", "a"), ("\"\n", "a"), ("AAAA", ENCODING)] {
+        for (unit, name) in [("x", "a"), ("\"\n", "a"), ("AAAA", ENCODING), ("\"", ENCODING)] {
             let stored = Content {
                 message_id: MessageId::from_random([1; 16]),
                 body_md5: [0; 16],
