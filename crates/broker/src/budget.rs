@@ -1,6 +1,9 @@
 //! How many bytes of message contents are in flight inside the server: on their way in until they are durable, and on
 //! their way out until they were handed to the client. Bounded for all, and for each tenant, which leaves room for the
 //! others whatever it sends or reads.
+//!
+//! A client decides how long its answer stays in flight. So the answers that other tenants' clients are reading limit only large
+//! users. The server bounds their sum by closing connections.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -21,7 +24,7 @@ const SMALL_PARTS: u64 = 4_096;
 const MODEST_BYTES: u64 = 3 << 20;
 /// Large users leave this much free, or a quarter of the budget if that is less.
 const KEPT_BYTES: u64 = 8 << 20;
-/// A refusal of a longer answer shortens the next ones.
+/// A refusal of a longer answer shortens the next ones. The unread answers of others shorten none below it.
 const LONG_BYTES: u64 = 1 << 20;
 /// The longest that one message becomes in an answer.
 const ESCAPED_BYTES_MAX: u64 = 6 << 20;
@@ -62,8 +65,8 @@ impl BudgetLimits {
         (left / 2).min(unkept.max(MODEST_BYTES))
     }
 
-    /// Says whether an account that holds `own` may take `more`.
-    fn check(self, others: u64, own: u64, more: u64) -> Result<(), Shortage> {
+    /// Says whether an account that holds `own` may take `more`. Of what the `others` hold, `inside` does not wait for a client.
+    fn check(self, others: u64, inside: u64, own: u64, more: u64) -> Result<(), Shortage> {
         if own > 0 && own + more > self.tenant_bytes_max {
             return Err(Shortage::Own);
         }
@@ -71,11 +74,12 @@ impl BudgetLimits {
             return Ok(());
         }
         if own + more <= MODEST_BYTES {
-            return share::check(self.bytes_max, others + own, own, more);
+            return share::check(self.bytes_max, inside + own, own, more);
         }
         // An answer that exceeds every share passes while the server is quiet.
         let is_alone = own == 0 && others <= self.bytes_max / 8;
-        match is_alone || own + more <= self.share(others) {
+        let share = self.share(if own == 0 { inside } else { others });
+        match is_alone || own + more <= share {
             true => Ok(()),
             false => Err(Shortage::Own),
         }
@@ -94,6 +98,8 @@ pub(crate) struct Budget {
 struct Held {
     /// The sum of all tenants, each up to its half. One answer can be longer, and must not take the others' room with it.
     bytes: u64,
+    /// The sum of the reservations that do not wait for a client.
+    inside: u64,
     /// Tenants that hold something.
     by_tenant: BTreeMap<TenantId, u64>,
     /// Tenants that were refused a long answer, and until when their receives stay short.
@@ -120,6 +126,8 @@ pub(crate) struct Reserved {
     budget: Arc<Budget>,
     tenant: TenantId,
     bytes: u64,
+    /// How many of them count in [`Held::inside`].
+    inside: u64,
 }
 
 impl Reserved {
@@ -138,6 +146,7 @@ impl Reserved {
             budget: Arc::clone(&self.budget),
             tenant: self.tenant,
             bytes: std::mem::take(&mut self.bytes),
+            inside: std::mem::take(&mut self.inside),
         }
     }
 }
@@ -157,6 +166,7 @@ impl Budget {
             budget: self.clone(),
             tenant,
             bytes: 0,
+            inside: 0,
         }
     }
 
@@ -172,13 +182,12 @@ impl Budget {
         let (held, limits) = (self.lock(), self.limits);
         let own = held.of(tenant);
         let others = held.bytes - own.min(limits.half());
-        limits
-            .share(others)
-            .saturating_sub(own - replaced)
-            .max(limits.small())
+        let least = limits.share(others.min(held.inside)).min(LONG_BYTES);
+        let share = limits.share(others).max(least);
+        share.saturating_sub(own - replaced).max(limits.small())
     }
 
-    /// Notes that an answer was refused whole, because it can be repeated or came from the leader. Its retry must ask for less.
+    /// Notes that an answer was refused or lost as a whole. Its retry must ask for less.
     pub(crate) fn refused_whole(&self, tenant: TenantId, bytes: u64) {
         let (mut held, now) = (self.lock(), Instant::now());
         if bytes > LONG_BYTES && held.short_until.insert(tenant, now + SHORT_FOR).is_none() {
@@ -222,17 +231,25 @@ impl Reserved {
         let mut held = self.budget.lock();
         let own = held.of(self.tenant);
         let (others, own) = (held.bytes - own.min(limits.half()), own - self.bytes);
-        limits.check(others, own, bytes)?;
+        let inside = held.inside - self.inside;
+        limits.check(others, others.min(inside), own, bytes)?;
+        held.inside = inside + bytes;
         held.set(self.tenant, own + bytes, limits);
         drop(held);
-        self.bytes = bytes;
+        (self.bytes, self.inside) = (bytes, bytes);
         Ok(())
+    }
+
+    /// Notes that the bytes wait for a client from now on.
+    pub(crate) fn wait_for_client(&mut self) {
+        self.budget.lock().inside -= std::mem::take(&mut self.inside);
     }
 }
 
 impl Drop for Reserved {
     fn drop(&mut self) {
         let mut held = self.budget.lock();
+        held.inside -= self.inside;
         let rest = held.of(self.tenant) - self.bytes;
         held.set(self.tenant, rest, self.budget.limits);
     }
@@ -271,7 +288,7 @@ mod tests {
         assert_eq!(budget.reserve(a, 11).err(), Some(Shortage::Own), "its own limit");
         drop(alone);
         let held = budget.lock();
-        assert_eq!((held.bytes, held.by_tenant.len()), (0, 0));
+        assert_eq!((held.bytes, held.inside, held.by_tenant.len()), (0, 0, 0));
     }
 
     #[test]
@@ -294,6 +311,21 @@ mod tests {
     }
 
     proptest::proptest! {
+        #[test]
+        fn unread_answers_of_any_number_of_accounts_leave_room_for_one_more(
+            lengths in proptest::collection::vec(1_u64..16 << 20, 1..40),
+        ) {
+            let (budget, mut unread) = (of_a_small_server(), Vec::new());
+            for (number, bytes) in (1..).zip(lengths) {
+                let who = tenant(&format!("{number:012}"));
+                proptest::prop_assert!(budget.share_left(who, 0) >= LONG_BYTES);
+                let mut answer = budget.reserve(who, bytes).unwrap();
+                answer.wait_for_client();
+                proptest::prop_assert!(budget.reserve(who, 16 << 20).is_err(), "its own count");
+                unread.push(answer);
+            }
+        }
+
         #[test]
         fn long_answers_of_many_accounts_leave_room_for_single_messages(
             lengths in proptest::collection::vec(MODEST_BYTES + 1..20 << 20, 1..40),

@@ -89,6 +89,11 @@ impl Take {
         Ok(count)
     }
 
+    /// Notes that the answer is being written to its client. From here on the caller bounds the memory of such answers.
+    pub fn wait_for_client(&mut self) {
+        self.reserved.wait_for_client();
+    }
+
     /// Names the receive for the node that answered it.
     pub(crate) fn set_sent_on(&mut self, waiter: WaiterId) {
         self.sent_on = waiter;
@@ -123,6 +128,12 @@ impl Take {
 
 impl Drop for Take {
     fn drop(&mut self) {
+        if !self.handles.is_empty() {
+            // Its connection may have been closed for the room that the answer took.
+            self.shared
+                .budget
+                .refused_whole(self.reserved.tenant(), self.reserved.bytes());
+        }
         self.shared.give_back(self.handles.drain(..));
     }
 }

@@ -99,6 +99,8 @@ struct Uploads {
     /// Bytes of whole bodies that are not small: by standing, and in all.
     whole: HashMap<Standing, u64>,
     whole_bytes: u64,
+    /// Bytes of the uploads of all accounts.
+    known_bytes: u64,
 }
 
 /// Whose uploads end one after the other: those of one account, or else of one standing from one address.
@@ -203,7 +205,11 @@ impl Uploads {
         };
         let sending = self.by_sender.entry(sender).or_default();
         let before = place(sending);
+        let bytes_before = sending.bytes;
         change(sending);
+        if sender.0.rank() == KNOWN_RANK {
+            self.known_bytes = self.known_bytes - bytes_before + sending.bytes;
+        }
         let (now, is_over) = (place(sending), sending.uploads.is_empty());
         if is_over {
             self.by_sender.remove(&sender);
@@ -216,8 +222,9 @@ impl Uploads {
         }
     }
 
-    /// Returns the upload that ends first for somebody of this standing. An account is protected up to `fair_bytes`.
-    fn first(&self, standing: Standing, fair_bytes: u64) -> Option<u64> {
+    /// Returns the upload that ends first for somebody of this standing. An account is protected up to half of the room,
+    /// and all together up to three quarters: a client at a new address needs some too.
+    fn first(&self, standing: Standing, bytes_max: u64) -> Option<u64> {
         let lowest = self.order.first().filter(|(rank, ..)| *rank <= standing.rank());
         let largest = self.largest();
         let lowest = lowest.and_then(|(rank, .., sender)| {
@@ -227,8 +234,9 @@ impl Uploads {
                 Some(*sender)
             }
         });
-        let greedy =
-            largest.filter(|sender| standing != Standing::Stranger && self.bytes_of(sender) > fair_bytes);
+        let is_greedy =
+            |sender: &Sender| self.bytes_of(sender) > bytes_max / 2 || self.known_bytes > bytes_max / 4 * 3;
+        let greedy = largest.filter(|sender| standing != Standing::Stranger && is_greedy(sender));
         let stranger = lowest.filter(|(of, _)| *of == Standing::Stranger);
         let sender = stranger.or(greedy).or(lowest)?;
         self.by_sender.get(&sender)?.uploads.first().map(|(_, id)| *id)
@@ -329,7 +337,7 @@ impl BodyRoom {
     /// Ends uploads until everything fits, and returns whether it does.
     fn make_room(&self, uploads: &mut Uploads, standing: Standing) -> bool {
         while self.held_bytes.load(Ordering::Relaxed) > self.bytes_max {
-            let Some(id) = uploads.first(standing, self.bytes_max / 2) else {
+            let Some(id) = uploads.first(standing, self.bytes_max) else {
                 return false;
             };
             if let Some(ended) = uploads.remove(id) {
@@ -656,6 +664,18 @@ mod tests {
             );
         }
         assert_eq!(stalled.iter().filter(|upload| upload.has_ended()).count(), 4);
+    }
+
+    #[test]
+    fn a_new_client_gets_past_the_stalled_uploads_of_a_few_accounts() {
+        let room = room();
+        let stalled = [1, 2, 3, 4].map(|last| upload(&room, 256, account(last)));
+        let first = room.hold(200 * 1024, || Standing::NewAddress);
+        assert!(first.is_some() && room.hold(200 * 1024, || Standing::NewAddress).is_none());
+        assert_eq!(
+            stalled.each_ref().map(Upload::has_ended),
+            [true, false, false, false]
+        );
     }
 
     #[test]

@@ -402,13 +402,16 @@ impl DataPlane {
             return Ok(Next::Close);
         }
         let next = or_close(socket, next);
+        answer.wait_for_client();
         let encoded = encode(asked, answer.status, answer.headers(), &answer.body, next);
         // The request takes room too: its head stays until the end.
         let (bytes, account) = (encoded.rest.len() + answer.request_bytes, answer.tenant);
         let keep = move |connection: &Connection| self.keep_unread(bytes, connection, account);
         socket.write_holding(&encoded, keep).await?;
         if let Some(take) = answer.take.take() {
-            socket.be_read(answer.body.len(), next).await?;
+            // The body has no room any more, so it is freed before the wait.
+            let length = std::mem::take(&mut answer.body).len();
+            socket.be_read(length, next).await?;
             take.delivered();
         }
         if let Some(sequel) = answer.sequel.take()

@@ -37,6 +37,14 @@ pub struct Answer {
 }
 
 impl Answer {
+    /// Calls [`Take::wait_for_client`] for all its messages.
+    pub fn wait_for_client(&mut self) {
+        self.take.iter_mut().for_each(Take::wait_for_client);
+        if let Some(Sequel::Settle(consumed)) = self.sequel.as_deref_mut() {
+            consumed.takes.iter_mut().for_each(Take::wait_for_client);
+        }
+    }
+
     /// Makes a successful answer without messages.
     pub fn new(action: &'static str, request_id: RequestId, content_type: &'static str, body: Bytes) -> Self {
         Self {

@@ -99,6 +99,27 @@ fn answers_that_nobody_reads_end_when_others_need_the_room_and_hold_no_stop_up()
 }
 
 #[test]
+fn answers_that_some_accounts_do_not_read_get_no_other_throttled() -> Result<()> {
+    let server = Server::start(Launch::dev().variable("HOLDFAST_BYTES_IN_FLIGHT_MAX", "2MiB"))?;
+    let mut unread = Vec::new();
+    for account in 1..=5 {
+        let client = Signer::new(&format!("{account:012}"), SECRET_ACCESS_KEY);
+        let call = |action, input| client.call(server.sqs_address(), action, &input);
+        call("CreateQueue", json!({ "QueueName": "q" }))?;
+        let input = json!({ "QueueUrl": "q", "MessageBody": "x".repeat(1_000_000) });
+        let (status, answer) = call("SendMessage", input)?;
+        ensure!(status == 200, "account {account}: {answer}");
+        let request = client.encode(&server.connect()?, "ReceiveMessage", &json!({ "QueueUrl": "q" }))?;
+        let (mut connection, mut start) = (std::net::TcpStream::connect(server.sqs_address())?, [0; 12]);
+        std::io::Write::write_all(&mut connection, &request)?;
+        std::io::Read::read_exact(&mut connection, &mut start)?;
+        ensure!(&start == b"HTTP/1.1 200", "account {account}");
+        unread.push(connection);
+    }
+    Ok(())
+}
+
+#[test]
 fn short_answers_that_nobody_reads_take_room_too() -> Result<()> {
     let server = Server::start(Launch::dev().variable("HOLDFAST_REQUEST_BYTES_IN_FLIGHT_MAX", "8MiB"))?;
     let client = Signer::new(ACCESS_KEY_ID, SECRET_ACCESS_KEY);
