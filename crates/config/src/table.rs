@@ -236,7 +236,7 @@ pub(crate) static REQUEST_BYTES_IN_FLIGHT_MAX: Declared = Declared {
     variable: Some("HOLDFAST_REQUEST_BYTES_IN_FLIGHT_MAX"),
     doc: "The maximum memory for request bodies and long headers. Bytes count when they arrive, whatever length a request declares. \
           At the limit, unfinished uploads get 503 and can be retried: first those that name no access key of this \
-          server, then those of whoever takes the most room. With little memory, the default is 1/16 of it, \
+          server, then those of whoever takes the most room. Unread responses can take as much again. With little memory, the default is 1/16 of it, \
           and at least 32 MiB.",
     ..Declared::BLANK
 };

@@ -1,4 +1,4 @@
-//! Room for the bodies of requests and for answers that their clients do not read, which all connections share. It is taken as bytes
+//! Room for the bodies of requests, or for answers that their clients do not read, which all connections share. It is taken as bytes
 //! come, never for what a head declares.
 //!
 //! The beginning of a body counts for nothing. From [`SMALL_BYTES`] on a body that is on its way is an upload, and

@@ -55,6 +55,8 @@ pub(crate) struct DataPlane {
     /// None if nobody wants to know.
     pub(crate) traces: Option<Arc<Traces>>,
     pub(crate) bodies: BodyRoom,
+    /// Apart from the bodies, so that a flood of uploads cuts off no answer that its client is reading.
+    pub(crate) answers: BodyRoom,
     pub(crate) addresses: Addresses,
     pub(crate) tries: Tries,
     pub(crate) refused: Refused,

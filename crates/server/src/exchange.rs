@@ -426,7 +426,7 @@ impl DataPlane {
     /// Takes room for bytes that wait for their client.
     fn keep_unread(&self, bytes: usize, connection: &Connection, account: Option<TenantId>) -> Upload<'_> {
         let standing = self.standing(account, connection.client(), connection.meter().trust());
-        self.bodies
+        self.answers
             .keep_unread(bytes.max(UNREAD_BYTES_MIN) as u64, connection, standing)
     }
 

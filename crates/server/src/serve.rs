@@ -511,7 +511,8 @@ fn data_plane(
         open_files,
         metrics.clone(),
     );
-    let bodies = BodyRoom::new(options.server.request_bytes_in_flight_max, metrics.clone());
+    let [bodies, answers] =
+        [options.server.request_bytes_in_flight_max; 2].map(|bytes| BodyRoom::new(bytes, metrics.clone()));
     DataPlane {
         addresses: Addresses::new(options.server.priority_networks.clone()),
         tries: Default::default(),
@@ -524,6 +525,7 @@ fn data_plane(
         tls,
         traces: None,
         bodies,
+        answers,
         cpu: CpuShares::new(),
         refused: Refused::new(),
     }

@@ -101,6 +101,7 @@ fn plane(broker: &Broker) -> DataPlane {
         traces: None,
         addresses: Default::default(),
         tries: Default::default(),
+        answers: BodyRoom::new(1 << 20, metrics.clone()),
         bodies: BodyRoom::new(1 << 20, metrics.clone()),
         cpu: CpuShares::new(),
         refused: Refused::new(),

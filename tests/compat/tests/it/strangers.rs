@@ -1,5 +1,7 @@
 //! Strangers who take as much as they can, with connections that they leave half done. Whoever works beside them notices nothing.
 
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -109,14 +111,38 @@ fn answers_that_some_accounts_do_not_read_get_no_other_throttled() -> Result<()>
         let input = json!({ "QueueUrl": "q", "MessageBody": "x".repeat(1_000_000) });
         let (status, answer) = call("SendMessage", input)?;
         ensure!(status == 200, "account {account}: {answer}");
-        let request = client.encode(&server.connect()?, "ReceiveMessage", &json!({ "QueueUrl": "q" }))?;
-        let (mut connection, mut start) = (std::net::TcpStream::connect(server.sqs_address())?, [0; 12]);
-        std::io::Write::write_all(&mut connection, &request)?;
-        std::io::Read::read_exact(&mut connection, &mut start)?;
-        ensure!(&start == b"HTTP/1.1 200", "account {account}");
-        unread.push(connection);
+        unread.push(begin_to_receive(&server, &client)?);
     }
     Ok(())
+}
+
+/// Receives from the queue `q`, and reads no more than the status.
+fn begin_to_receive(server: &Server, client: &Signer) -> Result<TcpStream> {
+    let input = json!({ "QueueUrl": "q", "MaxNumberOfMessages": 10 });
+    let (mut connection, mut start) = (TcpStream::connect(server.sqs_address())?, [0; 12]);
+    connection.write_all(&client.encode(&server.connect()?, "ReceiveMessage", &input)?)?;
+    connection.read_exact(&mut start)?;
+    ensure!(&start == b"HTTP/1.1 200", "{}", start.escape_ascii());
+    Ok(connection)
+}
+
+#[test]
+fn a_flood_of_uploads_cuts_off_no_answer() -> Result<()> {
+    let server = Server::start(Launch::dev().variable("HOLDFAST_REQUEST_BYTES_IN_FLIGHT_MAX", "8MiB"))?;
+    let client = Signer::new(ACCESS_KEY_ID, SECRET_ACCESS_KEY);
+    client.call(server.sqs_address(), "CreateQueue", &json!({ "QueueName": "q" }))?;
+    let input = json!({ "QueueUrl": "q", "MessageBody": "x".repeat(1_000_000) });
+    for _ in 0..7 {
+        client.call(server.sqs_address(), "SendMessage", &input)?;
+    }
+    let (mut answer, mut uploads) = (begin_to_receive(&server, &client)?, Vec::new());
+    for _ in 0..16 {
+        let mut stranger = server.connect()?;
+        stranger.send(&half_a_request(3))?;
+        uploads.push(stranger);
+    }
+    wait_for_metric(&server, &refusals("request_bytes"), |count| count >= 8)?;
+    Ok(answer.read_exact(&mut vec![0; 7_000_000])?)
 }
 
 #[test]
