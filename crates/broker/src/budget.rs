@@ -26,6 +26,8 @@ const MODEST_BYTES: u64 = 3 << 20;
 const KEPT_BYTES: u64 = 8 << 20;
 /// A refusal of a longer answer shortens the next ones. The unread answers of others shorten none below it.
 const LONG_BYTES: u64 = 1 << 20;
+/// A batch leaves this much of its account's share to the account's other calls.
+const SPARE_BYTES: u64 = 2 << 20;
 /// The longest that one message becomes in an answer.
 const ESCAPED_BYTES_MAX: u64 = 6 << 20;
 /// How long an account's receives stay short after a long answer was refused. SDKs wait up to 20 s before they retry.
@@ -177,13 +179,13 @@ impl Budget {
         Ok(reserved)
     }
 
-    /// Returns how many bytes a tenant can take in place of `replaced` ones, and still leave as many free as it holds.
+    /// Returns how many bytes a batch of a tenant should take at most, in place of `replaced` ones.
     fn share_left(&self, tenant: TenantId, replaced: u64) -> u64 {
         let (held, limits) = (self.lock(), self.limits);
         let own = held.of(tenant);
         let others = held.bytes - own.min(limits.half());
         let least = limits.share(others.min(held.inside)).min(LONG_BYTES);
-        let share = limits.share(others).max(least);
+        let share = limits.share(others).saturating_sub(SPARE_BYTES).max(least);
         share.saturating_sub(own - replaced).max(limits.small())
     }
 
@@ -220,7 +222,7 @@ impl Reserved {
         self.tenant
     }
 
-    /// Returns how many bytes this may count as now, if its tenant is to hold no more than stays free.
+    /// Returns how many bytes this should count as at most, if it is a batch.
     pub(crate) fn share_max(&self) -> u64 {
         self.budget.share_left(self.tenant, self.bytes)
     }
@@ -348,6 +350,17 @@ mod tests {
         assert_eq!([a, b].map(|who| budget.messages_max(who, 10)), [10, 1]);
         tokio::time::advance(SHORT_FOR).await;
         assert_eq!(budget.messages_max(b, 10), 10);
+    }
+
+    #[test]
+    fn the_longest_batch_leaves_its_account_room_for_a_send() {
+        let budget = of_a_small_server();
+        let _batches = Vec::from_iter((1..=8).map(|number| {
+            let who = tenant(&format!("{number:012}"));
+            let batch = budget.reserve(who, budget.share_left(who, 0)).unwrap();
+            assert!(budget.reserve(who, 1 << 20).is_ok(), "account {number}");
+            batch
+        }));
     }
 
     #[test]

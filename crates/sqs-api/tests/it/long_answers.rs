@@ -41,7 +41,7 @@ fn a_repeatable_receive_over_its_share_is_throttled_and_its_retry_is_shorter() {
 
 #[test]
 fn a_consume_returns_as_many_messages_as_fit_with_their_base64() {
-    let world = World::with_room(12 << 20);
+    let world = World::with_room(16 << 20);
     fill(&world, OWN);
     let consumed = world.get("/consume/q.fifo?limit=5");
     assert_eq!(
