@@ -47,7 +47,7 @@ impl Take {
         self.reserved.change(bytes).map_err(refusal_of_contents)
     }
 
-    /// Takes room for an answer before it is written, and drops the messages for which there is none. `length` says how long a
+    /// Takes room for an answer before it is written, and gives back the messages for which there is none. `length` says how long a
     /// content becomes in it. Returns the length of those that stay.
     pub fn fit(
         &mut self,

@@ -3,9 +3,10 @@
 //!
 //! The beginning of a body counts for nothing. From [`SMALL_BYTES`] on a body that is on its way is an upload, and
 //! uploads end when room runs short: first those that name no key of this server, then those of an account that takes more than half
-//! of the room, then those from addresses that have never sent a valid key of their account, their first tries last, then those of
-//! known addresses. Within each kind they end for whoever takes much room, and then the slowest first. An answer that the kernel does not take whole counts like an upload until its client has read
-//! it, and a long head until its request is answered; if either ends, its connection closes.
+//! of the room (or of the largest, if accounts together take more than three quarters), then those from addresses that have never sent
+//! a valid key of their account, their first tries last, then those of known addresses. Within each kind they end for whoever takes much
+//! room, and then the slowest first. A long head counts like an upload until its request is answered. So does an answer that the kernel
+//! does not take whole, in a second room, until its client has read it. If either ends, its connection closes.
 //!
 //! A whole body cannot be ended. So the whole bodies of one account take no more room than whole bodies leave free, and large senders
 //! leave a quarter of it for what is on its way.

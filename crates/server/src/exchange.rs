@@ -409,7 +409,7 @@ impl DataPlane {
         let keep = move |connection: &Connection| self.keep_unread(bytes, connection, account);
         socket.write_holding(&encoded, keep).await?;
         if let Some(take) = answer.take.take() {
-            // The body has no room any more, so it is freed before the wait.
+            // No limit bounds the body from here on, so it is freed before the wait.
             let length = std::mem::take(&mut answer.body).len();
             socket.be_read(length, next).await?;
             take.delivered();
