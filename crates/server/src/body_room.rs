@@ -30,6 +30,8 @@ use crate::connection::Connection;
 const SMALL_BYTES: u64 = 8 * 1024;
 /// The last quarter of the room is kept from senders whose whole bodies take more than this.
 const MODEST_BYTES: u64 = 2 << 20;
+/// The others leave so many times what they hold of that quarter, or a dozen of them would take all of it.
+const MODEST_LEAVES: u64 = 4;
 /// An upload is as slow as it has waited for its next so many bytes.
 const STEP_BYTES: u64 = 64 * 1024;
 /// Senders are compared by how many of so many parts of the room they take. By default a part is more than the longest body, so
@@ -47,7 +49,7 @@ pub(crate) enum Standing {
     NewAddress,
     /// Somebody who names one, from an address from which a key of the same account was accepted.
     Known(TenantId),
-    /// The same on a connection that has not proved the account yet. Its bodies count apart from the account's.
+    /// The same on a connection that has not proved the account yet. Its bodies do not count against the account's other connections.
     Unproved(TenantId),
 }
 
@@ -257,14 +259,19 @@ impl Uploads {
             .max_by_key(|sender| self.bytes_of(sender) / self.part_bytes)
     }
 
-    /// Returns what a sender takes. An account does not answer for what is only said to be its own.
+    /// Returns what a sender takes.
     fn bytes_of(&self, sender: &Sender) -> u64 {
+        self.by_sender[sender].bytes + self.whole_of(sender.0)
+    }
+
+    /// Returns the whole bodies that count against a sender. An account does not answer for what is only said to be its own.
+    fn whole_of(&self, sender: Standing) -> u64 {
         let whole = |standing| self.whole.get(&standing).copied().unwrap_or(0);
-        let proved = match sender.0 {
+        let proved = match sender {
             Standing::Unproved(account) => whole(Standing::Known(account)),
             Standing::Stranger | Standing::NamesKey | Standing::NewAddress | Standing::Known(_) => 0,
         };
-        self.by_sender[sender].bytes + whole(sender.0) + proved
+        whole(sender) + proved
     }
 }
 
@@ -379,10 +386,11 @@ impl Held<'_> {
         let sender = standing();
         let mut uploads = self.room.uploads();
         let free = self.room.bytes_max.saturating_sub(uploads.whole_bytes);
-        let own = uploads.whole.get(&sender).unwrap_or(&0) + self.bytes;
+        let (before, quarter) = (uploads.whole_of(sender), self.room.bytes_max / 4);
+        let own = before + self.bytes;
         let kept = match own > MODEST_BYTES {
-            true => self.room.bytes_max / 4,
-            false => 0,
+            true => quarter,
+            false => quarter.min(before * MODEST_LEAVES),
         };
         if uploads.whole_bytes > 0 && own.max(kept) + self.bytes > free {
             self.room.count_refusal();
@@ -535,7 +543,7 @@ mod tests {
             Standing::NewAddress,
         ];
         let bodies = standings.map(|standing| Vec::from_iter(std::iter::from_fn(|| hold(standing))));
-        assert_eq!(bodies.each_ref().map(Vec::len), [2, 1, 1, 0]);
+        assert_eq!(bodies.each_ref().map(Vec::len), [2, 0, 1, 1]);
     }
 
     #[test]
@@ -546,6 +554,26 @@ mod tests {
         let _bodies = Vec::from_iter((1..20).map(all));
         assert_eq!(held(&room), 192 << 20);
         assert!(hold(20, 1 << 20).is_some());
+    }
+
+    #[test]
+    fn eight_accounts_leave_room_for_a_message_whichever_connections_they_use() {
+        let room = BodyRoom::new(32 << 20, Arc::new(Metrics::new(&[])));
+        let hold = |standing, bytes| room.hold(bytes, || standing)?.within_share(|| standing);
+        let proved = Vec::from_iter((1..=8).map(account));
+        let unproved = Vec::from_iter(proved.iter().map(|standing| standing.with(Trust::None)));
+        for flood in [[&proved, &unproved], [&unproved, &proved]] {
+            for rounds in [1, 8] {
+                let flood = flood.map(|senders| senders.repeat(rounds)).concat().repeat(20);
+                let _bodies = Vec::from_iter(flood.into_iter().map(|standing| hold(standing, 250_000)));
+                assert!(
+                    [9, 10]
+                        .map(|last| hold(account(last), 1 << 20))
+                        .iter()
+                        .all(Option::is_some)
+                );
+            }
+        }
     }
 
     #[test]
