@@ -1,18 +1,21 @@
-//! What Linux says about a listen queue, and a rule as a classic BPF program.
+//! What Linux says about a listen queue, and the classic BPF programs that choose a queue and guard it.
 
+use std::cmp::Reverse;
 use std::hash::{BuildHasher, RandomState};
 use std::io;
+use std::net::{IpAddr, TcpListener};
 use std::os::fd::{AsRawFd, BorrowedFd};
 use std::sync::LazyLock;
 use std::time::Instant;
 
+use ipnet::IpNet;
 use libc::{
     BPF_ABS, BPF_ALU, BPF_AND, BPF_B, BPF_IMM, BPF_JA, BPF_JEQ, BPF_JGE, BPF_JMP, BPF_LD, BPF_LDX, BPF_MEM,
     BPF_MISC, BPF_MUL, BPF_RET, BPF_RSH, BPF_ST, BPF_TAX, BPF_TXA, BPF_W, BPF_X, BPF_XOR,
 };
-use socket2::{SockFilter, SockRef};
+use socket2::{Domain, SockFilter, SockRef, Socket, Type};
 
-use crate::rule::{IPV4, Prefix, Rule, Source};
+use crate::rule::{IPV4, Rule, Source};
 
 /// A filter returns how many bytes of the packet to keep.
 const PASS: u32 = u32::MAX;
@@ -43,6 +46,84 @@ pub(crate) fn queue(listener: BorrowedFd<'_>) -> Option<[u32; 2]> {
     (status == 0).then_some([waiting, capacity])
 }
 
+/// Opens one more listener on the same port for each network, and sends the network's connections there. The smallest match counts.
+///
+/// `shared` keeps the rest. It must have been bound without `SO_REUSEPORT`, so that a second server still finds the port in use.
+pub fn split(shared: &TcpListener, networks: &[IpNet]) -> io::Result<Vec<TcpListener>> {
+    if networks.is_empty() {
+        return Ok(Vec::new());
+    }
+    let (address, shared) = (shared.local_addr()?, SockRef::from(shared));
+    let open = |_| {
+        let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+        socket.set_reuse_address(true)?;
+        socket.set_reuse_port(true)?;
+        socket.bind(&address.into())?;
+        socket.listen(libc::SOMAXCONN)?;
+        Ok(socket.into())
+    };
+    shared.set_reuse_port(true)?;
+    let listeners: io::Result<_> = networks.iter().map(open).collect();
+    listeners
+        .and_then(|listeners| steer(&shared, &steering(networks)).map(|()| listeners))
+        .or_else(|error| shared.set_reuse_port(false).and(Err(error)))
+}
+
+/// Sets the program that chooses among the listeners of a port.
+#[allow(
+    unsafe_code,
+    reason = "neither rustix nor socket2 wraps SO_ATTACH_REUSEPORT_CBPF"
+)]
+fn steer(listener: &Socket, program: &[SockFilter]) -> io::Result<()> {
+    let program = libc::sock_fprog {
+        len: program.len().try_into().map_err(io::Error::other)?,
+        filter: program.as_ptr().cast_mut().cast(),
+    };
+    // SAFETY: `SockFilter` is a transparent `sock_filter`, and the kernel only copies `len` of them during the call.
+    let status = unsafe {
+        libc::setsockopt(
+            listener.as_raw_fd(),
+            libc::SOL_SOCKET,
+            libc::SO_ATTACH_REUSEPORT_CBPF,
+            (&raw const program).cast(),
+            size_of_val(&program) as libc::socklen_t,
+        )
+    };
+    (status == 0).then_some(()).ok_or_else(io::Error::last_os_error)
+}
+
+/// Returns the number of a packet's listener. The kernel numbers them in the order in which they began to listen.
+fn steering(networks: &[IpNet]) -> Vec<SockFilter> {
+    let words = |address| match address {
+        IpAddr::V4(address) => vec![address.to_bits()],
+        IpAddr::V6(address) => [96, 64, 32, 0]
+            .map(|shift| (address.to_bits() >> shift) as u32)
+            .into(),
+    };
+    let mut numbered = Vec::from_iter((1..).zip(networks));
+    numbered.sort_by_key(|(_, network)| Reverse(network.prefix_len()));
+    let mut program = Vec::new();
+    for (number, network) in numbered {
+        let (version, source) = match network {
+            IpNet::V4(_) => (4, IPV4_SOURCE),
+            IpNet::V6(_) => (6, IPV6_SOURCE),
+        };
+        let prefix = words(network.netmask()).into_iter().zip(words(network.network()));
+        let mut checks = vec![(IP_VERSION, (0xf << 28, version << 28))];
+        checks.extend((source..).step_by(4).zip(prefix));
+        for (later, (offset, (mask, word))) in (0..checks.len() as u8).rev().zip(checks) {
+            program.extend([
+                step(BPF_LD | BPF_W | BPF_ABS, offset),
+                step(BPF_ALU | BPF_AND, mask),
+                skip(BPF_JEQ, word, [0, 3 * later + 1]),
+            ]);
+        }
+        program.push(step(BPF_RET, number));
+    }
+    program.push(step(BPF_RET, 0));
+    program
+}
+
 /// Replaces the filter of a socket, or removes it.
 pub(crate) fn filter(socket: BorrowedFd<'_>, rule: Option<Rule>) -> io::Result<()> {
     let socket = SockRef::from(&socket);
@@ -68,17 +149,6 @@ fn program(rule: Rule) -> Vec<SockFilter> {
         step(BPF_LD | BPF_W | BPF_ABS, IPV6_SOURCE + 4),
         step(BPF_ST, 0),
     ];
-    for Prefix { words, masks } in rule.priority {
-        program.extend([
-            step(BPF_ALU | BPF_AND, masks[1]),
-            skip(BPF_JEQ, words[1], [0, 4]),
-            step(BPF_MISC | BPF_TXA, 0),
-            step(BPF_ALU | BPF_AND, masks[0]),
-            skip(BPF_JEQ, words[0], [0, 1]),
-            step(BPF_RET, PASS),
-            step(BPF_LD | BPF_MEM, 0),
-        ]);
-    }
     let busiest = rule.busiest.into_iter().map(|source| (source, DROP));
     for (Source([first, second]), verdict) in
         busiest.chain(rule.known.into_iter().map(|source| (source, PASS)))

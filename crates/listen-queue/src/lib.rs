@@ -2,7 +2,7 @@
 //!
 //! A full queue drops everybody's SYNs, so whoever connects faster than the server accepts keeps the others out. Here a socket filter
 //! drops the handshakes of the busiest addresses earlier. They see what they would see of a shorter queue: their system tries again after a
-//! second. Open connections are never affected. It works on Linux only.
+//! second. Open connections are never affected. Chosen networks can have queues of their own. It works on Linux only.
 
 #[cfg_attr(not(target_os = "linux"), path = "no_kernel.rs")]
 mod kernel;
@@ -17,9 +17,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::{Duration, Instant};
 
-use ipnet::IpNet;
 use tracing::warn;
 
+pub use crate::kernel::split;
 pub use crate::rule::Known;
 use crate::rule::{Entry, Rule, Source};
 
@@ -32,7 +32,6 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub struct ListenQueue {
     port: &'static str,
-    priority: Vec<IpNet>,
     latest: VecDeque<Source>,
     entry: Entry,
     /// Twice the most that wait if the filter works, which is when the queue shrinks by one for every two accepted connections.
@@ -44,11 +43,10 @@ pub struct ListenQueue {
 }
 
 impl ListenQueue {
-    /// Guards the port with this name in the log. No filter keeps out a priority network, unless it floods.
-    pub fn new(port: &'static str, priority: &[IpNet]) -> Self {
+    /// Guards the port with this name in the log.
+    pub fn new(port: &'static str) -> Self {
         Self {
             port,
-            priority: priority.to_vec(),
             ..Self::default()
         }
     }
@@ -102,7 +100,7 @@ impl ListenQueue {
             return Ok(());
         }
         (self.entry, self.filter_age, self.has_filtered) = (entry, 0, true);
-        let rule = || Rule::new(entry, self.latest.make_contiguous(), &self.priority, known());
+        let rule = || Rule::new(entry, self.latest.make_contiguous(), known());
         kernel::filter(listener, (entry != Entry::Everybody).then(rule))
     }
 

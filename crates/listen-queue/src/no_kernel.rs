@@ -1,7 +1,10 @@
 //! Other systems do not say how full a listen queue is, so nothing is filtered.
 
 use std::io;
+use std::net::TcpListener;
 use std::os::fd::BorrowedFd;
+
+use ipnet::IpNet;
 
 use crate::rule::Rule;
 
@@ -11,4 +14,9 @@ pub(crate) const fn queue(_: BorrowedFd<'_>) -> Option<[u32; 2]> {
 
 pub(crate) fn filter(_: BorrowedFd<'_>, _: Option<Rule>) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
+}
+
+/// Opens no more listeners: all networks share one queue.
+pub const fn split(_: &TcpListener, _: &[IpNet]) -> io::Result<Vec<TcpListener>> {
+    Ok(Vec::new())
 }

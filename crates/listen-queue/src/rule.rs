@@ -5,8 +5,6 @@ use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use ipnet::IpNet;
-
 /// Most sources of a list. The kernel compares each SYN with all of them, and older kernels allow a filter only 20 KiB.
 pub(crate) const SOURCES_MAX: usize = 256;
 /// How many of the busiest are listed in addition to that many known sources.
@@ -43,24 +41,6 @@ impl fmt::Display for Source {
     }
 }
 
-/// The sources of a network.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Prefix {
-    pub(crate) words: [u32; 2],
-    pub(crate) masks: [u32; 2],
-}
-
-impl Prefix {
-    pub(crate) fn new(network: &IpNet) -> Self {
-        let [words, masks] = [network.network(), network.netmask()].map(|address| Source::from(address).0);
-        Self { words, masks }
-    }
-
-    fn has(self, Source([first, second]): Source) -> bool {
-        [first & self.masks[0], second & self.masks[1]] == self.words
-    }
-}
-
 /// Who may join the queue.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Entry {
@@ -71,8 +51,6 @@ pub(crate) enum Entry {
     MostlyKnown,
     /// Even those few fill the queue.
     KnownOnly,
-    /// Known owners flood in turn.
-    PriorityOnly,
 }
 
 impl Entry {
@@ -84,8 +62,6 @@ impl Entry {
             (Self::Everybody, 8..) => Self::AllButBusiest,
             (Self::AllButBusiest, 12..) if !is_draining => Self::MostlyKnown,
             (Self::MostlyKnown, 14..) if !is_draining => Self::KnownOnly,
-            (Self::KnownOnly, 15..) if !is_draining => Self::PriorityOnly,
-            (Self::PriorityOnly, ..14) => Self::KnownOnly,
             (Self::KnownOnly, ..12) => Self::MostlyKnown,
             (_, _) => self,
         }
@@ -104,9 +80,7 @@ pub struct Known {
 /// The first field that matches a source decides.
 #[derive(Debug, Default)]
 pub(crate) struct Rule {
-    /// These pass.
-    pub(crate) priority: Vec<Prefix>,
-    /// These do not.
+    /// These do not pass.
     pub(crate) busiest: Vec<Source>,
     /// These pass.
     pub(crate) known: Vec<Source>,
@@ -115,23 +89,18 @@ pub(crate) struct Rule {
 }
 
 impl Rule {
-    pub(crate) fn new(entry: Entry, latest: &[Source], priority: &[IpNet], known: Known) -> Self {
+    pub(crate) fn new(entry: Entry, latest: &[Source], known: Known) -> Self {
         let (busiest_max, known_max, sixteenths) = match entry {
             Entry::Everybody => (0, 0, 16),
             Entry::AllButBusiest => (SOURCES_MAX, 0, 16),
             Entry::MostlyKnown => (BUSIEST_BESIDE_KNOWN, SOURCES_MAX, 1),
             Entry::KnownOnly => (0, SOURCES_MAX, 0),
-            Entry::PriorityOnly => (0, 0, 0),
-        };
-        let is_quiet = |prefix: &Prefix| {
-            latest.iter().filter(|source| prefix.has(**source)).count() <= latest.len() / QUIET
         };
         // Strangers can be regulars, so all regulars together get one owner's room, and take none from the others.
         let regulars = known.regulars.into_iter().map(|address| vec![address]);
         let mut owners = vec![quiet_owners(latest, regulars.collect()).concat()];
         owners.extend(quiet_owners(latest, known.owners));
         Self {
-            priority: priority.iter().map(Prefix::new).filter(is_quiet).collect(),
             busiest: busiest(latest, &owners).take(busiest_max).collect(),
             known: in_turn(&owners).take(known_max).collect(),
             sixteenths,

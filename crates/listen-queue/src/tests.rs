@@ -1,18 +1,17 @@
 //! The filter on real sockets, with floods from loopback addresses.
 
 use std::io::{Read, Write};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::time::Duration;
 
 use socket2::{Domain, Socket, Type};
 
 use super::*;
-use crate::rule::{BUSIEST_BESIDE_KNOWN, Prefix, SOURCES_MAX};
+use crate::rule::{BUSIEST_BESIDE_KNOWN, SOURCES_MAX};
 
 const BACKLOG: i32 = 64;
 const KNOWN: u32 = 60_000;
 const UNKNOWN: u32 = 60_001;
-const PRIORITY: u32 = 70_000;
 
 fn host(number: u32) -> IpAddr {
     Ipv4Addr::from_bits(0x7f10_0001 + number).into()
@@ -42,7 +41,7 @@ impl Port {
         listener.set_nonblocking(true).unwrap();
         Self {
             listener,
-            queue: ListenQueue::new("test", &[IpNet::new_assert(host(PRIORITY), 20)]),
+            queue: ListenQueue::new("test"),
         }
     }
 
@@ -99,7 +98,6 @@ fn a_flood_from_ever_new_addresses_leaves_room_for_known_ones() {
     let mut port = Port::new(bound(host(0)).unwrap());
     port.flood(KNOWN, Entry::MostlyKnown);
     assert!(port.keeps_out(host(UNKNOWN)) && port.lets_in(host(KNOWN)));
-    assert!((0..4).all(|number| port.lets_in(host(PRIORITY + number))));
     while port.accept().is_some() {}
     assert!(port.lets_in(host(UNKNOWN)));
 }
@@ -114,17 +112,13 @@ fn the_longest_filter_knows_both_families() {
         };
         let (own, [high, low]) = (Source::from(address), Source::from(address).0);
         let others = |count| (1..count as u32).map(|number| Source([high ^ number, low]));
-        let far = Prefix::new(&"2001:db8::/32".parse().unwrap());
-        for (is_priority, is_busiest, is_known, sixteenths, passes) in [
-            (false, false, false, 16, true),
-            (false, false, false, 0, false),
-            (false, false, true, 0, true),
-            (false, true, true, 16, false),
-            (true, true, false, 0, true),
+        for (is_busiest, is_known, sixteenths, passes) in [
+            (false, false, 16, true),
+            (false, false, 0, false),
+            (false, true, 0, true),
+            (true, true, 16, false),
         ] {
-            let near = is_priority.then(|| Prefix::new(&IpNet::new_assert(address.to_canonical(), 12)));
             let rule = Rule {
-                priority: [far; 15].into_iter().chain(near).collect(),
                 busiest: others(BUSIEST_BESIDE_KNOWN)
                     .chain(is_busiest.then_some(own))
                     .collect(),
@@ -178,21 +172,9 @@ fn a_queue_that_one_address_fills_at_once_stays_open_to_unknown_ones() {
 }
 
 #[test]
-fn a_priority_network_that_floods_waits_too() {
-    let latest = Vec::from_iter((0..2_000).map(|number| Source::from(host(number % 40))));
-    let rule = Rule::new(
-        Entry::AllButBusiest,
-        &latest,
-        &[IpNet::new_assert(host(0), 24)],
-        Known::default(),
-    );
-    assert_eq!((rule.priority.len(), rule.busiest.len()), (0, 40));
-}
-
-#[test]
 fn an_owner_gains_nothing_by_many_addresses() {
     let (many, own) = (Vec::from_iter((0..1_000).map(host)), Source::from(host(KNOWN)));
-    let rule = |entry, latest| Rule::new(entry, latest, &[], owners([many.clone(), vec![host(KNOWN)]]));
+    let rule = |entry, latest| Rule::new(entry, latest, owners([many.clone(), vec![host(KNOWN)]]));
     // The neighbour's one address is busier than each of the flood's.
     let latest = Vec::from_iter(many.iter().copied().map(Source::from).chain([own; 100]));
     assert_eq!(rule(Entry::MostlyKnown, &latest).known, [own]);
@@ -218,12 +200,52 @@ fn regulars_take_no_room_from_owners() {
         owners: vec![vec![host(KNOWN)]],
         regulars,
     };
-    assert_eq!(Rule::new(Entry::KnownOnly, &latest, &[], known).known[0], own);
+    assert_eq!(Rule::new(Entry::KnownOnly, &latest, known).known[0], own);
 }
 
 #[test]
-fn the_end_of_a_queue_that_no_filter_drains_is_kept_for_priority_networks() {
+fn a_queue_that_no_filter_drains_is_kept_for_known_addresses() {
     let settled = |from, sixteenths| (0..4).fold(from, |entry: Entry, _| entry.next(sixteenths, false));
-    assert_eq!(settled(Entry::Everybody, 15), Entry::PriorityOnly);
-    assert_eq!(settled(Entry::PriorityOnly, 11), Entry::MostlyKnown);
+    assert_eq!(settled(Entry::Everybody, 15), Entry::KnownOnly);
+    assert_eq!(settled(Entry::KnownOnly, 11), Entry::MostlyKnown);
+}
+
+#[test]
+fn a_connection_goes_to_the_queue_of_its_smallest_network() {
+    let networks = ["127.1.0.0/16", "::2/128", "127.1.0.7/32", "::/64", "::1/128"];
+    let networks = networks.map(|text| text.parse().unwrap());
+    for (client, queue) in [
+        ("127.0.0.1", 0),
+        ("127.1.0.6", 1),
+        ("127.1.0.7", 3),
+        ("::ffff:127.1.0.7", 3),
+        ("::1", 5),
+    ] {
+        let client: IpAddr = client.parse().unwrap();
+        let shared = match TcpListener::bind((client, 0)) {
+            // Some containers have no IPv6.
+            Err(_) if client.is_ipv6() => continue,
+            listener => listener.unwrap(),
+        };
+        let mut listeners = split(&shared, &networks).unwrap();
+        listeners.insert(0, shared);
+        let listener = Socket::from(listeners.remove(queue));
+        listener.set_read_timeout(Some(Duration::from_secs(30))).unwrap();
+        // Several times, as the kernel's own choice is right by chance.
+        for _ in 0..8 {
+            bound(client)
+                .unwrap()
+                .connect(&listener.local_addr().unwrap())
+                .unwrap();
+            assert!(listener.accept().is_ok(), "{client}");
+        }
+    }
+}
+
+#[test]
+fn a_second_server_cannot_take_a_port_with_several_queues() {
+    let shared = TcpListener::bind((host(0), 0)).unwrap();
+    let _own = split(&shared, &[host(1).into()]).unwrap();
+    let error = TcpListener::bind(shared.local_addr().unwrap()).unwrap_err();
+    assert_eq!(error.kind(), io::ErrorKind::AddrInUse);
 }

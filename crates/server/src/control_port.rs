@@ -20,8 +20,7 @@ use hyper::service::{Service, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use linger::Lingering;
-use listen_queue::ListenQueue;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
@@ -31,6 +30,7 @@ use tracing::debug;
 
 use crate::http1::{Stream, date};
 use crate::known_addresses::{Addresses, ByRank};
+use crate::listener::Listener;
 use crate::pages::Asker;
 use crate::read_allowance::{ReadAllowance, ReadTurns};
 use crate::refused::Refused;
@@ -90,11 +90,10 @@ impl ControlPort {
     }
 
     /// Accepts connections for ever.
-    pub(crate) async fn run(self, listener: TcpListener, connections_max: usize) {
+    pub(crate) async fn run(self, mut listener: Listener, connections_max: usize) {
         let visits = Arc::new(Visits::new(connections_max));
         // Those that have ended for others are still there for a moment.
         let open = Arc::new(Semaphore::new(2 * connections_max));
-        let mut queue = ListenQueue::new("control", &self.addresses.priority);
         let port = Arc::new(self);
         for accepts in 1_u64.. {
             if accepts.is_multiple_of(ACCEPTS_PER_POLL) {
@@ -104,9 +103,7 @@ impl ControlPort {
                 .acquire_owned()
                 .await
                 .expect("it is never closed");
-            let accepted = listener.accept().await;
-            queue.accepted(&listener, accepted.as_ref().ok(), || port.addresses.known());
-            let (tcp, client) = match accepted {
+            let (tcp, client) = match listener.accept(&port.addresses).await {
                 Ok(accepted) => accepted,
                 Err(error) => {
                     debug!(%error, "cannot accept connections to the control port");
@@ -203,19 +200,18 @@ impl ControlPort {
 mod tests {
     use std::collections::HashSet;
     use std::io::{Read, Write};
-    use std::net::SocketAddr;
     use std::thread;
 
     use http::Uri;
-    use socket2::{Domain, Socket, Type};
     use tokio::sync::mpsc::unbounded_channel;
 
     use super::*;
+    use crate::listener::tests::{bind, host, send};
 
     const PRIORITY: u8 = 250;
 
     fn port(router: Router) -> ControlPort {
-        let addresses = Addresses::new(vec![IpAddr::from([127, 0, 1, PRIORITY]).into()]);
+        let addresses = Addresses::new(vec![host(PRIORITY).into()]);
         ControlPort::new(Gate::new(None, false), router, None, addresses)
     }
 
@@ -226,22 +222,12 @@ mod tests {
         )
     }
 
-    fn send(listener: &TcpListener, host: u8, text: &str) -> Socket {
-        let mut socket = Socket::new(Domain::IPV4, Type::STREAM, None).unwrap();
-        socket
-            .bind(&SocketAddr::from(([127, 0, 1, host], 0)).into())
-            .unwrap();
-        socket.connect(&listener.local_addr().unwrap().into()).unwrap();
-        socket.write_all(text.as_bytes()).unwrap();
-        socket
-    }
-
     #[tokio::test]
     async fn priority_and_shorter_headers_overtake_the_long_headers_of_strangers() {
         for (host, padding) in [(PRIORITY, 15_000), (100, 2_000)] {
-            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-            let _flood = Vec::from_iter((0..100).map(|host| send(&listener, host, &get("/ready", 15_000))));
-            let _probe = send(&listener, host, &get("/health", padding));
+            let (listener, address) = bind(&[]);
+            let _flood = Vec::from_iter((0..100).map(|host| send(address, host, &get("/ready", 15_000))));
+            let _probe = send(address, host, &get("/health", padding));
             let (serve, mut served) = unbounded_channel();
             let router = Router::new().fallback(move |uri: Uri| async move { drop(serve.send(uri)) });
             tokio::spawn(port(router).run(listener, 512));
@@ -255,9 +241,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_silent_connection_with_priority_outlasts_a_flood_from_many_addresses() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut probe = send(&listener, PRIORITY, "");
-        let flood = Vec::from_iter((0..100).map(|host| send(&listener, host, "")));
+        let (listener, address) = bind(&[]);
+        let mut probe = send(address, PRIORITY, "");
+        let flood = Vec::from_iter((0..100).map(|host| send(address, host, "")));
         tokio::spawn(port(Router::new()).run(listener, 8));
         let answered = tokio::task::spawn_blocking(move || {
             assert!(matches!((&flood[50]).read(&mut [0]), Ok(0) | Err(_)));
@@ -285,8 +271,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_is_read_before_the_connections_behind_it_replace_it() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let connect = || std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        let (listener, address) = bind(&[]);
+        let connect = || std::net::TcpStream::connect(address).unwrap();
         let mut probe = connect();
         probe.write_all(b"GET / HTTP/1.1\r\nhost: h\r\n\r\n").unwrap();
         let _flood = Vec::from_iter((0..100).map(|_| connect()));
@@ -299,8 +285,8 @@ mod tests {
     async fn a_probe_overtakes_the_pipelined_requests_of_many_addresses() {
         const ADDRESSES: u8 = 100;
         const PIPELINED: usize = 15;
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let ask = |host, path: &str, times| send(&listener, host, &get(path, 0).repeat(times));
+        let (listener, address) = bind(&[]);
+        let ask = |host, path: &str, times| send(address, host, &get(path, 0).repeat(times));
         let flood = Vec::from_iter((0..ADDRESSES).map(|host| ask(host, "/ready", PIPELINED)));
         let _probe = ask(ADDRESSES, "/health", 1);
 

@@ -7,11 +7,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use linger::Lingering;
-use listen_queue::ListenQueue;
 use sns_api::SnsApi;
 use sqs_api::{Answer, Api, Request};
 use telemetry::{ActionLabel, LastAccount, Metrics, OK, RefusalReason, RequestKind, TracedRequest, Traces};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::{self, MissedTickBehavior, interval, sleep_until};
 use tracing::debug;
@@ -23,6 +22,7 @@ use crate::connection::{Connection, Connections, Order, WATCHDOG};
 use crate::cpu_share::{CpuShares, wait_for_idle};
 use crate::health::Health;
 use crate::known_addresses::Addresses;
+use crate::listener::Listener;
 use crate::refused::Refused;
 use crate::tls::Tls;
 use crate::tries::Tries;
@@ -89,13 +89,13 @@ impl DataPlane {
     /// of `open` until then.
     pub(crate) async fn run(
         self: Arc<Self>,
-        listener: TcpListener,
+        mut listener: Listener,
         mut stop: watch::Receiver<bool>,
         open: mpsc::Sender<()>,
     ) {
         let mut connections = Connections::default();
         let accepted = Arc::new(Semaphore::new(ACCEPTED_MAX));
-        let (mut queue, mut accepts) = (ListenQueue::new("sqs", &self.addresses.priority), 0_u64);
+        let mut accepts = 0_u64;
         let mut accept = async || {
             accepts += 1;
             if accepts.is_multiple_of(ACCEPTS_PER_ROUND) {
@@ -106,8 +106,7 @@ impl DataPlane {
                 .acquire_owned()
                 .await
                 .expect("it is never closed");
-            let accepted = listener.accept().await;
-            queue.accepted(&listener, accepted.as_ref().ok(), || self.addresses.known());
+            let accepted = listener.accept(&self.addresses).await;
             accepted.map(|accepted| (accepted, place))
         };
         let mut watchdog = interval(WATCHDOG);

@@ -76,7 +76,7 @@ impl ByRank<usize> {
 /// The ranks of the clients of one port.
 #[derive(Debug, Default)]
 pub(crate) struct Addresses {
-    pub(crate) priority: Vec<IpNet>,
+    priority: Vec<IpNet>,
     pub(crate) accounts: AccountAddresses,
     proved: KnownAddresses,
     regulars: KnownAddresses,

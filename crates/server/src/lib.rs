@@ -30,6 +30,7 @@ mod health;
 mod http1;
 mod known_addresses;
 mod leadership;
+mod listener;
 mod observer;
 mod open_files;
 mod pages;

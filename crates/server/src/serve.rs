@@ -12,7 +12,6 @@ use auth::{Mode, Verifier};
 use broker::{Broker, BudgetLimits, Clock, InboxLimits, JournalOpener, OsRandom};
 use config::Options;
 use journal::{Disk, Fsync, Journal, JournalError, LocalJournal, LocalOptions, Lock, TornTail};
-use socket2::SockRef;
 use sqs_api::{Api, ApiOptions};
 use telemetry::{Metrics, Traces};
 use tokio::runtime::{Builder, Runtime};
@@ -37,6 +36,7 @@ use crate::faults::Machine;
 use crate::health::Health;
 use crate::known_addresses::Addresses;
 use crate::leadership::Leadership;
+use crate::listener::{BoundPort, CONTROL_RECEIVE_BUFFER_BYTES, RECEIVE_BUFFER_BYTES};
 use crate::observer::MetricsObserver;
 use crate::open_files::OpenFiles;
 use crate::process::MeasuredProcess;
@@ -58,22 +58,6 @@ const LEAVING_MAX: Duration = Duration::from_secs(1);
 const LEAVING_CHECK: Duration = Duration::from_millis(20);
 /// Segments are not made shorter than this for want of room.
 const SEGMENT_BYTES_MIN: u64 = 256 * 1024;
-/// Connections that may wait to be accepted; the system's own limit may be lower.
-const BACKLOG: i32 = 4_096;
-/// Most bytes of an answer that the kernel takes ahead of what the client reads. It would take megabytes, which nobody counts.
-const UNSENT_BYTES_MAX: u32 = 128 * 1024;
-/// Where each connection has no more memory than this, the kernel takes less ahead, in both directions. That slows large uploads from
-/// afar down.
-const SCARCE_BYTES: u64 = 512 * 1024;
-const SCARCE_UNSENT_BYTES_MAX: u32 = 32 * 1024;
-/// The receive buffers then. Linux takes twice the size of each buffer.
-const RECEIVE_BUFFER_BYTES: usize = 64 * 1024;
-const CONTROL_RECEIVE_BUFFER_BYTES: usize = 16 * 1024;
-/// The send buffer gets one part in so many of a connection's memory, within these bounds. It also holds what was sent and is not
-/// acknowledged, so a client could fill megabytes of one that the kernel sizes itself.
-const SEND_BUFFER_PARTS: u64 = 8;
-const SEND_BUFFER_BYTES_MIN: u64 = 64 * 1024;
-const SEND_BUFFER_BYTES_MAX: u64 = 1024 * 1024;
 /// Bytes of message contents that may wait for the commit thread.
 const INBOX_BYTES_MAX: usize = 128 * 1024 * 1024;
 
@@ -100,7 +84,7 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
     let disk = data_dir.as_ref().map(|(disk, _)| disk.clone());
     let sqs = bind(options, options.server.port, RECEIVE_BUFFER_BYTES)?;
     let control = bind(options, options.server.control_port, CONTROL_RECEIVE_BUFFER_BYTES)?;
-    let endpoints = Endpoints::new(sqs.local_addr()?, control.local_addr()?, tls.is_some());
+    let endpoints = Endpoints::new(sqs.address, control.address, tls.is_some());
     if data_dir.is_some() {
         endpoints
             .write(&options.store.data_dir)
@@ -142,7 +126,7 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
         queues: AreTried::new(&options.queues, &options.declared_topics),
     };
     let api = api(options, &broker, verifier.clone(), open_files);
-    let host = sqs.local_addr()?.to_string();
+    let host = sqs.address.to_string();
     let control_plane = control_plane(options, &api, directory, host, health.clone(), metrics.clone());
     let control_runtime = control_runtime(options, control, control_plane, tls.clone(), open_files)?;
     data_runtime.spawn(broker.clone().drive());
@@ -340,14 +324,13 @@ fn fit_to_disk(journal: &mut LocalOptions, reserve_bytes: Option<u64>, disk: &dy
 async fn run(
     plane: Arc<DataPlane>,
     options: &Options,
-    listener: TcpListener,
+    port: BoundPort,
     is_open: oneshot::Receiver<Result<(), JournalError>>,
 ) -> Result<(), ServeError> {
     let broker = plane.health.broker.clone();
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
-    listener.set_nonblocking(true)?;
-    let listener = tokio::net::TcpListener::from_std(listener)?;
+    let listener = port.listen("sqs")?;
     let (stop, is_stopping) = watch::channel(false);
     let (open, mut all_closed) = mpsc::channel::<()>(1);
     let accepting = tokio::spawn(plane.clone().run(listener, is_stopping, open));
@@ -401,29 +384,19 @@ fn once_free<T, E>(mut take: impl FnMut() -> Result<T, E>, is_held: impl Fn(&E) 
     }
 }
 
-fn bind(options: &Options, port: u16, scarce_receive_bytes: usize) -> Result<TcpListener, ServeError> {
+fn bind(options: &Options, port: u16, scarce_receive_bytes: usize) -> Result<BoundPort, ServeError> {
     let address = SocketAddr::new(options.server.bind, port);
     let is_held = |error: &io::Error| error.kind() == io::ErrorKind::AddrInUse;
     let bound = once_free(|| TcpListener::bind(address), is_held).and_then(|listener| {
-        // The standard library lets 128 clients wait; a burst of more would lose a second to a repeated handshake.
-        rustix::net::listen(&listener, BACKLOG)?;
         let bytes_each = options.server.memory_bytes / u64::from(options.server.connections_max);
-        limit_buffers(&listener, bytes_each, scarce_receive_bytes)?;
-        Ok(listener)
+        BoundPort::new(
+            listener,
+            &options.server.priority_networks,
+            bytes_each,
+            scarce_receive_bytes,
+        )
     });
     bound.map_err(|source| ServeError::Bind { address, source })
-}
-
-/// Sizes the kernel's buffers by the memory that each connection has. Accepted sockets inherit them.
-fn limit_buffers(listener: &TcpListener, bytes_each: u64, scarce_receive_bytes: usize) -> io::Result<()> {
-    let socket = SockRef::from(listener);
-    let send_bytes = (bytes_each / SEND_BUFFER_PARTS).clamp(SEND_BUFFER_BYTES_MIN, SEND_BUFFER_BYTES_MAX);
-    socket.set_send_buffer_size(send_bytes as usize)?;
-    if bytes_each > SCARCE_BYTES {
-        return socket.set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
-    }
-    socket.set_tcp_notsent_lowat(SCARCE_UNSENT_BYTES_MAX)?;
-    socket.set_recv_buffer_size(scarce_receive_bytes)
 }
 
 fn broker_options(
@@ -559,16 +532,15 @@ fn data_runtime() -> io::Result<Runtime> {
 
 fn control_runtime(
     options: &Options,
-    listener: TcpListener,
+    port: BoundPort,
     plane: ControlPlane,
     tls: Option<Tls>,
     open_files: OpenFiles,
 ) -> io::Result<Runtime> {
     let runtime = crate::control_port::runtime()?;
-    listener.set_nonblocking(true)?;
     let listener = {
         let _context = runtime.enter();
-        tokio::net::TcpListener::from_std(listener)?
+        port.listen("control")?
     };
     if let Some(tls) = tls.clone() {
         let metrics = plane.metrics.clone();
@@ -588,18 +560,6 @@ fn control_runtime(
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[cfg(target_os = "linux")]
-    #[test]
-    fn accepted_sockets_have_small_buffers_where_memory_is_scarce() {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        limit_buffers(&listener, SCARCE_BYTES, CONTROL_RECEIVE_BUFFER_BYTES).unwrap();
-        let _client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
-        let (accepted, _) = listener.accept().unwrap();
-        let socket = SockRef::from(&accepted);
-        let sizes = [socket.send_buffer_size(), socket.recv_buffer_size()];
-        assert_eq!(sizes.map(|bytes| bytes.unwrap() >> 10), [128, 32]);
-    }
 
     #[test]
     fn operators_read_how_much_may_wait_for_its_commit() {
