@@ -353,9 +353,10 @@ fn nobody_stops_the_neighbour(ways: &[Way]) -> Result<()> {
         times.sort_unstable();
         let (tries, refused) = (tries.into_inner(), refused.into_inner());
         println!(
-            "{name}: {tries} tries, {refused} refused; the neighbour took {:?}, at most {:?}",
+            "{name}: {tries} tries, {refused} refused; the neighbour's {} rounds: p50 {:?}, p99 {:?}",
+            times.len(),
             times[times.len() / 2],
-            times[times.len() - 1]
+            times[times.len() * 99 / 100]
         );
         ensure!(
             refused > 0 || !meets_limit,
