@@ -451,11 +451,11 @@ impl Connections {
             .iter()
             .filter(|(connection, ..)| !connection.has_known_key());
         let are_many_keyless = keyless.count() > open.len() / SLOW_STARTERS;
-        let of_rank = ByRank::count(
-            open.iter()
-                .filter_map(|(connection, ..)| connection.keyless_rank(addresses)),
-        );
-        let is_small = |rank: &Rank| *of_rank.of(*rank) <= open.len() / SLOW_STARTERS;
+        let ranks = open
+            .iter()
+            .filter_map(|(connection, ..)| connection.keyless_rank(addresses));
+        let is_preferred = ByRank::preferred(ranks, open.len() / SLOW_STARTERS, open.len());
+        let is_small = |rank: &Rank| *is_preferred.of(*rank);
         let may_end = open
             .iter()
             .enumerate()
@@ -689,25 +689,24 @@ mod tests {
 
     #[test]
     fn known_addresses_are_preferred_unless_they_fill_the_port() {
-        let admission = Admission::new(1_000, None, OpenFiles::raise(0), Arc::new(Metrics::new(&[])));
-        let addresses = Addresses::new(
-            ["10.0.1.0/24", "10.0.2.0/24"]
-                .map(|text| text.parse().unwrap())
-                .into(),
-        );
-        let mut connections = Connections::default();
-        let mut open =
-            |address: [u8; 4]| connections.open(Some(admission.admit(address.into(), &0).unwrap()));
-        let (probe, client) = (open([10, 0, 1, 1]), open([10, 0, 0, 1]));
-        client.show_key(true);
-        let regular = open([10, 0, 0, 2]);
-        addresses.answered([10, 0, 0, 2].into(), std::time::Instant::now());
-        let _flood = Vec::from_iter((0..200).map(|host| open([10, 0, 2, host])));
-        assert!(connections.make_room(None, &addresses) > 2);
-        assert_eq!(
-            [probe.order(), client.order(), regular.order()],
-            [Order::Serve; 3]
-        );
+        for networks in 1..16 {
+            let admission = Admission::new(1_000, None, OpenFiles::raise(0), Arc::new(Metrics::new(&[])));
+            let network = |number| format!("10.0.{number}.0/24").parse().unwrap();
+            let addresses = Addresses::new((1..=16).map(network).collect());
+            let mut connections = Connections::default();
+            let mut open =
+                |address: [u8; 4]| connections.open(Some(admission.admit(address.into(), &0).unwrap()));
+            let [probe, client, regular] = [[10, 0, 1, 1], [10, 0, 0, 1], [10, 0, 0, 2]].map(&mut open);
+            client.show_key(true);
+            addresses.answered([10, 0, 0, 2].into(), std::time::Instant::now());
+            let _flood = Vec::from_iter((0..200).map(|host| open([10, 0, 2 + host % networks, host])));
+            assert!(connections.make_room(None, &addresses) > 2);
+            assert_eq!(
+                [probe.order(), client.order(), regular.order()],
+                [Order::Serve; 3],
+                "{networks}"
+            );
+        }
     }
 
     #[test]

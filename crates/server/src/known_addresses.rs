@@ -37,7 +37,9 @@ pub(crate) enum Rank {
 }
 
 impl Rank {
-    const COUNT: usize = 4 + 2 * config::PRIORITY_NETWORKS_MAX;
+    /// How many ranks there are below those of the priority networks.
+    const UNLISTED: usize = 4;
+    const COUNT: usize = Self::UNLISTED + 2 * config::PRIORITY_NETWORKS_MAX;
 
     /// Returns a number below [`Rank::COUNT`] that no other rank has.
     const fn index(self) -> usize {
@@ -46,7 +48,7 @@ impl Rank {
             Self::Unknown => 1,
             Self::Regular => 2,
             Self::Proved => 3,
-            Self::Priority { is_quiet, network } => 4 + 2 * network as usize + is_quiet as usize,
+            Self::Priority { is_quiet, network } => Self::UNLISTED + 2 * network as usize + is_quiet as usize,
         }
     }
 }
@@ -65,11 +67,18 @@ impl<T> ByRank<T> {
     }
 }
 
-impl ByRank<usize> {
-    pub(crate) fn count(ranks: impl Iterator<Item = Rank>) -> Self {
+impl ByRank<bool> {
+    /// Says which ranks keep their advantage on a port that is full with `open` connections: those with up to `each_max`. Of the
+    /// priority ranks, only the smallest do, up to a quarter of the port together.
+    pub(crate) fn preferred(ranks: impl Iterator<Item = Rank>, each_max: usize, open: usize) -> Self {
         let mut counts = [0; Rank::COUNT];
         ranks.for_each(|rank| counts[rank.index()] += 1);
-        Self(counts)
+        let priority = &counts[Rank::UNLISTED..];
+        let with_smaller = |count| priority.iter().filter(|other| **other <= count).sum::<usize>();
+        Self(std::array::from_fn(|index| match counts[index] {
+            0 => true,
+            count => count <= each_max && (index < Rank::UNLISTED || with_smaller(count) <= open / 4),
+        }))
     }
 }
 
@@ -270,12 +279,11 @@ mod tests {
         (0..1_000).for_each(|_| addresses.connected(hosts[0], Instant::now()));
         let ranks = hosts.map(|host| addresses.rank(host));
         assert!(ranks[0] < ranks[1]);
-        let lines = ByRank::count(ranks.into_iter());
+        let is_alone = ByRank::preferred(ranks.into_iter(), 1, 100);
         assert!(
             ranks
                 .iter()
-                .all(|rank| *rank > Rank::Proved && *lines.of(*rank) == 1),
-            "{ranks:?}"
+                .all(|rank| *rank > Rank::Proved && *is_alone.of(*rank))
         );
     }
 

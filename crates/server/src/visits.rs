@@ -102,13 +102,14 @@ impl Open {
     }
 
     fn least_missed(&self) -> Option<u64> {
-        let of_rank = ByRank::count(self.by_id.values().map(|visitor| visitor.rank));
+        let ranks = self.by_id.values().map(|visitor| visitor.rank);
+        let is_preferred = ByRank::preferred(ranks, PREFERRED_MAX, self.by_id.len());
         let worth = |visitor: &Visitor| {
             // A few of one address are as good as one: health checks come together.
             let count = Arc::strong_count(&visitor.address);
             let rank = match visitor.rank {
                 _ if count > PREFERRED_MAX => Rank::Flooding,
-                Rank::Priority { .. } if *of_rank.of(visitor.rank) > PREFERRED_MAX => Rank::Flooding,
+                Rank::Priority { .. } if !is_preferred.of(visitor.rank) => Rank::Flooding,
                 Rank::Regular if count > REGULAR_MAX => Rank::Unknown,
                 // A shared proxy can look like a flood, so its newest connections get the time to be read.
                 Rank::Flooding if self.last - visitor.last < self.by_id.len() as u64 / 4 => Rank::Unknown,
@@ -236,18 +237,24 @@ mod tests {
     }
 
     #[test]
-    fn a_priority_network_that_fills_the_port_replaces_only_its_own() {
-        let visits = Arc::new(Visits::new(512));
+    fn priority_networks_that_fill_the_port_replace_only_their_own() {
         let priority = |network| Rank::Priority {
             is_quiet: true,
             network,
         };
-        let mut probes =
-            [Rank::Unknown, Rank::Regular, priority(0)].map(|rank| ranked(&visits, "10.0.0.1", rank));
-        let flood =
-            (0..2_000).map(|number| ranked(&visits, &format!("10.1.0.{}", number % 140), priority(1)));
-        let _flood = Vec::from_iter(flood);
-        assert_eq!(ended(&visits, &mut Vec::from_iter(&mut probes)), None);
+        for networks in 1..16_u8 {
+            let visits = Arc::new(Visits::new(512));
+            let mut probes =
+                [Rank::Unknown, Rank::Regular, priority(0)].map(|rank| ranked(&visits, "10.0.0.1", rank));
+            let flooder =
+                |host: u8| ranked(&visits, &format!("10.1.0.{host}"), priority(1 + host % networks));
+            let _flood = Vec::from_iter((0..140).cycle().take(2_000).map(flooder));
+            assert_eq!(
+                ended(&visits, &mut Vec::from_iter(&mut probes)),
+                None,
+                "{networks}"
+            );
+        }
     }
 
     #[test]
