@@ -36,8 +36,31 @@ pub(crate) fn check(raw: &Raw, option: &Declared, max: usize) -> Result<Vec<IpNe
 }
 
 fn network(text: &str) -> Option<IpNet> {
-    match text.split_once('/') {
-        Some((address, bits)) => IpNet::new(address.parse().ok()?, bits.parse().ok()?).ok(),
-        None => text.parse::<IpAddr>().ok().map(IpNet::from),
+    let network = match text.split_once('/') {
+        Some((address, bits)) => IpNet::new(address.parse().ok()?, bits.parse().ok()?).ok()?,
+        None => text.parse::<IpAddr>().ok()?.into(),
+    };
+    // `ss` shows the IPv4 clients of an IPv6 socket as `::ffff:10.0.0.1`, but they are matched as IPv4.
+    match network.prefix_len().checked_sub(96) {
+        Some(bits) if network.addr().to_canonical().is_ipv4() => {
+            IpNet::new(network.addr().to_canonical(), bits).ok()
+        }
+        Some(_) | None => Some(network),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_mapped_address_means_its_ipv4_address() {
+        for (text, meant) in [
+            ("::ffff:10.0.0.1", "10.0.0.1/32"),
+            ("::ffff:10.1.0.0/112", "10.1.0.0/16"),
+            ("::1", "::1/128"),
+        ] {
+            assert_eq!(network(text).unwrap().to_string(), meant);
+        }
     }
 }
