@@ -157,7 +157,7 @@ mod tests {
 
     fn admission(connections_max: u32, per_address_max: Option<u32>) -> Arc<Admission> {
         let metrics = Arc::new(Metrics::new(&[]));
-        Admission::new(connections_max, per_address_max, OpenFiles::raise(0), metrics)
+        Admission::new(connections_max, per_address_max, OpenFiles::raise(0, 0), metrics)
     }
 
     #[test]

@@ -648,7 +648,7 @@ mod tests {
     fn whoever_takes_the_most_room_loses_it_first() {
         let room = room();
         let metrics = Arc::new(Metrics::new(&[]));
-        let admission = Admission::new(100, None, OpenFiles::raise(0), metrics);
+        let admission = Admission::new(100, None, OpenFiles::raise(0, 0), metrics);
         let mut connections = Connections::default();
         let mut upload = |address: &str, standing, kib: usize| {
             let place = admission.admit(address.parse().unwrap(), &0).unwrap();
@@ -675,7 +675,7 @@ mod tests {
     #[test]
     fn a_new_client_gets_past_the_stalled_uploads_of_many_addresses() {
         let room = BodyRoom::new(32 << 20, Arc::new(Metrics::new(&[])));
-        let admission = Admission::new(1_000, None, OpenFiles::raise(0), room.metrics.clone());
+        let admission = Admission::new(1_000, None, OpenFiles::raise(0, 0), room.metrics.clone());
         let mut connections = Connections::default();
         let mut open =
             |last: u8| connections.open(Some(admission.admit([10, 0, 0, last].into(), &0).unwrap()));

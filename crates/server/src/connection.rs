@@ -639,7 +639,7 @@ mod tests {
             (Trust::NewAddress(calm), Phase::Body, false, 20, 1),
             (Trust::Unproved(calm), Phase::Body, false, 20, 0),
         ] {
-            let admission = Admission::new(40, None, OpenFiles::raise(0), Arc::new(Metrics::new(&[])));
+            let admission = Admission::new(40, None, OpenFiles::raise(0, 0), Arc::new(Metrics::new(&[])));
             let (mut connections, cpu) = (Connections::default(), CpuShares::new());
             let addresses = Addresses::default();
             addresses
@@ -668,7 +668,7 @@ mod tests {
     fn a_small_account_keeps_its_connections_beside_one_whose_own_are_all_busy_or_new() {
         let [calm, greedy] = ["000000000001", "000000000002"].map(|digits| digits.parse().unwrap());
         for (of_calm, ended) in [(13, 30), (14, 0)] {
-            let admission = Admission::new(40, None, OpenFiles::raise(0), Arc::new(Metrics::new(&[])));
+            let admission = Admission::new(40, None, OpenFiles::raise(0, 0), Arc::new(Metrics::new(&[])));
             let (mut connections, cpu) = (Connections::default(), CpuShares::new());
             let open = Vec::from_iter((0..40).map(|age| {
                 let connection = connections.open(admission.admit([10, 0, 0, age].into(), &0).ok());
@@ -690,7 +690,7 @@ mod tests {
     #[test]
     fn known_addresses_are_preferred_unless_they_fill_the_port() {
         for networks in 1..16 {
-            let admission = Admission::new(1_000, None, OpenFiles::raise(0), Arc::new(Metrics::new(&[])));
+            let admission = Admission::new(1_000, None, OpenFiles::raise(0, 0), Arc::new(Metrics::new(&[])));
             let network = |number| format!("10.0.{number}.0/24").parse().unwrap();
             let addresses = Addresses::new((1..=16).map(network).collect());
             let mut connections = Connections::default();
@@ -712,7 +712,7 @@ mod tests {
     #[test]
     fn whoever_is_missed_least_ends_for_another() {
         let metrics = Arc::new(Metrics::new(&[]));
-        let admission = Admission::new(1_000, None, OpenFiles::raise(0), metrics.clone());
+        let admission = Admission::new(1_000, None, OpenFiles::raise(0, 0), metrics.clone());
         let mut connections = Connections::default();
         let mut open = |address: &str, has_known_key, phase| {
             let place = admission.admit(address.parse().unwrap(), &0).unwrap();

@@ -12,11 +12,13 @@ const KEPT_BACK_MAX: u64 = 1_024;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct OpenFiles {
     max: u64,
+    /// The sockets of priority networks: one on each port.
+    listeners: u64,
 }
 
 impl OpenFiles {
     /// Raises the limit as far as the system lets the process, and says so if it allows fewer connections than wanted.
-    pub(crate) fn raise(connections_max: u32) -> Self {
+    pub(crate) fn raise(connections_max: u32, priority_networks: usize) -> Self {
         let given = getrlimit(Resource::Nofile);
         let raised = Rlimit {
             current: given.maximum,
@@ -27,6 +29,7 @@ impl OpenFiles {
         }
         let files = Self {
             max: getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX),
+            listeners: 2 * priority_networks as u64,
         };
         let connections = files.for_connections(connections_max);
         if connections < connections_max {
@@ -55,7 +58,8 @@ impl OpenFiles {
 
     /// Returns how many of the wanted connections there can be. Segments need files too, and so does a connection that replaces another.
     pub(crate) fn for_connections(self, wanted: u32) -> u32 {
-        u32::try_from(self.for_clients() / 8 * 7).map_or(wanted, |files| files.min(wanted))
+        let files = (self.for_clients() / 8 * 7).saturating_sub(self.listeners);
+        u32::try_from(files.max(1)).map_or(wanted, |files| files.min(wanted))
     }
 
     /// Returns how many requests to webhooks may be in flight, out of the files that are kept back.
@@ -77,7 +81,10 @@ mod tests {
     fn operators_read_the_room_for_webhooks_and_for_themselves() {
         let (page, files) = (
             include_str!("../../../docs/operations/tenants.md"),
-            OpenFiles { max: u64::MAX },
+            OpenFiles {
+                max: u64::MAX,
+                listeners: 0,
+            },
         );
         for row in [
             format!(
@@ -99,13 +106,17 @@ mod tests {
             (8_192, 7_168, 512),
             (u64::MAX, u64::MAX - 1_024, 512),
         ] {
-            let files = OpenFiles { max };
+            let files = OpenFiles { max, listeners: 0 };
             assert_eq!(
                 (files.for_clients(), files.for_operators()),
                 (for_clients, for_operators)
             );
         }
-        let files = OpenFiles { max: 256 };
+        let files = OpenFiles {
+            max: 256,
+            listeners: 32,
+        };
+        assert_eq!(files.for_connections(1_000), 168 - 32);
         assert!(files.has_room_for(&191) && !files.has_room_for(&192));
     }
 }

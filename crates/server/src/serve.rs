@@ -76,7 +76,8 @@ const fn use_small_pages() {}
 
 /// Runs a server until it is told to stop by SIGTERM or SIGINT.
 pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), ServeError> {
-    let open_files = OpenFiles::raise(options.server.connections_max);
+    let networks = options.server.priority_networks.len();
+    let open_files = OpenFiles::raise(options.server.connections_max, networks);
     use_small_pages();
     let tls = options.server.tls.as_ref().map(Tls::open).transpose()?;
     let machine = Machine::new(options);

@@ -96,7 +96,7 @@ fn plane(broker: &Broker) -> DataPlane {
             queues: crate::declared_queues::AreTried::new(&[], &[]),
         },
         labels: Labels::new(&metrics, &[]),
-        admission: Admission::new(1, None, OpenFiles::raise(0), metrics.clone()),
+        admission: Admission::new(1, None, OpenFiles::raise(0, 0), metrics.clone()),
         tls: None,
         traces: None,
         addresses: Default::default(),
