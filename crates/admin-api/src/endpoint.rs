@@ -7,6 +7,7 @@ use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, FromRequest, FromRequestParts, Path, Query, Request, State};
 use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter, on};
+use futures_util::future::BoxFuture;
 pub(crate) use http::{Method, StatusCode};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::DeserializeOwned;
@@ -97,7 +98,8 @@ pub(crate) struct Entry {
     pub(crate) status: StatusCode,
     pub(crate) access: Access,
     pub(crate) schemas: fn(&mut SchemaGenerator) -> Schemas,
-    pub(crate) route: fn() -> MethodRouter<AdminApi>,
+    shows_state: bool,
+    run: fn(&AdminApi, Request) -> BoxFuture<'_, Result<Response, AdminAnswer>>,
 }
 
 /// What a request and its answer look like.
@@ -125,28 +127,32 @@ impl Entry {
                 reply: E::Reply::schema(schemas),
                 content_type: E::Reply::CONTENT_TYPE,
             },
-            route: || {
-                let method = MethodFilter::try_from(E::METHOD).expect("axum knows the methods of REST");
-                on(method, serve::<E>)
-            },
+            shows_state: E::SHOWS_STATE,
+            run: |api, request| Box::pin(run::<E>(api, request)),
         }
+    }
+
+    /// Returns what serves the endpoint at its path.
+    pub(crate) fn route(&'static self) -> MethodRouter<AdminApi> {
+        let method = MethodFilter::try_from(self.method.clone()).expect("axum knows the methods of REST");
+        on(method, move |State(api), request| serve(self, api, request))
     }
 }
 
-async fn serve<E: Endpoint>(State(api): State<AdminApi>, request: Request) -> Response {
-    if E::ACCESS == Access::Operator
+/// Answers a request to an endpoint. Only [`run`] is generic: the rest would be compiled again for each endpoint.
+async fn serve(entry: &Entry, api: AdminApi, request: Request) -> Response {
+    if entry.access == Access::Operator
         && let Err(refused) = api.gate.check_slowly(authorization(request.headers())).await
     {
         return answer(refused);
     }
     let mut replied = pin!(async {
-        if E::METHOD == Method::GET && E::SHOWS_STATE {
+        if entry.method == Method::GET && entry.shows_state {
             api.broker.has_state().await.map_err(|error| refused(&error))?;
         }
-        let reply = E::run(&api, read_call::<E>(&api, request).await?).await?;
-        Ok(reply.respond(E::STATUS))
+        (entry.run)(&api, request).await
     });
-    let replied = match E::ACCESS == Access::Operator && E::METHOD == Method::GET {
+    let replied = match entry.access == Access::Operator && entry.method == Method::GET {
         // Accounts decide how much there is to read, and this thread also answers `/health` and `/ready`.
         true => poll_fn(|context| aside(|| replied.as_mut().poll(context))).await,
         false => replied.await,
@@ -154,10 +160,7 @@ async fn serve<E: Endpoint>(State(api): State<AdminApi>, request: Request) -> Re
     replied.unwrap_or_else(answer)
 }
 
-/// Longest body that is read without credentials. No limit counts its memory, and the thread that decodes it also answers `/health`.
-const STRANGER_BYTES_MAX: usize = 512;
-
-async fn read_call<E: Endpoint>(api: &AdminApi, request: Request) -> Result<Call<E>, AdminAnswer> {
+async fn run<E: Endpoint>(api: &AdminApi, request: Request) -> Result<Response, AdminAnswer> {
     let (mut parts, body) = request.into_parts();
     let path = Path::from_request_parts(&mut parts, &()).await;
     let Path(path) = path.map_err(|refused| unreadable(refused.body_text()))?;
@@ -165,19 +168,26 @@ async fn read_call<E: Endpoint>(api: &AdminApi, request: Request) -> Result<Call
     let Query(query) = query.map_err(|refused| unreadable(refused.body_text()))?;
     let actor = actor(&parts.headers, api.gate.is_dev);
     let is_resumed = parts.headers.contains_key("last-event-id");
-    let mut request = Request::from_parts(parts, body);
-    if E::ACCESS == Access::Anyone {
+    let body = read(&read_body(Request::from_parts(parts, body), E::ACCESS).await?)?;
+    let call = Call {
+        path,
+        query,
+        body,
+        actor,
+        is_resumed,
+    };
+    Ok(E::run(api, call).await?.respond(E::STATUS))
+}
+
+/// Longest body that is read without credentials. No limit counts its memory, and the thread that decodes it also answers `/health`.
+const STRANGER_BYTES_MAX: usize = 512;
+
+async fn read_body(mut request: Request, access: Access) -> Result<Bytes, AdminAnswer> {
+    if access == Access::Anyone {
         DefaultBodyLimit::max(STRANGER_BYTES_MAX).apply(&mut request);
     }
     let body = Bytes::from_request(request, &()).await;
-    let body = body.map_err(|refused| too_large(refused.status(), refused.body_text()))?;
-    Ok(Call {
-        path,
-        query,
-        body: read(&body)?,
-        actor,
-        is_resumed,
-    })
+    body.map_err(|refused| too_large(refused.status(), refused.body_text()))
 }
 
 /// Returns who asks, for the notes.

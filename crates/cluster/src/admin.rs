@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes};
+use futures_util::future::BoxFuture;
 use link::{NodeId, Request, Shown, Target};
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{info, warn};
@@ -178,7 +179,12 @@ impl Cluster {
     }
 
     /// Makes a change, here or at the node that leads.
-    pub async fn change(&self, change: &Change) -> Result<(), ChangeError> {
+    pub fn change<'a>(&'a self, change: &'a Change) -> BoxFuture<'a, Result<(), ChangeError>> {
+        // Boxed, or each crate that awaits it would compile the calls of Raft again.
+        Box::pin(self.change_at_leader(change))
+    }
+
+    async fn change_at_leader(&self, change: &Change) -> Result<(), ChangeError> {
         let unavailable = |text: &str| Err(ChangeError::Unavailable(text.to_owned()));
         if self.started().is_none() {
             return unavailable("the node has not read its log yet");

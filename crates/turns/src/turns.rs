@@ -223,11 +223,17 @@ impl Drop for Held {
 
 /// Does what takes long while another thread goes on with the tasks of this one, if there can be another.
 pub fn aside<T>(work: impl FnOnce() -> T) -> T {
-    if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
-        work()
-    } else {
-        block_in_place(work)
+    // Not generic: `block_in_place` is large, and would be compiled again for each caller.
+    fn run(work: &mut dyn FnMut()) {
+        if Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
+            work();
+        } else {
+            block_in_place(work);
+        }
     }
+    let (mut work, mut result) = (Some(work), None);
+    run(&mut || result = work.take().map(|work| work()));
+    result.expect("the work has run once")
 }
 
 /// Runs work that waits, such as for a disk, on threads that [`aside`] does not need. The caller bounds how many run at once.

@@ -113,7 +113,7 @@ pub fn router(api: AdminApi) -> Router {
     let description: Arc<str> = description().to_string().into();
     let describe = move || async move { json((StatusCode::OK, description.to_string())) };
     let routes = TABLE.iter().fold(crate::jobs::routes(), |routes, entry| {
-        routes.route(entry.path, (entry.route)())
+        routes.route(entry.path, entry.route())
     });
     routes
         .route("/api/v1/openapi.json", get(describe))
