@@ -6,11 +6,12 @@
 //! exist. An action may stand behind the account that calls it: `444455556666/SendMessage`. `UPDATE_CASES=1` writes what is
 //! answered in place of what was expected.
 //!
-//! `cases/aws` holds what AWS's suite for emulators asserts of SQS (`aws/aws-emulator-evaluation-suite`): each remark is the name
-//! of a check there.
+//! `cases/aws` holds cases adapted from AWS's suite for emulators; [`crate::aws_cases`] counts them. Their expectations are not
+//! ours to choose, so `UPDATE_CASES=1` checks these files like any other run and never writes to them.
 
 use std::fmt::Write;
-use std::path::Path;
+use std::fs;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::Value;
@@ -23,6 +24,13 @@ use crate::world::{World, form_request, sign_as};
 enum Protocol {
     Json,
     Query,
+}
+
+/// What happens when an answer is not the expected one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Mode {
+    Check,
+    Update,
 }
 
 /// A line of a case file, or a step with what it expects.
@@ -42,30 +50,65 @@ struct Step {
 // Fact 1: the two protocols give the same results.
 #[test]
 fn every_case_file_holds_in_both_protocols() {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/cases");
-    let files = [folder.join("aws"), folder].map(|folder| std::fs::read_dir(folder).unwrap());
-    let files = files.into_iter().flatten().map(|file| file.unwrap().path());
-    let mut files: Vec<_> = files.filter(|path| path.is_file()).collect();
-    files.sort();
-    assert!(!files.is_empty());
-    let failures: Vec<String> = files.iter().flat_map(|file| run_file(file)).collect();
+    let mode = std::env::var_os("UPDATE_CASES").map_or(Mode::Check, |_| Mode::Update);
+    let failures = run_folder(&folder(), mode);
     assert!(
         failures.is_empty(),
-        "\n{}\nUPDATE_CASES=1 accepts these answers.",
+        "\n{}\nUPDATE_CASES=1 accepts these answers, except in cases/aws.",
         failures.join("\n")
     );
 }
 
-fn run_file(path: &Path) -> Vec<String> {
+#[test]
+fn an_update_rewrites_our_cases_and_never_those_of_aws() {
+    let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("cases-{}", std::process::id()));
+    let (ours, theirs) = (folder.join("ours.txt"), folder.join("aws/theirs.txt"));
+    let step = "# A queue without tags.\n0      ListQueueTags {\"QueueUrl\":\"q\"}\n";
+    let wrong = format!("{step}! 403 AccessDenied No.\n");
+    fs::create_dir_all(folder.join("aws")).unwrap();
+    fs::write(&ours, &wrong).unwrap();
+    fs::write(&theirs, &wrong).unwrap();
+
+    let failures = run_folder(&folder, Mode::Update);
+
+    assert_eq!(fs::read_to_string(ours).unwrap(), format!("{step}= {{}}\n"));
+    assert_eq!(fs::read_to_string(theirs).unwrap(), wrong);
+    let places: Vec<_> = failures.iter().filter_map(|text| text.lines().next()).collect();
+    assert_eq!(places, ["theirs.txt:2 Json", "theirs.txt:2 Query"]);
+    fs::remove_dir_all(folder).unwrap();
+}
+
+/// Returns the folder of all case files.
+pub(crate) fn folder() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/it/cases")
+}
+
+/// Returns the files directly in a folder, sorted by name.
+pub(crate) fn files(folder: &Path) -> Vec<PathBuf> {
+    let paths = fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let mut files: Vec<_> = paths.filter(|path| path.is_file()).collect();
+    files.sort();
+    assert!(!files.is_empty(), "{} has no cases", folder.display());
+    files
+}
+
+fn run_folder(folder: &Path, mode: Mode) -> Vec<String> {
+    let ours = files(folder).into_iter().flat_map(|file| run_file(&file, mode));
+    let theirs = files(&folder.join("aws")).into_iter();
+    ours.chain(theirs.flat_map(|file| run_file(&file, Mode::Check)))
+        .collect()
+}
+
+fn run_file(path: &Path, mode: Mode) -> Vec<String> {
     let name = path.file_name().unwrap().to_string_lossy().into_owned();
-    let parts = read(&std::fs::read_to_string(path).unwrap());
+    let parts = read(&fs::read_to_string(path).unwrap());
     assert!(
         matches!(&parts[0], Part::Remark(text) if text.starts_with("# ")),
         "{name} says what it shows"
     );
     let mut answers = run(&parts, Protocol::Json);
-    if std::env::var_os("UPDATE_CASES").is_some() {
-        std::fs::write(path, updated(&parts, &mut answers.iter())).unwrap();
+    if mode == Mode::Update {
+        fs::write(path, updated(&parts, &mut answers.iter())).unwrap();
         return Vec::new();
     }
     let mut failures = differences(&name, &parts, &answers, Protocol::Json);

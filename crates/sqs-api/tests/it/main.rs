@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, reason = "a helper of a test is part of the test")]
 
 mod answer;
+mod aws_cases;
 mod bad_input;
 mod cases;
 mod client;
