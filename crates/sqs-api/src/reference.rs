@@ -42,7 +42,8 @@ const ACCESS: &str = "\
 ## Access
 
 A queue's `Policy` says which other accounts may use it, and can deny actions to its owner too. Effect, Principal,
-Action, Resource and their `Not` forms are evaluated, with `*` and `?`; an explicit Deny wins over every Allow.
+Action, Resource and their `Not` forms are evaluated; an explicit Deny wins over every Allow. A Resource can contain `*`
+and `?`. An Action is a whole name or `sqs:*`; patterns such as `sqs:Send*` are refused, as on AWS.
 
 Conditions are evaluated where their key is known: `aws:SecureTransport`, `aws:SourceIp`, `aws:PrincipalAccount`,
 `aws:PrincipalArn`, `aws:CurrentTime` and `aws:EpochTime`. Keys that only calls of AWS services, users, roles and private
@@ -60,7 +61,7 @@ single user or role, never allows and always denies, and the log says so when th
 ";
 
 /// Where this server answers otherwise than AWS on purpose, with the reason.
-const DIFFERENCES: [&str; 13] = [
+const DIFFERENCES: [&str; 12] = [
     "Counters are exact and say how it is now. Those of AWS are approximate and up to a minute late.",
     "A queue that was deleted is gone at once, and a purge has happened when its answer comes. AWS takes up to 60 \
      seconds for each.",
@@ -79,9 +80,6 @@ const DIFFERENCES: [&str; 13] = [
      region as its own.",
     "A queue with the name of one that was deleted less than 60 seconds ago, and a second purge within 60 seconds, are \
      refused as on AWS, unless the limits are relaxed as in `--dev`.",
-    "What ran against the real libraries is in the compatibility tests. For Laravel, Symfony, Spring and MassTransit \
-     the requests that they send are tested, not the libraries: their runtimes are not at hand. The provider of \
-     Terraform is not tested either.",
 ];
 
 /// How many actions SQS has.
@@ -104,6 +102,10 @@ pub fn reference() -> String {
     for difference in DIFFERENCES {
         writeln!(page, "- {difference}").expect("a String takes everything");
     }
+    page.push_str(
+        "\nSee also [the results of AWS's own checks](../limits.md#compatibility-with-sqs) and \
+         [which clients are tested](../clients.md).\n",
+    );
     page.push_str("\n## Errors of every action\n\n");
     write_errors(&mut page, &COMMON);
     page.push_str(

@@ -37,8 +37,8 @@ impl Action for ChangeMessageVisibility {
             "A message can stay invisible for at most 43,200 seconds since it was received, whatever was added.",
             "On a standard queue an older handle still counts: it ends the timeout that a newer receive began, as recorded on AWS. So \
              let a consumer that is too late not make its message visible.",
-            "A handle whose timeout has passed, or a message that is gone, is an InvalidParameterValue where AWS \
-             answers so, not MessageNotInflight.",
+            "On a standard queue a handle still works after its timeout has passed. On a FIFO queue that is an \
+             InvalidParameterValue, as is a message that is gone on any queue. The answer is never MessageNotInflight.",
         ],
     };
     type Request<'a> = Request<'a>;

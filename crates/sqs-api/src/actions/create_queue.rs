@@ -44,7 +44,7 @@ impl Action for CreateQueue {
                 "Attributes",
                 "Any of the attributes of SetQueueAttributes, and `FifoQueue`.",
             ),
-            optional("tags", "Up to 50 tags. They count only if the queue is new."),
+            optional("tags", "Up to 50 tags."),
         ],
         errors: &[
             Code::InvalidAttributeName,
@@ -53,7 +53,8 @@ impl Action for CreateQueue {
             Code::QueueNameExists,
         ],
         notes: &[
-            "Creating a queue that exists compares only the attributes that are passed, with their present values.",
+            "Creating a queue that exists compares only the attributes that are passed, with their present values. \
+             If tags are passed, they must be exactly those of the queue. Otherwise the answer is QueueAlreadyExists.",
             "The wait of 60 seconds after a queue was deleted does not apply with relaxed limits, as in `--dev`.",
         ],
     };
@@ -89,7 +90,7 @@ impl Action for CreateQueue {
 }
 
 /// Reads the name, which says what kind of queue it is and has to agree with the attribute that says it again.
-fn parse_name(name: &str, attributes: &Pairs<'_, Text<'_>>) -> Result<QueueName, ApiError> {
+pub(crate) fn parse_name(name: &str, attributes: &Pairs<'_, Text<'_>>) -> Result<QueueName, ApiError> {
     let fifo_queue = attributes.0.iter().rfind(|(name, _)| name.as_str() == FIFO_QUEUE);
     let is_fifo = fifo_queue.is_some_and(|(_, value)| value.eq_ignore_ascii_case("true"));
     let parsed = name
@@ -115,7 +116,7 @@ fn parse_name(name: &str, attributes: &Pairs<'_, Text<'_>>) -> Result<QueueName,
 }
 
 /// Checks that the dead-letter queue that is named exists and lets this queue use it.
-pub(super) async fn check_redrive(
+pub(crate) async fn check_redrive(
     context: &Context<'_>,
     source: &QueueKey,
     changes: &[AttributeChange],

@@ -30,8 +30,9 @@ impl Action for DeleteMessage {
         notes: &[
             "Deleting again with the same handle succeeds.",
             "On a standard queue a handle stays good after its visibility timeout; on a FIFO queue it does not.",
-            "A handle deletes nothing, and succeeds, once somebody else has received the message or it has moved to its \
-             dead-letter queue.",
+            "Once somebody else has received the message, the older handle deletes nothing. The call succeeds on a standard \
+             queue, and is an InvalidParameterValue on a FIFO queue.",
+            "A handle deletes nothing, and succeeds, once its message has moved to the dead-letter queue.",
         ],
     };
     type Request<'a> = Request<'a>;

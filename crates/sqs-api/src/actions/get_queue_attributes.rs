@@ -64,7 +64,7 @@ impl Action for GetQueueAttributes {
             QUEUE_URL,
             optional(
                 "AttributeNames",
-                "The names of the attributes, or `All`. Without names there is no answer.",
+                "The names of the attributes, or `All`. Without names, no attributes are returned.",
             ),
         ],
         errors: &[Code::InvalidAttributeName, Code::QueueDoesNotExist],

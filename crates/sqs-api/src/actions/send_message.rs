@@ -34,7 +34,7 @@ pub(super) const MESSAGE_BODY: Parameter = required(
 );
 pub(super) const DELAY_SECONDS: Parameter = optional(
     "DelaySeconds",
-    "0 to 900 seconds before the message can be received. Standard queues only.",
+    "0 to 900 seconds before the message can be received. A FIFO queue accepts only 0, and applies its own delay.",
 );
 pub(super) const MESSAGE_ATTRIBUTES: Parameter = optional(
     "MessageAttributes",
@@ -42,7 +42,7 @@ pub(super) const MESSAGE_ATTRIBUTES: Parameter = optional(
 );
 pub(super) const MESSAGE_SYSTEM_ATTRIBUTES: Parameter = optional(
     "MessageSystemAttributes",
-    "`AWSTraceHeader`; the header `X-Amzn-Trace-Id` sets the same. One longer than 1 KiB is dropped.",
+    "`AWSTraceHeader`; the header `X-Amzn-Trace-Id` sets the same. A value that is not a trace header, or is longer than 1 KiB, is dropped.",
 );
 pub(super) const MESSAGE_GROUP_ID: Parameter = optional(
     "MessageGroupId",
@@ -70,7 +70,8 @@ impl Action for SendMessage {
         errors: &[Code::InvalidMessageContents, Code::QueueDoesNotExist],
         notes: &[
             "A sequence number has twenty digits and grows by one with each message of its queue.",
-            "A Number is a decimal number whose magnitude is 0 or from 1e-128 to 1e+126; it is kept as it was written.",
+            "A Number is a decimal number of up to 38 significant digits, whose magnitude is 0 or from 1e-128 to 1e+126. \
+             An exponent is expanded, as on AWS: `1e3` comes back as `1000`. Any other number comes back as it was sent.",
             "The attribute `Holdfast.JobId` makes the message a background job: it succeeds once, and a failed one goes to the \
              dead-letter queue only when its attempts are over. See `docs/guides/jobs.md`.",
         ],

@@ -65,7 +65,7 @@ impl Action for SendMessageBatch {
         notes: &[
             "What is wrong with one message fails that entry alone. On a FIFO queue it refuses the whole batch, so that nothing \
              overtakes it.",
-            "An entry without a body fails with `EmptyValue`.",
+            "On a standard queue, an entry without a body fails with `EmptyValue`.",
         ],
     };
     type Request<'a> = Request<'a>;

@@ -47,7 +47,8 @@ impl Action for SetQueueAttributes {
             "A new `DelaySeconds` of a FIFO queue holds for messages whose delay still runs, counted from when they \
              were sent; on a standard queue it holds for later messages.",
             "The attributes of encryption are stored and shown; they encrypt nothing.",
-            "`RedriveAllowPolicy` is enforced when a queue names this one as its dead-letter queue.",
+            "`RedriveAllowPolicy` is enforced when a queue names this one as its dead-letter queue, and again when a message \
+             is due to move: a message of a queue that is no longer allowed stays where it is.",
             "A later change of `DeduplicationScope` counts for the messages that are sent from then on. \
              There is no throughput quota for `FifoThroughputLimit` to limit.",
         ],
