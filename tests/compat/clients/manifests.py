@@ -106,6 +106,12 @@ for name, service in compose["services"].items():
     volume = service["volumes"][0].split(":")[0]
     check(volume in compose["volumes"], f"{name}: there is no volume {volume}")
 
+for name, service in yaml.safe_load((deploy / "compose.dev.yaml").read_text())["services"].items():
+    check_variables(service["environment"], name)
+    for port in service["ports"]:
+        check(int(port.rsplit(":", 1)[1]) in PORTS, f"{name}: {port} leads nowhere")
+        check(port.startswith("127.0.0.1:"), f"{name}: {port} publishes a server without credentials to other machines")
+
 dashboard = json.loads((deploy / "grafana/holdfast.json").read_text())
 for panel in dashboard["panels"]:
     for target in panel.get("targets", []):

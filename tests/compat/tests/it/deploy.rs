@@ -10,6 +10,8 @@ use serde_json::Value;
 
 use crate::cluster::{LIMIT, SECRET, own_addresses};
 
+mod commands;
+
 /// Runs `holdfast health`; returns what it printed and its exit code.
 fn health(arguments: &[&str]) -> Result<(String, i32)> {
     let output = run_to_end(holdfast()?.arg("health").args(arguments), LIMIT)?;
