@@ -18,7 +18,7 @@ pub(crate) fn restored(stored: &Stored, url: &str) -> Result<StateInspection, Fa
     if !url.is_empty() {
         flags.set("redis", url);
     }
-    let options = config::load_from_process(&flags).map_err(failed)?;
+    let options = server::load_options(&flags).map_err(failed)?;
     let connector = server::connector(&options.redis.expect("the store is Redis")).map_err(failed)?;
     let (manifest, index) = (stored.manifest(), LogIndex(stored.manifest().entry));
     let mut state = Incomplete::read(index, stored.state()?).map_err(failed)?;

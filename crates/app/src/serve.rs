@@ -21,14 +21,13 @@ pub(crate) fn command() -> Command {
 
 /// Serves until it is told to stop.
 pub(crate) fn run(matches: &ArgMatches) -> ExitCode {
-    let options =
-        match config::load_from_process(&Flags::from_matches(matches)).and_then(server::check_filters) {
-            Ok(options) => options,
-            Err(error) => {
-                eprintln!("{error}");
-                return ExitCode::from(ConfigError::EXIT_CODE);
-            }
-        };
+    let options = match server::load_options(&Flags::from_matches(matches)) {
+        Ok(options) => options,
+        Err(error) => {
+            eprintln!("{error}");
+            return ExitCode::from(ConfigError::EXIT_CODE);
+        }
+    };
     let format = match options.log.format {
         config::LogFormat::Text => telemetry::LogFormat::Text,
         config::LogFormat::Json => telemetry::LogFormat::Json,

@@ -10,6 +10,8 @@ use crate::stopped::Failure;
 
 const AFTER_HELP: &str = "\
 Reads the configuration as `holdfast serve` does, with the same flags and environment variables. Secrets are not shown.
+`validate` also reads the certificates, and checks that the data directory is of the configured kind. It changes nothing, and does not
+try ports or Redis.
 
 Exit codes: 0 valid, 2 invalid; the error says where.";
 
@@ -49,11 +51,15 @@ pub(crate) fn run(matches: &ArgMatches) -> ExitCode {
         return ExitCode::from(ConfigError::EXIT_CODE);
     };
     let as_json = arguments.get_flag("json");
-    let options =
-        match config::load_from_process(&Flags::from_matches(arguments)).and_then(server::check_filters) {
-            Ok(options) => options,
-            Err(error) => return refusal(error).report(as_json),
-        };
+    let options = match server::load_options(&Flags::from_matches(arguments)) {
+        Ok(options) => options,
+        Err(error) => return refusal(error).report(as_json),
+    };
+    if verb == "validate"
+        && let Err(error) = server::check_start(&options)
+    {
+        return refused_start(&error).report(as_json);
+    }
     options
         .warnings
         .iter()
@@ -79,6 +85,17 @@ fn refusal(error: ConfigError) -> Failure {
         cause: error.cause,
         place: origins.join("; "),
         hint: error.hint,
+    }
+}
+
+/// Returns why a server would not start although its settings are valid.
+fn refused_start(error: &server::ServeError) -> Failure {
+    Failure {
+        code: ConfigError::EXIT_CODE,
+        what: "a server would not start with this configuration".to_owned(),
+        cause: error.to_string(),
+        place: String::new(),
+        hint: "correct the setting or the file; run this on the server's machine, as its user".to_owned(),
     }
 }
 

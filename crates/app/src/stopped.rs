@@ -195,7 +195,9 @@ impl fmt::Display for Failure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "error: {}", self.what)?;
         writeln!(f, "  cause: {}", self.cause)?;
-        writeln!(f, "  where: {}", self.place)?;
+        if !self.place.is_empty() {
+            writeln!(f, "  where: {}", self.place)?;
+        }
         write!(f, "  try:   {}", self.hint)
     }
 }

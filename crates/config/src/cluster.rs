@@ -5,6 +5,7 @@ mod security;
 
 use std::time::Duration;
 
+use crate::declared::Declared;
 use crate::election_silence::ElectionSilence;
 use crate::error::ConfigError;
 use crate::node_address::NodeAddress;
@@ -86,14 +87,7 @@ pub(crate) fn check_links(
     read_file: ReadFile<'_>,
     warnings: &mut Vec<String>,
 ) -> Result<LinkOptions, ConfigError> {
-    let of_raft = [
-        &table::SEEDS,
-        &table::NAME,
-        &table::ELECTION_SILENCE,
-        &table::REPLICATE_TIMEOUT,
-        &table::PREFERRED_LEADER,
-    ];
-    if let Some(option) = raw.asked_for("cluster").find(|option| of_raft.contains(option)) {
+    if let Some(option) = raft_option(raw) {
         let what = format!("{} cannot be used with Redis", option.name);
         let cause = "instances find each other and choose their owner through Redis";
         return Err(ConfigError::new(
@@ -129,6 +123,18 @@ pub(crate) fn check_links(
         advertise,
         security,
     })
+}
+
+/// Returns an option that is set and that only a Raft cluster has.
+pub(crate) fn raft_option(raw: &Raw) -> Option<&'static Declared> {
+    let of_raft = [
+        &table::SEEDS,
+        &table::NAME,
+        &table::ELECTION_SILENCE,
+        &table::REPLICATE_TIMEOUT,
+        &table::PREFERRED_LEADER,
+    ];
+    raw.asked_for("cluster").find(|option| of_raft.contains(option))
 }
 
 /// Refuses an option that would do nothing: whoever sets it believes to have a cluster.

@@ -55,6 +55,6 @@ pub use redis::RedisOptions;
 pub use redis_url::RedisUrl;
 pub use reference::render_reference;
 pub use secret::{AdminToken, ClusterSecret, SealKey, read_secret};
-pub use sources::{Environment, ReadFile};
+pub use sources::{Environment, HasJournal, ReadFile};
 pub use table::OPTIONS;
 pub use tls::TlsOptions;

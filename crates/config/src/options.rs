@@ -28,7 +28,7 @@ use crate::queues::{self, QueueOptions};
 use crate::raw::Raw;
 use crate::redis::{self, RedisOptions};
 use crate::secret::{self, AdminToken, SealKey};
-use crate::sources::{Environment, ReadFile};
+use crate::sources::{Environment, HasJournal, ReadFile};
 use crate::table;
 use crate::tls::{self, TlsOptions};
 
@@ -223,17 +223,31 @@ impl Options {
     }
 }
 
-/// Reads flags, environment and file, and checks what they say together.
+/// Reads flags, environment and file, and checks what they say together, for a server that has stored nothing yet.
 pub fn load(
     flags: &Flags,
     environment: Environment<'_>,
     read_file: ReadFile<'_>,
+) -> Result<Options, ConfigError> {
+    load_beside(flags, environment, read_file, &|_| false)
+}
+
+fn load_beside(
+    flags: &Flags,
+    environment: Environment<'_>,
+    read_file: ReadFile<'_>,
+    has_journal: HasJournal<'_>,
 ) -> Result<Options, ConfigError> {
     let mut file = find_file(&Raw::merge(flags, environment, &File::default())?, read_file)?;
     let data_dir =
         Raw::merge(flags, environment, &file)?.parse(&table::DATA_DIR, |text| Some(PathBuf::from(text)))?;
     node_file::add(&mut file, &data_dir, read_file)?;
     let mut raw = Raw::merge(flags, environment, &file)?;
+    let stray = redis::stray_variable(&raw, || has_journal(&data_dir));
+    if let Some((variable, _)) = stray {
+        let without = |name: &str| environment(name).filter(|_| name != variable);
+        raw = Raw::merge(flags, &without, &file)?;
+    }
     let memory_bytes = memory::fit(&mut raw, read_file)?;
     let auth = auth_options(&raw, &file, environment, read_file)?;
     let server = server_options(&raw, auth.dev, memory_bytes)?;
@@ -261,6 +275,7 @@ pub fn load(
     }
     let mut warnings = warnings(&server, &auth, &admin, &store);
     foreign::check(environment, &mut warnings);
+    warnings.extend(stray.map(|(variable, reason)| format!("{variable} has no effect: {reason}")));
     let redis = redis::check(&raw, environment, read_file, &mut warnings)?;
     let cluster = match redis {
         Some(_) => None,
@@ -286,10 +301,11 @@ pub fn load(
     })
 }
 
-/// Does [`load`] with the environment and the files of this process.
-pub fn load_from_process(flags: &Flags) -> Result<Options, ConfigError> {
+/// Does [`load`] with the environment, the files and the data directory of this process.
+pub fn load_from_process(flags: &Flags, has_journal: HasJournal<'_>) -> Result<Options, ConfigError> {
     let environment = |name: &str| std::env::var_os(name).map(|value| value.to_string_lossy().into_owned());
-    let mut options = load(flags, &environment, &|path| std::fs::read_to_string(path))?;
+    let read_file = |path: &Path| std::fs::read_to_string(path);
+    let mut options = load_beside(flags, &environment, &read_file, has_journal)?;
     let names = std::env::vars_os().map(|(name, _)| name.to_string_lossy().into_owned());
     options
         .warnings

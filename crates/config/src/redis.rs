@@ -44,6 +44,28 @@ pub struct RedisOptions {
     pub needs_data_dir: bool,
 }
 
+/// Returns the variable that names a Redis for some other program, with the reason for that conclusion.
+///
+/// `REDIS_ADDR` is a common name, so it alone does not move a server that is set up for its own disk to Redis.
+pub(crate) fn stray_variable(
+    raw: &Raw,
+    has_journal: impl FnOnce() -> bool,
+) -> Option<(&'static str, &'static str)> {
+    let variable = raw.alias(&table::URL)?;
+    if raw.given(&table::STORE).is_some() || raw.is_set(&table::LEADER_ELECTION) {
+        return None;
+    }
+    let reason = if cluster::raft_option(raw).is_some() {
+        "this server is a node of a Raft cluster"
+    } else if has_journal() {
+        "the data directory holds a journal, and its messages are served; set store.kind to redis to use Redis instead, \
+         or to wal to say that this is meant"
+    } else {
+        return None;
+    };
+    Some((variable, reason))
+}
+
 /// Checks the section; `None` if messages are stored in the data directory.
 pub(crate) fn check(
     raw: &Raw,

@@ -7,3 +7,5 @@ use std::path::Path;
 pub type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
 /// Reads a file as text.
 pub type ReadFile<'a> = &'a dyn Fn(&Path) -> io::Result<String>;
+/// Says whether a data directory holds a journal.
+pub type HasJournal<'a> = &'a dyn Fn(&Path) -> bool;

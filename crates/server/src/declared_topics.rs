@@ -13,7 +13,7 @@ const DEDUPLICATION: &str = "ContentBasedDeduplication";
 const REDRIVE_POLICY: &str = "RedrivePolicy";
 
 /// Returns the options if all their filter policies are valid.
-pub fn check_filters(options: Options) -> Result<Options, ConfigError> {
+pub(crate) fn check_filters(options: Options) -> Result<Options, ConfigError> {
     for topic in &options.declared_topics {
         for subscription in &topic.subscriptions {
             Filter::of(&filter_attributes(subscription)).map_err(|error| ConfigError {

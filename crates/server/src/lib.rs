@@ -34,6 +34,7 @@ mod listener;
 mod observer;
 mod open_files;
 mod pages;
+mod preflight;
 mod process;
 mod read_allowance;
 mod record_pace;
@@ -49,8 +50,8 @@ mod visits;
 mod web_pages;
 mod webhook_sender;
 
-pub use declared_topics::check_filters;
 pub use error::ServeError;
+pub use preflight::{check_start, load_options};
 pub use process::resident_bytes;
 pub use redis::connector;
 pub use serve::serve;

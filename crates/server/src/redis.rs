@@ -184,7 +184,7 @@ pub fn connector(redis: &RedisOptions) -> Result<Arc<Connector>, ServeError> {
     Ok(Connector::start(endpoint(redis)?)?)
 }
 
-fn endpoint(redis: &RedisOptions) -> Result<Endpoint, ServeError> {
+pub(crate) fn endpoint(redis: &RedisOptions) -> Result<Endpoint, ServeError> {
     let url = redis.url.clone();
     let tls = url
         .is_tls

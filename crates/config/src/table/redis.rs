@@ -11,7 +11,8 @@ pub(crate) static STORE: Declared = Declared {
     flag: Some("store"),
     doc: "Where messages are stored: in the data directory, or in Redis. Without this option it is `redis` if \
           `redis.url` is set, else `wal`. It must be set if there is both a `redis.url` and a journal in the data \
-          directory.",
+          directory. `REDIS_ADDR` alone, which other programs set too, is ignored with a warning beside a journal or \
+          the options of a Raft cluster.",
     ..Declared::BLANK
 };
 
