@@ -69,6 +69,7 @@ pub(crate) fn import(operator: &Operator, mut document: Value, is_dry: bool) -> 
 #[derive(Default)]
 struct Answers {
     differences: Vec<Value>,
+    warnings: Vec<Value>,
     refusals: BTreeSet<String>,
 }
 
@@ -78,7 +79,11 @@ impl Answers {
             // Each piece of a missing topic reports it.
             let mut seen = BTreeSet::new();
             self.differences.retain(|one| seen.insert(one.to_string()));
-            return Ok(json!({ "dry_run": is_dry, "differences": self.differences }));
+            let mut answer = json!({ "dry_run": is_dry, "differences": self.differences });
+            if !self.warnings.is_empty() {
+                answer["warnings"] = self.warnings.into();
+            }
+            return Ok(answer);
         }
         let what = match is_dry {
             true => "some queues or topics cannot be compared",
@@ -119,7 +124,10 @@ fn post_all(
                 continue;
             }
             match post(operator, document, is_dry) {
-                Ok(answer) => answers.differences.extend(items(&answer, "differences").cloned()),
+                Ok(answer) => {
+                    answers.differences.extend(items(&answer, "differences").cloned());
+                    answers.warnings.extend(items(&answer, "warnings").cloned());
+                }
                 Err(failure) if failure.kind == Kind::Usage && !is_dry => {
                     answers.refusals.insert(failure.cause);
                 }

@@ -227,7 +227,7 @@ impl Api {
         }
     }
 
-    fn operator_context<'a>(
+    pub(crate) fn operator_context<'a>(
         &'a self,
         tenant: TenantId,
         host: &'a str,

@@ -184,7 +184,7 @@ pub(crate) fn check_throughput(attributes: &QueueAttributes) -> Result<(), ApiEr
     ))
 }
 
-fn refuse_two_encryptions(changes: &[AttributeChange]) -> Result<(), ApiError> {
+pub(crate) fn refuse_two_encryptions(changes: &[AttributeChange]) -> Result<(), ApiError> {
     let has_key = changes
         .iter()
         .any(|change| matches!(change, AttributeChange::KmsMasterKeyId(Some(_))));

@@ -21,6 +21,7 @@ mod equivalence_tests;
 mod error;
 #[cfg(any(test, feature = "fuzzing"))]
 pub mod fuzzing;
+mod imported_queue;
 mod message;
 mod move_tasks;
 mod options;

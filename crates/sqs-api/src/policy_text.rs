@@ -47,12 +47,18 @@ pub(crate) fn check_length(policy: &str) -> Result<(), ApiError> {
     Err(over_limit("Submitted policy is over max allowed size."))
 }
 
-/// Whether two policies differ at most in the names of their statements.
+/// Whether two policies differ at most in the names of their statements, and in naming accounts by digits or by ARN: an
+/// imported policy, or one that an earlier version stored, has the digits.
 pub(crate) fn are_alike(one: &str, other: &str) -> bool {
     let without_names = |text: &str| {
         let mut policy: Value = serde_json::from_str(text).ok()?;
         for statement in statements(&mut policy) {
             statement.as_object_mut()?.remove("Sid");
+            for principals in ["Principal", "NotPrincipal"] {
+                if let Some(principals) = statement.get_mut(principals) {
+                    name_accounts(principals);
+                }
+            }
         }
         Some(policy)
     };

@@ -48,6 +48,12 @@ pub(crate) fn check_together(present: &Tags, added: &Tags, queue: &QueueName) ->
 /// Checks one tag.
 pub fn check_tag(key: &str, value: &str) -> Result<(), ApiError> {
     check_key(key)?;
+    check_lengths(key, value)
+}
+
+/// Checks the lengths of a tag, whoever it belongs to.
+pub(crate) fn check_lengths(key: &str, value: &str) -> Result<(), ApiError> {
+    check_key_length(key)?;
     if value.chars().count() > VALUE_CHARACTERS_MAX {
         return Err(ApiError::InvalidParameterValue(
             "Tag values must be between 0 and 256 characters in length.".to_owned(),
@@ -62,6 +68,10 @@ fn check_key(key: &str) -> Result<(), ApiError> {
             "Caller is an end user and not allowed to mutate system tags".to_owned(),
         ));
     }
+    check_key_length(key)
+}
+
+fn check_key_length(key: &str) -> Result<(), ApiError> {
     if (1..=KEY_CHARACTERS_MAX).contains(&key.chars().count()) {
         return Ok(());
     }

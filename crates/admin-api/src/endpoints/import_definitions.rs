@@ -6,12 +6,13 @@ use queue_core::{OperatorChange, Quotas};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
+use sqs_api::OperatorRefusal;
 use types::TopicKey;
 
 use crate::accounts::account_number;
 use crate::definitions::{DefinedQueue, Definitions, SCHEMA};
 use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Said};
-use crate::refusals::invalid;
+use crate::refusals::{invalid, refused_action};
 
 /// Named by other queues, which may come later: set when all are there.
 const REDRIVE: &str = "RedrivePolicy";
@@ -32,6 +33,9 @@ pub(crate) struct ImportQuery {
 pub(crate) struct Differences {
     dry_run: bool,
     differences: Vec<Difference>,
+    /// What was imported although the SQS API refuses it
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
 }
 
 /// A difference
@@ -72,6 +76,7 @@ impl Endpoint for ImportDefinitions {
             is_dry: dry_run,
             differences: Vec::new(),
             refused: BTreeMap::new(),
+            warnings: Vec::new(),
         };
         import.tenants(&wanted, &there).await?;
         import.quotas(&wanted, &there, false).await?;
@@ -79,7 +84,7 @@ impl Endpoint for ImportDefinitions {
         import.topics(&wanted).await?;
         // Last for a new account: it can have more than its limits allow, if they were lowered.
         import.quotas(&wanted, &there, true).await?;
-        let (differences, refused) = (import.differences, import.refused);
+        let (differences, refused, warnings) = (import.differences, import.refused, import.warnings);
         if !dry_run && !differences.is_empty() {
             let said = Said {
                 action: "definitions.import",
@@ -100,7 +105,11 @@ impl Endpoint for ImportDefinitions {
                 "remove the causes, on the server or in the file, and import again; `holdfast definitions diff` shows what is left",
             ));
         }
-        Ok(Differences { dry_run, differences })
+        Ok(Differences {
+            dry_run,
+            differences,
+            warnings,
+        })
     }
 }
 
@@ -135,6 +144,7 @@ struct Import<'a> {
     differences: Vec<Difference>,
     /// The first reason why each queue or topic was refused.
     refused: BTreeMap<String, String>,
+    warnings: Vec<String>,
 }
 
 impl Import<'_> {
@@ -148,6 +158,21 @@ impl Import<'_> {
             }
             Err(failure) => Err(failure),
         }
+    }
+
+    /// Does [`note`](Self::note) for a queue, and keeps the warnings about it.
+    fn note_queue(
+        &mut self,
+        target: &str,
+        answer: Result<Vec<String>, OperatorRefusal>,
+    ) -> Result<bool, AdminAnswer> {
+        for rule in answer.iter().flatten() {
+            let warning =
+                format!("queue {target} was imported with a setting that the SQS API refuses: {rule}");
+            tracing::warn!("{warning}");
+            self.warnings.push(warning);
+        }
+        self.note(target, answer.map_err(|refusal| refused_action(&refusal)))
     }
 
     fn differs(&mut self, action: &'static str, target: &str, changes: Map<String, Value>) {
@@ -246,11 +271,11 @@ impl Import<'_> {
             if !self.is_dry {
                 let mut attributes = queue.attributes.clone();
                 attributes.remove(REDRIVE);
-                if queue.name.ends_with(".fifo") {
-                    attributes.insert("FifoQueue".to_owned(), "true".to_owned());
-                }
-                let input = json!({ "QueueName": queue.name, "Attributes": attributes, "tags": queue.tags });
-                if !self.note(&target, self.api.call(tenant, "CreateQueue", &input).await)? {
+                let created = self
+                    .api
+                    .sqs
+                    .import_queue(tenant, &queue.name, &attributes, &queue.tags);
+                if !self.note_queue(&target, created.await)? {
                     continue;
                 }
             }
@@ -265,20 +290,19 @@ impl Import<'_> {
                 None => *name == REDRIVE,
             };
             let changes = queue.attributes.iter().filter(differs);
-            let changes: Map<_, _> = changes
-                .map(|(name, value)| (name.clone(), json!(value)))
-                .collect();
+            let changes = BTreeMap::from_iter(changes.map(|(name, value)| (name.clone(), value.clone())));
             if changes.is_empty() {
                 continue;
             }
             let target = format!("{}/{}", queue.account, queue.name);
             if !self.is_dry {
-                let input = json!({ "QueueUrl": queue.name, "Attributes": changes });
-                if !self.note(&target, self.api.call(tenant, "SetQueueAttributes", &input).await)? {
+                let changed = self.api.sqs.import_attributes(tenant, &queue.name, &changes);
+                if !self.note_queue(&target, changed.await)? {
                     continue;
                 }
             }
-            self.differs("set_attributes", &target, changes);
+            let changes = changes.into_iter().map(|(name, value)| (name, value.into()));
+            self.differs("set_attributes", &target, changes.collect());
         }
         Ok(())
     }

@@ -1,0 +1,180 @@
+//! Queues that an operator imports from definitions.
+//!
+//! An export shows what is stored, and that can break rules which CreateQueue and SetQueueAttributes enforce: earlier versions did not
+//! have them all. An import keeps such a setting and returns the broken rule as a warning. What no version could store is refused as
+//! those actions refuse it. Only the admin API calls this; clients of SQS cannot reach it.
+
+use std::collections::BTreeMap;
+
+use queue_core::{AttributeChange, QueueAttributes};
+use types::{QueueKey, QueueName, TenantId};
+use wire::{Pairs, Protocol, Text};
+
+use crate::actions::create_queue::{check_redrive, parse_name};
+use crate::attribute_values::{self, FIFO_QUEUE};
+use crate::tags::{self, Tags};
+use crate::{Api, ApiError, ApiOptions, Context, OperatorRefusal, UNKNOWN_ACTION, redrive};
+
+type Texts = BTreeMap<String, String>;
+
+impl Api {
+    /// Creates a queue of the kind that its name says. Returns the rules of the SQS API that it breaks.
+    pub async fn import_queue(
+        &self,
+        tenant: TenantId,
+        name: &str,
+        attributes: &Texts,
+        tags: &Texts,
+    ) -> Result<Vec<String>, OperatorRefusal> {
+        let context = self.operator_context(tenant, "", Protocol::Json, UNKNOWN_ACTION);
+        let created = async {
+            let mut import = Import::new(&context, name)?;
+            let defaults = QueueAttributes::defaults(import.key.name.is_fifo());
+            let changes = import.changes(attributes, defaults).await?;
+            let tags = import.tags(tags)?;
+            self.broker.create_queue(import.key, changes, tags).await?;
+            Ok::<_, ApiError>(import.warnings)
+        };
+        created.await.map_err(|error| OperatorRefusal::from(&error))
+    }
+
+    /// Changes attributes of a queue. Returns the rules of the SQS API that they break.
+    pub async fn import_attributes(
+        &self,
+        tenant: TenantId,
+        name: &str,
+        attributes: &Texts,
+    ) -> Result<Vec<String>, OperatorRefusal> {
+        let context = self.operator_context(tenant, "", Protocol::Json, UNKNOWN_ACTION);
+        let changed = async {
+            let mut import = Import::new(&context, name)?;
+            let present = self.broker.describe_queue(import.key.clone()).await?.attributes;
+            let mut changes = import.changes(attributes, present).await?;
+            let names_key = attributes.contains_key("KmsMasterKeyId");
+            if !names_key && changes.contains(&AttributeChange::SqsManagedSseEnabled(true)) {
+                // As in SetQueueAttributes, one kind of encryption replaces the other.
+                changes.push(AttributeChange::KmsMasterKeyId(None));
+            }
+            self.broker.set_queue_attributes(import.key, changes).await?;
+            Ok::<_, ApiError>(import.warnings)
+        };
+        changed.await.map_err(|error| OperatorRefusal::from(&error))
+    }
+}
+
+/// The settings of one queue while they are checked.
+struct Import<'a> {
+    context: &'a Context<'a>,
+    key: QueueKey,
+    warnings: Vec<String>,
+}
+
+impl<'a> Import<'a> {
+    fn new(context: &'a Context<'a>, name: &str) -> Result<Self, ApiError> {
+        let kind = name
+            .ends_with(QueueName::FIFO_SUFFIX)
+            .then_some((FIFO_QUEUE, "true"));
+        let key = QueueKey {
+            tenant: context.principal.tenant,
+            name: parse_name(name, &pairs(kind))?,
+        };
+        Ok(Self {
+            context,
+            key,
+            warnings: Vec::new(),
+        })
+    }
+
+    /// Returns the changes for a queue that has the attributes `present` so far.
+    async fn changes(
+        &mut self,
+        attributes: &Texts,
+        present: QueueAttributes,
+    ) -> Result<Vec<AttributeChange>, ApiError> {
+        if attributes.contains_key(FIFO_QUEUE) && !self.key.name.is_fifo() {
+            return Err(attribute_values::unknown(FIFO_QUEUE));
+        }
+        let (options, mut changes) = (self.context.options, Vec::new());
+        for (name, value) in attributes {
+            let checked = attribute_values::parse(&pairs([(&**name, &**value)]), &self.key, options);
+            match as_stored(name, value, options) {
+                Some(change) => {
+                    self.tolerate(name, checked.map(drop));
+                    changes.push(change);
+                }
+                None => changes.extend(checked?.changes),
+            }
+        }
+        self.tolerate(
+            "KmsMasterKeyId",
+            attribute_values::refuse_two_encryptions(&changes),
+        );
+        let mut wanted = present.clone();
+        changes.iter().for_each(|change| wanted.change(change));
+        if wanted.fifo != present.fifo {
+            self.tolerate("FifoThroughputLimit", attribute_values::check_throughput(&wanted));
+        }
+        if let Err(refusal) = check_redrive(self.context, &self.key, &changes, &all_pairs(attributes)).await {
+            // A dead-letter queue can stop admitting a queue that already uses it. One that is missing stays an error.
+            let policy = wanted.redrive_policy.ok_or_else(|| refusal.clone())?;
+            match self.context.broker.describe_queue(policy.dead_letter_queue).await {
+                Ok(dead) if !dead.attributes.admits(&self.key) => {
+                    self.tolerate("RedrivePolicy", Err(refusal))
+                }
+                Ok(_) | Err(_) => return Err(refusal),
+            }
+        }
+        self.context.note_policy(&self.key, &changes);
+        Ok(changes)
+    }
+
+    fn tags(&mut self, tags: &Texts) -> Result<Tags, ApiError> {
+        tags.iter()
+            .try_for_each(|(key, value)| tags::check_lengths(key, value))?;
+        self.tolerate("tags", tags::parse(&all_pairs(tags), &self.key.name).map(drop));
+        Ok(tags
+            .iter()
+            .map(|(key, value)| (Box::from(&**key), Box::from(&**value)))
+            .collect())
+    }
+
+    fn tolerate(&mut self, setting: &str, checked: Result<(), ApiError>) {
+        if let Err(rule) = checked {
+            self.warnings
+                .push(format!("{setting}: {}", wire::shortened(&rule.to_string())));
+        }
+    }
+}
+
+/// Returns the change for an attribute whose stored values can be more than the SQS API accepts, if this value is one of them.
+///
+/// A policy stays as it is written, so that the next export equals the file.
+fn as_stored(name: &str, value: &str, options: &ApiOptions) -> Option<AttributeChange> {
+    match name {
+        _ if value.is_empty() => None,
+        "Policy" => {
+            let is_json = serde_json::from_str::<serde::de::IgnoredAny>(value).is_ok();
+            let is_object = is_json && value.trim_start().starts_with('{');
+            is_object.then(|| AttributeChange::Policy(Some(value.into())))
+        }
+        "KmsMasterKeyId" => Some(AttributeChange::KmsMasterKeyId(Some(value.into()))),
+        "RedriveAllowPolicy" => {
+            let of_any_region = ApiOptions {
+                is_dev: true,
+                ..options.clone()
+            };
+            let policy = redrive::parse_allow_policy(value, &of_any_region).ok()?;
+            Some(AttributeChange::RedriveAllowPolicy(Some(policy.into())))
+        }
+        _ => None,
+    }
+}
+
+fn pairs<'a>(texts: impl IntoIterator<Item = (&'a str, &'a str)>) -> Pairs<'a, Text<'a>> {
+    let texts = texts.into_iter();
+    Pairs(texts.map(|(name, value)| (name.into(), value.into())).collect())
+}
+
+fn all_pairs(texts: &Texts) -> Pairs<'_, Text<'_>> {
+    pairs(texts.iter().map(|(name, value)| (&**name, &**value)))
+}
