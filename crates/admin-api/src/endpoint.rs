@@ -1,5 +1,6 @@
 //! What an endpoint is, and how a request gets to it.
 
+use std::any::TypeId;
 use std::future::poll_fn;
 use std::pin::pin;
 
@@ -168,7 +169,12 @@ async fn run<E: Endpoint>(api: &AdminApi, request: Request) -> Result<Response, 
     let Query(query) = query.map_err(|refused| unreadable(refused.body_text()))?;
     let actor = actor(&parts.headers, api.gate.is_dev);
     let is_resumed = parts.headers.contains_key("last-event-id");
-    let body = read(&read_body(Request::from_parts(parts, body), E::ACCESS).await?)?;
+    let mut body = read_body(Request::from_parts(parts, body), E::ACCESS).await?;
+    if TypeId::of::<E::Body>() == TypeId::of::<Nothing>() {
+        // An endpoint that takes no document ignores whatever is sent.
+        body.clear();
+    }
+    let body = read(&body)?;
     let call = Call {
         path,
         query,

@@ -8,8 +8,8 @@ use crate::operations::OperationList;
 
 pub(crate) struct ListOperations;
 
+// Unknown parameters are ignored: this route took any before it had one of its own, and programs send them.
 #[derive(Debug, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
 pub(crate) struct OperationsQuery {
     /// Only operations of this account
     tenant: Option<String>,

@@ -38,14 +38,17 @@ impl Endpoint for RotateKey {
         let id = call.path.key;
         let (tenant, old) = api.find_key(&id)?;
         let grace = api.after(Some(call.body.grace_seconds))?;
-        let expires = api.after(call.body.expires_in_seconds)?.or(old.expires);
-        if let Some(end) = expires.filter(|end| Some(*end) <= grace) {
+        let chosen = api.after(call.body.expires_in_seconds)?;
+        let expires = chosen.or(old.expires);
+        // An inherited expiry shortens the grace period instead, as long as the new key works at all.
+        let (needed_until, reason) = match chosen {
+            Some(_) => (grace, "before the grace period ends"),
+            None => (Some(api.broker.wall_now()), "which has passed"),
+        };
+        if let Some(end) = expires.filter(|end| Some(*end) <= needed_until) {
             return Err(invalid(
                 "the key cannot be rotated",
-                format!(
-                    "the new key would expire at {}, before the grace period ends",
-                    end.to_rfc3339()
-                ),
+                format!("the new key would expire at {}, {reason}", end.to_rfc3339()),
                 "give the new key a longer life: --expires 90d, or expires_in_seconds in the API",
             ));
         }

@@ -175,7 +175,7 @@ fn no_key_lives_longer_than_somebody_said() -> Result<()> {
     let (status, refused) = call(&server, "PATCH", &path, &json!({}))?;
     ensure!(status == 400 && end()? == before, "{refused}");
     let rotate = format!("{path}/rotate");
-    let (status, refused) = call(&server, "POST", &rotate, &json!({}))?;
+    let (status, refused) = call(&server, "POST", &rotate, &json!({ "expires_in_seconds": 600 }))?;
     ensure!(
         status == 400,
         "the new key would end within the grace period: {refused}"
