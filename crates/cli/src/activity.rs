@@ -1,16 +1,20 @@
 //! What accounts ask of a server: who floods it comes first.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::operator::{items, text};
+use crate::failure::{Failure, Kind};
+use crate::operator::{Operator, items, text};
 use crate::table::table;
 
 /// Accounts that are shown beside queues.
 pub(crate) const ACCOUNTS: u32 = 5;
 
-/// Returns the path of the accounts with most requests.
-pub(crate) fn path(accounts: u32) -> String {
-    format!("/activity?max={accounts}")
+/// Returns the accounts with most requests. An older server does not count them, and has none to show.
+pub(crate) fn busiest(operator: &Operator, accounts: u32) -> Result<Value, Failure> {
+    match operator.get(&format!("/activity?max={accounts}")) {
+        Err(failure) if failure.kind == Kind::NotFound => Ok(json!({ "accounts": [] })),
+        answered => answered,
+    }
 }
 
 /// Returns what an account asks a second, as text.

@@ -23,8 +23,8 @@ Examples:
   holdfast env --shell pwsh | Out-String | Invoke-Expression
   holdfast env --shell dotenv > .env
 
-The output contains the secret of the key. Only SQS and SNS clients are redirected. Version 1 of the AWS CLI ignores these variables: use
-`holdfast aws`.
+The output contains the secret of the key. Without --all-services, only SQS and SNS clients are redirected. Version 1 of the
+AWS CLI ignores these variables: use `holdfast aws`.
 
 Exit codes: 0 done, 2 invalid argument or setting, 4 no such context.";
 
@@ -59,6 +59,9 @@ struct Env {
     /// Syntax of the output [default: that of SHELL].
     #[arg(long, value_enum)]
     shell: Option<Shell>,
+    /// Also prints AWS_ENDPOINT_URL, which sends the clients of every AWS service to the server.
+    #[arg(long)]
+    all_services: bool,
     #[command(flatten)]
     target: Target,
     /// Prints JSON.
@@ -103,7 +106,10 @@ pub fn run_env(matches: &ArgMatches) -> ExitCode {
         Ok(access) => access,
         Err(failure) => return failure.report(arguments.json),
     };
-    let variables = variables(&access);
+    let mut variables = variables(&access);
+    if arguments.all_services {
+        variables.insert(0, ("AWS_ENDPOINT_URL", access.endpoint.to_string()));
+    }
     if arguments.json {
         let variables: Map<String, Value> = variables
             .into_iter()

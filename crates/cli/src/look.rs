@@ -258,7 +258,7 @@ fn status(operator: &Operator, arguments: &Status) -> Result<String, Failure> {
         Err(failure) => return Err(failure),
     };
     let queues = operator.get(&format!("/queues?sort=oldest&max={}", arguments.queues.max(1)))?;
-    let accounts = operator.get(&activity::path(activity::ACCOUNTS))?;
+    let accounts = activity::busiest(operator, activity::ACCOUNTS)?;
     if arguments.access.json {
         let document =
             json!({ "server": ready, "accounts": accounts["accounts"], "queues": queues["queues"] });
@@ -339,9 +339,7 @@ fn definitions(operator: &Operator, verb: DefinitionsVerb, as_json: bool) -> Res
     let (file, is_dry) = match verb {
         DefinitionsVerb::Export => {
             let mut document = operator.get("/definitions")?;
-            for warning in items(&document, "warnings").filter_map(Value::as_str) {
-                complain(format_args!("warning: {warning}"));
-            }
+            warn(&document);
             if let Some(fields) = document.as_object_mut() {
                 fields.remove("warnings");
             }
@@ -359,6 +357,7 @@ fn definitions(operator: &Operator, verb: DefinitionsVerb, as_json: bool) -> Res
         let text = with_schema("definitions.import", document);
         return Ok(Compared { text, differs });
     }
+    warn(&document);
     let line = |difference: &Value| {
         let changes = difference["changes"].as_object().into_iter().flatten();
         let changes: Vec<_> = changes.map(|(name, value)| format!("{name}={value}")).collect();
@@ -375,6 +374,12 @@ fn definitions(operator: &Operator, verb: DefinitionsVerb, as_json: bool) -> Res
         false => "no differences\n".to_owned(),
     };
     Ok(Compared { text, differs })
+}
+
+fn warn(document: &Value) {
+    for warning in items(document, "warnings").filter_map(Value::as_str) {
+        complain(format_args!("warning: {warning}"));
+    }
 }
 
 fn watch(operator: &Operator, id: &str, is_silent: bool) -> Result<Value, Failure> {

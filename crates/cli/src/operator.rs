@@ -88,20 +88,20 @@ impl Operator {
         self.call(Method::Get, path)
     }
 
-    /// Does what [`get`](Self::get) does for a verb that was answered before: a server that does not answer now may be starting
-    /// anew, which is said and is no reason to end.
-    pub(crate) fn get_again(&self, path: &str, as_json: bool) -> Result<Option<Value>, Failure> {
-        match self.get(path) {
-            Err(failure) if failure.kind == Kind::Unavailable => {
-                failure.report(as_json);
-                Ok(None)
-            }
-            answered => answered.map(Some),
-        }
-    }
-
     pub(crate) fn post(&self, path: &str, body: Value) -> Result<Value, Failure> {
         self.call(Method::Post(body), path)
+    }
+}
+
+/// Takes an answer for a verb that was answered before: a server that does not answer now may be restarting, which is reported and is
+/// no reason to end.
+pub(crate) fn unless_away<T>(answer: Result<T, Failure>, as_json: bool) -> Result<Option<T>, Failure> {
+    match answer {
+        Err(failure) if failure.kind == Kind::Unavailable => {
+            failure.report(as_json);
+            Ok(None)
+        }
+        answered => answered.map(Some),
     }
 }
 

@@ -125,6 +125,9 @@ pub(crate) fn hint_of(code: &str, message: &str, input: &Value) -> String {
         _ if ["QueueNameExists", "QueueAlreadyExists"].contains(&code) => {
             "change the existing queue: holdfast queue set"
         }
+        // A server without SNS takes only signatures for SQS.
+        _ if message.contains("correct service: 'sqs'") => "upgrade the server: its version has no topics",
+        _ if message.contains("feature level") => "upgrade the remaining nodes, then try again",
         _ if message.contains("suspended") => "ask an operator to resume the account: holdfast tenant resume",
         _ if message.contains("Topic already exists") => "compare its settings: holdfast topic show",
         _ if message.contains("Subscription already exists") => "change the existing one: holdfast sub set",
@@ -209,6 +212,12 @@ mod tests {
                 assert_eq!(kind_of(code, ""), kind, "{code}");
             }
         }
+    }
+
+    #[test]
+    fn a_server_without_topics_is_not_taken_for_a_wrong_key() {
+        let message = "Credential should be scoped to correct service: 'sqs'.";
+        assert!(hint_of("SignatureDoesNotMatch", message, &Value::Null).contains("upgrade the server"));
     }
 
     #[test]

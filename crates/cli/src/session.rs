@@ -13,13 +13,15 @@ use crate::access::{Access, Target};
 use crate::control;
 use crate::dry_run;
 use crate::failure::{Failure, Kind, advised};
-use crate::operator::{Operator, OperatorOptions, part};
+use crate::operator::{Operator, OperatorOptions, items, part};
 use crate::probe;
 use crate::refusal::{hint_of, is_denied, kind_of};
 use crate::suggestion::suggestion;
 
 /// Queues of one page of a list.
 const PAGE: u32 = 1_000;
+/// The account of queues for which none was named.
+const DEFAULT_ACCOUNT: &str = "000000000000";
 
 /// Options of every verb that works with queues.
 #[derive(Debug, Clone, Args)]
@@ -43,6 +45,9 @@ pub(crate) struct Account {
 
 impl Account {
     /// Returns the account of a queue, as a part of a path of the admin API.
+    ///
+    /// It is that of the key. Without a key that the server knows, the operator token finds it: the default account if that has
+    /// queues, else the only one that has. A known key that is refused stays an error.
     pub(crate) fn of(&self, queue: &str, options: &OperatorOptions) -> Result<String, Failure> {
         if let Some(tenant) = &self.tenant {
             return Ok(part(tenant));
@@ -53,8 +58,26 @@ impl Account {
             json: options.json,
         };
         let mut session = Session::open(&common)?;
-        session.admin_token = options.token.clone().or(session.admin_token);
-        Ok(account_of(&session.queue_url(queue)?).to_owned())
+        // Taken out of the session, which would use it only if no key is set.
+        let token = session.admin_token.take();
+        let token = options.token.clone().or(token);
+        let failure = match session.queue_url(queue) {
+            Ok(url) => return Ok(account_of(&url).to_owned()),
+            Err(failure) if token.is_none() => return Err(failure),
+            Err(failure) => failure,
+        };
+        let operator = Operator::find(&options.target, token)?;
+        if session.has_key && !session.is_key_unknown(&failure, &operator, queue)? {
+            return Err(failure);
+        }
+        if !session.has_key && ![Kind::Auth, Kind::Unavailable].contains(&failure.kind) {
+            return Err(failure);
+        }
+        let of_default = operator.get(&format!("/queues?max=1&tenant={DEFAULT_ACCOUNT}"))?;
+        match of_default["queues"][0].is_null() {
+            true => sole_account(&operator, &format!("cannot look up queue {queue}")),
+            false => Ok(DEFAULT_ACCOUNT.to_owned()),
+        }
     }
 }
 
@@ -141,7 +164,9 @@ impl Session {
             Err(CallError::Refused { code, .. })
                 if is_unknown_key(&code) && !self.has_key && self.admin_token.is_some() =>
             {
-                self.tenant = Some(self.sole_account(what)?);
+                let operator = Operator::find(&self.target, self.admin_token.clone())?;
+                let account = sole_account(&operator, what)?;
+                self.tenant = Some((operator, account));
                 self.call(what, action, input)
             }
             Err(error) => Err(self.refused(what, &error, input)),
@@ -215,24 +240,27 @@ impl Session {
         control::document(&self.endpoint, status, &body)
     }
 
-    /// Finds the account that an operator without a key means: the only one that has queues.
-    fn sole_account(&self, what: &str) -> Result<(Operator, String), Failure> {
-        let operator = Operator::find(&self.target, self.admin_token.clone())?;
-        let first = |after: &str| -> Result<Option<String>, Failure> {
-            let page = operator.get(&format!("/queues?max=1{after}"))?;
-            Ok(page["queues"][0]["account"].as_str().map(str::to_owned))
+    /// Whether a look-up failed because the server does not know the key.
+    fn is_key_unknown(
+        &mut self,
+        failure: &Failure,
+        operator: &Operator,
+        queue: &str,
+    ) -> Result<bool, Failure> {
+        let says_so = |failure: &Failure| failure.cause.split(':').next().is_some_and(is_unknown_key);
+        if says_so(failure) || failure.kind != Kind::Auth {
+            return Ok(says_so(failure));
+        }
+        // The server checks the region before the key, and a key of AWS often comes with another region.
+        let config = operator.get("/config")?;
+        let region = items(&config, "settings").find(|setting| setting["name"] == "server.region");
+        let region = region.and_then(|setting| setting["value"].as_str());
+        let Some(region) = region.filter(|region| *region != self.credentials.region) else {
+            return Ok(false);
         };
-        let account = first("")?;
-        // The last name that a queue can have: what follows it is of another account.
-        let behind = |account: &String| format!("&after={account}/{}", "z".repeat(80));
-        let next = account.as_ref().map(|account| first(&behind(account)));
-        let cause = match (account, next.transpose()?.flatten()) {
-            (Some(account), None) => return Ok((operator, account)),
-            (None, _) => "no account has queues yet, and no access key selects one",
-            (Some(_), Some(_)) => "several accounts have queues, and no access key selects one",
-        };
-        let hint = "choose an account with --tenant; `holdfast status` shows the account of each queue";
-        Err(Failure::new(Kind::Usage, what, cause, hint))
+        region.clone_into(&mut self.credentials.region);
+        self.client = client(&self.runtime, &self.endpoint, &self.credentials);
+        Ok(self.queue_url(queue).is_err_and(|failure| says_so(&failure)))
     }
 
     /// The control port was named: it says where the other one is.
@@ -357,6 +385,25 @@ impl Session {
             None => general(),
         }
     }
+}
+
+/// Finds the account that an operator without a key means: the only one that has queues.
+fn sole_account(operator: &Operator, what: &str) -> Result<String, Failure> {
+    let first = |after: &str| -> Result<Option<String>, Failure> {
+        let page = operator.get(&format!("/queues?max=1{after}"))?;
+        Ok(page["queues"][0]["account"].as_str().map(str::to_owned))
+    };
+    let account = first("")?;
+    // The last name that a queue can have: what follows it is of another account.
+    let behind = |account: &String| format!("&after={account}/{}", "z".repeat(80));
+    let next = account.as_ref().map(|account| first(&behind(account)));
+    let cause = match (account, next.transpose()?.flatten()) {
+        (Some(account), None) => return Ok(account),
+        (None, _) => "no account has queues yet, and no access key selects one",
+        (Some(_), Some(_)) => "several accounts have queues, and no access key selects one",
+    };
+    let hint = "choose an account with --tenant; `holdfast status` shows the account of each queue";
+    Err(Failure::new(Kind::Usage, what, cause, hint))
 }
 
 /// Makes a client, whose timers are those of the runtime.

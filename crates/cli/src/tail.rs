@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::failure::Failure;
 use crate::look::message_cells;
-use crate::operator::{Operator, OperatorOptions, items, part, with_schema};
+use crate::operator::{Operator, OperatorOptions, items, part, unless_away, with_schema};
 use crate::output::print_on;
 use crate::session::Account;
 
@@ -81,7 +81,7 @@ fn follow(arguments: &Tail) -> Result<ExitCode, Failure> {
     let mut left = arguments.count.unwrap_or(usize::MAX);
     while left > 0 {
         let query = format!("after={last}&max={PAGE}");
-        let come = operator.get_again(&path(&query), as_json)?.unwrap_or_default();
+        let come = unless_away(operator.get(&path(&query)), as_json)?.unwrap_or_default();
         if let ControlFlow::Break(code) = print_on(lines(&come, left, as_json)) {
             return Ok(code);
         }

@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::activity;
 use crate::failure::Failure;
 use crate::operator::age;
-use crate::operator::{Operator, OperatorOptions, items, text, with_schema};
+use crate::operator::{Operator, OperatorOptions, items, text, unless_away, with_schema};
 use crate::output::print_on;
 use crate::table::table;
 
@@ -76,15 +76,17 @@ pub fn run(matches: &ArgMatches) -> ExitCode {
 fn watch(arguments: &Top) -> Result<ExitCode, Failure> {
     let operator = Operator::open(&arguments.access)?;
     let sort = arguments.sort.replace('-', "_");
-    let paths = [
-        format!("/queues?sort={sort}&max={}", arguments.queues),
-        activity::path(arguments.accounts),
-    ];
+    let path = format!("/queues?sort={sort}&max={}", arguments.queues);
+    let look = || {
+        let mut document = operator.get(&path)?;
+        document["accounts"] = activity::busiest(&operator, arguments.accounts)?["accounts"].take();
+        Ok(document)
+    };
     let clear = if io::stdout().is_terminal() { CLEAR } else { "" };
     let mut before: Option<(Instant, HashMap<String, Totals>)> = None;
     if arguments.count.is_some() {
         // Rates need two looks, and nobody waits for a later update.
-        let mut first = operator.get(&paths[0])?;
+        let mut first = operator.get(&path)?;
         before = Some((
             Instant::now(),
             add_rates(&mut first, &HashMap::new(), Duration::ZERO),
@@ -93,14 +95,11 @@ fn watch(arguments: &Top) -> Result<ExitCode, Failure> {
     }
     let mut looks = 0;
     loop {
-        let get = |path: &str| match before {
-            None => operator.get(path).map(Some),
-            Some(_) => operator.get_again(path, arguments.access.json),
+        let seen = match before {
+            None => Some(look()?),
+            Some(_) => unless_away(look(), arguments.access.json)?,
         };
-        if let Some(mut document) = get(&paths[0])?
-            && let Some(mut activity) = get(&paths[1])?
-        {
-            document["accounts"] = activity["accounts"].take();
+        if let Some(mut document) = seen {
             let now = Instant::now();
             let (then, known) = before.take().unwrap_or_else(|| (now, HashMap::new()));
             before = Some((now, add_rates(&mut document, &known, now - then)));
