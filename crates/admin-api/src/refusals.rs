@@ -82,7 +82,9 @@ pub(crate) fn refused(error: &BrokerError) -> AdminAnswer {
             }
             QueueError::TenantHasQueues => conflict("delete its queues and topics first"),
             QueueError::TooManyKeys => conflict("revoke unused keys"),
-            QueueError::LevelTooLow => conflict("upgrade the other nodes, then try again a moment later"),
+            QueueError::LevelTooLow => {
+                conflict("upgrade all nodes; the feature level of the cluster rises a moment later")
+            }
             QueueError::QueueDeletedRecently
             | QueueError::AttributeDiffers(_)
             | QueueError::PurgeInProgress

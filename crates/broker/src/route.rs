@@ -8,7 +8,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
-use queue_core::{AttributeChange, Command};
+use futures_util::future::BoxFuture;
+use queue_core::{AttributeChange, Command, JOBS_LEVEL, QueueError};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, timeout};
 use tracing::{error, warn};
@@ -191,7 +192,12 @@ enum Polled {
 impl Broker {
     /// Answers a request that another node has sent on, by the owner of this node alone: one that does not lead says so.
     /// Dropping the future cancels a receive and undoes what was taken for it.
-    pub async fn serve_forwarded(&self, request: &[u8], asker: Asker) -> Bytes {
+    pub fn serve_forwarded<'a>(&'a self, request: &'a [u8], asker: Asker) -> BoxFuture<'a, Bytes> {
+        // Boxed, or each crate that awaits it would compile the whole future again.
+        Box::pin(self.answer_forwarded(request, asker))
+    }
+
+    async fn answer_forwarded(&self, request: &[u8], asker: Asker) -> Bytes {
         let mut room = None;
         let reply = match decode_request(request) {
             Ok(Request::AdvanceClock { .. }) if !asker.may_move_clock => Reply::NotTaken,
@@ -335,9 +341,17 @@ impl Broker {
         let _asked = self.shared.drain.ask()?;
         match &self.shared.options.leader {
             None => self.ask_own(request).await,
-            // Boxed, so that the requests of a single node do not carry its timers.
-            Some(leader) => Box::pin(self.route_to(&**leader, request)).await,
+            Some(leader) => self.route_boxed(&**leader, request).await,
         }
+    }
+
+    /// Boxed, so that the requests of a single node do not carry its timers, and callers in other crates do not compile it again.
+    fn route_boxed<'a>(
+        &'a self,
+        leader: &'a dyn Leader,
+        request: Request,
+    ) -> BoxFuture<'a, Result<Reply, BrokerError>> {
+        Box::pin(self.route_to(leader, request))
     }
 
     async fn route_to(&self, leader: &dyn Leader, request: Request) -> Result<Reply, BrokerError> {
@@ -396,12 +410,13 @@ impl Broker {
             // The receive is not settled, so its messages go back.
             return Err(BrokerError::Throttled(Pool::Contents));
         }
-        Ok(answer.and_then(|bytes| {
+        let reply = answer.and_then(|bytes| {
             decode_reply(&bytes).map_err(|reason| {
                 error!(%reason, "an answer of another node cannot be read");
                 ForwardError::Unknown
             })
-        }))
+        });
+        Ok(reply.map(|reply| at_level(self.shared.level.load(Ordering::Relaxed), request, reply)))
     }
 
     /// Takes messages for a client of this node, from whoever leads, over any change of leader.
@@ -508,6 +523,26 @@ impl Broker {
     }
 }
 
+/// Returns what a leader's reply means at a feature level. A leader of an earlier version cannot read a later request, and says of it
+/// what it says under overload.
+fn at_level(level: u32, request: &Request, reply: Reply) -> Reply {
+    if !matches!(reply, Reply::NotTaken) {
+        return reply;
+    }
+    let needed = if let Request::Write(write) = request {
+        write.command.level()
+    } else {
+        let is_claim = matches!(request, Request::Receive(receive) if receive.worker.is_some());
+        let is_about_jobs =
+            is_claim || matches!(request, Request::Read(Read::Job { .. } | Read::Jobs { .. }));
+        if is_about_jobs { JOBS_LEVEL } else { 0 }
+    };
+    match level < needed {
+        true => Reply::Refused(QueueError::LevelTooLow),
+        false => reply,
+    }
+}
+
 /// Whether a request may change what other nodes allow their clients.
 fn changes_rights(request: &Request) -> bool {
     let Request::Write(write) = request else {
@@ -556,5 +591,27 @@ fn reply_of(refusal: BrokerError) -> Reply {
         BrokerError::NoLeader | BrokerError::Recovering | BrokerError::Stopping => {
             Reply::NotLeader { wait_left: None }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use types::QueueKey;
+
+    use super::*;
+
+    #[test]
+    fn what_an_earlier_leader_cannot_read_is_no_overload() {
+        let key = QueueKey {
+            tenant: TenantId::DEV,
+            name: "q".parse().unwrap(),
+        };
+        let of_jobs = Request::Read(Read::Jobs { key: key.clone() });
+        let of_queues = Request::Read(Read::FindQueue { key });
+        let too_low = Reply::Refused(QueueError::LevelTooLow);
+        assert_eq!(at_level(JOBS_LEVEL - 1, &of_jobs, Reply::NotTaken), too_low);
+        assert_eq!(at_level(JOBS_LEVEL, &of_jobs, Reply::NotTaken), Reply::NotTaken);
+        assert_eq!(at_level(0, &of_queues, Reply::NotTaken), Reply::NotTaken);
+        assert_eq!(at_level(0, &of_jobs, Reply::Done), Reply::Done);
     }
 }

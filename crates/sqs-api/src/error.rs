@@ -137,6 +137,14 @@ pub enum ApiError {
     /// The server has more work than it can take.
     #[error("The server has more work than it can take at the moment. Try again.")]
     Overloaded,
+    /// Some node of the cluster does not understand the request yet.
+    #[error(
+        "The feature level of the cluster is too low: jobs need level {jobs}, and topics level {topics}. It rises when every \
+         node is upgraded.",
+        jobs = queue_core::JOBS_LEVEL,
+        topics = queue_core::TOPICS_LEVEL
+    )]
+    FeatureLevelTooLow,
     /// The tenant has as many requests at work as it may have.
     #[error(
         "Too many requests of this account are worked on at the moment. Try again when some are answered."
@@ -318,8 +326,9 @@ impl ApiError {
                     .to_owned(),
             ),
             QueueError::NoSuchTask => Self::TaskDoesNotExist,
-            // An action that lost the race for a policy every time, or a cluster whose last node is not upgraded yet.
-            QueueError::PolicyChanged | QueueError::LevelTooLow => Self::Overloaded,
+            // An action that lost the race for a policy every time.
+            QueueError::PolicyChanged => Self::Overloaded,
+            QueueError::LevelTooLow => Self::FeatureLevelTooLow,
             QueueError::OverLimit => Self::OverLimit,
             QueueError::Topic(error) => Self::of_topic(error),
             QueueError::QuotaExceeded(quota) => Self::of_quota(quota),
@@ -410,6 +419,7 @@ impl ApiError {
                 AuthError::Throttled(_) => Code::RequestThrottled,
             },
             Self::Overloaded
+            | Self::FeatureLevelTooLow
             | Self::NoRoom
             | Self::OutcomeUnknown
             | Self::Stopping

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use crate::cluster::{LIMIT, QUEUE, Trio, create_queue, drain, patiently};
 use crate::fan_out::{Publisher, create_topic};
+use crate::verbs::Shell;
 
 /// What the log says when the rules of this version count, and when an old one comes across them.
 const RAISED: &str = "the feature level of the cluster level=11";
@@ -99,6 +100,28 @@ fn upgrade(trio: &mut Trio, versions: &Versions) -> Result<()> {
         Ok(is_away.then_some(()))
     })?;
     send(trio, &mut sent)
+}
+
+#[test]
+fn a_half_upgraded_cluster_names_the_feature_level_that_a_topic_needs() -> Result<()> {
+    let versions = Versions::all_old()?;
+    versions.make_new(0)?;
+    versions.make_new(1)?;
+    let trio = Trio::form_of(|node, launch| versions.launch(node, launch))?;
+    create_queue(&trio)?;
+    for node in &trio.nodes[..2] {
+        // An election in between is refused for another reason.
+        let refusal = wait_for("a refusal for the feature level", LIMIT, || {
+            let (text, code) = Shell::of(node).run(&["topic", "create", "news"])?;
+            ensure!(code == 7 && !text.contains("more work"), "{code}: {text}");
+            Ok(text.contains("feature level").then_some(text))
+        })?;
+        ensure!(
+            refusal.contains("topics level 7") && refusal.contains("upgrade the remaining nodes"),
+            "{refusal}"
+        );
+    }
+    Ok(())
 }
 
 /// A directory that the next version has written to is not opened by this one, in any way that could lose something.
