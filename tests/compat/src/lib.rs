@@ -12,6 +12,7 @@ mod postgres;
 mod process;
 mod random;
 mod redis;
+pub mod release;
 mod scratch;
 mod server;
 mod signer;

@@ -1,0 +1,15 @@
+//! Writes the fixture of a release. `cargo xtask fixture` prepares its arguments and runs it.
+
+use std::env;
+use std::path::PathBuf;
+
+use anyhow::{Result, bail};
+use compat::release::{Program, make_fixture};
+
+fn main() -> Result<()> {
+    let arguments = Vec::from_iter(env::args_os().skip(1).map(PathBuf::from));
+    let [binary, source, folder] = &arguments[..] else {
+        bail!("usage: make-fixture BINARY SOURCE_TREE FIXTURE_FOLDER");
+    };
+    make_fixture(&Program::at(binary)?, source, folder)
+}

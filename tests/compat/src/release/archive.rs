@@ -1,0 +1,105 @@
+//! The files of a fixture: compressed archives, and the content of a Redis as commands.
+
+use std::fs::{self, File};
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+
+use crate::{Flavor, Redis};
+
+/// The commands that fill a Redis. Unlike an RDB file, they load into every version of Redis and Valkey.
+pub(super) const REDIS_FILE: &str = "redis.txt";
+
+/// Returns one command a line, quoted as `redis-cli` reads it. It leaves out what expires, which is the lease.
+/// Instances are named `HOST-PID` in hashes; `ARGV[1]` is that host name, which is replaced.
+const DUMP_SCRIPT: &str = r#"
+local lines = {}
+local function add(...)
+  local words = {...}
+  for i, word in ipairs(words) do
+    words[i] = '"' .. word:gsub('[^%w:{}. -]', function(c) return string.format('\\x%02x', c:byte()) end) .. '"'
+  end
+  table.insert(lines, table.concat(words, ' '))
+end
+local host = '^' .. ARGV[1]:gsub('%p', '%%%0') .. '%-'
+for _, key in ipairs(redis.call('KEYS', '*')) do
+  local kind = redis.call('TYPE', key).ok
+  if redis.call('TTL', key) >= 0 then
+  elseif kind == 'string' then add('SET', key, redis.call('GET', key))
+  elseif kind == 'set' then add('SADD', key, unpack(redis.call('SMEMBERS', key)))
+  elseif kind == 'hash' then
+    local all = redis.call('HGETALL', key)
+    for i = 1, #all, 2 do add('HSET', key, all[i], (all[i + 1]:gsub(host, 'host-'))) end
+  else error('cannot dump a ' .. kind) end
+end
+table.sort(lines)
+return table.concat(lines, '\n') .. '\n'
+"#;
+
+/// Packs these entries of a folder, without the names of their owners.
+pub(super) fn pack(folder: &Path, entries: &[&str], archive: &Path) -> Result<()> {
+    let mut tar = Command::new("tar");
+    tar.args(["--owner=0", "--group=0", "--numeric-owner", "-czf"])
+        .arg(archive);
+    succeed(tar.arg("-C").arg(folder).args(entries)).map(drop)
+}
+
+/// Unpacks an archive of a fixture into a folder.
+pub(super) fn unpack(archive: &Path, folder: &Path) -> Result<()> {
+    succeed(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(folder))?;
+    for entry in fs::read_dir(folder)?.collect::<Result<Vec<_>, _>>()? {
+        keep_clock_stopped(&entry.path())?;
+    }
+    Ok(())
+}
+
+/// Makes sure that a data directory counts as moved, so that no time has passed in it.
+///
+/// The clock file recognises its directory by the inode. On the machine that made the fixture, the file system may hand out that
+/// inode again, and delays and deduplication ids would then have run out.
+fn keep_clock_stopped(data_dir: &Path) -> Result<()> {
+    let inode = fs::metadata(data_dir)?.ino().to_le_bytes();
+    let clock = fs::read(data_dir.join("clock")).unwrap_or_default();
+    if clock.windows(inode.len()).any(|bytes| bytes == inode) {
+        let aside = data_dir.with_extension("aside");
+        fs::rename(data_dir, &aside)?;
+        fs::create_dir(data_dir)?;
+        for entry in fs::read_dir(&aside)?.collect::<Result<Vec<_>, _>>()? {
+            fs::rename(entry.path(), data_dir.join(entry.file_name()))?;
+        }
+    }
+    Ok(())
+}
+
+/// Writes the content of a Redis into a folder.
+pub(super) fn dump_redis(redis: &Redis, folder: &Path) -> Result<()> {
+    let host = succeed(Command::new("uname").arg("-n"))?.trim().replace(' ', "-");
+    let dump = redis.command(&["EVAL", DUMP_SCRIPT, "0", &host])?;
+    let dump = dump.as_str().context("the dump is no text")?;
+    Ok(fs::write(folder.join(REDIS_FILE), dump)?)
+}
+
+/// Starts a Redis with the content that a folder has.
+pub(super) fn load_redis(folder: &Path) -> Result<Redis> {
+    let redis = Redis::start(&[])?;
+    let mut cli = Command::new(Flavor::Redis.program()?.with_file_name("redis-cli"));
+    cli.args(["-h", "127.0.0.1", "-p", &redis.port().to_string()]);
+    let replies = succeed(cli.stdin(File::open(folder.join(REDIS_FILE))?))?;
+    let is_accepted = |reply: &str| reply == "OK" || reply.parse::<u64>().is_ok();
+    ensure!(
+        replies.lines().all(is_accepted),
+        "Redis refused the dump:\n{replies}"
+    );
+    Ok(redis)
+}
+
+fn succeed(command: &mut Command) -> Result<String> {
+    let output = command
+        .output()
+        .with_context(|| format!("cannot start {command:?}"))?;
+    let error = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{command:?} failed: {error}");
+    Ok(String::from_utf8(output.stdout)?)
+}

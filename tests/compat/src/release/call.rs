@@ -1,0 +1,126 @@
+//! One request to a server or one run of a verb, in a form that can be stored and repeated.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// An access key.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct Key {
+    pub(super) access_key_id: String,
+    pub(super) secret_access_key: String,
+}
+
+/// What is asked. Fixtures hold these, so a variant or field is never changed or removed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Call {
+    /// A request to the control port of a node, with the operator token.
+    Control {
+        node: usize,
+        method: String,
+        path: String,
+        body: Value,
+    },
+    /// A plain HTTP request to the SQS port, with the key as user name and password.
+    Rest {
+        key: Key,
+        method: String,
+        path: String,
+        body: Value,
+    },
+    /// A signed SQS action.
+    Sqs { key: Key, action: String, input: Value },
+    /// A verb with its arguments, separated by spaces. `$CONTROL` stands for the URL of the control port.
+    Verb { key: Option<Key>, line: String },
+}
+
+impl Call {
+    /// Describes a read from the control port of a node.
+    pub(super) fn get(node: usize, path: &str) -> Self {
+        Self::Control {
+            node,
+            method: "GET".to_owned(),
+            path: path.to_owned(),
+            body: Value::Null,
+        }
+    }
+
+    /// Describes a request to the control port of the first node, from its method and path.
+    pub(super) fn control(request: &str, body: Value) -> Self {
+        let (method, path) = method_and_path(request);
+        Self::Control {
+            node: 0,
+            method,
+            path,
+            body,
+        }
+    }
+
+    /// Describes a request to the SQS port, from its method and path.
+    pub(super) fn rest(key: &Key, request: &str, body: Value) -> Self {
+        let (method, path) = method_and_path(request);
+        Self::Rest {
+            key: key.clone(),
+            method,
+            path,
+            body,
+        }
+    }
+
+    /// Describes an action on a queue, or on none if its name is empty.
+    pub(super) fn sqs(key: &Key, action: &str, queue: &str, mut input: Value) -> Self {
+        if !queue.is_empty() {
+            input["QueueUrl"] = queue.into();
+        }
+        Self::Sqs {
+            key: key.clone(),
+            action: action.to_owned(),
+            input,
+        }
+    }
+
+    /// Describes a run of a verb.
+    pub(super) fn verb(key: Option<&Key>, line: &str) -> Self {
+        Self::Verb {
+            key: key.cloned(),
+            line: line.to_owned(),
+        }
+    }
+}
+
+fn method_and_path(request: &str) -> (String, String) {
+    let (method, path) = request.split_once(' ').expect("a request is a method and a path");
+    (method.to_owned(), path.to_owned())
+}
+
+impl fmt::Display for Call {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Control {
+                node, method, path, ..
+            } => write!(f, "{method} {path} on node {node}"),
+            Self::Rest { method, path, .. } => write!(f, "{method} {path}"),
+            Self::Sqs { action, input, .. } => write!(f, "{action} {}", input["QueueUrl"]),
+            Self::Verb { line, .. } => write!(f, "holdfast {line}"),
+        }
+    }
+}
+
+/// A call with its result.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(super) struct Step {
+    pub(super) call: Call,
+    /// The HTTP status, or the exit code.
+    pub(super) status: i32,
+    /// The JSON that came back; several lines of it as an array, and any other text as a string.
+    pub(super) answer: Value,
+}
+
+impl Step {
+    /// Returns whether the call succeeded.
+    pub(super) fn is_success(&self) -> bool {
+        self.status == 0 || (200..300).contains(&self.status)
+    }
+}

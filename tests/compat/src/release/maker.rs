@@ -1,0 +1,294 @@
+//! Makes the fixture of a release: its binary writes each store, opens a copy of it, and is asked what it finds.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+
+use super::archive::{REDIS_FILE, dump_redis, pack, unpack};
+use super::call::{Call, Step};
+use super::content::{Abilities, Account, FIRST, create_account, fill, insert_outbox_rows};
+use super::names::{abilities, extract_names};
+use super::program::Program;
+use super::site::{Site, TOKEN};
+use super::store::{OUTBOX, OUTBOX_KEY_FILE, Store, check_store, empty_outbox};
+use super::survey::{read_everything, receive_all, use_everything};
+use super::transcript::{self, Transcript, forget, replay, take_steps};
+use crate::{Redis, Scratch};
+
+/// Writes the fixture of a release, given its binary and its source tree, into a folder. It replaces what is there.
+pub fn make_fixture(program: &Program, source: &Path, folder: &Path) -> Result<()> {
+    let draft = Scratch::new("fixture")?;
+    let names = extract_names(program, source).context("cannot extract the names")?;
+    let maker = Maker {
+        program,
+        abilities: abilities(&names),
+        folder: draft.path().to_owned(),
+    };
+    maker.single_server()?;
+    maker.cluster()?;
+    maker.client_files()?;
+    if maker.abilities.has_redis {
+        maker.redis()?;
+    }
+    if folder.exists() {
+        fs::remove_dir_all(folder)?;
+    }
+    names.write(folder)?;
+    for store in Store::ALL
+        .into_iter()
+        .filter(|store| store.archive(draft.path()).exists())
+    {
+        fs::copy(store.archive(draft.path()), store.archive(folder))?;
+    }
+    Ok(())
+}
+
+struct Maker<'a> {
+    program: &'a Program,
+    abilities: Abilities,
+    folder: PathBuf,
+}
+
+/// The accounts of a filled server, and all that it said about them while it still ran.
+struct Filled {
+    accounts: [Account; 2],
+    inventory: Vec<Step>,
+}
+
+impl Maker<'_> {
+    fn single_server(&self) -> Result<()> {
+        let mut site = Site::new(self.program)?;
+        site.serve("data")?;
+        let filled = self.fill(&mut site)?;
+        site.verb(None, "backup create $CONTROL --to backup")?;
+        site.kill();
+        self.keep_filled(Store::Killed, &site, &["data"], &filled)?;
+        self.keep_filled(Store::Backup, &site, &["backup"], &filled)?;
+        site.serve("data")?;
+        site.stop()?;
+        self.keep_filled(Store::Stopped, &site, &["data"], &filled)?;
+        site.serve("data")?;
+        self.definitions(&site)?;
+        self.messages(&site)
+    }
+
+    fn cluster(&self) -> Result<()> {
+        let mut site = Site::new(self.program)?;
+        site.serve_cluster()?;
+        let filled = self.fill(&mut site)?;
+        site.kill();
+        self.keep_filled(Store::Cluster, &site, &["node0", "node1", "node2"], &filled)
+    }
+
+    fn redis(&self) -> Result<()> {
+        let mut site = Site::new(self.program)?;
+        site.serve_redis(Redis::start(&[])?)?;
+        let filled = self.fill(&mut site)?;
+        let redis = site.kill().context("the instance had no Redis")?;
+        dump_redis(&redis, site.home())?;
+        self.keep_filled(Store::Redis, &site, &["data", REDIS_FILE], &filled)
+    }
+
+    fn fill(&self, site: &mut Site) -> Result<Filled> {
+        let accounts = fill(site, self.abilities).context("cannot fill the server")?;
+        site.steps.clear();
+        read_everything(site, &accounts, self.abilities)?;
+        Ok(Filled {
+            accounts,
+            inventory: take_steps(site),
+        })
+    }
+
+    fn keep_filled(&self, store: Store, writer: &Site, entries: &[&str], filled: &Filled) -> Result<()> {
+        let mut verbs = Vec::new();
+        if store != Store::Redis {
+            verbs.extend(
+                entries
+                    .iter()
+                    .map(|entry| format!("verify {entry} --deep --json")),
+            );
+        }
+        if store == Store::Backup {
+            verbs.extend(
+                [
+                    "backup list backup --json",
+                    "restore backup --data-dir data --json",
+                ]
+                .map(str::to_owned),
+            );
+        }
+        self.keep(store, writer, entries, &verbs, |site| {
+            site.get("/api/v1/audit")?;
+            replay(site, &filled.inventory).context("the release does not find what it wrote")?;
+            site.steps.extend(filled.inventory.iter().cloned());
+            use_everything(site, &filled.accounts, self.abilities)
+        })
+    }
+
+    fn definitions(&self, writer: &Site) -> Result<()> {
+        let (status, text) = writer.exchange(&Call::verb(None, "definitions export"))?;
+        ensure!(status == 0, "cannot export the definitions: {text}");
+        fs::write(writer.home().join("definitions.json"), &text)?;
+        self.keep(Store::Definitions, writer, &["definitions.json"], &[], |site| {
+            site.verb(None, "definitions import definitions.json --json")?;
+            forget(site, &["differences"]);
+            let imported = site.get("/api/v1/definitions")?;
+            let exported: serde_json::Value = serde_json::from_str(&text)?;
+            ensure!(
+                imported["queues"] == exported["queues"],
+                "the release does not import what it exported"
+            );
+            Ok(())
+        })
+    }
+
+    fn messages(&self, writer: &Site) -> Result<()> {
+        const QUEUES: [&str; 2] = ["orders", "events.fifo"];
+        let account = FIRST.1;
+        let files = QUEUES.map(|queue| format!("{queue}.jsonl"));
+        for (queue, file) in QUEUES.iter().zip(&files) {
+            let step = writer.ask(Call::verb(
+                None,
+                &format!("export {queue} --to {file} --delete --tenant {account}"),
+            ))?;
+            // 3 says that the delayed messages and those in flight were left out.
+            ensure!(
+                [0, 3].contains(&step.status),
+                "cannot export {queue}: {}",
+                step.answer
+            );
+        }
+        self.keep(
+            Store::Messages,
+            writer,
+            &files.each_ref().map(String::as_str),
+            &[],
+            |site| {
+                for (queue, file) in QUEUES.iter().zip(&files) {
+                    site.verb(None, &format!("queue create {queue} --tenant {account} --json"))?;
+                    site.verb(None, &format!("import {file} {queue} --tenant {account} --json"))?;
+                    let lines = fs::read_to_string(site.home().join(file))?.lines().count();
+                    ensure!(
+                        lines > 0 && receive_all(site, account, queue)? == lines,
+                        "{file} was not imported whole"
+                    );
+                    forget(site, &["MessageDeduplicationId", "MessageId", "SentTimestamp"]);
+                }
+                Ok(())
+            },
+        )
+    }
+
+    /// Makes the stores that live with clients: contexts, and an outbox table.
+    fn client_files(&self) -> Result<()> {
+        let mut site = Site::new(self.program)?;
+        site.serve("data")?;
+        let account = create_account(&mut site, FIRST)?;
+        account.create_queue(&mut site, "exports", json!({}))?;
+        let (id, secret) = (&account.key.access_key_id, &account.key.secret_access_key);
+        // No request goes to these endpoints: the transcript replaces them first.
+        let add = "context add --endpoint http://127.0.0.1:4100";
+        site.verb(None, &format!("{add} operator --admin-token {TOKEN}"))?;
+        site.verb(
+            None,
+            &format!("{add} shop --region us-east-1 --access-key-id {id} --secret-access-key {secret} --use"),
+        )?;
+        if self.abilities.has_outbox {
+            fs::write(
+                site.home().join(OUTBOX_KEY_FILE),
+                serde_json::to_vec(&account.key)?,
+            )?;
+            site.verb(None, &format!("outbox init {OUTBOX}"))?;
+            insert_outbox_rows(&site, &["published", "refused for its spaces"])?;
+            empty_outbox(&site)?;
+            insert_outbox_rows(&site, &["pending-1", "pending-2"])?;
+        }
+        site.stop()?;
+        self.keep(
+            Store::Contexts,
+            &site,
+            &["config", "data"],
+            &["context list --json".to_owned()],
+            |site| {
+                for (name, verb) in [("shop", "queue list"), ("operator", "tenant list")] {
+                    site.verb(None, &format!("context add {name} --endpoint $CONTROL --json"))?;
+                    site.verb(None, &format!("{verb} --context {name} --json"))?;
+                }
+                Ok(())
+            },
+        )?;
+        if !self.abilities.has_outbox {
+            return Ok(());
+        }
+        let status = format!("outbox status {OUTBOX} --json");
+        self.keep(
+            Store::Outbox,
+            &site,
+            &["outbox.db", OUTBOX_KEY_FILE, "data"],
+            std::slice::from_ref(&status),
+            |site| {
+                site.verb(None, &status)?;
+                for id in ["published", "pending-1", "pending-2"] {
+                    site.get(&format!(
+                        "/api/v1/tenants/{}/jobs/exports/{id}?payload=true",
+                        FIRST.0
+                    ))?;
+                    forget(site, &["at", "created"]);
+                }
+                Ok(())
+            },
+        )
+    }
+
+    /// Archives entries of the writer's directory, with a transcript of the verbs and of `ask` on a copy of them.
+    fn keep(
+        &self,
+        store: Store,
+        writer: &Site,
+        entries: &[&str],
+        verbs: &[String],
+        ask: impl FnOnce(&mut Site) -> Result<()>,
+    ) -> Result<()> {
+        let archive = store.archive(&self.folder);
+        pack(writer.home(), entries, &archive)?;
+        let record = || -> Result<Transcript> {
+            let mut site = Site::new(self.program)?;
+            unpack(&archive, site.home())?;
+            verbs
+                .iter()
+                .try_for_each(|line| site.verb(None, line).map(drop))?;
+            let before_start = take_steps(&mut site);
+            store.start(&mut site)?;
+            ask(&mut site)?;
+            Ok(Transcript {
+                before_start,
+                after_start: take_steps(&mut site),
+            })
+        };
+        record()
+            .with_context(|| format!("cannot record {store:?}"))?
+            .write(writer.home())?;
+        let entries = [entries, &[transcript::FILE]].concat();
+        for entry in &entries {
+            refuse_local_paths(&writer.home().join(entry), writer.home())?;
+        }
+        pack(writer.home(), &entries, &archive)?;
+        // An answer that differs from run to run would fail the test later, for no fault of the product.
+        check_store(self.program, &self.folder, store, |_| Ok(()))?;
+        eprintln!("    {store:?}: {} bytes", fs::metadata(&archive)?.len());
+        Ok(())
+    }
+}
+
+/// Fails if a file names the folder that holds the temporary directories of this machine.
+fn refuse_local_paths(path: &Path, home: &Path) -> Result<()> {
+    if path.is_dir() {
+        return fs::read_dir(path)?.try_for_each(|entry| refuse_local_paths(&entry?.path(), home));
+    }
+    let local = home.parent().unwrap_or(home).to_string_lossy();
+    let has_it = String::from_utf8_lossy(&fs::read(path)?).contains(&*local);
+    ensure!(!has_it, "{} contains the path {local}", path.display());
+    Ok(())
+}

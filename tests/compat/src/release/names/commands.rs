@@ -1,0 +1,133 @@
+//! Verbs with their flags, accepted values and documented exit codes, read from the help of a binary.
+
+use std::collections::BTreeSet;
+use std::os::unix::process::CommandExt;
+use std::process::Output;
+
+use anyhow::{Context, Result, ensure};
+
+use super::list::{Kind, Names};
+use crate::release::program::Program;
+
+/// Adds all verbs of `holdfast`, and those that the binary has when it is called `tmq`.
+pub(super) fn add(program: &Program, names: &mut Names) -> Result<()> {
+    add_verb(program, "holdfast", names)?;
+    let verbs = |name| anyhow::Ok(Help::of(program, name)?.verbs);
+    if verbs("tmq")? != verbs("holdfast")? {
+        add_verb(program, "tmq", names)?;
+    }
+    Ok(())
+}
+
+fn add_verb(program: &Program, verb: &str, names: &mut Names) -> Result<()> {
+    let help = Help::of(program, verb)?;
+    names.add(Kind::Commands, verb);
+    for word in &help.words {
+        names.add(Kind::Commands, format!("{verb} {word}"));
+    }
+    for code in &help.exit_codes {
+        names.add(Kind::ExitCodes, format!("{verb}: {code}"));
+    }
+    for inner in &help.verbs {
+        add_verb(program, &format!("{verb} {inner}"), names)?;
+    }
+    Ok(())
+}
+
+/// Returns whether the binary takes a verb, flag or value that its help does not show.
+pub(super) fn is_hidden_alias(program: &Program, name: &str) -> Result<bool> {
+    // The placeholder of a positional argument would be taken as a value of another one.
+    if name.contains('<') {
+        return Ok(false);
+    }
+    let output = ask_for_help(program, name)?;
+    Ok(output.status.success() || String::from_utf8_lossy(&output.stderr).contains("a value is required"))
+}
+
+fn ask_for_help(program: &Program, line: &str) -> Result<Output> {
+    let mut words = line.split(' ');
+    let mut command = program.command();
+    command
+        .arg0(words.next().unwrap_or_default())
+        .args(words)
+        .arg("-h");
+    command
+        .output()
+        .with_context(|| format!("cannot run `{line} -h`"))
+}
+
+/// What the help of one verb says.
+#[derive(Debug, Default)]
+struct Help {
+    verbs: BTreeSet<String>,
+    /// What may follow the verb: flags, flags with a value, aliases and positional arguments.
+    words: BTreeSet<String>,
+    exit_codes: BTreeSet<u8>,
+}
+
+impl Help {
+    fn of(program: &Program, verb: &str) -> Result<Self> {
+        let output = ask_for_help(program, verb)?;
+        let error = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.success(), "`{verb} -h` failed: {error}");
+        Ok(Self::parse(&String::from_utf8(output.stdout)?))
+    }
+
+    fn parse(text: &str) -> Self {
+        let mut help = Self {
+            exit_codes: exit_codes(text),
+            ..Self::default()
+        };
+        let (mut section, mut value_prefix, mut positionals) = ("", String::new(), 0);
+        for line in text.lines().filter(|line| !line.is_empty()) {
+            let entry = line.trim_start();
+            let first = entry.split(' ').next().unwrap_or_default();
+            match (section, line.len() - entry.len()) {
+                (_, 0) => section = line,
+                ("Examples:", _) => {}
+                ("Commands:", 2) if first != "help" => {
+                    help.verbs.insert(first.to_owned());
+                }
+                ("Arguments:", 2) => {
+                    positionals += 1;
+                    help.words.insert(format!("<argument {positionals}>"));
+                    value_prefix.clear();
+                }
+                (_, 2 | 6) if first.starts_with('-') => {
+                    let declaration = entry.split("  ").next().unwrap_or_default();
+                    let flags = declaration.split([' ', ',', '[', '=']);
+                    for flag in flags.filter(|word| word.starts_with('-')) {
+                        help.words.insert(flag.trim_end_matches('.').to_owned());
+                        value_prefix = format!("{flag}=");
+                    }
+                }
+                _ => {}
+            }
+            let values = listed(entry, "[possible values: ");
+            help.words
+                .extend(values.map(|value| format!("{value_prefix}{value}")));
+            let aliases = listed(entry, "[aliases: ").chain(listed(entry, "[alias: "));
+            help.words.extend(aliases.map(str::to_owned));
+        }
+        help.words.retain(|word| word != "-h" && word != "--help");
+        help
+    }
+}
+
+/// Returns the words of a note such as `[possible values: a, b]`.
+fn listed<'a>(line: &'a str, opening: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+    let list = line
+        .split_once(opening)
+        .and_then(|(_, rest)| rest.split(']').next());
+    list.into_iter().flat_map(|list| list.split(", "))
+}
+
+/// Reads a paragraph such as `Exit codes: 0 done, 2 invalid argument; 4 not found.`
+fn exit_codes(text: &str) -> BTreeSet<u8> {
+    let rest = text.split_once("Exit codes:").map_or("", |(_, rest)| rest);
+    let paragraph = rest.split("\n\n").next().unwrap_or_default();
+    let clauses = paragraph.split([',', ';', '.']);
+    clauses
+        .filter_map(|clause| clause.split_whitespace().next()?.parse().ok())
+        .collect()
+}

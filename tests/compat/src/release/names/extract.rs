@@ -1,0 +1,49 @@
+//! Collects all names of a version, and finds those of a release that it lacks.
+
+use std::path::Path;
+
+use anyhow::Result;
+
+use super::list::{Kind, Names};
+use super::{commands, libraries, references, tour};
+use crate::release::content::Abilities;
+use crate::release::program::Program;
+
+/// Returns the names of the version that has this binary and this source tree.
+pub fn extract_names(program: &Program, source: &Path) -> Result<Names> {
+    let mut names = Names::default();
+    commands::add(program, &mut names)?;
+    references::add(source, &mut names)?;
+    libraries::add(source, &mut names)?;
+    tour::add(program, abilities(&names), &mut names)?;
+    Ok(names)
+}
+
+/// Tells from its verbs what a version can do.
+pub(in crate::release) fn abilities(names: &Names) -> Abilities {
+    let has = |verb: &str| names.contains(Kind::Commands, &format!("holdfast {verb}"));
+    Abilities {
+        has_jobs: has("jobs"),
+        has_topics: has("topic"),
+        has_redis: has("redis"),
+        has_outbox: has("outbox"),
+    }
+}
+
+/// Returns the released names that a version lacks, given its binary and its own names.
+pub fn missing_names<'a>(
+    program: &Program,
+    present: &Names,
+    released: &'a Names,
+) -> Result<Vec<(Kind, &'a str)>> {
+    let mut missing = Vec::new();
+    for (kind, name) in released
+        .iter()
+        .filter(|(kind, name)| !present.contains(*kind, name))
+    {
+        if kind != Kind::Commands || !commands::is_hidden_alias(program, name)? {
+            missing.push((kind, name));
+        }
+    }
+    Ok(missing)
+}

@@ -1,0 +1,140 @@
+//! Routes and JSON fields: those that a server describes in OpenAPI, and those that its answers really have.
+
+use serde_json::Value;
+
+use super::list::{Kind, Names};
+
+/// Adds what an OpenAPI document describes, and returns its paths.
+pub(super) fn add_described(port: &str, document: &Value, names: &mut Names) -> Vec<String> {
+    let mut paths = Vec::new();
+    for (path, operations) in members(&document["paths"]) {
+        let path = without_parameter_names(path);
+        for (method, operation) in members(operations) {
+            let route = format!("{port} {} {path}", method.to_uppercase());
+            names.add(Kind::Routes, route.as_str());
+            for parameter in elements(&operation["parameters"]) {
+                let name = parameter["name"].as_str().unwrap_or_default();
+                if parameter["in"] == "query" {
+                    names.add(Kind::Routes, format!("{route} ?{name}"));
+                } else if parameter["in"] == "header" {
+                    names.add(Kind::Routes, format!("{route} header {name}"));
+                }
+            }
+            let mut schemas = Schemas {
+                document,
+                names: &mut *names,
+                open: Vec::new(),
+            };
+            schemas.add_body(&format!("{route} takes "), &operation["requestBody"]);
+            for (_, response) in
+                members(&operation["responses"]).filter(|(status, _)| status.starts_with('2'))
+            {
+                schemas.add_body(&format!("{route} gives "), response);
+            }
+            schemas.add_body(
+                &format!("{port} error gives "),
+                &operation["responses"]["default"],
+            );
+        }
+        paths.push(path);
+    }
+    paths
+}
+
+/// Callers never see what a path parameter is called.
+fn without_parameter_names(path: &str) -> String {
+    let parts = path
+        .split('/')
+        .map(|part| if part.starts_with('{') { "*" } else { part });
+    Vec::from_iter(parts).join("/")
+}
+
+/// Returns the described path that a request matches, or else its own.
+pub(super) fn route_of<'a>(request: &'a str, described: &'a [String]) -> &'a str {
+    let path = request.split('?').next().unwrap_or_default();
+    let matches = |route: &&String| {
+        let mut pairs = route.split('/').zip(path.split('/'));
+        route.split('/').count() == path.split('/').count()
+            && pairs.all(|(known, part)| known == "*" || known == part)
+    };
+    described.iter().find(matches).map_or(path, String::as_str)
+}
+
+/// Adds the path of each field of a document, such as `.queues[].name`, and the format that `schema` names.
+pub(super) fn add_fields(path: &str, document: &Value, names: &mut Names) {
+    for element in elements(document) {
+        add_fields(&format!("{path}[]"), element, names);
+    }
+    for (name, value) in members(document) {
+        let path = format!("{path}.{name}");
+        add_fields(&path, value, names);
+        if let ("schema", Some(format)) = (name.as_str(), value.as_str()) {
+            names.add(Kind::Fields, format!("{path} = {format}"));
+        }
+        names.add(Kind::Fields, path);
+    }
+}
+
+/// Walks the schemas of one document.
+struct Schemas<'a, 'b> {
+    document: &'a Value,
+    names: &'b mut Names,
+    /// The references on the way to the current schema, which may refer to itself.
+    open: Vec<&'a str>,
+}
+
+impl<'a> Schemas<'a, '_> {
+    fn add_body(&mut self, path: &str, body: &'a Value) {
+        let body = body["$ref"]
+            .as_str()
+            .map_or(body, |reference| self.resolve(reference));
+        self.add(path, &body["content"]["application/json"]["schema"]);
+    }
+
+    fn add(&mut self, path: &str, schema: &'a Value) {
+        if let Some(reference) = schema["$ref"]
+            .as_str()
+            .filter(|reference| !self.open.contains(reference))
+        {
+            self.open.push(reference);
+            self.add(path, self.resolve(reference));
+            self.open.pop();
+        }
+        for (name, property) in members(&schema["properties"]) {
+            let path = format!("{path}.{name}");
+            self.add(&path, property);
+            self.names.add(Kind::Fields, path);
+        }
+        for word in elements(&schema["enum"])
+            .chain([&schema["const"]])
+            .filter_map(Value::as_str)
+        {
+            self.names.add(Kind::Fields, format!("{path} = {word}"));
+        }
+        for part in ["allOf", "anyOf", "oneOf"]
+            .into_iter()
+            .flat_map(|key| elements(&schema[key]))
+        {
+            self.add(path, part);
+        }
+        for (key, step) in [("items", "[]"), ("additionalProperties", ".*")] {
+            if schema[key].is_object() {
+                self.add(&format!("{path}{step}"), &schema[key]);
+            }
+        }
+    }
+
+    fn resolve(&self, reference: &str) -> &'a Value {
+        self.document
+            .pointer(reference.trim_start_matches('#'))
+            .unwrap_or(&Value::Null)
+    }
+}
+
+fn members(value: &Value) -> impl Iterator<Item = (&String, &Value)> {
+    value.as_object().into_iter().flatten()
+}
+
+fn elements(value: &Value) -> impl Iterator<Item = &Value> {
+    value.as_array().into_iter().flatten()
+}

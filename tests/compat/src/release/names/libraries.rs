@@ -1,0 +1,299 @@
+//! The public interfaces of `holdfast-worker` and of the Python and TypeScript clients.
+//!
+//! They are read from formatted source by indentation, so that no compiler or interpreter of an old release is needed.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use anyhow::Result;
+
+use super::list::{Kind, Names};
+use super::references::is_variable;
+use super::source::{identifier, items, lines, read, read_all, words};
+
+const WORKER: &str = "holdfast-worker";
+
+/// Adds the names of the libraries that the source tree has.
+pub(super) fn add(source: &Path, names: &mut Names) -> Result<()> {
+    let (python, typescript) = (
+        source.join("clients/python/holdfast"),
+        source.join("clients/typescript/src"),
+    );
+    if source.join("crates").join(WORKER).exists() {
+        add_rust(&source.join("crates"), names)?;
+    }
+    if python.exists() {
+        add_python(&python, names)?;
+        add_variables(Kind::Python, &read_all(&python, "py")?, names);
+    }
+    if typescript.exists() {
+        add_typescript(&typescript, names)?;
+        add_variables(Kind::TypeScript, &read_all(&typescript, "js")?, names);
+    }
+    Ok(())
+}
+
+fn add_variables(kind: Kind, texts: &[String], names: &mut Names) {
+    for word in texts
+        .iter()
+        .flat_map(|text| words(text))
+        .filter(|word| is_variable(word))
+    {
+        names.add(kind, format!("${word}"));
+    }
+}
+
+fn add_rust(crates: &Path, names: &mut Names) -> Result<()> {
+    let root = read(&crates.join(WORKER).join("src/lib.rs"))?;
+    let mut modules = vec![(String::new(), root.clone())];
+    for module in lines(&root)
+        .filter_map(|(_, line)| line.strip_prefix("pub mod "))
+        .map(identifier)
+    {
+        let text = read(&crates.join(WORKER).join(format!("src/{module}.rs")))?;
+        modules.push((format!("{module}::"), text));
+    }
+    // By the crate that declares them: two crates may each have a type of one name.
+    let mut exported: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for (module, text) in &modules {
+        for (member, item) in rust_exports(text) {
+            names.add(Kind::Rust, format!("use {module}{item}"));
+            exported.entry(member).or_default().insert(item);
+        }
+    }
+    for (member, exported) in &exported {
+        let folder = crates.join(member).join("src");
+        if folder.exists() {
+            for text in read_all(&folder, "rs")? {
+                add_rust_items(&text, exported, names);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns what a module makes public, each item with the folder name of its crate.
+fn rust_exports(text: &str) -> Vec<(String, String)> {
+    let mut exports = Vec::new();
+    for (_, line) in lines(text).filter(|(indent, _)| *indent == 0) {
+        if let Some(path) = line
+            .strip_prefix("pub use ")
+            .and_then(|rest| rest.split(';').next())
+        {
+            let member = match identifier(path.trim_start_matches(':')) {
+                "crate" => WORKER.to_owned(),
+                other => other.replace('_', "-"),
+            };
+            let paths = if path.contains('{') {
+                items(path, '{')
+            } else {
+                vec![path.to_owned()]
+            };
+            let last_words = paths.iter().filter_map(|path| words(path).last());
+            exports.extend(last_words.map(|item| (member.clone(), item.to_owned())));
+        } else if let Some(rest) = line.strip_prefix("pub ") {
+            exports.push((WORKER.to_owned(), identifier(without_keywords(rest)).to_owned()));
+        }
+    }
+    exports
+}
+
+fn add_rust_items(text: &str, exported: &BTreeSet<String>, names: &mut Names) {
+    // Members of enums and traits are public without `pub`.
+    let (mut owner, mut all_are_public) = ("", false);
+    for (indent, line) in lines(text) {
+        let public = line.strip_prefix("pub ");
+        if indent == 0 && identifier(line) == "impl" {
+            let (implemented, type_name) = rust_impl(line);
+            (owner, all_are_public) = (type_name, false);
+            // `Debug` may as well be derived, and derives are not listed.
+            if let Some(name) = implemented.filter(|name| *name != "Debug" && exported.contains(owner)) {
+                names.add(Kind::Rust, format!("{owner}: {name}"));
+            }
+        } else if let (0, Some(rest)) = (indent, public) {
+            owner = identifier(without_keywords(rest));
+            all_are_public = ["enum", "trait"].contains(&identifier(rest));
+            if exported.contains(owner)
+                && rest
+                    .split(owner)
+                    .next()
+                    .is_some_and(|start| start.ends_with("fn "))
+            {
+                names.add(Kind::Rust, rust_member(rest));
+            }
+        } else if indent == 0 && !line.starts_with("where") && !line.starts_with('{') {
+            owner = "";
+        } else if indent == 4 && exported.contains(owner) {
+            let is_member =
+                all_are_public && line.starts_with(char::is_alphabetic) && !line.starts_with("where");
+            if let Some(member) = public.or(is_member.then_some(line)) {
+                names.add(Kind::Rust, format!("{owner}::{}", rust_member(member)));
+            }
+        }
+    }
+}
+
+/// Returns the trait, if any, and the type of an `impl` line.
+fn rust_impl(line: &str) -> (Option<&str>, &str) {
+    let head = line.lines().next().unwrap_or_default();
+    let mut depth = 0;
+    let outside_generics = head.split_inclusive(['<', '>']).filter(|piece| {
+        let is_outside = depth == 0;
+        depth += i32::from(piece.ends_with('<')) - i32::from(piece.ends_with('>'));
+        is_outside
+    });
+    let parts = Vec::from_iter(outside_generics.flat_map(words).filter(|word| !word.is_empty()));
+    match parts[..] {
+        [.., implemented, "for", type_name] => (Some(implemented), type_name),
+        [.., type_name] => (None, type_name),
+        [] => (None, ""),
+    }
+}
+
+/// Returns the name of a member; for a function with its argument types, as callers pass arguments by position.
+fn rust_member(declaration: &str) -> String {
+    let rest = without_keywords(declaration);
+    let name = identifier(rest);
+    if !declaration[..declaration.len() - rest.len()].ends_with("fn ") {
+        return name.to_owned();
+    }
+    let arguments = items(rest, '(');
+    let types = arguments.iter().map(|argument| match argument.split_once(": ") {
+        Some((_, type_name)) => type_name,
+        None => argument.trim_start_matches("mut "),
+    });
+    format!("{name}({})", Vec::from_iter(types).join(", "))
+}
+
+fn without_keywords(mut declaration: &str) -> &str {
+    const KEYWORDS: [&str; 13] = [
+        "async",
+        "class",
+        "const",
+        "def",
+        "enum",
+        "fn",
+        "function",
+        "interface",
+        "mod",
+        "readonly",
+        "struct",
+        "trait",
+        "type",
+    ];
+    while let Some((_, rest)) = declaration
+        .split_once(' ')
+        .filter(|(word, _)| KEYWORDS.contains(word))
+    {
+        declaration = rest;
+    }
+    declaration
+}
+
+fn add_python(package: &Path, names: &mut Names) -> Result<()> {
+    let init = read(&package.join("__init__.py"))?;
+    let all = items(init.split_once("__all__ =").map_or("", |(_, list)| list), '[');
+    let exported = Vec::from_iter(all.iter().map(|name| name.trim_matches('"')));
+    for text in read_all(package, "py")? {
+        let mut class = None;
+        for (indent, line) in lines(&text) {
+            let name = identifier(without_keywords(line));
+            let is_function = line.starts_with("def ") || line.starts_with("async def ");
+            if indent == 0 {
+                let is_exported = exported.contains(&name);
+                class = (is_exported && line.starts_with("class ")).then_some(name);
+                if is_exported && is_function {
+                    add_python_function(name, line, names);
+                } else if is_exported {
+                    names.add(Kind::Python, name);
+                }
+            }
+            let Some(class) = class else { continue };
+            let is_public = !name.is_empty() && (!name.starts_with('_') || name == "__init__");
+            if indent == 4 && is_public && is_function {
+                add_python_function(&format!("{class}.{name}"), line, names);
+            } else if indent == 4 && is_public && line[name.len()..].starts_with(": ") {
+                names.add(Kind::Python, format!("{class}.{name}"));
+            }
+            let assigned = line.lines().next().and_then(|line| line.split_once(" = "));
+            let targets = assigned.map_or("", |(targets, _)| targets).split("self.").skip(1);
+            for attribute in targets.map(identifier).filter(|name| !name.starts_with('_')) {
+                names.add(Kind::Python, format!("{class}.{attribute}"));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn add_python_function(function: &str, declaration: &str, names: &mut Names) {
+    names.add(Kind::Python, function);
+    let mut is_positional = true;
+    let arguments = items(declaration, '(');
+    for (position, argument) in (1..).zip(arguments.iter().filter(|argument| *argument != "self")) {
+        let name = identifier(argument);
+        if name.is_empty() {
+            is_positional &= !argument.starts_with('*');
+            if argument.starts_with("**") {
+                names.add(Kind::Python, format!("{function}(**)"));
+            }
+            continue;
+        }
+        names.add(Kind::Python, format!("{function}({name})"));
+        if is_positional {
+            names.add(Kind::Python, format!("{function}({name}) is argument {position}"));
+        }
+        if argument.contains('=') {
+            names.add(Kind::Python, format!("{function}({name}) is optional"));
+        }
+    }
+}
+
+fn add_typescript(folder: &Path, names: &mut Names) -> Result<()> {
+    for (_, line) in lines(&read(&folder.join("index.js"))?).filter(|(_, line)| line.starts_with("export {"))
+    {
+        for name in items(line, '{') {
+            names.add(
+                Kind::TypeScript,
+                format!("import {}", words(&name).last().unwrap_or_default()),
+            );
+        }
+    }
+    let declarations = read(&folder.join("index.d.ts"))?;
+    let mut owner = "";
+    for (indent, line) in lines(&declarations) {
+        if let (0, Some(declaration)) = (indent, line.strip_prefix("export ")) {
+            owner = identifier(without_keywords(declaration));
+            add_typescript_member("", declaration, names);
+        } else if indent == 2 && line.starts_with(char::is_alphabetic) && !line.starts_with("private ") {
+            add_typescript_member(&format!("{owner}."), line, names);
+        }
+    }
+    Ok(())
+}
+
+fn add_typescript_member(prefix: &str, declaration: &str, names: &mut Names) {
+    let is_type = ["class", "interface", "type"].contains(&identifier(declaration));
+    let declaration = without_keywords(declaration);
+    let name = identifier(declaration);
+    let (member, rest) = (format!("{prefix}{name}"), &declaration[name.len()..]);
+    names.add(Kind::TypeScript, member.as_str());
+    if is_type || !rest.trim_start_matches('?').starts_with(['(', '<']) {
+        return;
+    }
+    for (position, argument) in (1..).zip(items(rest, '(')) {
+        let name = identifier(&argument);
+        names.add(
+            Kind::TypeScript,
+            format!("{member}({name}) is argument {position}"),
+        );
+        if argument[name.len()..].starts_with('?') {
+            names.add(Kind::TypeScript, format!("{member}({name}) is optional"));
+        }
+        for option in items(&argument, '{') {
+            names.add(
+                Kind::TypeScript,
+                format!("{member}({name}.{})", identifier(&option)),
+            );
+        }
+    }
+}

@@ -1,0 +1,86 @@
+//! Reads files of a source tree, and the few pieces of syntax that its languages share.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+
+/// Returns the text of a file.
+pub(super) fn read(path: &Path) -> Result<String> {
+    fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))
+}
+
+/// Returns the texts of all files with this extension in and below a folder, without their unit tests.
+pub(super) fn read_all(folder: &Path, extension: &str) -> Result<Vec<String>> {
+    let mut texts = Vec::new();
+    for path in entries(folder)? {
+        let is_test = path
+            .file_stem()
+            .is_some_and(|stem| stem.to_string_lossy().ends_with("tests"));
+        if is_test {
+            continue;
+        }
+        if path.is_dir() {
+            texts.extend(read_all(&path, extension)?);
+        } else if path.extension().is_some_and(|found| found == extension) {
+            let text = read(&path)?;
+            let code = text.split("#[cfg(test)]\nmod tests {").next();
+            texts.push(code.unwrap_or_default().to_owned());
+        }
+    }
+    Ok(texts)
+}
+
+/// Returns what a folder contains.
+pub(super) fn entries(folder: &Path) -> Result<Vec<PathBuf>> {
+    let entries = fs::read_dir(folder).with_context(|| format!("cannot list {}", folder.display()))?;
+    entries.map(|entry| Ok(entry?.path())).collect()
+}
+
+/// Returns each line that is not blank as its indentation, and all text from its first word on.
+pub(super) fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
+    let starts = [0]
+        .into_iter()
+        .chain(text.match_indices('\n').map(|(at, _)| at + 1));
+    let lines = starts.map(move |start| {
+        let rest = text[start..].trim_start_matches(' ');
+        (text.len() - start - rest.len(), rest)
+    });
+    lines.filter(|(_, rest)| !rest.is_empty() && !rest.starts_with('\n'))
+}
+
+/// Returns the identifier that the text starts with.
+pub(super) fn identifier(text: &str) -> &str {
+    words(text).next().unwrap_or_default()
+}
+
+/// Splits a text at everything that cannot be part of an identifier.
+pub(super) fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|character: char| !character.is_alphanumeric() && character != '_')
+}
+
+/// Returns the items of the first list that `opening` starts outside other brackets, each on one line.
+pub(super) fn items(text: &str, opening: char) -> Vec<String> {
+    let (mut items, mut depth, mut start) = (Vec::new(), 0_usize, None);
+    for (at, character) in text.char_indices() {
+        let is_arrow = character == '>' && text[..at].ends_with(['-', '=']);
+        if "([{<".contains(character) {
+            depth += 1;
+            if depth == 1 && character == opening {
+                start = Some(at + 1);
+            }
+        } else if ")]}>".contains(character) && !is_arrow {
+            depth = depth.saturating_sub(1);
+        }
+        let ends_item = depth == 0 || (depth == 1 && ",;".contains(character));
+        if let Some(from) = start.filter(|_| ends_item) {
+            items.push(Vec::from_iter(text[from..at].split_whitespace()).join(" "));
+            start = Some(at + 1);
+            if depth == 0 {
+                break;
+            }
+        }
+    }
+    items.retain(|item| !item.is_empty());
+    items
+}

@@ -1,0 +1,414 @@
+//! A directory with the servers that run in it: a single server, a cluster, or an instance with its Redis.
+//!
+//! Unlike [`crate::Server`], it runs any binary, and keeps every call with its answer.
+
+use std::fs::{self, File};
+use std::net::{SocketAddr, UdpSocket};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use super::call::{Call, Key, Step};
+use super::program::Program;
+use crate::process::signal;
+use crate::{Connection, Redis, Scratch, Signer, Sqs, run_to_end, wait_for, wait_for_end};
+
+pub(super) const LIMIT: Duration = Duration::from_secs(60);
+/// Stored data depends on these values, so they never change.
+pub(super) const TOKEN: &str = "operator-token-of-the-release-fixtures";
+const SEAL_KEY: &str = "seal key of the release fixtures, no secret";
+const CLUSTER_SECRET: &str = "cluster secret of the release fixtures";
+/// A cluster stores the addresses of its members, so they cannot be chosen when it is opened. No other test uses these.
+pub(super) const NODE_ADDRESSES: [&str; 3] = ["127.251.0.1:9790", "127.251.0.2:9790", "127.251.0.3:9790"];
+/// Redis has the address of the last owner, which the next instance calls.
+const INSTANCE_ADDRESS: &str = "127.251.0.4:9790";
+/// A snapshot is taken when the log has grown by this much.
+pub(super) const SNAPSHOT_LOG_BYTES: usize = 768 << 10;
+
+/// The directory and its processes, which are killed when it is dropped.
+#[derive(Debug)]
+pub(super) struct Site {
+    /// All calls so far.
+    pub(super) steps: Vec<Step>,
+    program: Program,
+    nodes: Vec<Node>,
+    redis: Option<Redis>,
+    address_lock: Option<UdpSocket>,
+    home: Scratch,
+}
+
+#[derive(Debug)]
+struct Node {
+    process: Process,
+    sqs: SocketAddr,
+    control: SocketAddr,
+}
+
+/// A child that is killed when it is dropped.
+#[derive(Debug)]
+pub(super) struct Process(Child);
+
+impl Process {
+    /// Sends SIGTERM, and waits for a clean exit.
+    pub(super) fn stop(mut self) -> Result<()> {
+        signal(&self.0, Signal::TERM)?;
+        let status = wait_for_end(&mut self.0, LIMIT)?;
+        ensure!(status.success(), "a process stopped with {status}");
+        Ok(())
+    }
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        // It may have ended already.
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+impl Site {
+    /// Makes an empty directory.
+    pub(super) fn new(program: &Program) -> Result<Self> {
+        Ok(Self {
+            steps: Vec::new(),
+            program: program.clone(),
+            nodes: Vec::new(),
+            redis: None,
+            address_lock: None,
+            home: Scratch::new("release")?,
+        })
+    }
+
+    /// Returns the directory, in which all processes run.
+    pub(super) fn home(&self) -> &Path {
+        self.home.path()
+    }
+
+    /// Returns the number of servers that run.
+    pub(super) fn node_count(&self) -> usize {
+        self.nodes.len()
+    }
+
+    /// Starts one more server on this data directory, and waits until all are ready.
+    pub(super) fn serve(&mut self, data_dir: &str) -> Result<()> {
+        self.serve_with(data_dir, &[])
+    }
+
+    /// Does the same with more flags.
+    pub(super) fn serve_with(&mut self, data_dir: &str, flags: &[&str]) -> Result<()> {
+        self.start(data_dir, flags, &[])?;
+        self.wait_until_ready()
+    }
+
+    /// Starts three nodes on `node0` to `node2`.
+    pub(super) fn serve_cluster(&mut self) -> Result<()> {
+        self.lock(NODE_ADDRESSES[0])?;
+        let seeds = NODE_ADDRESSES.join(",");
+        for (number, address) in NODE_ADDRESSES.into_iter().enumerate() {
+            let variables = [
+                ("HOLDFAST_CLUSTER_LISTEN", address),
+                ("HOLDFAST_CLUSTER_SEEDS", seeds.as_str()),
+                ("HOLDFAST_CLUSTER_SECRET", CLUSTER_SECRET),
+                // A busy machine must not cause an election in the middle of a transcript.
+                ("HOLDFAST_CLUSTER_ELECTION_SILENCE", "2s-2.5s"),
+            ];
+            self.start(&format!("node{number}"), &[], &variables)?;
+        }
+        self.wait_until_ready()
+    }
+
+    /// Starts an instance over this Redis.
+    pub(super) fn serve_redis(&mut self, redis: Redis) -> Result<()> {
+        self.lock(INSTANCE_ADDRESS)?;
+        let url = redis.url();
+        let variables = [
+            ("HOLDFAST_REDIS_URL", url.as_str()),
+            ("HOLDFAST_REDIS_READY", "owner"),
+            ("HOLDFAST_CLUSTER_LISTEN", INSTANCE_ADDRESS),
+        ];
+        self.start("data", &[], &variables)?;
+        self.redis = Some(redis);
+        self.wait_until_ready()
+    }
+
+    /// Waits until no other test uses an address. Its UDP port serves as the lock.
+    fn lock(&mut self, address: &str) -> Result<()> {
+        let bind = || Ok(UdpSocket::bind(address).ok());
+        self.address_lock = Some(wait_for(&format!("{address} to be free"), LIMIT, bind)?);
+        Ok(())
+    }
+
+    fn start(&mut self, data_dir: &str, flags: &[&str], variables: &[(&str, &str)]) -> Result<()> {
+        let endpoints = self.home().join(data_dir).join("endpoints.json");
+        // It would give the ports of the last run.
+        if endpoints.exists() {
+            fs::remove_file(&endpoints)?;
+        }
+        let mut command = self.command();
+        command.args([
+            "serve",
+            "--port",
+            "0",
+            "--control-port",
+            "0",
+            "--data-dir",
+            data_dir,
+        ]);
+        command.args(flags).envs(variables.iter().copied()).envs([
+            ("HOLDFAST_ADMIN_TOKEN", TOKEN),
+            ("HOLDFAST_SEAL_KEY", SEAL_KEY),
+            ("HOLDFAST_SEGMENT_BYTES", "2MiB"),
+            (
+                "HOLDFAST_SNAPSHOT_LOG_BYTES",
+                SNAPSHOT_LOG_BYTES.to_string().as_str(),
+            ),
+            ("HOLDFAST_TOPICS_WEBHOOK_ALLOW", "127.251.0.1"),
+        ]);
+        let mut process = self.spawn(command)?;
+        let text = wait_for("endpoints.json", LIMIT, || match process.0.try_wait()? {
+            Some(status) => bail!("the server ended with {status}"),
+            None => Ok(fs::read(&endpoints).ok()),
+        });
+        let urls: Value = serde_json::from_slice(&text.with_context(|| self.log())?)?;
+        let address = |port: &str| {
+            let url = urls[port].as_str().unwrap_or_default();
+            url.trim_start_matches("http://").parse::<SocketAddr>()
+        };
+        self.nodes.push(Node {
+            process,
+            sqs: address("sqs")?,
+            control: address("control")?,
+        });
+        Ok(())
+    }
+
+    fn spawn(&self, mut command: Command) -> Result<Process> {
+        let log = File::options()
+            .create(true)
+            .append(true)
+            .open(self.home().join("log"))?;
+        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        Ok(Process(command.spawn().context("cannot start holdfast")?))
+    }
+
+    fn wait_until_ready(&mut self) -> Result<()> {
+        let ready = self.nodes.iter_mut().try_for_each(|node| {
+            wait_for("/ready to answer 200", LIMIT, || {
+                if let Some(status) = node.process.0.try_wait()? {
+                    bail!("the server ended with {status}");
+                }
+                let reply =
+                    Connection::open(node.sqs).and_then(|mut to| to.request("GET", "/ready", &[], b""));
+                Ok(reply.ok().filter(|reply| reply.status == 200).map(drop))
+            })
+        });
+        ready.with_context(|| self.log())?;
+        self.wait_until_caught_up()
+    }
+
+    /// Waits until all nodes have applied the same entries, so that each gives the same answers.
+    pub(super) fn wait_until_caught_up(&self) -> Result<()> {
+        wait_for("all nodes to apply the same entries", LIMIT, || {
+            let applied =
+                (0..self.nodes.len()).map(|node| self.metric(node, "holdfast_cluster_applied_index"));
+            let applied = applied.collect::<Result<Vec<_>>>()?;
+            Ok(applied.iter().all(|index| *index == applied[0]).then_some(()))
+        })
+    }
+
+    /// Returns the value of a metric without labels; 0 if it is absent.
+    pub(super) fn metric(&self, node: usize, name: &str) -> Result<u64> {
+        let page = Connection::open(self.nodes[node].control)?
+            .request("GET", "/metrics", &[], b"")?
+            .text();
+        let value = page
+            .lines()
+            .find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+        Ok(value.unwrap_or("0").parse()?)
+    }
+
+    /// Kills all servers, and returns the Redis that they used.
+    pub(super) fn kill(&mut self) -> Option<Redis> {
+        self.nodes.clear();
+        self.address_lock = None;
+        self.redis.take()
+    }
+
+    /// Stops all servers cleanly.
+    pub(super) fn stop(&mut self) -> Result<()> {
+        self.nodes.drain(..).try_for_each(|node| node.process.stop())
+    }
+
+    /// Returns what the servers have logged.
+    pub(super) fn log(&self) -> String {
+        let log = fs::read_to_string(self.home().join("log")).unwrap_or_default();
+        format!("the log of the servers:\n{log}")
+    }
+
+    fn command(&self) -> Command {
+        let mut command = self.program.command();
+        command
+            .current_dir(self.home())
+            .env("XDG_CONFIG_HOME", self.home().join("config"));
+        command
+    }
+
+    /// Returns the command of a verb. Unless it names a context, it works with the first server.
+    fn verb_command(&self, key: Option<&Key>, line: &str) -> Command {
+        let mut command = self.command();
+        let mut line = line.to_owned();
+        if let Some(node) = self.nodes.first() {
+            line = line.replace("$CONTROL", &format!("http://{}", node.control));
+            if !line.contains("context ") {
+                command.env("HOLDFAST_ENDPOINT", format!("http://{}", node.sqs));
+                command.env("HOLDFAST_ADMIN_TOKEN", TOKEN);
+            }
+        }
+        command.args(line.split_whitespace());
+        if let Some(key) = key {
+            command.env("HOLDFAST_ACCESS_KEY_ID", &key.access_key_id);
+            command.env("HOLDFAST_SECRET_ACCESS_KEY", &key.secret_access_key);
+        }
+        command
+    }
+
+    /// Starts a verb that runs until it is stopped.
+    pub(super) fn spawn_verb(&self, key: &Key, line: &str) -> Result<Process> {
+        self.spawn(self.verb_command(Some(key), line))
+    }
+
+    /// Makes a call without keeping it.
+    pub(super) fn ask(&self, call: Call) -> Result<Step> {
+        let (status, mut text) = self.exchange(&call).with_context(|| call.to_string())?;
+        for node in &self.nodes {
+            for (address, name) in [(node.sqs, "localhost:4100"), (node.control, "localhost:4101")] {
+                text = text.replace(&address.to_string(), name);
+            }
+        }
+        let text = text.replace(&*self.home().to_string_lossy(), ".");
+        let documents = serde_json::Deserializer::from_str(&text).into_iter();
+        let answer = match documents.collect::<Result<Vec<Value>, _>>() {
+            Ok(mut documents) if documents.len() <= 1 => documents.pop().unwrap_or_default(),
+            Ok(documents) => documents.into(),
+            Err(_) => text.as_str().into(),
+        };
+        Ok(Step { call, status, answer })
+    }
+
+    /// Makes a call, and returns its status and the text of the answer as it came.
+    pub(super) fn exchange(&self, call: &Call) -> Result<(i32, String)> {
+        let node = |number: usize| self.nodes.get(number).context("the server does not run");
+        match call {
+            Call::Control {
+                node: number,
+                method,
+                path,
+                body,
+            } => request(
+                node(*number)?.control,
+                &format!("Bearer {TOKEN}"),
+                method,
+                path,
+                body,
+            ),
+            Call::Rest {
+                key,
+                method,
+                path,
+                body,
+            } => {
+                let basic = STANDARD.encode(format!("{}:{}", key.access_key_id, key.secret_access_key));
+                request(node(0)?.sqs, &format!("Basic {basic}"), method, path, body)
+            }
+            Call::Sqs { key, action, input } => {
+                let signer = Signer::new(&key.access_key_id, &key.secret_access_key);
+                Ok(
+                    match Sqs::new(node(0)?.sqs).signing(signer).try_call(action, input)? {
+                        Ok(output) => (200, output.to_string()),
+                        Err(refusal) => (refusal.status.into(), json!({ "Code": refusal.code }).to_string()),
+                    },
+                )
+            }
+            Call::Verb { key, line } => {
+                let output = run_to_end(&mut self.verb_command(key.as_ref(), line), LIMIT)?;
+                let has_failed = output.stdout.is_empty() && !output.status.success();
+                let text = if has_failed { output.stderr } else { output.stdout };
+                Ok((
+                    output.status.code().context("it was killed")?,
+                    String::from_utf8(text)?,
+                ))
+            }
+        }
+    }
+
+    /// Makes a call that may fail, and keeps it.
+    pub(super) fn attempt(&mut self, call: Call) -> Result<Step> {
+        let step = self.ask(call)?;
+        self.steps.push(step.clone());
+        Ok(step)
+    }
+
+    /// Makes a call that must succeed, keeps it, and returns the answer.
+    pub(super) fn call(&mut self, call: Call) -> Result<Value> {
+        let step = self.attempt(call)?;
+        ensure!(
+            step.is_success(),
+            "{} failed with {}: {}",
+            step.call,
+            step.status,
+            step.answer
+        );
+        Ok(step.answer)
+    }
+
+    /// Reads from the control port of the first server.
+    pub(super) fn get(&mut self, path: &str) -> Result<Value> {
+        self.call(Call::get(0, path))
+    }
+
+    /// Sends a request such as `POST /api/v1/tenants` to the control port of the first server.
+    pub(super) fn control(&mut self, request: &str, body: Value) -> Result<Value> {
+        self.call(Call::control(request, body))
+    }
+
+    /// Sends a request such as `PUT /jobs/exports/1` to its SQS port.
+    pub(super) fn rest(&mut self, key: &Key, request: &str, body: Value) -> Result<Value> {
+        self.call(Call::rest(key, request, body))
+    }
+
+    /// Calls an SQS action on a queue.
+    pub(super) fn sqs(&mut self, key: &Key, action: &str, queue: &str, input: Value) -> Result<Value> {
+        self.call(Call::sqs(key, action, queue, input))
+    }
+
+    /// Runs a verb.
+    pub(super) fn verb(&mut self, key: Option<&Key>, line: &str) -> Result<Value> {
+        self.call(Call::verb(key, line))
+    }
+}
+
+fn request(
+    to: SocketAddr,
+    authorization: &str,
+    method: &str,
+    path: &str,
+    body: &Value,
+) -> Result<(i32, String)> {
+    let body = if body.is_null() {
+        String::new()
+    } else {
+        body.to_string()
+    };
+    let headers = [
+        ("authorization", authorization),
+        ("content-type", "application/json"),
+    ];
+    let reply = Connection::open(to)?.request(method, path, &headers, body.as_bytes())?;
+    Ok((reply.status.into(), reply.text()))
+}

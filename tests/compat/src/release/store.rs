@@ -1,0 +1,108 @@
+//! The kinds of stored data that a fixture has, and how each is opened.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result};
+
+use super::archive::{load_redis, unpack};
+use super::call::Call;
+use super::program::Program;
+use super::site::{LIMIT, Site};
+use super::transcript::{Transcript, replay};
+use crate::wait_for;
+
+/// The argument by which verbs find the outbox table.
+pub(super) const OUTBOX: &str = "--database sqlite:outbox.db";
+/// The file with the access key of its dispatcher.
+pub(super) const OUTBOX_KEY_FILE: &str = "key.json";
+
+/// Something that a release has written. Each is one archive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Store {
+    /// The data directory of a server that was killed.
+    Killed,
+    /// The same after a clean stop.
+    Stopped,
+    /// The data directories of three nodes that were killed.
+    Cluster,
+    /// A directory of backups.
+    Backup,
+    /// The content of a Redis, with the data directory of its killed instance.
+    Redis,
+    /// The output of `definitions export`.
+    Definitions,
+    /// Files of `export`.
+    Messages,
+    /// The contexts file, with a server that accepts its credentials.
+    Contexts,
+    /// An outbox table in SQLite, with the server that it publishes to.
+    Outbox,
+}
+
+impl Store {
+    /// All kinds.
+    pub const ALL: [Self; 9] = [
+        Self::Killed,
+        Self::Stopped,
+        Self::Cluster,
+        Self::Backup,
+        Self::Redis,
+        Self::Definitions,
+        Self::Messages,
+        Self::Contexts,
+        Self::Outbox,
+    ];
+
+    /// Returns the path of its archive in a fixture.
+    pub fn archive(self, fixture: &Path) -> PathBuf {
+        fixture.join(format!("{self:?}.tar.gz").to_lowercase())
+    }
+
+    /// Starts what works with the unpacked store.
+    pub(super) fn start(self, site: &mut Site) -> Result<()> {
+        match self {
+            Self::Cluster => site.serve_cluster(),
+            Self::Redis => site.serve_redis(load_redis(site.home())?),
+            Self::Outbox => site.serve("data").and_then(|()| empty_outbox(site)),
+            Self::Killed
+            | Self::Stopped
+            | Self::Backup
+            | Self::Definitions
+            | Self::Messages
+            | Self::Contexts => site.serve("data"),
+        }
+    }
+}
+
+/// Runs a dispatcher until no row is pending.
+pub(super) fn empty_outbox(site: &Site) -> Result<()> {
+    let key = serde_json::from_slice(&fs::read(site.home().join(OUTBOX_KEY_FILE))?)?;
+    let dispatcher = site.spawn_verb(&key, &format!("outbox run {OUTBOX}"))?;
+    let status = Call::verb(None, &format!("outbox status {OUTBOX} --json"));
+    let is_empty = || Ok((site.ask(status.clone())?.answer["pending"] == 0).then_some(()));
+    wait_for("the outbox to be empty", LIMIT, is_empty).with_context(|| site.log())?;
+    dispatcher.stop()
+}
+
+/// Opens a store of a fixture with a binary, and fails unless that gives all the answers that the release gave.
+///
+/// `alter` may change the unpacked files first.
+pub fn check_store(
+    program: &Program,
+    fixture: &Path,
+    store: Store,
+    alter: impl FnOnce(&Path) -> Result<()>,
+) -> Result<()> {
+    let archive = store.archive(fixture);
+    let check = || {
+        let mut site = Site::new(program)?;
+        unpack(&archive, site.home())?;
+        alter(site.home())?;
+        let transcript = Transcript::read(site.home())?;
+        replay(&site, &transcript.before_start)?;
+        store.start(&mut site)?;
+        replay(&site, &transcript.after_start)
+    };
+    check().with_context(|| format!("{} does not open whole", archive.display()))
+}

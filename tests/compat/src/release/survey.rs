@@ -1,0 +1,194 @@
+//! The questions that a fixture's transcript asks: first everything that is stored, then whether it still works.
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+
+use super::call::Call;
+use super::content::{Abilities, Account, LEASE_SECONDS, fifo_message};
+use super::site::Site;
+use super::transcript::forget;
+
+/// Reads all accounts, keys, queues, messages, jobs and topics. Only the audit log changes by that.
+pub(super) fn read_everything(site: &mut Site, accounts: &[Account], abilities: Abilities) -> Result<()> {
+    site.wait_until_caught_up()?;
+    for path in ["tenants", "definitions", "operations"] {
+        site.get(&format!("/api/v1/{path}"))?;
+    }
+    for queue in list(&site.get("/api/v1/queues")?, "queues") {
+        let path = format!(
+            "/api/v1/queues/{}/{}",
+            text(queue, "account")?,
+            text(queue, "name")?
+        );
+        site.get(&path)?;
+        site.get(&format!("{path}/messages?max=100&reveal=true"))?;
+    }
+    for account in accounts {
+        let name = account.name;
+        site.get(&format!("/api/v1/tenants/{name}/keys"))?;
+        // Each node of a cluster has its own copy.
+        for node in 1..site.node_count() {
+            site.call(Call::get(node, "/api/v1/queues"))?;
+            site.call(Call::get(
+                node,
+                &format!("/api/v1/queues/{name}/orders/messages?reveal=true"),
+            ))?;
+        }
+        if abilities.has_jobs {
+            site.rest(&account.key, "GET /quarantine/exports", Value::Null)?;
+            for job in list(
+                &site.rest(&account.key, "GET /jobs/exports", Value::Null)?,
+                "jobs",
+            ) {
+                let request = format!("GET /jobs/exports/{}?payload=true", text(job, "id")?);
+                site.rest(&account.key, &request, Value::Null)?;
+            }
+        }
+        if abilities.has_topics {
+            let arn = account.arn("sns", "news");
+            account.sns(site, "GetTopicAttributes", json!({ "TopicArn": arn }))?;
+            account.sns(site, "ListTagsForResource", json!({ "ResourceArn": arn }))?;
+        }
+    }
+    if abilities.has_topics {
+        for topic in list(&site.get("/api/v1/topics")?, "topics") {
+            site.get(&format!(
+                "/api/v1/topics/{}/{}/subscriptions",
+                text(topic, "account")?,
+                text(topic, "name")?
+            ))?;
+        }
+    }
+    Ok(())
+}
+
+/// Uses the keys, receipt handles, leases, deduplication ids and subscriptions from before, and receives every message.
+pub(super) fn use_everything(site: &mut Site, accounts: &[Account; 2], abilities: Abilities) -> Result<()> {
+    for (account, neighbour) in accounts.iter().zip(accounts.iter().rev()) {
+        for (queue, handle) in &account.in_flight {
+            let extension = json!({ "ReceiptHandle": handle, "VisibilityTimeout": 60 });
+            site.sqs(&account.key, "ChangeMessageVisibility", queue, extension)?;
+            site.sqs(
+                &account.key,
+                "DeleteMessage",
+                queue,
+                json!({ "ReceiptHandle": handle }),
+            )?;
+        }
+        // A duplicate: the answer has the id and the sequence number of the original.
+        account.send(site, "events.fifo", fifo_message("b1"))?;
+        let mut queues = vec!["orders", "events.fifo", "dead", "moved", "paused"];
+        if abilities.has_topics {
+            queues.extend(["enveloped", "filtered", "news--readers", "prices.fifo"]);
+        }
+        for queue in queues {
+            let count = receive_all(site, account.number, queue)?;
+            ensure!(
+                (count == 0) == (queue == "paused"),
+                "{queue} delivered {count} messages"
+            );
+        }
+        use_keys(site, account, neighbour)?;
+        if abilities.has_jobs {
+            use_jobs(site, account)?;
+        }
+        if abilities.has_topics {
+            use_topics(site, account)?;
+        }
+    }
+    site.wait_until_caught_up()?;
+    // The counters show that the handles deleted their messages and that the duplicates added none.
+    site.get("/api/v1/queues")?;
+    forget(site, &["bytes"]);
+    Ok(())
+}
+
+/// Receives up to ten messages with all their attributes, and returns how many came.
+pub(super) fn receive_all(site: &mut Site, account: &str, queue: &str) -> Result<usize> {
+    let input = json!({
+        "QueueUrl": queue, "MaxNumberOfMessages": 10, "VisibilityTimeout": LEASE_SECONDS,
+        "AttributeNames": ["All"], "MessageAttributeNames": ["All"],
+    });
+    let output = site.control(
+        &format!("POST /api/v1/tenants/{account}/sqs/ReceiveMessage"),
+        input,
+    )?;
+    Ok(list(&output, "Messages").len())
+}
+
+fn use_keys(site: &mut Site, account: &Account, neighbour: &Account) -> Result<()> {
+    let url = format!("/{}/orders", account.number);
+    for (key, body) in [
+        (&account.sender_key, "by a scope"),
+        (&neighbour.key, "by the policy"),
+    ] {
+        site.sqs(key, "SendMessage", &url, json!({ "MessageBody": body }))?;
+        forget(site, &["MessageId"]);
+    }
+    for key in [&account.sender_key, &neighbour.key, &account.revoked_key] {
+        let step = site.attempt(Call::sqs(key, "ReceiveMessage", &url, json!({})))?;
+        ensure!(!step.is_success(), "{} may receive", key.access_key_id);
+    }
+    account.send(site, "events.fifo", fifo_message("d1"))?;
+    forget(site, &["MessageId"]);
+    ensure!(
+        receive_all(site, account.number, "orders")? == 2,
+        "the new messages did not arrive"
+    );
+    forget(site, &["MessageId", "SentTimestamp"]);
+    Ok(())
+}
+
+fn use_jobs(site: &mut Site, account: &Account) -> Result<()> {
+    let again = json!({ "kind": "export", "payload": { "report": "succeeded" }, "payload_version": 2, "max_attempts": 5 });
+    for (request, body) in [
+        (
+            "POST /jobs/exports/running/succeed",
+            json!({ "lease": account.job_lease }),
+        ),
+        ("PUT /jobs/exports/succeeded", again),
+        ("POST /jobs/exports/quarantined/replay", json!({})),
+        (
+            "POST /claims/exports",
+            json!({ "worker": "fixture", "max": 10, "lease_seconds": LEASE_SECONDS }),
+        ),
+        ("GET /jobs/exports", Value::Null),
+    ] {
+        site.rest(&account.key, request, body)?;
+    }
+    Ok(())
+}
+
+fn use_topics(site: &mut Site, account: &Account) -> Result<()> {
+    let duplicate = json!({
+        "TopicArn": account.arn("sns", "prices.fifo"), "Message": "12.5",
+        "MessageGroupId": "a", "MessageDeduplicationId": "price-1",
+    });
+    account.sns(site, "Publish", duplicate)?;
+    for kind in ["free", "paid"] {
+        let message = json!({
+            "TopicArn": account.arn("sns", "news"), "Message": format!("new and {kind}"),
+            "MessageAttributes.entry.1.Name": "kind",
+            "MessageAttributes.entry.1.Value.DataType": "String",
+            "MessageAttributes.entry.1.Value.StringValue": kind,
+        });
+        account.sns(site, "Publish", message)?;
+        forget(site, &["MessageId"]);
+    }
+    ensure!(
+        receive_all(site, account.number, "filtered")? == 1,
+        "the filter does not apply"
+    );
+    forget(site, &["MessageId", "SentTimestamp"]);
+    Ok(())
+}
+
+fn list<'a>(document: &'a Value, field: &str) -> &'a [Value] {
+    document[field].as_array().map_or(&[], Vec::as_slice)
+}
+
+fn text<'a>(document: &'a Value, field: &str) -> Result<&'a str> {
+    document[field]
+        .as_str()
+        .with_context(|| format!("{document} has no {field}"))
+}

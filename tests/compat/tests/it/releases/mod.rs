@@ -1,0 +1,5 @@
+//! What released commits stored still opens, and the names they had still exist. The fixtures are in `tests/releases`.
+
+mod fixtures;
+mod names;
+mod stores;

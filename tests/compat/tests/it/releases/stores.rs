@@ -1,0 +1,96 @@
+//! Today's binary opens each store of each release, and gives the answers that the release gave.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use compat::release::{Kind, Names, Program, Store, check_store};
+
+use super::fixtures;
+
+fn open_all(stores: &[Store]) -> Result<()> {
+    let program = Program::of_this_build()?;
+    let mut failures = Vec::new();
+    for fixture in fixtures::all()? {
+        let names = Names::read(&fixture)?;
+        let has = |verb| names.contains(Kind::Commands, verb);
+        for &store in stores {
+            // The verbs decide, not the files, so that a lost archive fails.
+            if (store == Store::Redis && !has("holdfast redis"))
+                || (store == Store::Outbox && !has("holdfast outbox"))
+            {
+                continue;
+            }
+            if let Err(error) = check_store(&program, &fixture, store, |_| Ok(())) {
+                failures.push(format!("{error:#}"));
+            }
+        }
+    }
+    ensure!(failures.is_empty(), "{}", failures.join("\n\n"));
+    Ok(())
+}
+
+#[test]
+fn data_directories_open_whole() -> Result<()> {
+    open_all(&[Store::Killed, Store::Stopped])
+}
+
+#[test]
+fn clusters_open_whole() -> Result<()> {
+    open_all(&[Store::Cluster])
+}
+
+#[test]
+fn backups_restore_whole() -> Result<()> {
+    open_all(&[Store::Backup])
+}
+
+#[test]
+fn logs_in_redis_open_whole() -> Result<()> {
+    open_all(&[Store::Redis])
+}
+
+#[test]
+fn exports_import_whole() -> Result<()> {
+    open_all(&[Store::Definitions, Store::Messages])
+}
+
+#[test]
+fn contexts_and_outbox_tables_open_whole() -> Result<()> {
+    open_all(&[Store::Contexts, Store::Outbox])
+}
+
+/// Returns why a store of the first fixture fails after a text is replaced in all files of one of its entries.
+fn failure_after_replacing(store: Store, entry: &str, old: &str, new: &str) -> Result<String> {
+    let fixture = &fixtures::all()?[0];
+    let damage = |home: &Path| replace(&home.join(entry), old.as_bytes(), new.as_bytes());
+    let error = check_store(&Program::of_this_build()?, fixture, store, damage).err();
+    Ok(format!("{:#}", error.context("the damage was not noticed")?))
+}
+
+fn replace(path: &Path, old: &[u8], new: &[u8]) -> Result<()> {
+    if path.is_dir() {
+        return fs::read_dir(path)?.try_for_each(|entry| replace(&entry?.path(), old, new));
+    }
+    let mut bytes = fs::read(path)?;
+    if let Some(at) = bytes.windows(old.len()).position(|window| window == old) {
+        bytes[at..at + old.len()].copy_from_slice(new);
+    }
+    Ok(fs::write(path, bytes)?)
+}
+
+#[test]
+fn a_damaged_fixture_is_noticed() -> Result<()> {
+    let failure = failure_after_replacing(Store::Killed, "data", "received once", "received 0nce")?;
+    ensure!(
+        failure.contains("holdfast verify data --deep --json: status 8"),
+        "{failure}"
+    );
+    // This one opens without complaint, and only the comparison finds the changed byte of a binary attribute.
+    let failure = failure_after_replacing(Store::Messages, "orders.jsonl", "AP8QgA0K", "AP8QgA0L")?;
+    ensure!(
+        failure.contains(r#".bytes.BinaryValue is "AP8QgA0L" instead of "AP8QgA0K""#),
+        "{failure}"
+    );
+    Ok(())
+}

@@ -1,0 +1,72 @@
+//! `cargo xtask fixture`: records what a released commit stores and the names it has, in `tests/releases`.
+//!
+//! This only prepares the source and the binary of the commit. The program `make-fixture` of `tests/compat` does the rest.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result, bail};
+
+use crate::install::remove;
+use crate::step::step;
+use crate::tools::{self, cargo, git, root, target_dir};
+use crate::{build, clients};
+
+/// Characters of a commit id in the name of its folder.
+const ID_LENGTH: usize = 7;
+
+/// Runs the verb.
+pub(crate) fn run(options: &[&str]) -> Result<()> {
+    let (commit, binary) = match options {
+        [commit] => (commit, None),
+        [commit, "--binary", path] => (commit, Some(path)),
+        [..] => bail!("usage: cargo xtask fixture COMMIT [--binary PATH]"),
+    };
+    let id = git(&[
+        "rev-parse",
+        "--verify",
+        "--end-of-options",
+        &format!("{commit}^{{commit}}"),
+    ])?;
+    let id = id.get(..ID_LENGTH).context("git printed no commit id")?;
+    let home = std::path::absolute(target_dir().join("fixture"))?;
+    let source = step("source", || export(id, &home))?;
+    let binary = match binary {
+        Some(path) => fs::canonicalize(path).with_context(|| format!("cannot find {path}"))?,
+        None => step("build the release", || build_release(&source, &home))?,
+    };
+    step("build", build::all)?;
+    step("fixture", || {
+        let mut maker = Command::new(target_dir().join("debug/make-fixture"));
+        maker.args([binary, source, root().join("tests/releases").join(id)]);
+        tools::run(maker.env("HOLDFAST_TEST_REDIS", clients::redis()?))
+    })
+}
+
+/// Writes the files of a commit into a new folder, and returns it.
+fn export(id: &str, home: &Path) -> Result<PathBuf> {
+    let (source, archive) = (home.join(id), home.join("source.tar"));
+    remove(&source)?;
+    fs::create_dir_all(&source)?;
+    git(&["archive", "--output", &archive.to_string_lossy(), id])?;
+    // With -m the files are new, so cargo reuses nothing of another commit's build.
+    tools::run(
+        Command::new("tar")
+            .arg("-xmf")
+            .arg(&archive)
+            .arg("-C")
+            .arg(&source),
+    )?;
+    Ok(source)
+}
+
+fn build_release(source: &Path, home: &Path) -> Result<PathBuf> {
+    let target = home.join("target");
+    let mut command = cargo();
+    command
+        .current_dir(source)
+        .args(["build", "--locked", "--bin", "holdfast", "--target-dir"]);
+    tools::run(command.arg(&target))?;
+    Ok(target.join("debug/holdfast"))
+}
