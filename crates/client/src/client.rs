@@ -27,6 +27,8 @@ const AMZ_TARGET: HeaderName = HeaderName::from_static("x-amz-target");
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
+type Exchange<'a> = Pin<Box<dyn Future<Output = Result<(StatusCode, Bytes), CallError>> + Send + 'a>>;
+
 /// Why a call gave no output.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
@@ -184,8 +186,13 @@ impl Client {
         self.exchange(request.expect("all parts were checked")).await
     }
 
+    /// Boxed, so that the HTTP client is compiled and optimized once, here, and not in each crate that awaits a call.
+    fn exchange(&mut self, request: Request<Full<Bytes>>) -> Exchange<'_> {
+        Box::pin(self.send(request))
+    }
+
     /// Whatever ends early, by an error or by being dropped, takes the connection with it.
-    async fn exchange(&mut self, request: Request<Full<Bytes>>) -> Result<(StatusCode, Bytes), CallError> {
+    async fn send(&mut self, request: Request<Full<Bytes>>) -> Result<(StatusCode, Bytes), CallError> {
         let kept = match self.connection.take() {
             Some(connection) => connection.if_open().await,
             None => None,
