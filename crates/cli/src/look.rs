@@ -24,7 +24,7 @@ const AFTER_HELP: &str = "\
 Exit codes: 0 done, 2 invalid argument, 4 not found, 5 not possible in the current state, 6 token not accepted, 7 the server
 does not answer.";
 const AFTER_DEFINITIONS_HELP: &str = "\
-Exit codes: 0 done, or no differences; 1 `diff` found differences; 2 invalid argument; 5 not possible in the current state;
+Exit codes: 0 done, or no differences; 1 `diff` found differences; 2 invalid argument; 4 not found; 5 not possible in the current state;
 6 token not accepted; 7 the server is unavailable or throttling.";
 /// How often an operation that is watched is looked at.
 const WATCH: Duration = Duration::from_millis(500);

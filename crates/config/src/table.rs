@@ -248,7 +248,7 @@ pub(crate) static DATA_DIR: Declared = Declared {
     variable: Some("HOLDFAST_DATA_DIR"),
     flag: Some("data-dir"),
     doc: "The directory for all data of the server. The server creates it if it does not exist. Only one server can \
-          use it at a time. With Redis it holds no messages, and an instance runs without it if the default is in use.",
+          use it at a time. With Redis it holds only temporary files, and an instance runs without it if the default is in use.",
     ..Declared::BLANK
 };
 

@@ -1,6 +1,6 @@
 //! The log of a node of a cluster: what Raft has it remember, in the segments of [`crate::segment_log`].
 //!
-//! Entries, truncations, the mark (vote and committed position) and copies are records in one file order, written by one
+//! Entries, truncations, the mark (node id, cluster id and vote) and copies are records in one file order, written by one
 //! thread. It knows no vote, no quorum and no leader: what is committed, and when it is applied, is decided above it.
 //! [`LogReader`] reads entries on other threads. Byte layout: `docs/formats/segment.md`.
 
