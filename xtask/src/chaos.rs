@@ -5,12 +5,12 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::clients;
-use crate::tools::{cargo, root, run as run_command, target_dir};
+use crate::tools::{root, run as run_command, target_dir};
+use crate::{build, clients};
 
 /// Builds the program and the binary that it drives, and runs it.
 pub(crate) fn run(arguments: &[&str]) -> Result<()> {
-    run_command(cargo().args(["build", "--workspace", "--bins", "--tests"]))?;
+    build::all()?;
     let mut chaos = Command::new(target_dir().join("debug/chaos"));
     if arguments.contains(&"--redis") {
         chaos.env("HOLDFAST_TEST_REDIS", clients::redis()?);

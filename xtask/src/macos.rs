@@ -9,7 +9,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result};
 
-use crate::clients::python_packages;
+use crate::install::python_packages;
 use crate::tools::{cargo, run, target_dir};
 
 const TARGET: &str = "aarch64-apple-darwin";

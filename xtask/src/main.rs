@@ -4,8 +4,10 @@
 //! repository and its tools, not the product.
 
 mod bench;
+mod build;
 mod chaos;
 mod clients;
+mod fixture;
 mod fuzz;
 mod install;
 mod macos;
@@ -23,6 +25,10 @@ const USAGE: &str = "\
 usage: cargo xtask VERB
 
   test            format, lints, tidy, build, all tests, real clients: what CI runs
+  test --changed [COMMIT]
+                  the same checks, but only the tests that your changes since COMMIT or the upstream branch can reach
+  test --only FILTER
+                  build, and run the tests that a nextest filter selects, such as 'package(journal) & test(repair)'
   tidy            the rules of style and structure that a program can check
   bench [--quick|--full] [--only WORD]
                   figures of a `dist` build beside their floors and aims, as Markdown
@@ -32,6 +38,7 @@ usage: cargo xtask VERB
   fuzz [TARGET] [--seconds 30]    every fuzz target, or one; needs a nightly compiler, and ends with 2 without
   sim [--seeds 200] [--from S] [--minutes M] | --seed S [--trace] | --find-bugs
                   whole nodes on a simulated network, disk and clock, one run a seed; a planted bug needs its seed
+  fixture COMMIT [--binary PATH]  records the stored data and the names of a release in tests/releases
   check-macos     type-checks the program for macOS; needs rustup
   signatures [--count 1000000]    changed bits of signed requests, of which none may be accepted
 ";
@@ -40,7 +47,7 @@ fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let done = match arguments.as_slice() {
-        ["test"] => test::run(),
+        ["test", options @ ..] => test::run(options),
         ["tidy"] => tidy::run(),
         ["bench", options @ ..] => bench::run(options),
         ["chaos", options @ ..] => chaos::run(options),
@@ -49,6 +56,7 @@ fn main() -> ExitCode {
             Ok(fuzz::Ended::Ran) => Ok(()),
             Err(error) => Err(error),
         },
+        ["fixture", options @ ..] => fixture::run(options),
         ["check-macos"] => macos::run_check(),
         ["signatures", options @ ..] => signatures::run(options),
         ["sim", options @ ..] => sim::run(options),

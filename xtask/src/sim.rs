@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail, ensure};
 
 use crate::step::{Took, step};
-use crate::tools::{self, cargo, target_dir};
+use crate::tools::{self, target_dir};
 
 const SEEDS: u64 = 200;
 /// Seeds that may be needed to find a planted bug.
@@ -77,10 +77,7 @@ fn read(options: &[&str]) -> Result<Options> {
 }
 
 fn build() -> Result<()> {
-    // Of the whole workspace, so that dependencies have the features that they have in the tests.
-    step("build", || {
-        tools::run(cargo().args(["build", "--workspace", "--bins", "--tests"]))
-    })
+    step("build", crate::build::all).map(drop)
 }
 
 fn program() -> PathBuf {

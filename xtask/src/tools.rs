@@ -33,6 +33,24 @@ pub(crate) fn cargo() -> Command {
     command
 }
 
+/// Runs git in the repository and returns what it printed.
+pub(crate) fn git(arguments: &[&str]) -> Result<String> {
+    capture(Command::new("git").args(arguments).current_dir(root()))
+}
+
+/// Returns the files of the repository: those that git tracks, and new ones that it does not ignore.
+pub(crate) fn tracked_files() -> Result<Vec<String>> {
+    let mut files: Vec<String> = git(&["ls-files", "-z", "--cached", "--others", "--exclude-standard"])?
+        .split('\0')
+        // Deleted but still tracked, while a change is being made.
+        .filter(|path| !path.is_empty() && root().join(path).is_file())
+        .map(str::to_owned)
+        .collect();
+    files.sort();
+    files.dedup();
+    Ok(files)
+}
+
 /// Runs a command that must succeed; its output is the user's.
 pub(crate) fn run(command: &mut Command) -> Result<()> {
     let shown = show(command);

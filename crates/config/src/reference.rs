@@ -10,7 +10,7 @@ use crate::table::{self, OPTIONS};
 const INTRODUCTION: &str = "\
 # Configuration
 
-<!-- Made from the table in `crates/config/src/table.rs`. To change it: UPDATE_REFERENCE=1 cargo nextest run -p config -->
+<!-- Made from the table in `crates/config/src/table.rs`. To change it: UPDATE_REFERENCE=1 cargo xtask test --only 'package(config)' -->
 
 Set an option with a flag of `holdfast serve`, an environment variable, or in the configuration file. Flags override
 variables, and variables override the file. The file overrides `cluster.toml` in the data directory, which `holdfast cluster

@@ -6,7 +6,7 @@ use crate::{queues, topics};
 const INTRODUCTION: &str = "\
 # Metrics
 
-<!-- Made from the table in `crates/telemetry/src/table.rs`. To change it: UPDATE_REFERENCE=1 cargo nextest run -p telemetry -->
+<!-- Made from the table in `crates/telemetry/src/table.rs`. To change it: UPDATE_REFERENCE=1 cargo xtask test --only 'package(telemetry)' -->
 
 `GET /metrics` on the control port answers in the text format of Prometheus. Counters start at 0 with the process.
 Labels have few values, whatever clients send: an action that is not known is `unknown`, and a pair of action and code

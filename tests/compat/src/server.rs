@@ -429,7 +429,7 @@ pub fn holdfast() -> Result<Command> {
     let program = profile_dir()?.join("holdfast");
     ensure!(
         program.is_file(),
-        "{} is missing: run `cargo xtask test`, or `cargo build --workspace --bins --tests` first",
+        "{} is missing: run `cargo xtask test`",
         program.display()
     );
     let mut command = Command::new(program);

@@ -16,13 +16,12 @@ mod words;
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
 use self::rules::Rules;
 use crate::step::step;
-use crate::tools::{capture, root};
+use crate::tools::{root, tracked_files};
 
 /// Runs the verb.
 pub(crate) fn run() -> Result<()> {
@@ -33,7 +32,7 @@ pub(crate) fn run() -> Result<()> {
 pub(crate) fn check() -> Result<()> {
     let root = root();
     let mut report = Report::new(Rules::read(&root.join("xtask/tidy.toml"))?);
-    let files = tracked_files(root)?;
+    let files = tracked_files()?;
     files::check(root, &files, &mut report)?;
     source::check(root, &files, &mut report)?;
     words::check(root, &files, &mut report)?;
@@ -86,22 +85,6 @@ impl Report {
         }
         self.findings
     }
-}
-
-/// Returns the files of the repository: those that git tracks, and new ones that it does not ignore.
-fn tracked_files(root: &Path) -> Result<Vec<String>> {
-    let mut git = Command::new("git");
-    git.current_dir(root)
-        .args(["ls-files", "-z", "--cached", "--others", "--exclude-standard"]);
-    let mut files: Vec<String> = capture(&mut git)?
-        .split('\0')
-        // Deleted but still tracked, while a change is being made.
-        .filter(|path| !path.is_empty() && root.join(path).is_file())
-        .map(str::to_owned)
-        .collect();
-    files.sort();
-    files.dedup();
-    Ok(files)
 }
 
 fn read(root: &Path, path: &str) -> Result<String> {

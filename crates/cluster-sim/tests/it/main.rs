@@ -32,19 +32,10 @@ fn keep_their_promises(first: u64) -> String {
     output
 }
 
+/// `cargo xtask sim` plays more.
 #[test]
 fn seeds_1_to_40_keep_every_promise() {
     keep_their_promises(1);
-}
-
-#[test]
-fn seeds_41_to_80_keep_every_promise() {
-    keep_their_promises(41);
-}
-
-#[test]
-fn seeds_81_to_120_keep_every_promise() {
-    keep_their_promises(81);
 }
 
 #[test]

@@ -1,0 +1,10 @@
+// CommonJS, because only `require` finds the packages through NODE_PATH.
+const js = require("@eslint/js");
+const globals = require("globals");
+const typescript = require("typescript-eslint");
+
+module.exports = [
+  js.configs.recommended,
+  ...typescript.configs.recommended.map((config) => ({ ...config, files: ["**/*.{ts,mts,cts}"] })),
+  { languageOptions: { globals: globals.node } },
+];

@@ -1,0 +1,121 @@
+//! The debug build that tests, simulations and chaos runs share. It lints as it compiles: see `rustc-wrapper.sh`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use serde::Deserialize;
+
+use crate::tools::{cargo, root, target_dir};
+
+/// What every command selects. Another selection would give dependencies other features, and compile them again.
+pub(crate) const SELECTION: [&str; 3] = ["--workspace", "--features", "app/otel"];
+
+/// What a successful build found.
+#[derive(Debug)]
+pub(crate) struct Built {
+    /// Distinct warnings of rustc and Clippy. Cargo repeats those of crates that it did not have to compile.
+    pub(crate) warnings: usize,
+    /// How long each crate that was compiled took, with its tests.
+    pub(crate) times: Vec<(String, Duration)>,
+}
+
+/// Returns cargo, set up to use the results of [`all`].
+pub(crate) fn linting_cargo() -> Command {
+    let mut command = cargo();
+    command.env("RUSTC_WORKSPACE_WRAPPER", root().join("xtask/rustc-wrapper.sh"));
+    command
+}
+
+/// Builds and lints every library, binary, test and benchmark that has changed since the last build.
+pub(crate) fn all() -> Result<Built> {
+    let mut command = linting_cargo();
+    command.args(["build", "--all-targets", "--timings", "--message-format=json"]);
+    if !target_dir().join("debug/holdfast").exists() {
+        command.env("HOLDFAST_FIRST_BUILD", "1");
+    }
+    let started = command.args(SELECTION).stdout(Stdio::piped()).spawn();
+    let mut child = started.context("cannot start cargo")?;
+    let mut shown = BTreeSet::new();
+    for line in BufReader::new(child.stdout.take().context("no stdout")?).lines() {
+        // A library and its unit tests are compiled apart, and report the same.
+        if let Some(diagnostic) = diagnostic(&line?)
+            && !shown.contains(&diagnostic)
+        {
+            eprint!("{diagnostic}");
+            shown.insert(diagnostic);
+        }
+    }
+    let status = child.wait().context("cannot wait for cargo")?;
+    ensure!(status.success(), "`cargo build` ended with {status}");
+    Ok(Built {
+        warnings: shown.len(),
+        times: crate_times(&take_timings()?),
+    })
+}
+
+/// Returns the text of the warning or error in a line of cargo's JSON output.
+fn diagnostic(line: &str) -> Option<String> {
+    #[derive(Deserialize)]
+    struct Line {
+        message: Message,
+    }
+    #[derive(Deserialize)]
+    struct Message {
+        rendered: String,
+    }
+    Some(serde_json::from_str::<Line>(line).ok()?.message.rendered)
+}
+
+/// Returns cargo's latest timing report, and removes the dated copies that would pile up beside it.
+fn take_timings() -> Result<String> {
+    const LATEST: &str = "cargo-timing.html";
+    let folder = target_dir().join("cargo-timings");
+    for file in fs::read_dir(&folder)? {
+        let file = file?;
+        if file.file_name() != LATEST {
+            fs::remove_file(file.path())?;
+        }
+    }
+    Ok(fs::read_to_string(folder.join(LATEST))?)
+}
+
+/// Sums up the units of a timing report by crate. Stable cargo writes these only as a table within its HTML page.
+fn crate_times(page: &str) -> Vec<(String, Duration)> {
+    #[derive(Deserialize)]
+    struct Unit {
+        name: String,
+        duration: f64,
+    }
+    let table = page.split_once("const UNIT_DATA = ").map_or("", |(_, rest)| rest);
+    let units = serde_json::Deserializer::from_str(table)
+        .into_iter::<Vec<Unit>>()
+        .next();
+    let mut times = BTreeMap::<String, Duration>::new();
+    for unit in units.and_then(Result::ok).unwrap_or_default() {
+        *times.entry(unit.name).or_default() += Duration::from_secs_f64(unit.duration);
+    }
+    times.into_iter().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_compiler_messages_are_diagnostics() {
+        let warning =
+            r#"{"reason":"compiler-message","message":{"level":"warning","rendered":"warning: unused\n"}}"#;
+        assert_eq!(diagnostic(warning).as_deref(), Some("warning: unused\n"));
+        assert_eq!(diagnostic(r#"{"reason":"build-finished","success":true}"#), None);
+    }
+
+    #[test]
+    fn a_crate_takes_the_time_of_all_its_units() {
+        let page = r#"<script>const UNIT_DATA = [{"name":"a","duration":1.5},{"name":"a","duration":2.5}];</script>"#;
+        assert_eq!(crate_times(page), [("a".to_owned(), Duration::from_secs(4))]);
+    }
+}
