@@ -68,8 +68,13 @@ pub(crate) fn script(text: &str) -> String {
         .filter_map(|block| block.split_once('\n'));
     let step = |(info, code): (&str, &str)| match info.split_once(' ') {
         Some((_, file)) => format!("cat > {file} << 'END_OF_FILE'\n{code}\nEND_OF_FILE\n"),
-        // Built already.
-        None if info == "sh" && code.starts_with("cargo install") => String::new(),
+        // This very run.
+        None if code == "cargo xtask test" => String::new(),
+        // Built already. It stays in the foreground, where the reader opens a second terminal.
+        None if let Some(verb) = code.strip_prefix("cargo run --release -- ") => format!(
+            "HOLDFAST_PORT=4100 HOLDFAST_CONTROL_PORT=4101 holdfast {verb} &
+            holdfast health --ready --wait 10s http://127.0.0.1:4100\n"
+        ),
         None if info == "sh" => format!("{code}\n"),
         None if info == "python" => format!("python3 - << 'END_OF_FILE'\n{code}\nEND_OF_FILE\n"),
         None => String::new(),
@@ -94,7 +99,7 @@ impl Ports {
                 .context("no free ports")
                 .map(|tens| tens.to_string())
         };
-        let named = ["411", "412", "413", "414", "424", "790"];
+        let named = ["410", "411", "412", "413", "414", "424", "790"];
         let moved = named.map(|named| Ok((named, next()?)));
         Ok(Self(moved.into_iter().collect::<Result<_>>()?))
     }
