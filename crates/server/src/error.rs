@@ -41,6 +41,15 @@ pub enum ServeError {
     /// The settings for Redis cannot be used.
     #[error("cannot start over Redis: {0}")]
     Redis(String),
+    /// The data directory is that of an instance over Redis, and no Redis is set.
+    #[error(
+        "{directory} belongs to an instance over Redis, whose messages would not be served: set redis.url, or use another \
+         data directory"
+    )]
+    IsInstance {
+        /// The directory.
+        directory: String,
+    },
     /// The commit thread ended by itself.
     #[error("the commit thread has ended")]
     CommitThread,

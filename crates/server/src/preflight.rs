@@ -2,6 +2,7 @@
 //!
 //! Nothing here writes, locks or listens, so it is safe beside the running server that the new one is to replace.
 
+use std::io;
 use std::path::Path;
 
 use config::{ConfigError, Flags, Options};
@@ -15,11 +16,9 @@ use crate::{cluster, redis};
 
 /// Returns the options that a server started by this process would have.
 pub fn load_options(flags: &Flags) -> Result<Options, ConfigError> {
-    let has_journal = |path: &Path| {
-        let names = existing(path).and_then(|disk| disk.list().ok());
-        names.iter().flatten().any(|name| journal::is_segment(name))
-    };
-    config::load_from_process(flags, &has_journal).and_then(check_filters)
+    // In a directory that an instance has used too, REDIS_ADDR is no stray variable.
+    let is_local = |disk: OsDisk| has_journal(&disk).unwrap_or(false) && !has_marker(&disk);
+    config::load_from_process(flags, &|path| existing(path).is_some_and(is_local)).and_then(check_filters)
 }
 
 /// Returns the error with which [`serve`](crate::serve) would refuse the certificates, or a data directory of another kind.
@@ -35,9 +34,10 @@ pub fn check_start(options: &Options) -> Result<(), ServeError> {
     let Some(disk) = existing(&options.store.data_dir) else {
         return Ok(());
     };
-    if let Some(redis) = &options.redis {
-        Marker::read(&disk).map_err(|error| ServeError::Redis(error.to_string()))?;
-        return redis::check_directory(redis, &disk);
+    check_directory(options, &disk)?;
+    if options.redis.is_some() {
+        let marker = Marker::read(&disk).map_err(|error| ServeError::Redis(error.to_string()));
+        return marker.map(drop);
     }
     let directory = disk.describe("");
     // A running server may remove a segment while it is read, so an error here proves nothing.
@@ -46,6 +46,26 @@ pub fn check_start(options: &Options) -> Result<(), ServeError> {
         (Some(Layout::Local), Some(_)) => Err(JournalError::IsLocal { directory }.into()),
         (Some(Layout::Replicated), Some(_)) | (Some(Layout::Local), None) | (None, _) => Ok(()),
     }
+}
+
+/// Refuses to hide stored messages behind an empty store of the other kind: a journal behind Redis, or Redis behind a new journal.
+pub(crate) fn check_directory(options: &Options, disk: &dyn Disk) -> Result<(), ServeError> {
+    let directory = disk.describe("");
+    match &options.redis {
+        Some(redis) if !redis.is_explicit && has_journal(disk)? => Err(ServeError::Redis(format!(
+            "{directory} holds a journal, whose messages would not be served: set store.kind to wal to serve them, or to redis to ignore them"
+        ))),
+        None if has_marker(disk) && !has_journal(disk)? => Err(ServeError::IsInstance { directory }),
+        Some(_) | None => Ok(()),
+    }
+}
+
+fn has_journal(disk: &dyn Disk) -> io::Result<bool> {
+    Ok(disk.list()?.iter().any(|name| journal::is_segment(name)))
+}
+
+fn has_marker(disk: &dyn Disk) -> bool {
+    matches!(Marker::read(disk), Ok(Some(_)))
 }
 
 /// Opens a data directory without creating it.

@@ -168,17 +168,6 @@ impl OverRedis {
     }
 }
 
-/// Refuses to hide the messages of a data directory behind an empty Redis, unless that is asked for.
-pub(crate) fn check_directory(redis: &RedisOptions, disk: &dyn Disk) -> Result<(), ServeError> {
-    if redis.is_explicit || !disk.list()?.iter().any(|name| journal::is_segment(name)) {
-        return Ok(());
-    }
-    Err(ServeError::Redis(format!(
-        "{} holds a journal, whose messages would not be served: set store.kind to wal to serve them, or to redis to ignore them",
-        disk.describe("")
-    )))
-}
-
 /// Returns the way to the Redis that the options name.
 pub fn connector(redis: &RedisOptions) -> Result<Arc<Connector>, ServeError> {
     Ok(Connector::start(endpoint(redis)?)?)

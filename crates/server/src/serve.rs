@@ -39,6 +39,7 @@ use crate::leadership::Leadership;
 use crate::listener::{BoundPort, CONTROL_RECEIVE_BUFFER_BYTES, RECEIVE_BUFFER_BYTES};
 use crate::observer::MetricsObserver;
 use crate::open_files::OpenFiles;
+use crate::preflight::check_directory;
 use crate::process::MeasuredProcess;
 use crate::redis;
 use crate::refused::Refused;
@@ -174,9 +175,7 @@ type DataDir = (Arc<dyn Disk>, Box<dyn Lock>);
 fn open_data_dir(options: &Options, machine: &Machine) -> Result<Option<DataDir>, ServeError> {
     let open = || {
         let disk = machine.disk(options).map_err(unusable(options))?;
-        if let Some(redis) = &options.redis {
-            redis::check_directory(redis, &*disk)?;
-        }
+        check_directory(options, &*disk)?;
         let is_held = |error: &JournalError| matches!(error, JournalError::Locked { .. });
         let lock = once_free(|| LocalJournal::lock(&*disk), is_held)?;
         Endpoints::remove(&options.store.data_dir).map_err(unusable(options))?;

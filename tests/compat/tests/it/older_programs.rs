@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Launch, Port, Scratch, Server, Signer, run_to_end};
+use compat::{Connection, Launch, Port, Redis, Scratch, Server, Signer, run_to_end};
 use serde_json::{Value, json};
 
 use crate::cluster::{LIMIT, SECRET, Trio, create_queue};
@@ -80,6 +80,31 @@ fn redis_addr_of_another_program_does_not_hide_a_journal() -> Result<()> {
     server.restart_unready()?;
     ensure!(server.wait_for_exit()?.code() == Some(1));
     ensure!(server.logged("holds a journal"), "{}", server.log_tail());
+    Ok(())
+}
+
+#[test]
+fn an_instance_that_lacks_its_redis_setting_does_not_become_an_empty_server() -> Result<()> {
+    let redis = Redis::start(&[])?;
+    let address = redis.address().to_string();
+    let mut server = Server::start(Launch::dev().variable("REDIS_ADDR", &address))?;
+    Shell::of(&server).done(&words("send orders --create --body kept"))?;
+    server.stop()?;
+
+    let (said, code) = validate(&server.data_dir(), &[])?;
+    ensure!(code == 2 && said.contains("instance over Redis"), "{said}");
+    server.set_variable("REDIS_ADDR", "");
+    server.restart_unready()?;
+    ensure!(server.wait_for_exit()?.code() == Some(1));
+    ensure!(server.logged("instance over Redis"), "{}", server.log_tail());
+
+    server.set_variable("REDIS_ADDR", &address);
+    server.restart()?;
+    ensure!(
+        Shell::of(&server)
+            .done(&words("receive orders"))?
+            .contains("kept")
+    );
     Ok(())
 }
 
