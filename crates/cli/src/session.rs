@@ -389,21 +389,26 @@ impl Session {
 
 /// Finds the account that an operator without a key means: the only one that has queues.
 fn sole_account(operator: &Operator, what: &str) -> Result<String, Failure> {
-    let first = |after: &str| -> Result<Option<String>, Failure> {
-        let page = operator.get(&format!("/queues?max=1{after}"))?;
-        Ok(page["queues"][0]["account"].as_str().map(str::to_owned))
-    };
-    let account = first("")?;
-    // The last name that a queue can have: what follows it is of another account.
-    let behind = |account: &String| format!("&after={account}/{}", "z".repeat(80));
-    let next = account.as_ref().map(|account| first(&behind(account)));
-    let cause = match (account, next.transpose()?.flatten()) {
-        (Some(account), None) => return Ok(account),
-        (None, _) => "no account has queues yet, and no access key selects one",
-        (Some(_), Some(_)) => "several accounts have queues, and no access key selects one",
-    };
     let hint = "choose an account with --tenant; `holdfast status` shows the account of each queue";
-    Err(Failure::new(Kind::Usage, what, cause, hint))
+    let refused = |cause| Failure::new(Kind::Usage, what, cause, hint);
+    let first = operator.get("/queues?max=1")?;
+    let account = first["queues"][0]["account"].as_str();
+    let account =
+        account.ok_or_else(|| refused("no account has queues yet, and no access key selects one"))?;
+    // Skips to the last name that a queue can have. An older server starts at the top instead, and is read to the end.
+    let mut after = format!("{account}/{}", "z".repeat(80));
+    loop {
+        let page = operator.get(&format!("/queues?max={PAGE}&after={after}"))?;
+        if items(&page, "queues").any(|queue| queue["account"] != account) {
+            return Err(refused(
+                "several accounts have queues, and no access key selects one",
+            ));
+        }
+        match page["next"].as_str() {
+            Some(next) => next.clone_into(&mut after),
+            None => return Ok(account.to_owned()),
+        }
+    }
 }
 
 /// Makes a client, whose timers are those of the runtime.

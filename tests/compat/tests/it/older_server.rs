@@ -8,6 +8,7 @@ use anyhow::{Context, Result, ensure};
 use compat::{Connection, Server};
 use serde_json::{Value, json};
 
+use crate::operators::{TOKEN, managed};
 use crate::verbs::Shell;
 
 /// Starts the proxy, and returns a shell that has it as its endpoint. It ends with the test's process.
@@ -28,6 +29,7 @@ fn through_older_control_port(server: &Server) -> Result<Shell> {
 }
 
 /// Answers one GET. That release has no route for the activity of accounts, and its `/health` does not say which port answers.
+/// It lists queues from the top if `after` names none that exists.
 fn answer(mut client: TcpStream, control: SocketAddr) -> Result<()> {
     let lines = BufReader::new(&client).lines().map_while(Result::ok);
     let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
@@ -36,7 +38,12 @@ fn answer(mut client: TcpStream, control: SocketAddr) -> Result<()> {
         .and_then(|line| line.split(' ').nth(1))
         .context("no path")?;
     let path = path.replace("/api/v1/activity", "/api/v1/no-such-route");
-    let reply = Connection::open(control)?.request("GET", &path, &[], b"")?;
+    let path = match path.split_once("&after=") {
+        Some((from_the_top, after)) if after.ends_with("zzz") => from_the_top,
+        Some(_) | None => &path,
+    };
+    let token = format!("Bearer {TOKEN}");
+    let reply = Connection::open(control)?.request("GET", path, &[("authorization", &token)], b"")?;
     let mut document: Value = serde_json::from_slice(&reply.body)?;
     if path == "/health" {
         document.as_object_mut().context("an object")?.remove("port");
@@ -86,5 +93,27 @@ fn the_control_port_of_an_older_server_is_recognised() -> Result<()> {
         serde_json::from_slice::<Value>(&health.body)?["port"] == "sqs",
         "{printed}"
     );
+    Ok(())
+}
+
+#[test]
+fn the_token_finds_the_only_account_of_an_older_server() -> Result<()> {
+    let server = managed()?;
+    let with_token = |mut shell: Shell| {
+        shell.variables.push(("HOLDFAST_ADMIN_TOKEN", TOKEN.to_owned()));
+        shell
+    };
+    let (direct, older) = (
+        with_token(Shell::of(&server)),
+        with_token(through_older_control_port(&server)?),
+    );
+    for name in ["acme", "other"] {
+        direct.done(&["tenant", "create", name])?;
+    }
+    direct.done(&["send", "orders", "--create", "--body", "mine", "--tenant", "acme"])?;
+    ensure!(older.done(&["peek", "orders", "--reveal"])?.contains("mine"));
+    direct.done(&["queue", "create", "orders", "--tenant", "other"])?;
+    let (said, code) = older.run(&["peek", "orders"])?;
+    ensure!(code == 2 && said.contains("several accounts"), "{said}");
     Ok(())
 }
