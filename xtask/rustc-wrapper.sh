@@ -7,6 +7,9 @@
 if [[ " $* " == *" --test "* ]]; then
     set -- "${@/#opt-level=s/opt-level=0}"
     [[ -n ${CARGO_TARGET_TMPDIR:-} ]] || set -- "${@/#opt-level=2/opt-level=0}"
+elif [[ " $* " == *"/benches/"* ]]; then
+    # They are only linted here.
+    set -- "${@/#opt-level=*/opt-level=0}"
 fi
 
 # A first build writes no incremental data: that takes time, and CI never uses it. Setting CARGO_INCREMENTAL instead would make cargo

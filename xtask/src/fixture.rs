@@ -67,6 +67,12 @@ fn build_release(source: &Path, home: &Path) -> Result<PathBuf> {
     command
         .current_dir(source)
         .args(["build", "--locked", "--bin", "holdfast", "--target-dir"]);
+    // It answers only a few hundred calls, so the quickest build will do.
+    command.envs([
+        ("CARGO_PROFILE_DEV_OPT_LEVEL", "0"),
+        ("CARGO_PROFILE_DEV_DEBUG", "false"),
+        ("CARGO_INCREMENTAL", "0"),
+    ]);
     tools::run(command.arg(&target))?;
     Ok(target.join("debug/holdfast"))
 }

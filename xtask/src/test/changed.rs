@@ -110,12 +110,9 @@ impl Workspace {
                 None => drop(tested.insert(COMPAT)),
             }
             for (name, within) in self.readers(path) {
-                match within
-                    .strip_prefix("tests/it/")
-                    .and_then(|rest| rest.split(['/', '.']).next())
-                {
-                    Some("main") | None => tested.insert(name),
+                match test_module(within) {
                     Some(module) => modules.insert((name, module)),
+                    None => tested.insert(name),
                 };
             }
         }
@@ -173,6 +170,16 @@ impl Workspace {
             }
         }
     }
+}
+
+/// Returns the only module of integration tests that runs a file of its crate, or `None` if any test may.
+fn test_module(within: &str) -> Option<&str> {
+    // This part of the harness reads the source of all crates, and only one module uses it.
+    if within.starts_with("src/release/") {
+        return Some("releases");
+    }
+    let module = within.strip_prefix("tests/it/")?.split(['/', '.']).next();
+    module.filter(|module| *module != "main")
 }
 
 /// Returns the string literals of Rust code as paths from the root: without what leads up there, and cut at a placeholder.

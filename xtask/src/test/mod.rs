@@ -28,7 +28,7 @@ pub(crate) fn run(options: &[&str]) -> Result<()> {
         [] => run.everything(Some(runner::ALL)),
         ["--changed"] => run.everything(changed::filter(None)?.as_deref()),
         ["--changed", commit] => run.everything(changed::filter(Some(commit))?.as_deref()),
-        ["--only", filter] => run.build_and_test(filter),
+        ["--only", filter] => run.build_and_test(filter, None),
         [..] => bail!(USAGE),
     }
     for line in &run.summary {
@@ -53,20 +53,24 @@ impl Run {
         let format = || tools::run(cargo().args(["fmt", "--all", "--check"]));
         self.record(timed("format", format));
         self.record(timed("tidy", tidy::check));
-        self.record(timed("scripts", linters::check));
-        if let Some(filter) = filter {
-            self.build_and_test(filter);
+        let scripts = || timed("scripts", linters::check);
+        match filter {
+            Some(filter) => self.build_and_test(filter, Some(scripts)),
+            None => drop(self.record(scripts())),
         }
     }
 
-    fn build_and_test(&mut self, filter: &str) {
+    fn build_and_test(&mut self, filter: &str, check: Option<fn() -> Timed<()>>) {
         // The package registries and the compiler do not wait for each other.
-        let (installed, built) = thread::scope(|scope| {
+        let ((checked, installed), built) = thread::scope(|scope| {
             let install = || Ok((Runner::install()?, clients::install()?));
-            let installed = scope.spawn(move || timed("install", install));
+            let beside = scope.spawn(move || (check.map(|check| check()), timed("install", install)));
             let built = timed("build", build::all);
-            (installed.join().expect("installing does not panic"), built)
+            (beside.join().expect("installing does not panic"), built)
         });
+        if let Some(checked) = checked {
+            self.record(checked);
+        }
         let (installed, Some(built)) = (self.record(installed), self.record(built)) else {
             return;
         };

@@ -8,8 +8,8 @@ use std::collections::BTreeSet;
 use history::coverage;
 use player::{Verdict, play};
 
-/// Seeds of one test; a machine may end what takes minutes.
-const SEEDS_PER_TEST: u64 = 40;
+/// Seeds of one test. `cargo xtask sim` plays more.
+const SEEDS_PER_TEST: u64 = 20;
 /// A planted bug is found by its seed, or if the code has changed since by one of those behind it.
 const SEEDS_PER_BUG: u64 = 12;
 /// Runs in a hundred that must have met enough to prove something.
@@ -32,16 +32,15 @@ fn keep_their_promises(first: u64) -> String {
     output
 }
 
-/// `cargo xtask sim` plays more.
 #[test]
-fn seeds_1_to_40_keep_every_promise() {
+fn seeds_1_to_20_keep_every_promise() {
     keep_their_promises(1);
 }
 
 #[test]
-fn forty_seeds_with_jobs_keep_every_promise() {
+fn twenty_seeds_with_jobs_keep_every_promise() {
     // The second half has a topic too.
-    let output = keep_their_promises(1_999_980);
+    let output = keep_their_promises(1_999_990);
     // One seed may be too short for these.
     for name in [
         coverage::JOB_RESUBMITTED,

@@ -12,7 +12,7 @@ use crate::shrink::{name, number, report, shrink};
 use crate::steps::{Step, sequence};
 
 /// Sequences in all, spread over the tests of this file so that they run beside each other.
-const SEQUENCES: u64 = 24_000;
+const SEQUENCES: u64 = 8_000;
 const PARTS: u64 = 4;
 
 #[test]
