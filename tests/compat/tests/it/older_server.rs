@@ -107,8 +107,8 @@ fn the_token_finds_the_only_account_of_an_older_server() -> Result<()> {
         with_token(Shell::of(&server)),
         with_token(through_older_control_port(&server)?),
     );
-    for name in ["acme", "other"] {
-        direct.done(&["tenant", "create", name])?;
+    for (name, account) in [("acme", "200000000001"), ("other", "200000000002")] {
+        direct.done(&["tenant", "create", name, "--account", account])?;
     }
     direct.done(&["send", "orders", "--create", "--body", "mine", "--tenant", "acme"])?;
     ensure!(older.done(&["peek", "orders", "--reveal"])?.contains("mine"));
