@@ -9,7 +9,7 @@ use crate::codec::DecodeError;
 use crate::{Applied, Delivery, Effect, Enqueued, Outcome, Partition, QueueError};
 
 /// The highest feature level of this version.
-pub const LEVEL: u32 = 12;
+pub const LEVEL: u32 = 13;
 
 /// The version that this process acts as.
 static UNDERSTOOD: AtomicU32 = AtomicU32::new(LEVEL);
@@ -63,6 +63,9 @@ pub(crate) const TASK_TURNS_LEVEL: u32 = 11;
 /// policies refuse it, and a topic counts its deleted subscriptions. Topics can also have a size limit of their own, and filters
 /// can have wildcards.
 pub const DELIVERY_LEVEL: u32 = 12;
+
+/// The feature level from which on operators have personal tokens, and can move or delete chosen messages.
+pub const CONSOLE_LEVEL: u32 = 13;
 
 /// A hash over entries and outcomes, from one entry on. Two nodes that applied the same entries since the same one have
 /// the same; it is compared only between such nodes.

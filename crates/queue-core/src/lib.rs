@@ -66,7 +66,8 @@ mod vectors;
 mod view;
 
 pub use agreement::{
-    DELIVERY_LEVEL, JOBS_LEVEL, LEVEL, NAMED_LEVEL, RunningHash, TOPICS_LEVEL, act_as_version_of, entry_hash,
+    CONSOLE_LEVEL, DELIVERY_LEVEL, JOBS_LEVEL, LEVEL, NAMED_LEVEL, RunningHash, TOPICS_LEVEL, act_as_version_of,
+    entry_hash,
     level_max,
 };
 pub use attributes::{AttributeChange, AttributeName, QueueAttributes, RedrivePolicy};
