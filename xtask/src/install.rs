@@ -73,6 +73,13 @@ pub(crate) fn apt_dependencies(package: &str) -> Result<Vec<String>> {
     Ok(names.map(str::to_owned).collect())
 }
 
+/// Returns true where [`apt_install`] has apt and the rights that it needs.
+pub(crate) fn can_apt_install() -> bool {
+    let is_root = rustix::process::geteuid().is_root();
+    in_path("apt-get").is_some()
+        && (is_root || works(Command::new("sudo").args(["--non-interactive", "true"])))
+}
+
 /// Installs packages of the system; a machine without apt has to bring them itself.
 pub(crate) fn apt_install(packages: &[&str]) -> Result<()> {
     let wanted = packages.join(" ");

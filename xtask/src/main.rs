@@ -4,6 +4,7 @@
 //! repository and its tools, not the product.
 
 mod bench;
+mod browser;
 mod build;
 mod chaos;
 mod clients;
@@ -12,6 +13,7 @@ mod fuzz;
 mod install;
 mod package;
 mod recipes;
+mod screenshot;
 mod signatures;
 mod sim;
 mod step;
@@ -45,6 +47,9 @@ usage: cargo xtask VERB
                   binary instead, one for each --target, and --check runs the packages' tests on what was made
   package --tools [--only KIND]...
                   installs what packing and its tests need, and prints the variables that lead to it
+  screenshot [--all DIR] [--binary FILE]
+                  docs/console.png, from a server with an hour of traffic; --all writes every screen into DIR instead,
+                  light and dark, wide and narrow
   check-macos     type-checks the program for macOS
   signatures [--count 1000000]    changed bits of signed requests, of which none may be accepted
 ";
@@ -64,6 +69,7 @@ fn main() -> ExitCode {
         },
         ["fixture", options @ ..] => fixture::run(options),
         ["package", options @ ..] => package::run(options),
+        ["screenshot", options @ ..] => screenshot::run(options),
         ["check-macos"] => package::check_macos(),
         ["signatures", options @ ..] => signatures::run(options),
         ["sim", options @ ..] => sim::run(options),

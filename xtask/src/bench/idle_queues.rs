@@ -58,7 +58,7 @@ fn compare(bench: &Bench, mode: &str, report: &mut Report) -> Result<()> {
 }
 
 /// Makes the queues that nobody uses, from as many connections as share a sync well.
-fn create_queues(url: &str) -> Result<()> {
+pub(super) fn create_queues(url: &str) -> Result<()> {
     thread::scope(|scope| {
         let makers: Vec<_> = (0..MAKERS)
             .map(|maker| {

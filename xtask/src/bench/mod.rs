@@ -14,6 +14,7 @@ mod backlog;
 mod bar;
 mod client;
 mod cluster;
+mod console;
 mod cores;
 mod depth;
 mod disk;
@@ -72,7 +73,7 @@ struct Binaries {
 
 type Section = fn(&Bench, &mut Report) -> Result<()>;
 
-const SECTIONS: [(&str, Section); 28] = [
+const SECTIONS: [(&str, Section); 29] = [
     ("micro-benchmarks", micro_benchmarks),
     ("start and idle", start::run),
     ("sends, 1 connection", |bench, report| {
@@ -99,6 +100,7 @@ const SECTIONS: [(&str, Section); 28] = [
     ("jobs, rate", jobs::rate),
     ("jobs, lists", jobs::lists),
     ("topics", topics::run),
+    ("console", console::run),
     ("cluster", cluster::run),
     ("joining", cluster::join),
     ("redis, take-over", instances::take_over),

@@ -1,0 +1,66 @@
+//! The browser that shows the console to its tests, its pictures and its benchmark: Chromium, driven by playwright-core.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result};
+
+use crate::clients::Variables;
+use crate::install::{apt_install, apt_unpack, can_apt_install, home, in_path, node, node_packages, once};
+use crate::tools::root;
+
+const PROGRAMS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
+const FONTS: [&str; 2] = ["fonts-inter", "fonts-dejavu-core"];
+/// The browser sees only these fonts, so that a text is equally wide on every machine. Both have Cyrillic letters.
+const FONT_CONFIG: &str = r#"<fontconfig>
+  <dir prefix="relative">usr/share/fonts</dir>
+  <cachedir prefix="relative">cache</cachedir>
+  <alias><family>sans-serif</family><prefer><family>Inter</family></prefer></alias>
+  <alias><family>monospace</family><prefer><family>DejaVu Sans Mono</family></prefer></alias>
+  <match><edit name="hintstyle"><const>hintslight</const></edit></match>
+</fontconfig>
+"#;
+
+/// Returns the variables by which tests find the browser, or none if this machine has none and may not install one.
+pub(crate) fn install() -> Result<Variables> {
+    let find = || PROGRAMS.into_iter().find_map(in_path);
+    if find().is_none() && can_apt_install() {
+        apt_install(&["chromium"])?;
+    }
+    let Some(chromium) = find() else {
+        return Ok(Variables::new());
+    };
+    let (packages, fonts) = (home()?.join("node-browser"), home()?.join("fonts"));
+    node_packages(&packages, &scripts())?;
+    Ok(vec![
+        ("HOLDFAST_TEST_CHROMIUM", chromium),
+        ("HOLDFAST_TEST_NODE_BROWSER", packages.join("node_modules")),
+        ("HOLDFAST_TEST_FONTS", unpack_fonts(&fonts)?),
+    ])
+}
+
+/// Returns a command that runs one of the scripts which drive the browser.
+pub(crate) fn script(name: &str) -> Result<Command> {
+    let variables = install()?;
+    let modules = variables.iter().find(|(_, path)| path.ends_with("node_modules"));
+    let (_, modules) = modules.context("please install chromium")?;
+    let mut command = Command::new(node());
+    command.arg(scripts().join(name)).env("NODE_PATH", modules);
+    command.envs(variables);
+    Ok(command)
+}
+
+/// Returns the configuration file that names the fonts.
+fn unpack_fonts(folder: &Path) -> Result<PathBuf> {
+    let config = folder.join("fonts.conf");
+    once(folder, &format!("{FONTS:?}\n{FONT_CONFIG}"), || {
+        FONTS.iter().try_for_each(|package| apt_unpack(package, folder))?;
+        Ok(fs::write(&config, FONT_CONFIG)?)
+    })?;
+    Ok(config)
+}
+
+fn scripts() -> PathBuf {
+    root().join("tests/compat/clients/console")
+}
