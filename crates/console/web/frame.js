@@ -1,0 +1,148 @@
+// The frame around every screen. It alone loads, asks again, and knows loading, old, failed and forbidden.
+import { html, nothing, render } from "./lit/lit-html.js";
+import { call, go, page, root, stored, withQuery } from "./page.js";
+import { button, menu } from "./parts/controls.js";
+import { find } from "./parts/find.js";
+import { changeTheme, help, pause, setTheme } from "./parts/keys.js";
+import { language, languages, reason, say, w, word } from "./parts/words.js";
+import { signIn } from "./screens/sign-in.js";
+
+/** Seconds until the next try, by the number of failures in a row. */
+const PAUSES = [2, 1, 2, 5, 10];
+/** Milliseconds without an answer after which numbers are old. */
+const OLD = 5000;
+
+/** @type {ScreenOf<object>[]} */
+let screens;
+/** @type {ScreenOf<object> | undefined} */
+let screen;
+/** @type {object | undefined} */
+let data;
+/** @type {Failure | undefined} */
+let failure;
+let place = "", turn = 0, failures = 0, timer = 0, opened = 0, answered = 0, waitingSince = 0, nextTry = 0;
+
+const route = () => {
+  const now = location.pathname.slice(root.length - 1);
+  page.query = Object.fromEntries(new URLSearchParams(location.search));
+  if (now == place) return;
+  if (place) {
+    scrollTo(0, 0);
+    document.querySelector("main")?.focus({ preventScroll: true });
+  }
+  [place, opened, data, failure] = [now, Date.now(), undefined, undefined];
+  const [, kind, ...params] = now.split("/");
+  screen = screens.find(({ path }) => new RegExp(`^${path.replaceAll("*", "[\\w.~-]+")}/?$`).test(now));
+  page.params = kind ? params : [];
+  setTimeout(draw, 160);
+};
+
+/** Loads the screen. After a change, `isFresh` makes the server look again instead of answering from its last sample. */
+const refresh = async (isFresh = false) => {
+  const own = ++turn;
+  clearTimeout(timer);
+  route();
+  waitingSince ||= Date.now();
+  draw();
+  try {
+    /** @type {Get} */
+    const get = (to, query) => call("GET", withQuery(to, query));
+    const session = /** @type {Promise<Api.Session>} */ (get("/session"));
+    page.session ??= await session;
+    const calls = screen?.load(get, page.query, isFresh || !data ? undefined : 2) ?? {};
+    const [now, ...answers] = await Promise.all([session, ...Object.values(calls)]);
+    if (own != turn) return;
+    data = Object.fromEntries(Object.keys(calls).map((name, i) => [name, answers[i]]));
+    [page.session, page.shown, answered, failure, failures, waitingSince] = [now, location.href, Date.now(), undefined, 0, 0];
+  } catch (error) {
+    if (own != turn) return;
+    failure = /** @type {Failure} */ (error);
+    failures = Math.min(failures + 1, 4);
+    if (failure.status >= 400 && failure.status < 500 && failure.status != 429) [data, waitingSince] = [undefined, 0];
+    if (failure.status == 401) page.session = undefined;
+  }
+  // An open dialog waits, with what was typed, until its operator has signed in again.
+  for (const dialog of document.querySelectorAll("dialog")) {
+    if (failure?.status == 401) dialog.close("later");
+    else if (!failure && dialog.returnValue) {
+      dialog.returnValue = "";
+      dialog.showModal();
+    }
+  }
+  nextTry = Date.now() + PAUSES[failures] * 1000;
+  if (!page.isPaused && failure?.status != 401) timer = setTimeout(() => document.hidden || refresh(), PAUSES[failures] * 1000);
+  draw();
+};
+
+const retry = () => (failure && !page.isPaused ? say(w.tryingAgain, { seconds: Math.max(1, Math.ceil((nextTry - Date.now()) / 1000)) }) : "");
+
+const content = () => {
+  if (failure?.status == 401) return signIn();
+  if (data && screen) return screen.view(data, page.query);
+  if (screen && !failure) return Date.now() - opened > 150 ? html`<h1 class="sr">${w.loading}</h1><div class="bones" aria-busy="true"></div>` : "";
+  const title = failure?.status == 403 ? w.forbidden : !failure || failure.status == 404 ? w.notFound : w.failed;
+  return html`<div class="state"><h1>${title}</h1>
+    ${failure && html`<p>${reason(failure)} ${title == w.failed ? retry() : ""}</p><p class="faint mono">${failure.code}</p>${button(w.tryNow, refresh)}`}</div>`;
+};
+
+const banner = () => {
+  const age = html`<b>${say(w.old, { seconds: (Date.now() - answered) / 1000 })}</b>`;
+  if (page.isOld) return html`${age} ${reason(failure ?? { status: 0, code: "no_answer" })} ${retry()}`;
+  if (page.isPaused) return html`${age} ${button(w.resumeRefreshing, pause, "act")}`;
+  return page.session && page.session.node != "ok" ? word(w.nodeTrouble, page.session.node) : nothing;
+};
+
+/** @type {(key: string, value: string) => void} */
+const prefer = (key, value) => {
+  stored(key, value);
+  if (key == "language") location.reload();
+  else draw();
+};
+
+const signOut = () => call("DELETE", "/session").finally(refresh);
+
+const draw = () => {
+  const { session } = page;
+  page.isOld = !!data && !!waitingSince && Date.now() - waitingSince > OLD;
+  const isCut = page.isOld || (!data && failure?.status == 0);
+  document.title = `${page.params.findLast(Boolean) ?? w.tabs[screen?.tab ?? ""]} · Holdfast`;
+  render(html`<header>
+    <button class="skip" @click=${() => document.querySelector("main")?.focus()}>${w.skip}</button>
+    <a class="mark" href=${root}>Holdfast</a>
+    <nav aria-label=${w.main}>${Object.entries(w.tabs).map(([tab, name]) =>
+      html`<a href=${root + tab} aria-current=${tab == screen?.tab ? "page" : nothing}>${name}</a>`)}</nav>
+    <button class="find end" ?disabled=${!session} @click=${find}>
+      <svg class="icon" aria-hidden="true"><circle cx="7" cy="7" r="4.5"/><path d="m10 10 4 4"/></svg><span>${w.find}</span><kbd aria-hidden="true">Ctrl K</kbd></button>
+    <span role="status" aria-label=${isCut ? w.notConnected : w.live} class="live ${isCut ? "warning" : ""}">${isCut ? w.notConnected : w.live}</span>
+    <button aria-label=${w.changeTheme} @click=${changeTheme}>
+      <svg class="icon" aria-hidden="true"><circle cx="8" cy="8" r="5.5"/><path class="full" d="M8 3v10A5 5 0 0 0 8 3"/></svg></button>
+    ${session && !session.dev ? menu("user", session.name, [[w.signOut, signOut]], "user") : ""}
+  </header>
+  <div class="banner warning" role="alert">${banner()}</div>
+  <main tabindex="-1" class=${page.isOld ? "old" : ""}>${content()}</main>
+  <footer class="row">
+    <select class="end" aria-label=${w.language} @change=${(/** @type {On<HTMLSelectElement>} */ { currentTarget }) => prefer("language", currentTarget.value)}>
+      ${Object.entries(languages).map(([tag, name]) => html`<option value=${tag} lang=${tag} ?selected=${tag == language}>${name}</option>`)}</select>
+    ${button(stored("zone") ? w.timesUtc : w.timesLocal, () => prefer("zone", stored("zone") ? "" : "UTC"), "")}${button(w.keys, help, "")}
+    <p class="notice" aria-live="polite">${page.notice || nothing}</p>
+  </footer>`, document.body);
+};
+
+/** @type {(all: ScreenOf<object>[]) => void} */
+export const start = (all) => {
+  screens = all;
+  Object.assign(page, { draw, refresh });
+  document.documentElement.lang = language;
+  setTheme();
+  addEventListener("popstate", () => refresh());
+  document.addEventListener("visibilitychange", () => document.hidden || page.isPaused || refresh());
+  addEventListener("click", (event) => {
+    const to = /** @type {Element} */ (event.target).closest("a");
+    if (!to || event.ctrlKey || event.metaKey || event.shiftKey) return;
+    event.preventDefault();
+    to.closest("dialog")?.close();
+    go(to.href);
+  });
+  setInterval(() => (waitingSince || page.isPaused) && draw(), 1000);
+  refresh();
+};

@@ -1,0 +1,11 @@
+import { start } from "./frame.js";
+import { accounts } from "./screens/accounts.js";
+import { activity } from "./screens/activity.js";
+import { job } from "./screens/job.js";
+import { jobs } from "./screens/jobs.js";
+import { queue } from "./screens/queue.js";
+import { queues } from "./screens/queues.js";
+import { server } from "./screens/server.js";
+import { topics } from "./screens/topics.js";
+
+start([queues, queue, jobs, job, topics, accounts, server, activity]);

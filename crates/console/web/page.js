@@ -1,0 +1,65 @@
+// What all modules share: the address, the session, and the way to the API.
+
+/** The console's address. It comes from this file's own, so a proxy may add any prefix. */
+export const root = new URL("../", import.meta.url).pathname;
+
+/** @type {Page} */
+export const page = { query: {}, params: [], shown: "", isOld: false, notice: "", draw() {}, refresh() {} };
+
+/** Reads or writes a preference; a browser may refuse both. @type {(key: string, value?: string) => string | undefined} */
+export const stored = (key, value) => {
+  try {
+    if (value != null) localStorage[`holdfast.${key}`] = value;
+    return localStorage[`holdfast.${key}`];
+  } catch {
+    return value;
+  }
+};
+
+/** Fills a path with escaped values. @type {Tag} */
+export const path = (parts, ...values) => String.raw(parts, ...values.map(encodeURIComponent));
+
+/** @type {(to: string, query?: Query) => string} */
+export const withQuery = (to, query = {}) => {
+  const given = Object.entries(query).filter(([, value]) => value != null && value !== "");
+  return given.length ? `${to}?${new URLSearchParams(given.map(([key, value]) => [key, `${value}`]))}` : to;
+};
+
+/** @type {(kind: string, names: string[], query?: Query) => string} */
+export const link = (kind, names, query) => withQuery(root + [kind, ...names.map(encodeURIComponent)].join("/"), query);
+
+/** @type {(to: string, replace?: boolean) => void} */
+export const go = (to, replace) => {
+  history[replace ? "replaceState" : "pushState"](null, "", to);
+  page.refresh();
+};
+
+/** Changes the query of the address. @type {(query: Query) => void} */
+export const set = (query) => go(withQuery(location.pathname, { ...page.query, ...query }), true);
+
+/** @type {(role: string) => boolean} */
+export const may = (role) => [role, "admin"].includes(`${page.session?.role}`);
+
+// Every port of a host gets its cookies, but only this origin knows the proof that a session is bound to.
+const proof = stored("proof") ?? stored("proof", crypto.getRandomValues(new Uint32Array(4)).join("-"));
+
+/** Calls the API, and throws a `Failure`. @type {Call} */
+export const call = async (method, to, body) => {
+  let response, answer;
+  try {
+    response = await fetch(`${root}../${to.startsWith("/") ? `api/v1${to}` : to}`, {
+      method,
+      body: body && JSON.stringify(body),
+      headers: { "content-type": "application/json", "x-holdfast-proof": `${stored("proof") ?? proof}` },
+      signal: AbortSignal.timeout(30_000),
+    });
+    answer = JSON.parse((await response.text()) || "{}");
+  } catch {
+    throw { status: 0, code: response?.status == 413 ? "oversized" : "no_answer" };
+  }
+  if (response.ok) return answer;
+  throw { ...answer.error, status: response.status };
+};
+
+/** @type {(to: string, body?: object) => Promise<never>} */
+export const post = (to, body = {}) => call("POST", to, body);

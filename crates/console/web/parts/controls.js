@@ -1,0 +1,75 @@
+// Buttons, filters and the other small parts of screens.
+import { html, nothing } from "../lit/lit-html.js";
+import { may, page, set } from "../page.js";
+import { count, say, w } from "./words.js";
+
+/** @type {(label: string, run: () => void, kind?: string) => View} */
+export const button = (label, run, kind = "button") => html`<button type="button" class=${kind} @click=${() => run()}>${label}</button>`;
+
+/** A button that changes something: offered only to a role that may, and off while the page is old. @type {Action} */
+export const action = (label, run, kind = "button", role = "operator") =>
+  may(role) ? html`<button class=${kind} ?disabled=${page.isOld} @click=${() => run()}>${label}</button>` : "";
+
+/** @type {(id: string, label: string, items: [string, () => void][], kind?: string) => View} */
+export const menu = (id, label, items, kind = "button") => {
+  const place = (/** @type {On<HTMLElement>} */ { currentTarget }) => {
+    const { bottom, right } = currentTarget.getBoundingClientRect();
+    Object.assign(/** @type {HTMLElement} */ (currentTarget.nextElementSibling).style, { top: `${bottom + 4}px`, right: `${innerWidth - right}px` });
+  };
+  return html`<button class=${kind} aria-haspopup="menu" popovertarget=${id} ?disabled=${page.isOld} @click=${place}>${label}</button>
+    <div id=${id} role="menu" popover>${items.map(([name, run], i) =>
+      html`<button role="menuitem" ?autofocus=${!i} @click=${() => (document.getElementById(id)?.hidePopover(), run())}>${name}</button>`)}</div>`;
+};
+
+/** A new filter or order starts at the first page. @type {(query: Query) => void} */
+export const narrow = (query) => set({ skip: "", after: "", open: "", ...query });
+
+/** Buttons for the values of one parameter of the address; the first is the default. @type {Tabs} */
+export const tabs = (label, key, choices, chosen = page.query[key] ?? choices[0][0]) => html`<div class="tabs" role="group" aria-label=${label}>
+  ${choices.map(([value, name, n]) => html`<button aria-pressed=${value == chosen} @click=${() => narrow({ [key]: value })}>${name}${n == null ? "" : html` <span class="faint">${count(n)}</span>`}</button>`)}
+</div>`;
+
+/** @type {(label: string, hint?: string) => View} */
+export const search = (label, hint = label) => html`<input class="end" type="search" aria-label=${label} placeholder=${hint} maxlength="128" spellcheck="false"
+  .value=${page.query.text ?? ""} @input=${(/** @type {On<HTMLInputElement>} */ { currentTarget }) => narrow({ text: currentTarget.value })}>`;
+
+/** The line below a list. `next` is the query of the next page, if there is one. @type {(summary: string, next: Query | false) => View} */
+export const pager = (summary, next) => html`<p class="row note">${summary}
+  ${page.query.skip || page.query.after ? button(w.firstPage, () => narrow({}), "act") : ""}${next ? button(w.nextPage, () => narrow(next), "act") : ""}</p>`;
+
+/** Leaves out what is unknown. @type {(pairs: [View, View][]) => View} */
+export const facts = (pairs) => html`<dl>${pairs.map(([name, value]) => value == null ? "" : html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;
+
+/** Large figures on top of a screen. @type {(pairs: [string, string, View?][]) => View} */
+export const sums = (pairs) => html`<section><dl class="sums">${pairs.map(([name, value, more]) => html`<div><dt>${name}</dt><dd><b>${value}</b>${more}</dd></div>`)}</dl></section>`;
+
+/** @type {(title: string, body: View, tools?: View) => View} */
+export const section = (title, body, tools) => html`<section aria-label=${title}><div class="row bar"><h2>${title}</h2>${tools}</div>${body}</section>`;
+
+/** What stands in place of rows. @type {(title: string, detail?: View, commands?: string) => View} */
+export const empty = (title, detail, commands) => html`<div class="state"><h2>${title}</h2><p>${detail}</p>${commands ? html`<pre>${commands}</pre>` : ""}</div>`;
+
+/** Trouble has a colour and a sign. @type {(level: string | null | undefined, label: View) => View} */
+export const flagged = (level, label) =>
+  html`<span class=${level ?? nothing}><span class="sign" aria-hidden="true">${{ critical: "▲", warning: "△", good: "↘", held: "‖", "good done": "✓" }[`${level}`]}</span>${label}</span>`;
+
+/** @type {(line: string) => void} */
+export const notify = (line) => {
+  page.notice = line;
+  page.draw();
+  if (line) setTimeout(() => page.notice == line && notify(""), 6000);
+};
+
+/** @type {(value: string) => void} */
+export const copy = (value) => {
+  // The clipboard API is missing over plain HTTP, and this event is not.
+  addEventListener("copy", (event) => (event.clipboardData?.setData("text/plain", value), event.preventDefault(), notify(w.copied)), { once: true });
+  document.execCommand("copy");
+};
+
+/** The top of a page about one thing: the links that lead to it, its name, its buttons. @type {(links: string[][], name: View, tools: View) => View} */
+export const heading = (links, name, tools) => html`<nav class="row soft" aria-label=${w.whereYouAre}>${links.map(([label, to], i) =>
+  html`${i ? "/" : ""}<a href=${to}>${label}</a>`)}</nav><div class="row head">${name}<div class="row end">${tools}</div></div>`;
+
+/** A filter that is in force, as a button that removes it. @type {(key: string, name?: string) => View} */
+export const chip = (key, name) => name && html`<button class="button" aria-label=${say(w.removeFilter, { name })} @click=${() => narrow({ [key]: "" })}>${name} ×</button>`;

@@ -1,0 +1,100 @@
+// Dialogs. Each has its own element, which no refresh touches, so nothing that was typed is lost.
+import { html, render } from "../lit/lit-html.js";
+import { page } from "../page.js";
+import { button, notify } from "./controls.js";
+import { reason, say, w } from "./words.js";
+
+/** Opens a dialog, and returns what draws into it. @type {(title: string) => [HTMLDialogElement, (view: View) => void]} */
+export const open = (title) => {
+  const dialog = document.body.appendChild(document.createElement("dialog"));
+  dialog.ariaLabel = title;
+  dialog.onclose = () => dialog.returnValue == "later" || dialog.remove();
+  return [dialog, (view) => {
+    render(view, dialog);
+    if (!dialog.open && dialog.isConnected && !dialog.returnValue) dialog.showModal();
+  }];
+};
+
+/** Shows something until it is closed. @type {(title: string, body: View) => void} */
+export const tell = (title, body) => {
+  const [dialog, draw] = open(title);
+  draw(html`<div class="form"><h2>${title}</h2>${body}<p class="end">${button(w.close, () => dialog.close())}</p></div>`);
+};
+
+/** Asks before an action. `run` may return a line that says what it did; if it fails, the reason stays in the dialog. @type {(ask: Ask) => void} */
+export const ask = ({ title, body, submit, confirm, danger = !!confirm, staysOpen, run }) => {
+  const [dialog, draw] = open(title);
+  let failure = "", isBusy = false;
+  /** @type {View} */
+  let result;
+  /** @returns {Values} */
+  const values = () => Object.fromEntries(/** @type {HTMLInputElement[]} */ ([...dialog.querySelectorAll("[name]")])
+    .map((input) => [input.name, input.type == "checkbox" && !input.checked ? "" : input.value]));
+  const send = async (/** @type {Event} */ event) => {
+    event.preventDefault();
+    if (isBusy) return;
+    [isBusy, failure, result] = [true, "", ""];
+    show();
+    try {
+      result = await run(values());
+      if (!staysOpen) dialog.close();
+      if (typeof result == "string") notify(result);
+      page.refresh(true);
+    } catch (error) {
+      const refusal = /** @type {Failure} */ (error);
+      failure = refusal.code == "no_answer" ? w.maybeDone : reason(refusal);
+    }
+    isBusy = false;
+    if (dialog.open) show();
+    else if (failure) notify(failure);
+  };
+  const show = () => draw(html`<form class="form" autocomplete="off" @submit=${send} @input=${show}>
+    <h2>${title}</h2>${body?.(values())}${confirm ? field(say(w.typeName, { name: confirm }), "confirm") : ""}
+    ${failure ? html`<p role="alert" class="critical">${failure}</p>` : ""}${staysOpen ? html`<div aria-live="polite">${result}</div>` : ""}
+    <p class="row end">${button(staysOpen ? w.close : w.cancel, () => dialog.close())}
+      <button class="button main ${danger ? "danger" : ""}" aria-busy=${isBusy} ?disabled=${confirm && values().confirm != confirm}>${submit}</button></p>
+  </form>`);
+  show();
+};
+
+/** @type {(label: string, name: string, options?: FieldOptions) => View} */
+export const field = (label, name, { value = "", required, max, min = 0 } = {}) => max
+  ? html`<label>${label}<input name=${name} type="number" min=${min} max=${max} value=${value} ?required=${required}></label>`
+  : html`<label>${label}<input name=${name} value=${value} ?required=${required} spellcheck="false" autocapitalize="off"></label>`;
+
+/** @type {(label: string, name: string, value?: string, required?: boolean) => View} */
+export const area = (label, name, value = "", required) =>
+  html`<label>${label}<textarea name=${name} aria-label=${label} rows="5" spellcheck="false" ?required=${required} .value=${value}></textarea></label>`;
+
+/** @type {(label: string, name: string, choices: string[][]) => View} */
+export const select = (label, name, choices) =>
+  html`<label>${label}<select name=${name} aria-label=${label}>${choices.map(([value, shown]) => html`<option value=${value}>${shown ?? value}</option>`)}</select></label>`;
+
+/** @type {(label: string, name: string) => View} */
+export const check = (label, name) => html`<label><input type="checkbox" name=${name}>${label}</label>`;
+
+/** A text area changes line ends, so a text that was not edited is sent as it was. @type {(typed: string, original?: string | null) => string} */
+export const edited = (typed, original) => (original && original.replace(/\r\n?/g, "\n") == typed ? original : typed);
+
+/** A choice of account, if there is more than one. */
+export const accountField = () => {
+  const accounts = (page.session?.tenants ?? []).map(({ account, name }) => [account, name ?? account]);
+  return html`<div ?hidden=${accounts.length == 1}>${accounts.length ? select(w.account, "account", accounts) : field(w.account, "account", { required: true })}</div>`;
+};
+
+/** Rows for message attributes: always one more than are filled. @type {(typed: Values, given?: Attribute[]) => View} */
+export const attributeFields = (typed, given = []) => {
+  const rows = Math.max(given.length, ...[...Array(10).keys()].map((i) => (typed[`name${i}`] || typed[`value${i}`] ? i + 1 : 0)));
+  return [...Array(Math.min(10, rows + 1)).keys()].map((i) => {
+    const { name = "", type = "String", value = "" } = given[i] ?? {};
+    return html`<div class="row">${field(w.attribute, `name${i}`, { value: name })}
+      ${select(w.type, `type${i}`, [...new Set([type, "String", "Number", "Binary"])].map((choice) => [choice]))}${field(w.value, `value${i}`, { value })}</div>`;
+  });
+};
+
+/** An input drops line ends, so a value that was not edited is sent as it was. @type {(typed: Values, given?: Attribute[]) => Attribute[]} */
+export const attributesOf = (typed, given = []) => [...Array(10).keys()].filter((i) => typed[`name${i}`] || typed[`value${i}`]).map((i) => ({
+  name: typed[`name${i}`],
+  type: typed[`type${i}`],
+  value: given[i]?.value.replace(/[\r\n]/g, "") == typed[`value${i}`] ? given[i].value : typed[`value${i}`],
+}));

@@ -1,0 +1,91 @@
+// The dialogs that change a queue or its messages.
+import { html } from "../lit/lit-html.js";
+import { go, link, path, post } from "../page.js";
+import { button, copy } from "./controls.js";
+import { area, ask, attributeFields, attributesOf, edited, field } from "./dialog.js";
+import { say, w } from "./words.js";
+
+/** @type {(queue: Api.QueueDetails, name: string, input?: object) => Promise<never>} */
+const sqs = (queue, name, input) => post(path`/tenants/${queue.account}/sqs/${name}`, { QueueUrl: `${location.origin}/${queue.account}/${queue.name}`, ...input });
+
+/** @type {(word: string) => string} */
+const quoted = (word) => (/^[\w./=-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
+
+/** The shell command that sends the same, if there is one. @type {(queue: Api.QueueDetails, typed: Values) => string} */
+const command = (queue, typed) => {
+  const attributes = attributesOf(typed);
+  const flags = [["tenant", queue.tenant], ["body", typed.body], ["delay", typed.delay && `${typed.delay}s`], ["group", typed.group], ["dedup", typed.dedup],
+    ...attributes.map(({ name, value }) => ["attr", `${name}=${value}`])];
+  return attributes.some(({ type }) => type != "String") ? ""
+    : ["holdfast send", queue.name, ...flags.flatMap(([flag, value]) => (value ? `--${flag}${value[0] == "-" ? "=" : " "}${quoted(value)}` : []))].join(" ");
+};
+
+/** @type {(queue: Api.QueueDetails, original?: Api.Message) => void} */
+export const send = (queue, original) => {
+  const given = Object.entries(original?.attributes ?? {}).map(([name, { type, value, base64 }]) => ({ name, type, value: base64 ?? value }));
+  ask({
+    title: say(w.sendTo, queue),
+    body: (typed) => html`${area(w.body, "body", original?.body ?? "", true)}${attributeFields(typed, given)}
+      ${queue.type == "fifo" ? html`<div class="row">${field(w.group, "group", { value: original?.message_group_id ?? "", required: true })}
+        ${field(w.deduplicationId, "dedup", { required: queue.attributes.ContentBasedDeduplication != "true" })}</div>` : field(w.delaySeconds, "delay", { max: 900 })}
+      <p>${command(queue, typed) && button(w.copyCommand, () => copy(command(queue, typed)), "act")}</p>`,
+    submit: w.send,
+    run: (typed) => sqs(queue, "SendMessage", {
+      MessageBody: edited(typed.body, original?.body), DelaySeconds: typed.delay ? +typed.delay : undefined, MessageGroupId: typed.group, MessageDeduplicationId: typed.dedup || undefined,
+      MessageAttributes: Object.fromEntries(attributesOf(typed, given).map(({ name, type, value }) =>
+        [name, { DataType: type, [type.startsWith("Binary") ? "BinaryValue" : "StringValue"]: value }])),
+    }).then(({ MessageId }) => say(w.sentAs, { id: MessageId })),
+  });
+};
+
+/** Sends only what was changed, so that it undoes nobody else's change. @type {(queue: Api.QueueDetails) => void} */
+export const changeSettings = (queue) => {
+  const policy = JSON.parse(queue.attributes.RedrivePolicy || "{}");
+  /** @type {Values} */
+  const before = { ...queue.attributes, target: queue.dead_letter_queue ?? "", receives: `${policy.maxReceiveCount ?? 5}` };
+  ask({
+    title: `${w.changeSettings}: ${queue.name}`,
+    body: () => html`${Object.entries(w.settings).map(([name, label]) =>
+      field(`${label}, ${name == "MaximumMessageSize" ? w.bytes[0] : w.s}`, name, { value: before[name], max: 2 ** 31, required: true }))}
+      <div class="row">${field(w.deadLetterQueue, "target", { value: before.target })}${field(w.maxReceives, "receives", { value: before.receives, min: 1, max: 1000, required: true })}</div>`,
+    submit: w.save,
+    run: async (typed) => {
+      const { target, receives, ...Attributes } = Object.fromEntries(Object.entries(typed).filter(([name, value]) => value != before[name]));
+      if (target != null || receives != null) {
+        Attributes.RedrivePolicy = typed.target && JSON.stringify({ deadLetterTargetArn: before.QueueArn.slice(0, -queue.name.length) + typed.target, maxReceiveCount: +typed.receives });
+      }
+      if (Object.keys(Attributes).length) await sqs(queue, "SetQueueAttributes", { Attributes });
+    },
+  });
+};
+
+/** @type {(queue: Api.QueueDetails) => [string, () => void][]} */
+export const moreActions = (queue) => {
+  const values = { name: queue.name, n: queue.visible + queue.in_flight + queue.delayed };
+  return [
+    [w.changeSettings, () => changeSettings(queue)],
+    [`${w.purge}…`, () => ask({ title: say(w.purgeQueue, values), body: () => html`<p>${w.purgeHint}</p>`, confirm: queue.name, submit: w.purge, run: () => sqs(queue, "PurgeQueue") })],
+    [`${w.delete}…`, () => ask({ title: say(w.deleteQueue, values), confirm: queue.name, submit: w.delete, run: () => sqs(queue, "DeleteQueue").then(() => go(link("", []))) })],
+  ];
+};
+
+/**
+ * Moves or deletes the `n` messages that were shown: `selection` is fixed before the dialog opens.
+ * `sources` are the queues that they go back to, if they all can.
+ * @type {(verb: "move" | "delete", queue: Api.QueueDetails, n: number, selection: Api.MessageSelection, sources?: string) => void}
+ */
+export const handle = (verb, queue, n, selection, sources) => ask({
+  title: say(verb == "delete" ? w.deleteFrom : sources ? w.moveBackTo : w.moveFrom, { n, name: queue.name, sources }),
+  body: () => html`${verb == "move" ? field(sources ? w.otherQueue : w.toQueue, "destination", { required: !sources }) : ""}
+    ${verb == "move" && !selection.sequences ? field(w.atMost, "rate", { value: 50, min: 1, max: 500 }) : ""}`,
+  submit: say(verb == "move" ? w.moveMessages : w.deleteMessages, { n }),
+  danger: verb == "delete",
+  confirm: verb == "delete" && n > 1 ? queue.name : undefined,
+  run: async ({ destination, rate }) => {
+    const { done, skipped, operation } = /** @type {Api.Handled} */ (await post(path`/queues/${queue.account}/${queue.name}/messages/${verb}`,
+      { ...selection, destination: destination || undefined, rate: +rate || undefined }));
+    const left = [...new Set(skipped.map(({ reason }) => w.skipped[reason]))].join(", ");
+    if (skipped.length && !done) throw { message: say(w.handled, { done, n, left }) };
+    return operation ? w.started : say(w.handled, { done, n, left: left || null });
+  },
+});

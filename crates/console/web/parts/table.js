@@ -1,0 +1,35 @@
+// Tables whose rows stay in place while somebody points at them.
+import { html, nothing } from "../lit/lit-html.js";
+import { page } from "../page.js";
+import { narrow } from "./controls.js";
+
+/** The keys of each table's rows as last drawn, and for which address. @type {Map<string, [string, unknown[]]>} */
+const drawn = new Map();
+
+/** @type {Table} */
+export const table = (name, rows, columns, { key, detail, sort = "", order = "" } = {}) => {
+  if (key) {
+    const [address, keys = []] = drawn.get(name) ?? [];
+    const place = (/** @type {(typeof rows)[0]} */ row) => keys.indexOf(key(row)) >>> 0;
+    const isHeld = document.querySelector(`[aria-label="${CSS.escape(name)}"] > tbody:is(:hover, :focus-within)`);
+    if (isHeld && address == page.shown) rows = [...rows].sort((a, b) => place(a) - place(b));
+    drawn.set(name, [page.shown, rows.map(key)]);
+  }
+  const isDown = order == "desc";
+  const resort = (/** @type {string} */ by) => narrow({ sort: by, order: (by == sort ? isDown : by == "name") ? "asc" : "desc" });
+  return html`<table aria-label=${name}>
+    <thead><tr>${columns.map(([head, , kind = "", by]) =>
+      html`<th scope="col" class=${kind} aria-sort=${by && by == sort ? (isDown ? "descending" : "ascending") : nothing}>${
+        by ? html`<button @click=${() => resort(by)}>${head}<span aria-hidden="true">${by == sort ? (isDown ? " ↓" : " ↑") : ""}</span></button>` : head}</th>`)}</tr></thead>
+    <tbody>${rows.map((row) => {
+      const more = detail?.(row);
+      return html`<tr tabindex="-1">${columns.map(([, show, kind = ""]) => {
+        const cell = show(row);
+        return html`<td class="${kind} ${cell === "0" || cell === "–" ? "faint" : ""}">${cell}</td>`;
+      })}</tr>${more ? html`<tr class="detail"><td colspan=${columns.length}>${more}</td></tr>` : ""}`;
+    })}</tbody>
+  </table>`;
+};
+
+/** The head of a column that needs none for the eye. @type {(head: string) => View} */
+export const unseen = (head) => html`<span class="sr">${head}</span>`;

@@ -1,0 +1,75 @@
+// The language, and how numbers, times and sentences are written in it.
+import { html } from "../lit/lit-html.js";
+import { stored } from "../page.js";
+
+export const languages = { en: "English", ru: "Русский", es: "Español" };
+export const language = [stored("language"), ...navigator.languages].map((tag) => `${tag}`.slice(0, 2)).find((tag) => tag in languages) ?? "en";
+/** @type {Words} */
+export const w = (await import(`../words/${language}.js`)).default;
+
+/** @type {(format: (n: number) => string) => Format} */
+const known = (format) => (n) => (n == null ? "–" : format(n));
+
+/** @type {(n: number, digits?: number) => string} */
+const fixed = (n, digits = 0) =>
+  n.toLocaleString(language, { useGrouping: false, minimumFractionDigits: digits, maximumFractionDigits: digits }).replace(/\B(?=(\d{3})+\b)/g, "\u202f");
+
+export const count = known(fixed);
+export const rate = known((n) => (n > 0 && n < 0.05 ? `<${fixed(0.1, 1)}` : fixed(n, n && n < 100 ? 1 : 0)));
+
+export const bytes = known((n) => {
+  const power = Math.min(4, Math.floor(Math.log2(n || 1) / 10));
+  const scaled = n / 1024 ** power;
+  return `${fixed(scaled, scaled < 10 && scaled % 1 ? 1 : 0)} ${w.bytes[power]}`;
+});
+
+/** @type {Format} */
+export const span = known((seconds) => {
+  const minutes = Math.floor(seconds / 60);
+  if (seconds < 60) return `${Math.floor(seconds)} ${w.s}`;
+  if (minutes < 60) return `${minutes} ${w.min}`;
+  if (minutes < 2880) return `${Math.floor(minutes / 60)} ${w.h}${minutes % 60 ? ` ${minutes % 60} ${w.min}` : ""}`;
+  return say(w.days, { n: Math.floor(minutes / 1440) });
+});
+
+/** A duration with more digits than `span`. @type {Format} */
+export const millis = known((n) =>
+  n < 1000 ? `${n} ${w.ms}` : n < 60_000 ? `${fixed(n / 1000, 1)} ${w.s}` : span(n / 1000) + (n < 3_600_000 && n % 60_000 >= 1000 ? ` ${span((n % 60_000) / 1000)}` : ""));
+
+/** @type {(at?: string | number | null, style?: Intl.DateTimeFormatOptions) => string} */
+export const time = (at, style = { month: "short", day: "numeric", hour: "2-digit", minute: "2-digit", second: "2-digit" }) =>
+  at ? new Date(at).toLocaleString(language, { ...style, hourCycle: "h23", timeZone: stored("zone") || undefined }) : "–";
+
+/** Makes control characters visible, those that change the direction of text too. @type {(text: string) => string} */
+export const visible = (text) => text.replace(/(?![\n\t])[\p{Cc}\p{Bidi_Control}]/gu, (c) => `‹U+${c.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}›`);
+
+/** Shows somebody else's text in its own direction. @type {(value?: string | null) => View} */
+export const text = (value) => html`<bdi>${visible(value ?? "–")}</bdi>`;
+
+/**
+ * Fills a template. `{name}` is a value, formatted by the end of its name; `{n|one|few|many}` picks a plural;
+ * `[a part]` is left out if one of its values is unknown.
+ * @type {(template: string, values?: object) => string}
+ */
+export const say = (template, values = {}) => {
+  const fields = new Map(Object.entries(values));
+  return template
+    .replace(/\[(.*?)\]/g, (_, part) => ([...part.matchAll(/\{(\w+)/g)].some(([, name]) => fields.get(name) == null) ? "" : part))
+    .replace(/\{(\w+)(.*?)\}/g, (_, name, plurals) => {
+      const value = fields.get(name);
+      const forms = plurals.split("|");
+      if (plurals) return forms[["one", "few"].indexOf(new Intl.PluralRules(language).select(value)) + 1] || forms.at(-1);
+      if (typeof value == "string") return /^[ -~\u202f]*$/.test(value) ? value : `\u2068${visible(value)}\u2069`;
+      return (/seconds/.test(name) ? span : /per_second$/.test(name) ? rate : /bytes$/.test(name) ? bytes : /millis$/.test(name) ? millis : count)(value);
+    });
+};
+
+/** Like `say`, with `*bold*` parts. @type {(template: string, values: object) => View} */
+export const sentence = (template, values) => template.split("*").map((part, i) => (i % 2 ? html`<b>${say(part, values)}</b>` : say(part, values)));
+
+/** The words for a code of the server, or the code itself. @type {(words: Record<string, string>, code?: string | null) => string} */
+export const word = (words, code) => (code && Object.hasOwn(words, code) ? words[code] : (code ?? "–"));
+
+/** @type {(failure: Failure) => string} */
+export const reason = ({ code, role, message, cause, hint }) => role ? say(w.needsRole, { role: w.roles[role] })
+  : code in w.errors ? word(w.errors, code) : visible([message, cause, hint].filter(Boolean).join(". "));

@@ -1,0 +1,33 @@
+import { html } from "../lit/lit-html.js";
+import { link, path, post } from "../page.js";
+import { action, flagged, section } from "../parts/controls.js";
+import { ask } from "../parts/dialog.js";
+import { table, unseen } from "../parts/table.js";
+import { say, text, time, w, word } from "../parts/words.js";
+
+/** @type {(operations: Api.Operation[]) => View} */
+export const operationTable = (operations) => table(w.operations, operations, [
+  [w.what, ({ kind, account, queue, destinations }) =>
+    html`${kind == "delete" ? w.delete : w.move}: <a href=${link("queues", [account, queue])}>${queue}</a>${destinations.length ? ` → ${destinations.join(", ")}` : ""}`, "wrap"],
+  [w.messages, (operation) => say(w.progress, operation), "n"],
+  [w.state, (operation) => flagged(operation.state == "failed" ? "warning" : "soft",
+    say(w.operationStates[operation.state], { ...operation, seconds: operation.seconds_left })), "wrap"],
+  [w.time, ({ started }) => time(started), "w3 soft"],
+  [unseen(w.actions), ({ id, state, queue }) => state == "running"
+    ? action(w.stop, () => ask({ title: `${w.stop}: ${queue}`, submit: w.stop, run: () => post(path`/operations/${id}/cancel`) }), "act") : "", "n"],
+]);
+
+/** @type {ScreenOf<{ running: Api.OperationList, audit: Api.AuditLog }>} */
+export const activity = {
+  path: "/activity",
+  tab: "activity",
+  load: (get, _, max_age) => ({ running: get("/operations", { max: 20, max_age }), audit: get("/audit", { max: 200 }) }),
+  view: ({ running: { operations }, audit: { notes } }) => html`<h1 class="sr">${w.tabs.activity}</h1>
+    ${section(w.operations, operations.length ? operationTable(operations) : html`<p class="soft">${w.noOperations}</p>`)}
+    ${section(w.auditLog, notes.length ? table(w.auditLog, notes, [
+      [w.time, ({ at }) => time(at), "soft"],
+      [w.who, ({ actor }) => text(actor), "wrap"],
+      [w.what, ({ action, detail }) => html`${/^s[qn]s$/.test(action) ? "" : word(w.notes, action)} <span class="soft">${text(detail)}</span>`, "wrap"],
+      [w.where, ({ target, account, tenant }) => text(tenant ? target.replace(`${account}`, tenant) : target), "wrap"],
+    ]) : html`<p class="soft">${w.noNotes}</p>`)}`,
+};

@@ -1,0 +1,75 @@
+import { html } from "../lit/lit-html.js";
+import { link, may, page, post, set } from "../page.js";
+import { chart } from "../parts/chart.js";
+import { action, button, facts, heading, menu, notify, section, tabs } from "../parts/controls.js";
+import { outlook } from "../parts/findings.js";
+import { loadMessages, messages, moveAllBack, sourceTable } from "../parts/messages.js";
+import { changeSettings, moreActions, send } from "../parts/queue-actions.js";
+import { bytes, count, rate, reason, say, sentence, span, text, w, word } from "../parts/words.js";
+import { operationTable } from "./activity.js";
+
+const address = () => `/queues/${page.params[0]}/${page.params[1]}`;
+
+/** @type {(queue: Api.QueueDetails, past: Api.History, query: Values) => View} */
+const charts = (queue, past, { for: range = "1h", table }) => {
+  const times = past.visible.map((_, i) => Date.parse(past.from) + i * past.step_seconds * 1000);
+  /** @type {Chart[]} */
+  const all = [
+    { name: w.messages, format: count, series: [[w.visible, "visible", past.visible, queue.visible], [w.inFlight, "flight", past.in_flight, queue.in_flight]] },
+    { name: w.oldestMessage, format: span, series: [["", "ink", past.oldest_age_seconds, queue.oldest_age_seconds]],
+      limit: queue.first_expires_in_seconds == null ? undefined : [queue.retention_seconds, say(w.deletedAfter, queue)] },
+    { name: w.perSecond, format: rate, series: [[w.sent, "faint", past.sent_per_second, queue.sent_per_second], [w.deleted, "accent", past.deleted_per_second, queue.deleted_per_second]] },
+  ];
+  if (past.delayed.some(Boolean)) all[0].series.push([w.delayed, "delayed", past.delayed, queue.delayed]);
+  return html`<div class="rule">${section(word(w.ranges, range), html`<div class="charts">${all.map((one) => chart(one, times, !!table))}</div>`, html`
+    ${tabs(w.time, "for", [["15m", span(900)], ["1h", span(3600)], ["4h", span(14400)], ["24h", span(86400)]], range)}
+    ${button(table ? w.showCharts : w.showTable, () => set({ table: table ? "" : 1 }), "end soft")}`)}</div>`;
+};
+
+/** @type {(queue: Api.QueueDetails) => View} */
+const aside = (queue) => {
+  const { attributes, listeners, dead_letter_queue: target } = queue, tags = Object.entries(queue.tags);
+  const links = (/** @type {string[]} */ names, /** @type {(name: string) => string} */ to) =>
+    (names.length ? names.map((name, i) => html`${i ? ", " : ""}<a href=${to(name)}>${name}</a>`) : null);
+  const toQueue = (/** @type {string} */ name) => link("queues", [page.params[0], name]);
+  return html`<aside>
+    ${section(w.consumers, facts([[w.listening, listeners === 0 ? w.nobody : count(listeners)],
+      [w.lastReceive, queue.last_received ? say(w.ago, { seconds: queue.last_received_seconds }) : "–"]]))}
+    ${section(w.settingsTitle, html`${facts([
+      ...Object.entries(w.settings).map(([name, label]) => /** @type {[View, View]} */ ([label, +attributes[name] ? (name == "MaximumMessageSize" ? bytes : span)(+attributes[name]) : w.none])),
+      [w.deadLetterQueue, target ? links([target], toQueue) : w.none],
+      [w.maxReceives, JSON.parse(attributes.RedrivePolicy || "{}").maxReceiveCount],
+      [w.deadLettersOf, links(queue.dead_letter_sources.map(({ name }) => name), toQueue)],
+      [w.tabs.topics, links(queue.topics.map(({ name }) => name), (text) => link("topics", [], { text }))],
+      [w.tabs.jobs, queue.jobs && html`<a href=${link("jobs", [], { tenant: page.params[0], queue: queue.name })}>${w.lookAtThem}</a>`],
+    ])}<p class="note">${action(w.changeSettings, () => changeSettings(queue), "act")}</p>`)}
+    ${tags.length ? section(w.tags, facts(tags.map(([name, value]) => [text(name), text(value)]))) : ""}
+  </aside>`;
+};
+
+/** @type {ScreenOf<MessageData & { queue: Api.QueueDetails, past: Api.History, sources?: Api.SourceList }>} */
+export const queue = {
+  path: "/queues/*/*",
+  tab: "",
+  load: (get, query, max_age) => {
+    const at = address(), queue = /** @type {Promise<Api.QueueDetails>} */ (get(at, { max_age }));
+    return {
+      queue,
+      past: get(`${at}/history`, { for: query.for, max_age }),
+      sources: queue.then((found) => (found.is_dead_letter_queue ? get(`${at}/sources`, { max_age }) : undefined)),
+      ...loadMessages(get, at, query, max_age),
+    };
+  },
+  view: (data, query) => {
+    const { queue, sources } = data, owner = queue.tenant ?? queue.account, isPaused = queue.state == "paused";
+    const togglePause = () => post(`${address()}/${isPaused ? "resume" : "pause"}`).then(() => page.refresh(true), (failure) => notify(reason(failure)));
+    return html`${heading([[w.tabs[""], link("", [])], [owner, link("", [], { tenant: owner })]], html`<h1>${queue.name}</h1><b>${outlook(queue)}</b>`, html`
+        ${sources && moveAllBack(queue, sources)}${action(w.sendMessage, () => send(queue))}${action(isPaused ? w.resume : w.pause, togglePause)}
+        ${may("operator") ? menu("more", w.more, moreActions(queue)) : ""}`)}
+      <p class="story">${sentence(w.stories[queue.outlook.state], { ...queue, ...queue.outlook })}
+        ${queue.outlook.state == "unread" && queue.first_expires_in_seconds != null ? html`${sentence(w.expiry, queue)} ${action(w.changeIt, () => changeSettings(queue), "act")}` : ""}</p>
+      ${sources?.operation ? html`<section>${operationTable([sources.operation])}</section>` : ""}${sources?.sources.length ? sourceTable(queue, sources) : ""}
+      ${charts(queue, data.past, query)}
+      <div class="cols rule">${messages(queue, data, query)}${aside(queue)}</div>`;
+  },
+};

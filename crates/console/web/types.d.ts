@@ -1,0 +1,93 @@
+// Types that all modules share. This file is not served.
+import type * as Answers from "./api.js";
+import type english from "./words/en.js";
+
+declare global {
+  export import Api = Answers;
+
+  /** Every language has the keys of English. */
+  type Words = typeof english;
+
+  /** Whatever lit-html can render. */
+  type View = unknown;
+  type Query = Record<string, string | number | boolean | null | undefined>;
+  /** The query of the address, or the fields of a dialog, by name. */
+  type Values = Record<string, string>;
+  type On<T> = { currentTarget: T };
+
+  /** A refusal of the server; status 0 if it did not answer. */
+  type Failure = Partial<Api.AdminError> & { status: number; code: string };
+  /** A path that starts with a slash is below /api/v1. */
+  type Call = <T>(method: string, to: string, body?: object) => Promise<T>;
+  type Get = <T>(to: string, query?: Query) => Promise<T>;
+  type Tag = (parts: TemplateStringsArray, ...values: string[]) => string;
+
+  interface Page {
+    session?: Api.Session;
+    query: Values;
+    /** The parts of the path after the screen's name. */
+    params: string[];
+    /** The address whose data are on the screen. */
+    shown: string;
+    isOld: boolean;
+    isPaused?: boolean;
+    /** What the last action did. */
+    notice: string;
+    draw(): void;
+    refresh(isFresh?: boolean): void;
+  }
+
+  type Calls<Data> = { [Name in keyof Data]: Promise<Data[Name]> | (undefined extends Data[Name] ? undefined : never) };
+
+  interface ScreenOf<Data> {
+    /** Below the console's address; `*` stands for a name. */
+    path: string;
+    tab: keyof Words["tabs"];
+    /** `maxAge` is for the calls' `max_age`: none if the answers must be fresh. */
+    load(get: Get, query: Values, maxAge?: number): Calls<Data>;
+    view(data: Data, query: Values): View;
+  }
+
+  interface MessageData {
+    list: Api.MessageList;
+    /** The open message, uncut. */
+    whole?: Api.Message;
+  }
+
+  type Format = (n?: number | null) => string;
+  type Action = (label: string, run: () => void, kind?: string, role?: Api.Role) => View;
+  type Choice = [value: string, label: string, count?: number];
+  type Tabs = (label: string, key: string, choices: Choice[], chosen?: string) => View;
+
+  type Column<Row> = [head: View, cell: (row: Row) => View, classes?: string, sortedBy?: string];
+  type Table = <Row>(
+    name: string,
+    rows: Row[],
+    columns: Column<Row>[],
+    options?: { key?: (row: Row) => unknown; detail?: (row: Row) => View; sort?: string; order?: string },
+  ) => View;
+
+  type Series = (number | null)[];
+  interface Chart {
+    name: string;
+    format: Format;
+    series: [label: string, colour: string, values: Series, now?: number | null][];
+    limit?: [value: number, label: string];
+  }
+
+  interface Ask {
+    title: string;
+    /** Drawn again after each input. */
+    body?: (typed: Values) => View;
+    submit: string;
+    /** The name to type before what cannot be undone. */
+    confirm?: string;
+    danger?: boolean;
+    /** Whether the dialog shows what `run` returns, instead of closing. */
+    staysOpen?: boolean;
+    run: (typed: Values) => Promise<View>;
+  }
+  /** With `max`, the field takes a number. */
+  type FieldOptions = { value?: string | number; required?: boolean; min?: number; max?: number };
+  type Attribute = { name: string; type: string; value: string };
+}
