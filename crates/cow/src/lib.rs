@@ -11,7 +11,8 @@ use std::sync::Arc;
 
 pub use index::Index;
 
-const CHUNK: usize = 64;
+/// Elements in a chunk.
+pub const CHUNK: usize = 64;
 
 /// A growing vector in shared chunks.
 #[derive(Debug, Clone)]
@@ -81,6 +82,11 @@ impl<T: Clone> CowVec<T> {
     /// Returns the elements in order.
     pub fn iter(&self) -> impl Iterator<Item = &T> {
         self.chunks.iter().flat_map(|chunk| chunk.iter())
+    }
+
+    /// Returns the chunks. One that has a weak pointer gets another address before it is changed.
+    pub fn chunks(&self) -> &[Arc<Vec<T>>] {
+        &self.chunks
     }
 
     /// Returns the bytes that are allocated, chunks that a clone shares included.

@@ -135,7 +135,14 @@ impl Ledger {
 
     /// Returns all jobs as they are now.
     pub fn picture(&self) -> Picture {
-        Picture(self.tables.rows.clone())
+        let replays = self.tables.replays.iter();
+        let running = replays.filter(|(_, replay)| replay.status == ReplayStatus::Running);
+        Picture {
+            rows: self.tables.rows.clone(),
+            counts: Vec::from_iter(self.tallies.iter().map(|(home, tally)| (*home, tally.counts))),
+            replays: Vec::from_iter(running.map(|(home, replay)| (*home, replay.clone()))),
+            remembers_since: self.remembers_since(),
+        }
     }
 
     /// Whether the ledger holds no row.

@@ -11,6 +11,7 @@ mod job;
 mod ledger;
 pub mod limits;
 mod name;
+mod outline;
 mod picture;
 mod places;
 mod repack;
@@ -24,7 +25,8 @@ pub use job::{
 };
 pub use ledger::{Counts, Damaged, Ended, Ledger, Tables};
 pub use name::{JobId, Name, NotAName, Word};
-pub use picture::{Group, Picture, Quarantine, Search};
+pub use outline::{Outline, Position, Selection};
+pub use picture::{Group, Picture, Quarantine, Search, contains};
 pub use replay::{Filter, Replay, ReplayPlan, ReplayStatus};
 pub use row::{Home, Row, RowId};
 pub use timeline::{Event, EventKind, Timeline};

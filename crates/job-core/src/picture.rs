@@ -3,19 +3,28 @@
 //! A picture shares its rows with the ledger. Each question reads every row, so it is not for the owner's thread.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::ops::Range;
 use std::sync::Arc;
 
 use cow::CowVec;
 use serde::Deserialize;
-use types::WallTime;
+use types::{Timestamp, WallTime};
 
 use crate::limits::GROUPS_MAX;
 use crate::row::Head;
-use crate::{FailureClass, Filter, Home, Job, Row, State, Timeline};
+use crate::{Counts, FailureClass, Filter, Home, Job, Replay, Row, State, Timeline};
 
 /// All jobs at one instant.
-pub struct Picture(pub(crate) CowVec<Option<Arc<[u8]>>>);
+pub struct Picture {
+    pub(crate) rows: CowVec<Option<Arc<[u8]>>>,
+    /// How many jobs are in each state, for each queue that has had jobs since it was last purged.
+    pub counts: Vec<(Home, Counts)>,
+    /// The bulk replays that are running.
+    pub replays: Vec<(Home, Replay)>,
+    /// See [`Ledger::remembers_since`](crate::Ledger::remembers_since).
+    pub remembers_since: Option<Timestamp>,
+}
 
 /// Which jobs of a queue to list.
 #[derive(Debug, Clone, Default)]
@@ -60,7 +69,7 @@ pub struct Group<'a> {
 
 /// The fields of a row that follow its [`Head`], in their stored order.
 #[derive(Deserialize)]
-struct Detail<'a> {
+pub(crate) struct Detail<'a> {
     kind: Option<&'a str>,
     payload_version: u32,
     _digest: [u8; 8],
@@ -71,7 +80,7 @@ struct Detail<'a> {
 }
 
 impl<'a> Detail<'a> {
-    fn read(bytes: &'a [u8]) -> Self {
+    pub(crate) fn read(bytes: &'a [u8]) -> Self {
         postcard::from_bytes(bytes).expect("a ledger reads what it wrote")
     }
 
@@ -79,9 +88,63 @@ impl<'a> Detail<'a> {
         self.error.map(|(_, code, _)| code)
     }
 
-    fn matches(&self, filter: &Filter) -> bool {
+    pub(crate) fn matches(&self, filter: &Filter) -> bool {
         filter.matches(self.code(), self.kind, self.payload_version)
     }
+
+    pub(crate) fn created(&self) -> WallTime {
+        let first = Timeline::read(self.events).next();
+        first.map(|event| event.at).unwrap_or_default()
+    }
+
+    fn changed(&self) -> WallTime {
+        let last = Timeline::read(self.events).last();
+        last.map(|event| event.at).unwrap_or_default()
+    }
+}
+
+/// Sorts the quarantined jobs of one queue into groups.
+#[derive(Default)]
+pub(crate) struct Groups<'a> {
+    groups: BTreeMap<(Option<&'a str>, Option<&'a str>, u32), Group<'a>>,
+    count: u64,
+}
+
+impl<'a> Groups<'a> {
+    pub(crate) fn add(&mut self, id: &'a [u8], detail: &Detail<'a>) {
+        self.count += 1;
+        let key @ (code, kind, payload_version) = (detail.code(), detail.kind, detail.payload_version);
+        if self.groups.len() == GROUPS_MAX && !self.groups.contains_key(&key) {
+            return;
+        }
+        let at = detail.changed();
+        let group = self.groups.entry(key).or_insert_with(|| Group {
+            code,
+            kind,
+            payload_version,
+            count: 0,
+            first: at,
+            last: at,
+            id: std::str::from_utf8(id).expect("ids are ASCII"),
+        });
+        group.count += 1;
+        (group.first, group.last) = (group.first.min(at), group.last.max(at));
+    }
+
+    pub(crate) fn finish(self) -> Quarantine<'a> {
+        let mut groups: Vec<_> = self.groups.into_values().collect();
+        groups.sort_by_key(|group| Reverse(group.count));
+        let count = self.count;
+        Quarantine { groups, count }
+    }
+}
+
+/// Whether a name contains a text, in any case.
+pub fn contains(name: &[u8], text: &[u8]) -> bool {
+    text.is_empty()
+        || name
+            .windows(text.len())
+            .any(|part| part.eq_ignore_ascii_case(text))
 }
 
 // Rows hold checkpoints and error texts.
@@ -94,14 +157,14 @@ impl std::fmt::Debug for Picture {
 impl Picture {
     /// Returns how many rows a question reads.
     pub fn rows(&self) -> usize {
-        self.0.len()
+        self.rows.len()
     }
 
     /// Returns the first `max` jobs of a queue that a search finds, in the order of their ids.
     pub fn list(&self, home: Home, search: &Search, max: usize) -> Vec<Job> {
         let has_filter = search.filter != Filter::default();
         let mut first: BinaryHeap<(&[u8], &[u8])> = BinaryHeap::with_capacity(max + 1);
-        for bytes in self.0.iter().flatten() {
+        for bytes in self.rows.iter().flatten() {
             let (head, rest) = Head::read(bytes);
             let is_wanted = head.home == home
                 && search.state.is_none_or(|state| state == head.state)
@@ -122,34 +185,44 @@ impl Picture {
 
     /// Groups the quarantined jobs of a queue that match a filter.
     pub fn quarantine(&self, home: Home, filter: &Filter) -> Quarantine<'_> {
-        let (mut groups, mut count) = (BTreeMap::new(), 0);
-        let heads = self.0.iter().flatten().map(|bytes| Head::read(bytes));
-        let quarantined = heads.filter(|(head, _)| head.home == home && head.state == State::Quarantined);
-        let details = quarantined.map(|(head, rest)| (head.id, Detail::read(rest)));
-        for (id, detail) in details.filter(|(_, detail)| detail.matches(filter)) {
-            count += 1;
-            let key @ (code, kind, payload_version) = (detail.code(), detail.kind, detail.payload_version);
-            if groups.len() == GROUPS_MAX && !groups.contains_key(&key) {
-                continue;
-            }
-            let at = Timeline::read(detail.events)
-                .last()
-                .map(|event| event.at)
-                .unwrap_or_default();
-            let group = groups.entry(key).or_insert_with(|| Group {
-                code,
-                kind,
-                payload_version,
-                count: 0,
-                first: at,
-                last: at,
-                id: std::str::from_utf8(id).expect("ids are ASCII"),
-            });
-            group.count += 1;
-            (group.first, group.last) = (group.first.min(at), group.last.max(at));
+        let mut groups = Groups::default();
+        for (id, detail) in self.quarantined(home, filter) {
+            groups.add(id, &detail);
         }
-        let mut groups: Vec<_> = groups.into_values().collect();
-        groups.sort_by_key(|group| Reverse(group.count));
-        Quarantine { groups, count }
+        groups.finish()
+    }
+
+    /// Counts those of them that have been in quarantine since this time or longer.
+    pub fn quarantined_until(&self, home: Home, filter: &Filter, until: WallTime) -> u64 {
+        let all = self.quarantined(home, filter);
+        all.filter(|(_, detail)| detail.changed() <= until).count() as u64
+    }
+
+    /// Reports each job of these queues, among these rows, whose id contains a text in any case.
+    pub fn find<'a>(
+        &'a self,
+        rows: Range<usize>,
+        homes: &BTreeSet<Home>,
+        text: &str,
+        found: &mut dyn FnMut(Home, &'a str, State),
+    ) {
+        for bytes in rows.filter_map(|row| self.rows.get(row)?.as_ref()) {
+            let (Head { home, state, id }, _) = Head::read(bytes);
+            if contains(id, text.as_bytes()) && homes.contains(&home) {
+                found(home, std::str::from_utf8(id).expect("ids are ASCII"), state);
+            }
+        }
+    }
+
+    fn quarantined<'a>(
+        &'a self,
+        home: Home,
+        filter: &Filter,
+    ) -> impl Iterator<Item = (&'a [u8], Detail<'a>)> {
+        let heads = self.rows.iter().flatten().map(|bytes| Head::read(bytes));
+        heads
+            .filter(move |(head, _)| head.home == home && head.state == State::Quarantined)
+            .map(|(head, rest)| (head.id, Detail::read(rest)))
+            .filter(|(_, detail)| detail.matches(filter))
     }
 }

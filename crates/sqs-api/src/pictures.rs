@@ -50,6 +50,18 @@ impl Pictures {
         Ok(aside(move || read(&picture)))
     }
 
+    /// Reads a picture that is taken now.
+    pub(crate) async fn read_current<T>(
+        &self,
+        broker: &Broker,
+        account: TenantId,
+        read: impl FnOnce(&Picture) -> T,
+    ) -> Result<T, BrokerError> {
+        let _turn = self.turns.next(account.as_u64()).await;
+        let picture = self.take(broker).await?;
+        Ok(aside(move || read(&picture)))
+    }
+
     async fn take(&self, broker: &Broker) -> Result<Arc<Picture>, BrokerError> {
         let until = Instant::now() + SHARED_FOR;
         let picture = broker.job_picture().await?;

@@ -3,6 +3,7 @@
 
 mod history;
 mod ledger;
+mod outline;
 mod timeline;
 
 use history::{History, Step};

@@ -190,7 +190,7 @@ fn string(text: &str) -> AttributeInput<'_> {
     }
 }
 
-fn time(name: &str, text: &str) -> Result<WallTime, ApiError> {
+pub(super) fn time(name: &str, text: &str) -> Result<WallTime, ApiError> {
     let time: jiff::Timestamp = word(name, text)?;
     let millis = u64::try_from(time.as_millisecond());
     millis

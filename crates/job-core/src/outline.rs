@@ -1,0 +1,184 @@
+//! What each chunk of a ledger's rows holds, so that lists over many queues read few rows.
+//!
+//! An outline follows a ledger from one [`Picture`] to the next, and reads only the chunks that have changed. It is not part of the
+//! state, and keeps no row alive.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::sync::{Arc, Weak};
+
+use types::WallTime;
+
+use crate::picture::{Detail, Groups, contains};
+use crate::row::Head;
+use crate::{Filter, Home, Job, Picture, Quarantine, Row, State};
+
+type Chunk = Vec<Option<Arc<[u8]>>>;
+
+/// A summary of each chunk of rows.
+#[derive(Debug, Default)]
+pub struct Outline {
+    blocks: Vec<Block>,
+}
+
+#[derive(Debug)]
+struct Block {
+    /// A write moves a chunk away from its weak pointers, so a chunk at this address is unchanged.
+    chunk: Weak<Chunk>,
+    oldest: WallTime,
+    newest: WallTime,
+    /// A bit for each state.
+    states: u8,
+    /// A bit for each queue; several queues share one.
+    queues: u64,
+}
+
+/// Where a job stands among all jobs, the newest last. It is the same on every node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
+    /// When the job was created.
+    pub created: WallTime,
+    /// Its row.
+    pub row: usize,
+}
+
+/// Which jobs to list.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Selection {
+    /// Only jobs in this state.
+    pub state: Option<State>,
+    /// Only jobs that match this.
+    pub filter: Filter,
+    /// Only ids that contain this, in any case.
+    pub text: String,
+    /// Only jobs that are older than this.
+    pub before: Option<Position>,
+}
+
+impl Outline {
+    /// Returns the newest `max` jobs of these queues that a selection finds, the newest first.
+    pub fn newest(
+        &mut self,
+        picture: &Picture,
+        homes: &BTreeSet<Home>,
+        selection: &Selection,
+        max: usize,
+    ) -> Vec<(Position, Home, Job)> {
+        let Selection {
+            state,
+            filter,
+            text,
+            before,
+        } = selection;
+        let mut chunks = self.chunks(picture, homes, *state);
+        chunks.retain(|(_, block, _)| before.is_none_or(|before| block.oldest <= before.created));
+        chunks.sort_unstable_by_key(|(_, block, _)| Reverse(block.newest));
+        let mut kept: BinaryHeap<Reverse<(Position, &[u8])>> = BinaryHeap::with_capacity(max + 1);
+        for (number, block, chunk) in chunks {
+            let oldest_kept = kept.peek().map(|Reverse((position, _))| position.created);
+            if kept.len() == max && oldest_kept.is_none_or(|oldest| block.newest < oldest) {
+                break;
+            }
+            for (row, bytes) in (number * cow::CHUNK..).zip(chunk) {
+                let Some(bytes) = bytes else { continue };
+                let (head, rest) = Head::read(bytes);
+                let is_wanted = state.is_none_or(|state| state == head.state)
+                    && contains(head.id, text.as_bytes())
+                    && homes.contains(&head.home);
+                let detail = is_wanted.then(|| Detail::read(rest));
+                let Some(detail) = detail.filter(|detail| detail.matches(filter)) else {
+                    continue;
+                };
+                let created = detail.created();
+                let position = Position { created, row };
+                if before.is_none_or(|before| position < before) {
+                    kept.push(Reverse((position, bytes)));
+                    if kept.len() > max {
+                        kept.pop();
+                    }
+                }
+            }
+        }
+        let job = |Reverse((position, bytes))| {
+            let Row { home, job, .. } = Row::read(bytes);
+            (position, home, job)
+        };
+        kept.into_sorted_vec().into_iter().map(job).collect()
+    }
+
+    /// Groups the quarantined jobs of each of these queues that has any.
+    pub fn quarantines<'a>(
+        &mut self,
+        picture: &'a Picture,
+        homes: &BTreeSet<Home>,
+    ) -> Vec<(Home, Quarantine<'a>)> {
+        let mut found: BTreeMap<Home, Groups<'a>> = BTreeMap::new();
+        let chunks = self.chunks(picture, homes, Some(State::Quarantined));
+        for bytes in chunks.into_iter().flat_map(|(.., chunk)| chunk).flatten() {
+            let (head, rest) = Head::read(bytes);
+            if head.state == State::Quarantined && homes.contains(&head.home) {
+                let groups = found.entry(head.home).or_default();
+                groups.add(head.id, &Detail::read(rest));
+            }
+        }
+        let found = found.into_iter();
+        found.map(|(home, groups)| (home, groups.finish())).collect()
+    }
+
+    /// Catches up with a picture. Each question does so too.
+    pub fn follow(&mut self, picture: &Picture) {
+        let chunks = picture.rows.chunks();
+        self.blocks.truncate(chunks.len());
+        for (number, chunk) in chunks.iter().enumerate() {
+            match self.blocks.get_mut(number) {
+                Some(block) if block.chunk.as_ptr() == Arc::as_ptr(chunk) => {}
+                Some(block) => *block = Block::of(chunk),
+                None => self.blocks.push(Block::of(chunk)),
+            }
+        }
+    }
+
+    /// Returns the numbered chunks that may hold jobs of these queues in this state.
+    fn chunks<'a>(
+        &mut self,
+        picture: &'a Picture,
+        homes: &BTreeSet<Home>,
+        state: Option<State>,
+    ) -> Vec<(usize, &Block, &'a Chunk)> {
+        self.follow(picture);
+        let queues = homes.iter().fold(0, |bits, home| bits | queue_bit(*home));
+        let states = state.map_or(u8::MAX, state_bit);
+        let all = self.blocks.iter().zip(picture.rows.chunks()).enumerate();
+        all.filter(|(_, (block, _))| block.queues & queues != 0 && block.states & states != 0)
+            .map(|(number, (block, chunk))| (number, block, &**chunk))
+            .collect()
+    }
+}
+
+impl Block {
+    fn of(chunk: &Arc<Chunk>) -> Self {
+        let mut block = Self {
+            chunk: Arc::downgrade(chunk),
+            oldest: WallTime::from_millis(u64::MAX),
+            newest: WallTime::default(),
+            states: 0,
+            queues: 0,
+        };
+        for bytes in chunk.iter().flatten() {
+            let (head, rest) = Head::read(bytes);
+            let created = Detail::read(rest).created();
+            (block.oldest, block.newest) = (block.oldest.min(created), block.newest.max(created));
+            block.states |= state_bit(head.state);
+            block.queues |= queue_bit(head.home);
+        }
+        block
+    }
+}
+
+const fn state_bit(state: State) -> u8 {
+    1 << state as u8
+}
+
+const fn queue_bit(home: Home) -> u64 {
+    1 << (home.queue.0 % 64)
+}
