@@ -17,7 +17,8 @@ use types::{QueueKey, QueueName, Region, TenantId, WallTime};
 use crate::answer::AdminAnswer;
 use crate::directory::Directory;
 use crate::gate::Gate;
-use crate::refusals::{nearest, not_found, refused, refused_action};
+use crate::refusals::{not_found, refused, refused_action};
+use crate::samples::Sampler;
 
 /// How often the same is noted that somebody does in a loop.
 const NOTED_EVERY_MILLIS: u64 = 60_000;
@@ -35,6 +36,8 @@ pub struct AdminApi {
     pub directory: Arc<Directory>,
     /// What was counted.
     pub metrics: Arc<Metrics>,
+    /// What was last seen of queues, and their history.
+    pub sampler: Arc<Sampler>,
     /// The cluster that the server is a node of; none if it is alone.
     pub cluster: Option<Cluster>,
     /// The server as an instance over Redis; none if it stores messages on its disk.
@@ -43,8 +46,20 @@ pub struct AdminApi {
     pub host: String,
     /// The region that the request at hand names. It counts only where regions have their own queues.
     pub region: Option<Region>,
+    /// Who asks the request at hand; nobody outside a request.
+    pub caller: crate::Caller,
+    /// The accounts that have a key in the configuration.
+    pub configured_accounts: Arc<[types::TenantId]>,
+    /// How this node follows the leader.
+    pub following: Arc<dyn crate::Following>,
     /// The settings in force, each with where it comes from, as `holdfast config show` prints them.
     pub settings: Arc<str>,
+    /// Pages of messages, counts and operations that callers share.
+    pub recent: Arc<crate::RecentResults>,
+    /// What lists of jobs and topics share among their viewers.
+    pub lookups: Arc<crate::lookups::Lookups>,
+    /// What this node remembers for its findings.
+    pub watch: Arc<crate::Watch>,
     /// Held by the backup that is under way.
     pub backup_turn: Arc<Semaphore>,
 }
@@ -115,18 +130,7 @@ impl AdminApi {
 
     /// Returns the account that a request names by its number or, if it is managed, by its name.
     pub(crate) fn tenant(&self, named: &str) -> Result<TenantId, AdminAnswer> {
-        if let Ok(tenant) = named.parse() {
-            return Ok(tenant);
-        }
-        let found = self.look_up(|said| {
-            let mut tenants = said.tenants.iter();
-            tenants.find_map(|(id, tenant)| (&*tenant.name == named).then_some(*id))
-        })?;
-        found.ok_or_else(|| {
-            let tenants = self.directory.said().tenants;
-            let names = tenants.values().map(|tenant| &*tenant.name);
-            not_found("account", named, nearest(named, names))
-        })
+        self.own_account(named)
     }
 
     /// Returns the queue that a path names.

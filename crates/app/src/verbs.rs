@@ -44,6 +44,11 @@ static VERBS: &[Verb] = &[
     },
     verb!(redrive::command, redrive::run, ["redrive list"]),
     verb!(
+        cli::messages::command,
+        cli::messages::run,
+        ["messages sources", "messages show"]
+    ),
+    verb!(
         jobs::command,
         jobs::run,
         [
@@ -62,6 +67,11 @@ static VERBS: &[Verb] = &[
         ["tenant list", "tenant show"]
     ),
     verb!(tenant::key_command, tenant::run_key, ["key list"]),
+    verb!(
+        cli::operator_tokens::command,
+        cli::operator_tokens::run,
+        ["operator list"]
+    ),
     Verb {
         describe: || look::commands().into(),
         run: look::run,
@@ -77,7 +87,9 @@ static VERBS: &[Verb] = &[
         ],
     },
     verb!(top::command, top::run, ["top"]),
+    verb!(cli::console::command, cli::console::run, ["console"]),
     verb!(tail::command, tail::run, ["tail"]),
+    verb!(cli::find::command, cli::find::run, ["find"]),
     Verb {
         describe: || transfer::commands().into(),
         run: transfer::run,

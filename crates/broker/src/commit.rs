@@ -276,6 +276,11 @@ impl Committer {
         for key in self.output.topics.drain(..) {
             shared.topics.follow(self.owner.partition(), &key);
         }
+        for run in self.output.published.chunk_by(|one, next| one.0 == next.0) {
+            if let Some(topic) = shared.topics.get(&run[0].0) {
+                topic.counts.rate.add(run.len() as u64, self.owner.last_wall());
+            }
+        }
         for (key, content) in self.output.published.drain(..) {
             shared.taps.push(&key, &content);
         }

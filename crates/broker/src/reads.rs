@@ -45,7 +45,12 @@ impl<R> Owner<R> {
 
     fn move_tasks(&self, source: &QueueKey, max: usize) -> Reply {
         match self.partition.queue_id(source) {
-            Some(id) => Reply::Tasks(self.partition.move_tasks(id).take(max).cloned().collect()),
+            Some(id) => {
+                // Clients of SQS would take a task that deletes for one that moves messages back.
+                let tasks = self.partition.move_tasks(id);
+                let moves = tasks.filter(|task| task.selective.as_ref().is_none_or(|task| !task.deletes));
+                Reply::Tasks(moves.take(max).cloned().collect())
+            }
             None => missing(),
         }
     }
@@ -133,13 +138,16 @@ impl<R> Owner<R> {
             Look::Queues => {
                 // Time goes on also when nothing happens.
                 let since = self.clock.now(self.monotonic).since(self.partition.clock());
-                Reply::Queues(self.shown.queues.at((self.index, since), || {
+                let mut last = std::mem::take(&mut self.shown.queues);
+                let shown = last.at((self.index, since), || {
                     let mut queues = self.partition.queue_views();
-                    let ages = queues.iter_mut().filter_map(|queue| queue.oldest.as_mut());
-                    ages.for_each(|age| *age += since);
+                    self.complete_views(&mut queues);
                     queues
-                }))
+                });
+                self.shown.queues = last;
+                Reply::Queues(shown)
             }
+            Look::QueuesAfter(after) => Reply::Queues(self.queues_after(after.as_ref())),
             Look::State => Reply::State(self.shown.state.at(self.index, || self.partition.snapshot())),
             Look::Messages(queue, options) => {
                 let Some(id) = queue.id(|key| self.partition.queue_id(key)) else {
@@ -163,6 +171,8 @@ impl<R> Owner<R> {
                 });
                 Reply::Received(there.collect())
             }
+            Look::Slots(slots) => Reply::Received(slots.into_iter().filter_map(|slot| self.show(slot)).collect()),
+            Look::Clock => Reply::Clock(self.clock.now(self.monotonic)),
             Look::Jobs => Reply::Picture(
                 self.shown
                     .jobs

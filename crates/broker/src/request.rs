@@ -266,6 +266,8 @@ impl Read {
 pub enum Look {
     /// All queues.
     Queues,
+    /// A page of them: those that follow a key, or the first.
+    QueuesAfter(Option<QueueKey>),
     /// All of it.
     State,
     /// A page of a queue's messages, if it can be found without a scan.
@@ -274,6 +276,10 @@ pub enum Look {
     QueueName(TenantId, QueueId),
     /// The contents of messages, as far as they are still there; in the form of a receive, with handles that prove nothing.
     Contents(Vec<(QueueId, MessageView)>),
+    /// The contents of the messages in these slots, in the same form.
+    Slots(Vec<types::Slot>),
+    /// The state clock as it is now.
+    Clock,
     /// All jobs.
     Jobs,
     /// The content of a job's message, in the same form as [`Look::Contents`].
@@ -371,6 +377,7 @@ pub enum Reply {
     State(Shown<PartitionSnapshot>),
     /// `None` if only a scan can find them.
     Messages(Option<(QueueId, Vec<MessageView>)>),
+    Clock(Timestamp),
     LastEntry(LogIndex),
     Refused(QueueError),
     /// It may have happened or not, and may still happen: the client has to ask again.
@@ -426,6 +433,7 @@ answers! {
     Queues: Shown<Vec<QueueView>>,
     State: Shown<PartitionSnapshot>,
     Messages: Option<(QueueId, Vec<MessageView>)>,
+    Clock: Timestamp,
     LastEntry: LogIndex,
 }
 

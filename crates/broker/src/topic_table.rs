@@ -48,6 +48,8 @@ pub struct TopicCounts {
     pub filtered: AtomicU64,
     pub dead_lettered: AtomicU64,
     pub dropped: AtomicU64,
+    /// Messages published through any node. One that no subscription gets has no entry, and counts only on the node that took it.
+    pub rate: crate::Rate,
 }
 
 impl Deref for KnownTopic {

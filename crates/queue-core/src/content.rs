@@ -102,6 +102,13 @@ impl<'a> Content<'a> {
         bytes
     }
 
+    /// Reads the message id alone, for which the beginning of the stored form is enough.
+    pub fn id_in(head: &[u8]) -> Option<MessageId> {
+        let (_, rest) = split(head).ok()?;
+        let (_flags, rest) = rest.strip_prefix(&[VERSION])?.split_first()?;
+        rest.first_chunk().copied().map(MessageId::from_bytes)
+    }
+
     /// Reads the stored form back.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, ContentError> {
         let (_, mut rest) = split(bytes)?;

@@ -24,6 +24,7 @@ mod commands;
 pub mod content;
 mod deduplication;
 mod deleted_names;
+mod disposal;
 pub mod entry;
 mod error;
 mod fair;
@@ -50,10 +51,13 @@ mod partition;
 mod publish;
 mod queue;
 mod relocate;
+mod scan;
 mod sections;
+mod selective_task;
 mod settle;
 mod slab;
 mod snapshot;
+mod sources;
 mod stored_header;
 mod tags;
 mod task;
@@ -61,37 +65,44 @@ mod tenant;
 mod timers;
 mod topic;
 mod topic_table;
+mod totals;
 mod usage;
 mod vectors;
 mod view;
 
 pub use agreement::{
-    CONSOLE_LEVEL, DELIVERY_LEVEL, JOBS_LEVEL, LEVEL, NAMED_LEVEL, RunningHash, TOPICS_LEVEL, act_as_version_of,
-    entry_hash,
-    level_max,
+    CONSOLE_LEVEL, DELIVERY_LEVEL, JOBS_LEVEL, LEVEL, NAMED_LEVEL, RunningHash, TOPICS_LEVEL,
+    act_as_version_of, entry_hash, level_max,
 };
 pub use attributes::{AttributeChange, AttributeName, QueueAttributes, RedrivePolicy};
 pub use command::{COMMAND_BYTES_MAX, CONTENT_BYTES_MAX, Command, Deduplication, EnqueueEntry};
 pub use content::{Content, Publication};
+pub use disposal::{Chosen, Disposal, DisposalAction, Origins, Selection, SelectiveTask, Skipped};
 pub use entry::{DecodeError, Entry, EntryEncoder};
 pub use error::QueueError;
 pub use handle::Handle;
 pub use job_call::{JobAnswer, JobCall, JobStep, JobSummary, WorkStep};
 pub use job_growth::JobGrowth;
-pub use operator::{KEYS_MAX, NOTES_MAX, Note, OPERATOR_LEVEL, Operations, OperatorChange, Tenants};
+pub use operator::{
+    KEYS_MAX, NOTES_MAX, Note, OPERATOR_LEVEL, OPERATORS_MAX, Operations, Operator, OperatorChange,
+    OperatorRole, Operators, Tenants,
+};
 pub use outcome::{Applied, Claim, Delivery, Effect, Enqueued, Outcome, Payload, PayloadId};
 pub use page::Page;
 pub use partition::{Context, Partition};
 pub use publish::{Denied, Publish, PublishEntry, Published, SharedContent};
-pub use queue::{Counters, Queue, Totals};
+pub use queue::{Counters, Queue};
 pub use relocate::RelocatedQueue;
+pub use scan::{Located, Retries, WEBHOOK_LEASE_SECONDS};
 pub use snapshot::PartitionSnapshot;
+pub use sources::{SourceCount, Sources};
 pub use task::{MoveTask, TaskFailure, TaskId, TaskStatus};
 pub use tenant::{AccessKey, Quota, Quotas, Tenant};
 pub use topic::{
     Backfill, SUBSCRIPTIONS_DELETED, Subscription, Texts, Topic, TopicChange, TopicError, TopicStep, Via,
     WEBHOOK_QUEUE_PREFIX,
 };
+pub use totals::Totals;
 pub use usage::{Held, Usage};
 pub use vectors::RestoreError;
 pub use view::{MessageState, MessageView, PeekOptions, QueueView};

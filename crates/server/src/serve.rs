@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use ::cluster::Cluster;
-use admin_api::{AdminApi, Directory, Gate, SecretBox};
+use admin_api::{AdminApi, Directory, Gate, Sampler, SecretBox};
 use auth::{Mode, Verifier};
 use broker::{Broker, BudgetLimits, Clock, InboxLimits, JournalOpener, OsRandom};
 use config::Options;
@@ -120,7 +120,7 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
         deployment: deployment.clone(),
         leadership: Leadership::followed(link_runtime, &broker),
         drain: Drain::default(),
-        gate: Gate::new(options.admin.token.clone(), options.auth.dev),
+        gate: Gate::new(options.admin.token.clone(), options.auth.dev).with_operators(&directory, &broker),
         queues: AreTried::new(&options.queues, &options.declared_topics),
     };
     let api = api(options, &broker, verifier.clone(), open_files, sqs.address.port());
@@ -156,6 +156,7 @@ fn announce(options: &Options, endpoints: &Endpoints, has_data_dir: bool) -> Res
     }
     let (sqs_url, control_url) = (&endpoints.sqs, &endpoints.control);
     println!("holdfast: SQS on {sqs_url}, control on {control_url}");
+    endpoints.print_console();
     Ok(())
 }
 
@@ -235,13 +236,20 @@ fn control_plane(
         broker: health.broker.for_operators(),
         sqs: api.for_operators(),
         gate: health.gate.clone(),
+        caller: admin_api::Caller::default(),
+        configured_accounts: options.auth.keys.iter().map(|key| key.tenant).collect(),
+        following: Arc::new(health.clone()),
         directory,
         metrics: Arc::clone(&metrics),
+        sampler: Sampler::new(health.broker.for_operators(), options.server.history_bytes),
         cluster: health.deployment.cluster().cloned(),
         instance: health.deployment.instance().cloned(),
         host,
         region: None,
         settings: options.document().into(),
+        recent: Arc::default(),
+        lookups: Arc::default(),
+        watch: crate::own_node::watch(options, &health),
         backup_turn: Arc::new(Semaphore::new(1)),
     };
     ControlPlane {
@@ -586,9 +594,12 @@ fn control_runtime(
             }
         });
     }
+    runtime.spawn(Arc::clone(&plane.admin_api.sampler).run());
+    runtime.spawn(plane.admin_api.clone().keep_watch());
     let tls = tls.as_ref().map(Tls::for_other_port);
     let (gate, idle_timeout) = (plane.health.gate.clone(), options.server.idle_timeout);
-    let port = ControlPort::new(gate, plane.router(), tls, addresses, idle_timeout);
+    let router = crate::console_pages::add_to(plane.router());
+    let port = ControlPort::new(gate, router, tls, addresses, idle_timeout);
     runtime.spawn(port.run(listener, open_files.for_operators()));
     Ok(runtime)
 }

@@ -217,7 +217,7 @@ impl Publisher {
             match self.broker.publish(publish).await {
                 Ok(published) => {
                     if let Some(topic) = self.broker.topics().get(key) {
-                        published.iter().for_each(|one| count(&topic, one));
+                        published.iter().for_each(|one| count(&topic, one, &self.broker));
                     }
                     results.extend(published.into_iter().map(Ok));
                 }
@@ -458,7 +458,7 @@ fn compile(topic: &Topic) -> HashMap<u32, Filter> {
     filters.collect()
 }
 
-fn count(topic: &KnownTopic, published: &Published) {
+fn count(topic: &KnownTopic, published: &Published, broker: &Broker) {
     if published.is_repeated {
         return;
     }
@@ -466,6 +466,10 @@ fn count(topic: &KnownTopic, published: &Published) {
         [published.delivered, published.dead_lettered, published.dropped].map(u64::from);
     let filtered = (receivers(topic).count() as u64).saturating_sub(delivered + dead_lettered + dropped);
     let counts = &topic.counts;
+    // The others are counted where their entry is applied.
+    if delivered + dead_lettered + dropped == 0 {
+        counts.rate.add(1, broker.wall_now());
+    }
     for (counter, more) in [
         (&counts.published, 1),
         (&counts.delivered, delivered),

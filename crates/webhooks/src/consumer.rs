@@ -15,7 +15,7 @@ use crate::transport::Failure;
 /// Most requests in flight for one webhook.
 const REQUESTS_MAX: usize = 10;
 /// Longer than any request. After a crash, a message that was in flight waits this long.
-const LEASE_SECONDS: u32 = 30;
+const LEASE_SECONDS: u32 = queue_core::WEBHOOK_LEASE_SECONDS;
 const POLL_SECONDS: u32 = 20;
 /// The first and the longest wait while the queue cannot be used or the account is suspended.
 const PAUSE_MIN: Duration = Duration::from_millis(50);

@@ -3,20 +3,27 @@
 use std::sync::atomic::Ordering;
 
 use broker::KnownTopic;
-use queue_core::{QueueView, Tenants};
+use job_core::contains;
+use queue_core::Tenants;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use types::TopicKey;
 
 use crate::accounts::name_of;
-use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
-use crate::refusals::{invalid, refused};
-use crate::subscriptions::find_queue;
+use crate::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::job_lists::given;
+use crate::queues::QueueType;
+use crate::refusals::invalid;
+use crate::samples::Sample;
+use crate::subscription_rows::{SubscriptionRow, SubscriptionRows};
+use crate::subscriptions::sees_secrets;
 
 const PAGE: usize = 1_000;
 const PAGE_MAX: usize = 10_000;
 /// Most missing queues that are named for one topic.
 const MISSING_MAX: usize = 10;
+/// Most subscriptions that are shown with one topic.
+const SUBSCRIBERS_MAX: usize = 100;
 
 pub(crate) struct ListTopics;
 
@@ -28,10 +35,18 @@ pub(crate) struct TopicsQuery {
     /// Only topics whose names start with this
     #[serde(default)]
     prefix: String,
+    /// Only topics whose names contain this, in any case
+    #[serde(default)]
+    text: String,
     /// `next` of the previous page
     after: Option<String>,
     /// Topics per page, 1 to 10000
     max: Option<usize>,
+    /// Shows the first 100 subscriptions of each topic
+    #[serde(default)]
+    subscribers: bool,
+    /// Accepts numbers that are this many seconds old
+    max_age: Option<u32>,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -39,6 +54,8 @@ pub(crate) struct TopicList {
     topics: Vec<Topic>,
     /// `after` for the next page; null on the last page
     next: Option<String>,
+    /// Topics that match, on all pages
+    total: usize,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -49,9 +66,8 @@ struct Topic {
     tenant: Option<String>,
     name: String,
     arn: String,
-    /// standard or fifo
     #[serde(rename = "type")]
-    kind: &'static str,
+    kind: QueueType,
     created: String,
     subscriptions: usize,
     /// Subscribed queues that do not exist; at most 10 are named
@@ -60,42 +76,51 @@ struct Topic {
     published_total: u64,
     /// Deliveries of those messages that no queue could take
     dropped_total: u64,
+    /// Over the last 10 s, through all nodes; a message that no subscription gets counts only on the node that took it
+    published_per_second: f64,
+    /// Only with `subscribers`
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    subscribers: Option<Vec<SubscriptionRow>>,
 }
 
 impl Endpoint for ListTopics {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/topics";
     const SUMMARY: &'static str = "Lists topics of all accounts";
+    const ACCESS: Access = Access::Viewer;
     type Path = Nothing;
     type Query = TopicsQuery;
     type Body = Nothing;
     type Reply = TopicList;
 
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<TopicList, AdminAnswer> {
-        let TopicsQuery {
-            tenant,
-            prefix,
-            after,
-            max,
-        } = call.query;
-        let tenant = tenant.map(|named| api.tenant(&named)).transpose()?;
-        let after = after.as_deref().map(page_end).transpose()?;
-        let max = max.unwrap_or(PAGE).clamp(1, PAGE_MAX);
-        let queues = api.broker.queues().await.map_err(|error| refused(&error))?;
+        let query = call.query;
+        let scope = api.scope(query.tenant, None)?;
+        let after = given(query.after).as_deref().map(page_end).transpose()?;
+        let max = query.max.unwrap_or(PAGE).clamp(1, PAGE_MAX);
+        let sample = api.sample(query.max_age).await?;
         let mut found = api.broker.topics().all();
         found.retain(|topic| {
-            tenant.is_none_or(|tenant| tenant == topic.key.tenant)
-                && after.as_ref().is_none_or(|after| *after < topic.key)
-                && topic.key.name.as_str().starts_with(&prefix)
+            let name = topic.key.name.as_str();
+            scope.has_account(topic.key.tenant)
+                && name.starts_with(&query.prefix)
+                && contains(name.as_bytes(), query.text.as_bytes())
         });
+        let rest = &found[found.partition_point(|topic| Some(&topic.key) <= after.as_ref())..];
+        let page = &rest[..max.min(rest.len())];
+        let rows = match query.subscribers {
+            true => Some(SubscriptionRows::new(api, &sample, page, query.max_age).await?),
+            false => None,
+        };
         let tenants = api.directory.said().tenants;
+        let topics = page.iter().map(|topic| Topic {
+            subscribers: rows.as_ref().map(|rows| rows.of(topic, SUBSCRIBERS_MAX)),
+            ..shown(api, topic, &sample, &tenants)
+        });
         Ok(TopicList {
-            topics: found
-                .iter()
-                .take(max)
-                .map(|topic| shown(api, topic, &queues, &tenants))
-                .collect(),
-            next: (found.len() > max).then(|| found[max - 1].key.to_string()),
+            topics: topics.collect(),
+            next: (rest.len() > max).then(|| rest[max - 1].key.to_string()),
+            total: found.len(),
         })
     }
 }
@@ -116,20 +141,30 @@ fn page_end(text: &str) -> Result<TopicKey, AdminAnswer> {
     })
 }
 
-fn shown(api: &AdminApi, topic: &KnownTopic, queues: &[QueueView], tenants: &Tenants) -> Topic {
+fn shown(api: &AdminApi, topic: &KnownTopic, sample: &Sample, tenants: &Tenants) -> Topic {
     let key = &topic.key;
-    let subscribed = topic.subscriptions.values().filter_map(|one| one.queue.as_ref());
-    let missing = subscribed.filter(|name| find_queue(queues, &key.queue(name)).is_none());
+    let named = topic
+        .subscriptions
+        .values()
+        .filter(|one| !one.owns_queue || sees_secrets(&api.caller));
+    let subscribed = named.filter_map(|one| one.queue.as_ref());
+    let missing = subscribed.filter(|name| sample.queue(&key.queue(name)).is_none());
     Topic {
         account: key.tenant.to_string(),
         tenant: name_of(tenants, key.tenant),
         name: key.name.to_string(),
         arn: key.arn(&api.sqs.options().region),
-        kind: if key.name.is_fifo() { "fifo" } else { "standard" },
+        kind: if key.name.is_fifo() {
+            QueueType::Fifo
+        } else {
+            QueueType::Standard
+        },
         created: topic.created.to_rfc3339(),
         subscriptions: topic.subscriptions.len(),
         missing_queues: missing.take(MISSING_MAX).map(ToString::to_string).collect(),
         published_total: topic.counts.published.load(Ordering::Relaxed),
         dropped_total: topic.counts.dropped.load(Ordering::Relaxed),
+        published_per_second: topic.counts.rate.per_second(api.broker.wall_now()),
+        subscribers: None,
     }
 }

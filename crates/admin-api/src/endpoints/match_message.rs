@@ -4,16 +4,17 @@ use std::collections::BTreeMap;
 
 use broker::BrokerError;
 use queue_core::content::{Attribute, AttributeValue};
-use queue_core::{QueueView, Subscription, Topic};
+use queue_core::{Subscription, Topic};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 use topics::{Candidate, Filter, Message, Publisher, TooExpensive};
 use types::QueueName;
 
-use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
 use crate::refusals::{invalid, refused};
-use crate::subscriptions::{Subscriber, TopicPath, find_queue};
+use crate::samples::Sample;
+use crate::subscriptions::{Subscriber, TopicPath, sees_secrets};
 
 /// Most attributes of a message that a queue gets without an envelope.
 const RAW_ATTRIBUTES_MAX: usize = 10;
@@ -45,10 +46,19 @@ pub(crate) struct Matches {
 struct Match {
     #[serde(flatten)]
     subscriber: Subscriber,
-    /// delivered, filtered, dead_lettered, dropped or skipped
-    result: &'static str,
+    result: MatchResult,
     /// Why it would not be delivered
     reason: Option<String>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum MatchResult {
+    Delivered,
+    Filtered,
+    DeadLettered,
+    Dropped,
+    Skipped,
 }
 
 impl Endpoint for MatchMessage {
@@ -56,6 +66,7 @@ impl Endpoint for MatchMessage {
     const PATH: &'static str = "/api/v1/topics/{tenant}/{topic}/match";
     const SUMMARY: &'static str =
         "Shows which subscriptions would get a message, and why the others would not";
+    const ACCESS: Access = Access::Viewer;
     type Path = TopicPath;
     type Query = Nothing;
     type Body = TestMessage;
@@ -63,9 +74,10 @@ impl Endpoint for MatchMessage {
 
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<Matches, AdminAnswer> {
         let (topic, queues) = api.topic(&call.path).await?;
-        let publisher = api.sqs.publisher().clone();
+        let (publisher, sees_secrets) = (api.sqs.publisher().clone(), sees_secrets(&api.caller));
         // Compiling a thousand filters would hold up the control port.
-        let matched = spawn_blocking(move || matches(&publisher, &topic, &queues, &call.body)).await;
+        let matched =
+            spawn_blocking(move || matches(&publisher, &topic, &queues, &call.body, sees_secrets)).await;
         matched.map_err(|_| refused(&BrokerError::Stopping))?
     }
 }
@@ -73,8 +85,9 @@ impl Endpoint for MatchMessage {
 fn matches(
     publisher: &Publisher,
     topic: &Topic,
-    queues: &[QueueView],
+    queues: &Sample,
     test: &TestMessage,
+    sees_secrets: bool,
 ) -> Result<Matches, AdminAnswer> {
     let refuse = |cause: String| invalid("the message cannot be tested", cause, "use a smaller message");
     let attributes = test.attributes.iter().map(|(name, typed)| Attribute {
@@ -99,12 +112,12 @@ fn matches(
         candidate: Candidate::new(message.body, &message.attributes),
     };
     let mut subscriptions = Vec::new();
-    for subscription in topic.subscriptions.values() {
+    for (number, subscription) in &topic.subscriptions {
         let (result, reason) = trial
             .result(subscription)
             .map_err(|error| refuse(error.to_string()))?;
         subscriptions.push(Match {
-            subscriber: Subscriber::of(subscription),
+            subscriber: Subscriber::of(topic, *number, subscription, sees_secrets),
             result,
             reason,
         });
@@ -115,24 +128,27 @@ fn matches(
 struct Trial<'a> {
     publisher: &'a Publisher,
     topic: &'a Topic,
-    queues: &'a [QueueView],
+    queues: &'a Sample,
     message: &'a Message<'a>,
     candidate: Candidate<'a>,
 }
 
 impl Trial<'_> {
-    fn result(&self, subscription: &Subscription) -> Result<(&'static str, Option<String>), TooExpensive> {
+    fn result(&self, subscription: &Subscription) -> Result<(MatchResult, Option<String>), TooExpensive> {
         let Some(queue) = &subscription.queue else {
-            return Ok(("skipped", Some("this protocol gets no messages".to_owned())));
+            return Ok((
+                MatchResult::Skipped,
+                Some("this protocol gets no messages".to_owned()),
+            ));
         };
         if subscription.is_pending {
-            return Ok(("skipped", Some("it is not confirmed yet".to_owned())));
+            return Ok((MatchResult::Skipped, Some("it is not confirmed yet".to_owned())));
         }
         // As in a publish, a filter that this version cannot read lets everything pass.
         if let Ok(Some(filter)) = Filter::of(&subscription.attributes)
             && let Some(reason) = filter.refusal(&self.candidate)?
         {
-            return Ok(("filtered", Some(reason)));
+            return Ok((MatchResult::Filtered, Some(reason)));
         }
         let has_too_many = subscription.is_raw
             && !subscription.owns_queue
@@ -141,16 +157,16 @@ impl Trial<'_> {
             has_too_many.then(|| format!("raw delivery allows at most {RAW_ATTRIBUTES_MAX} attributes"));
         let reason = self.obstacle(queue).or(too_many);
         let result = match &subscription.dead_letter_queue {
-            _ if reason.is_none() => "delivered",
-            Some(dead) if self.obstacle(dead).is_none() => "dead_lettered",
-            Some(_) | None => "dropped",
+            _ if reason.is_none() => MatchResult::Delivered,
+            Some(dead) if self.obstacle(dead).is_none() => MatchResult::DeadLettered,
+            Some(_) | None => MatchResult::Dropped,
         };
         Ok((result, reason))
     }
 
     /// Says why a queue cannot take the message.
     fn obstacle(&self, name: &QueueName) -> Option<String> {
-        if find_queue(self.queues, &self.topic.key.queue(name)).is_none() {
+        if self.queues.queue(&self.topic.key.queue(name)).is_none() {
             return Some("the queue does not exist".to_owned());
         }
         if name.is_fifo() && !self.topic.key.name.is_fifo() {

@@ -7,33 +7,51 @@ mod call_sqs;
 mod cancel_operation;
 mod change_key;
 mod change_tenant;
+mod close_session;
 mod create_join_token;
 mod create_key;
+mod create_operator;
 mod create_tenant;
+mod delete_messages;
 mod delete_tenant;
 mod export_definitions;
+mod find;
 mod import_definitions;
 mod join_cluster;
 mod list_activity;
+mod list_findings;
+mod list_jobs;
 mod list_keys;
 mod list_nodes;
 mod list_notes;
 mod list_operations;
+mod list_operators;
+mod list_quarantine;
 mod list_queues;
+mod list_sources;
 mod list_subscriptions;
 mod list_tenants;
 mod list_topics;
 mod match_message;
+mod move_messages;
+mod open_session;
 mod pause_queue;
 mod peek_messages;
 mod remove_node;
+mod remove_operator;
 mod resume_queue;
 mod revoke_key;
 mod rotate_key;
 mod show_config;
+mod show_history;
+mod show_job;
+mod show_message;
 mod show_operation;
 mod show_queue;
+mod show_queue_history;
 mod show_redis;
+mod show_server;
+mod show_session;
 mod show_tenant;
 mod stream_events;
 mod take_backup;
@@ -69,33 +87,51 @@ endpoints! {
     cancel_operation::CancelOperation,
     change_key::ChangeKey,
     change_tenant::ChangeTenant,
+    close_session::CloseSession,
     create_join_token::CreateJoinToken,
     create_key::CreateKey,
+    create_operator::CreateOperator,
     create_tenant::CreateTenant,
+    delete_messages::DeleteMessages,
     delete_tenant::DeleteTenant,
     export_definitions::ExportDefinitions,
+    find::Find,
     import_definitions::ImportDefinitions,
     join_cluster::JoinCluster,
     list_activity::ListActivity,
+    list_findings::ListFindings,
+    list_jobs::ListJobs,
     list_keys::ListKeys,
     list_nodes::ListNodes,
     list_notes::ListNotes,
     list_operations::ListOperations,
+    list_operators::ListOperators,
+    list_quarantine::ListQuarantine,
     list_queues::ListQueues,
+    list_sources::ListSources,
     list_subscriptions::ListSubscriptions,
     list_tenants::ListTenants,
     list_topics::ListTopics,
     match_message::MatchMessage,
+    move_messages::MoveMessages,
+    open_session::OpenSession,
     pause_queue::PauseQueue,
     peek_messages::PeekMessages,
     remove_node::RemoveNode,
+    remove_operator::RemoveOperator,
     resume_queue::ResumeQueue,
     revoke_key::RevokeKey,
     rotate_key::RotateKey,
     show_config::ShowConfig,
+    show_history::ShowHistory,
+    show_job::ShowJob,
+    show_message::ShowMessage,
     show_operation::ShowOperation,
     show_queue::ShowQueue,
+    show_queue_history::ShowQueueHistory,
     show_redis::ShowRedis,
+    show_server::ShowServer,
+    show_session::ShowSession,
     show_tenant::ShowTenant,
     stream_events::StreamEvents,
     take_backup::TakeBackup,
@@ -163,6 +199,7 @@ field; a server sends its own at `/api/v1/openapi.json`. Send `Authorization: Be
 name for the audit log. With `--dev`, no token is needed.
 
 `GET /api/v1/queues` answers in pages of `?max=` queues. Pass `next` as `?after=` for the following page, even if that queue was deleted.
+[Rates, outlooks and history](queue-samples.md) explains its numbers.
 
 The [calls about jobs](jobs.md) and [`/api/groups`](rest.md) are served here too, below `/api/v1/tenants/{tenant}`.
 

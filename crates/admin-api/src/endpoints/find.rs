@@ -1,0 +1,272 @@
+//! `GET /api/v1/find`: queues and topics by name, jobs and messages by id.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use job_core::contains;
+use queue_core::Tenants;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use types::{MessageId, QueueKey, Slot, TenantId};
+
+use crate::accounts::name_of;
+use crate::caller::Caller;
+use crate::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::job_lists::{Jobs, Scope, given};
+use crate::job_row::JobState;
+use crate::refusals::{invalid, refused};
+
+const RESULTS_MAX: usize = 20;
+/// No name or id is longer.
+const TEXT_BYTES_MAX: usize = 256;
+/// How long one call searches jobs, and how long messages.
+const TIME_MAX: Duration = Duration::from_millis(200);
+/// Jobs that are searched between two looks at the clock.
+const ROWS_AT_ONCE: usize = 16_384;
+
+pub(crate) struct Find;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct FindQuery {
+    /// Part of the name of a queue or topic, or of a job id, in any case; or a whole message id
+    text: String,
+    /// Only in this account
+    tenant: Option<String>,
+    /// `next` of a search that stopped early
+    after: Option<String>,
+    /// Accepts a list of queues that is this many seconds old
+    max_age: Option<u32>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct FindResults {
+    /// At most 20, exact matches first
+    results: Vec<Found>,
+    /// Whether more than these match
+    has_more: bool,
+    /// `after` for the rest, if the time ran out before all jobs and messages were searched
+    next: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, JsonSchema)]
+struct Found {
+    #[serde(rename = "type")]
+    kind: FoundType,
+    account: String,
+    /// The name of the account, if it is managed
+    tenant: Option<String>,
+    /// The name of a queue or topic, or the id of a job or message
+    name: String,
+    /// The queue of a job or message
+    queue: Option<String>,
+    /// The sequence number of a message
+    sequence: Option<u64>,
+    /// The state of a job
+    state: Option<JobState>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum FoundType {
+    Queue,
+    Topic,
+    Job,
+    Message,
+}
+
+/// The row of the next job and the slot of the next message; `None` where the search is complete.
+type Cursor = (Option<usize>, Option<Slot>);
+
+impl Endpoint for Find {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/find";
+    const SUMMARY: &'static str = "Finds queues and topics by name, and jobs and messages by id";
+    const ACCESS: Access = Access::Viewer;
+    type Path = Nothing;
+    type Query = FindQuery;
+    type Body = Nothing;
+    type Reply = FindResults;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<FindResults, AdminAnswer> {
+        let query = call.query;
+        let text = query.text.trim();
+        if !(1..=TEXT_BYTES_MAX).contains(&text.len()) {
+            let cause = format!("text must have 1 to {TEXT_BYTES_MAX} bytes");
+            return Err(invalid(
+                "there is nothing to search for",
+                cause,
+                "give a name or an id",
+            ));
+        }
+        let after = given(query.after).as_deref().map(cursor).transpose()?;
+        let (row, slot) = after.unwrap_or((Some(0), Some(Slot(0))));
+        let mut search = Search {
+            text,
+            scope: api.scope(query.tenant, None)?,
+            caller: &api.caller,
+            tenants: api.directory.said().tenants,
+            lists: Vec::new(),
+        };
+        let _turn = api.lookups.find_turn.lock().await;
+        if after.is_none() {
+            search.names(api, query.max_age).await?;
+        }
+        let row = match row {
+            Some(row) => search.jobs(&api.jobs_of(&search.scope, query.max_age).await?, row),
+            None => None,
+        };
+        let slot = match slot.zip(text.parse().ok()) {
+            Some((slot, id)) => search.messages(api, id, slot).await?,
+            None => None,
+        };
+        Ok(search.finish((row, slot)))
+    }
+}
+
+fn cursor(text: &str) -> Result<Cursor, AdminAnswer> {
+    let number = |part: &str| {
+        given(Some(part.to_owned()))
+            .map(|part| part.parse::<u32>())
+            .transpose()
+    };
+    match text
+        .split_once('-')
+        .map(|(row, slot)| (number(row), number(slot)))
+    {
+        Some((Ok(row), Ok(slot))) => Ok((row.map(|row| row as usize), slot.map(Slot))),
+        Some(_) | None => Err(invalid(
+            format!("after cannot be {text:?}"),
+            "it must be `next` of the previous answer",
+            "leave it out to begin again",
+        )),
+    }
+}
+
+struct Search<'a> {
+    text: &'a str,
+    scope: Scope,
+    caller: &'a Caller,
+    tenants: Arc<Tenants>,
+    /// What was found of each type, the best first.
+    lists: Vec<Vec<Found>>,
+}
+
+impl Search<'_> {
+    async fn names(&mut self, api: &AdminApi, max_age: Option<u32>) -> Result<(), AdminAnswer> {
+        let (sample, topics) = (api.sample(max_age).await?, api.broker.topics().all());
+        let queues = sample
+            .queues()
+            .iter()
+            .map(|queue| queue.view.key())
+            .filter(|key| self.sees(key));
+        let queues = queues.map(|key| (key.name.as_str(), key.tenant));
+        self.add_names(FoundType::Queue, queues.collect());
+        let topics = topics
+            .iter()
+            .filter(|topic| self.scope.has_account(topic.key.tenant));
+        let topics = topics.map(|topic| (topic.key.name.as_str(), topic.key.tenant));
+        self.add_names(FoundType::Topic, topics.collect());
+        Ok(())
+    }
+
+    fn add_names(&mut self, kind: FoundType, mut names: Vec<(&str, TenantId)>) {
+        names.retain(|(name, _)| contains(name.as_bytes(), self.text.as_bytes()));
+        names.sort_by_key(|&(name, _)| self.rank(name));
+        let best = names.iter().take(RESULTS_MAX + 1);
+        let list = best
+            .map(|&(name, tenant)| self.found(kind, tenant, name))
+            .collect();
+        self.lists.push(list);
+    }
+
+    /// Searches from a row on, and returns the next one if the time ran out.
+    fn jobs(&mut self, jobs: &Jobs, mut row: usize) -> Option<usize> {
+        let (homes, until) = (jobs.homes(&self.scope), Instant::now() + TIME_MAX);
+        let rows = if homes.is_empty() { 0 } else { jobs.picture.rows() };
+        let mut best = BTreeSet::new();
+        while row < rows && Instant::now() < until {
+            let mut keep = |home, id, state: job_core::State| {
+                let found = (self.rank(id), home, state as usize);
+                if best.len() <= RESULTS_MAX || best.last().is_some_and(|last| found < *last) {
+                    best.insert(found);
+                }
+                if best.len() > RESULTS_MAX + 1 {
+                    best.pop_last();
+                }
+            };
+            jobs.picture
+                .find(row..row + ROWS_AT_ONCE, &homes, self.text, &mut keep);
+            row += ROWS_AT_ONCE;
+        }
+        let list = best.into_iter().map(|((.., id), home, state)| Found {
+            queue: Some(jobs.queues[&home].name.to_string()),
+            state: Some(job_core::State::ALL[state].into()),
+            ..self.found(FoundType::Job, jobs.queues[&home].tenant, id)
+        });
+        let list = list.collect();
+        self.lists.push(list);
+        (row < rows).then_some(row)
+    }
+
+    /// Searches from a slot on, and returns the next one if the time ran out.
+    async fn messages(
+        &mut self,
+        api: &AdminApi,
+        id: MessageId,
+        first: Slot,
+    ) -> Result<Option<Slot>, AdminAnswer> {
+        let is_wanted = |key: &QueueKey| self.sees(key);
+        let found = api
+            .broker
+            .find_message(id, &is_wanted, first, (RESULTS_MAX + 1, TIME_MAX))
+            .await;
+        let found = found.map_err(|error| refused(&error))?;
+        let list = found.messages.iter().map(|(key, sequence, id)| Found {
+            queue: Some(key.name.to_string()),
+            sequence: Some(sequence.0),
+            ..self.found(FoundType::Message, key.tenant, &id.to_string())
+        });
+        let list = list.collect();
+        self.lists.push(list);
+        Ok(found.next)
+    }
+
+    fn finish(self, (row, slot): Cursor) -> FindResults {
+        // The types take turns, so that many queues do not hide the one job.
+        let turns = (0..RESULTS_MAX).flat_map(|at| self.lists.iter().filter_map(move |list| list.get(at)));
+        let mut results = Vec::from_iter(turns.take(RESULTS_MAX).cloned());
+        results.sort_by_key(|found| (!found.name.eq_ignore_ascii_case(self.text), found.kind));
+        let parts = [row, slot.map(|slot| slot.0 as usize)];
+        let text = |part: Option<usize>| part.map(|number| number.to_string()).unwrap_or_default();
+        FindResults {
+            has_more: self.lists.iter().map(Vec::len).sum::<usize>() > results.len(),
+            results,
+            next: (parts != [None, None]).then(|| parts.map(text).join("-")),
+        }
+    }
+
+    fn sees(&self, key: &QueueKey) -> bool {
+        self.scope.has_account(key.tenant) && self.caller.sees_queue(key)
+    }
+
+    /// Orders names that match: those that begin with the text first, and of them the shortest.
+    fn rank<'n>(&self, name: &'n str) -> (bool, usize, &'n str) {
+        let start = name.as_bytes().get(..self.text.len());
+        let begins_with = start.is_some_and(|start| start.eq_ignore_ascii_case(self.text.as_bytes()));
+        (!begins_with, name.len(), name)
+    }
+
+    fn found(&self, kind: FoundType, tenant: TenantId, name: &str) -> Found {
+        Found {
+            kind,
+            account: tenant.to_string(),
+            tenant: name_of(&self.tenants, tenant),
+            name: name.to_owned(),
+            queue: None,
+            sequence: None,
+            state: None,
+        }
+    }
+}

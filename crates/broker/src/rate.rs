@@ -1,0 +1,48 @@
+//! Counts events by the second, so that their rate is known whenever somebody asks.
+
+use std::sync::{Mutex, PoisonError};
+
+use types::WallTime;
+
+/// The seconds that a rate is averaged over.
+const SECONDS: usize = 10;
+
+/// The events of the last seconds.
+#[derive(Debug, Default)]
+pub struct Rate(Mutex<[(u64, u64); SECONDS + 1]>);
+
+impl Rate {
+    /// Counts events.
+    pub fn add(&self, events: u64, now: WallTime) {
+        let second = now.as_seconds();
+        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (of, count) = &mut counts[(second % (SECONDS as u64 + 1)) as usize];
+        if std::mem::replace(of, second) != second {
+            *count = 0;
+        }
+        *count += events;
+    }
+
+    /// Returns the events a second, over the last ten whole seconds.
+    pub fn per_second(&self, now: WallTime) -> f64 {
+        let whole = now.as_seconds().saturating_sub(SECONDS as u64)..now.as_seconds();
+        let counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let recent = counts.iter().filter(|(second, _)| whole.contains(second));
+        recent.map(|(_, count)| count).sum::<u64>() as f64 / SECONDS as f64
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rate_covers_the_last_ten_whole_seconds() {
+        let (rate, at) = (Rate::default(), |second: u64| {
+            WallTime::from_millis(second * 1_000 + 500)
+        });
+        (100..130).for_each(|second| rate.add(30, at(second)));
+        let rates = [129, 130, 135, 140].map(|second| rate.per_second(at(second)));
+        assert_eq!(rates, [30.0, 30.0, 15.0, 0.0]);
+    }
+}
