@@ -3,7 +3,7 @@ import { html, nothing, render } from "./lit/lit-html.js";
 import { call, go, page, root, stored, withQuery } from "./page.js";
 import { button, menu } from "./parts/controls.js";
 import { find } from "./parts/find.js";
-import { changeTheme, help, pause, setTheme } from "./parts/keys.js";
+import { changeTheme, help, openRow, pause, setTheme } from "./parts/keys.js";
 import { language, languages, reason, say, w, word } from "./parts/words.js";
 import { signIn } from "./screens/sign-in.js";
 
@@ -31,9 +31,8 @@ const route = () => {
     document.querySelector("main")?.focus({ preventScroll: true });
   }
   [place, opened, data, failure] = [now, Date.now(), undefined, undefined];
-  const [, kind, ...params] = now.split("/");
-  screen = screens.find(({ path }) => new RegExp(`^${path.replaceAll("*", "[\\w.~-]+")}/?$`).test(now));
-  page.params = kind ? params : [];
+  screen = screens.find(({ path }) => new RegExp(`^${path.replaceAll("*", "[^/]+")}/?$`).test(now));
+  page.params = now.split("/").slice(2).map((part) => `${new URLSearchParams(`=${part}`).get("")}`);
   setTimeout(draw, 160);
 };
 
@@ -118,7 +117,7 @@ const draw = () => {
       <svg class="icon" aria-hidden="true"><circle cx="8" cy="8" r="5.5"/><path class="full" d="M8 3v10A5 5 0 0 0 8 3"/></svg></button>
     ${session && !session.dev ? menu("user", session.name, [[w.signOut, signOut]], "user") : ""}
   </header>
-  <div class="banner warning" role="alert">${banner()}</div>
+  <div class="banner warning" role="alert" aria-live="off">${banner()}</div>
   <main tabindex="-1" class=${page.isOld ? "old" : ""}>${content()}</main>
   <footer class="row">
     <select class="end" aria-label=${w.language} @change=${(/** @type {On<HTMLSelectElement>} */ { currentTarget }) => prefer("language", currentTarget.value)}>
@@ -137,8 +136,10 @@ export const start = (all) => {
   addEventListener("popstate", () => refresh());
   document.addEventListener("visibilitychange", () => document.hidden || page.isPaused || refresh());
   addEventListener("click", (event) => {
-    const to = /** @type {Element} */ (event.target).closest("a");
-    if (!to || event.ctrlKey || event.metaKey || event.shiftKey) return;
+    const to = /** @type {Element} */ (event.target).closest("a, button, tr[tabindex]");
+    if (event.ctrlKey || event.metaKey || event.shiftKey) return;
+    if (to?.matches("tr") && getSelection()?.isCollapsed) openRow(to);
+    if (!(to instanceof HTMLAnchorElement)) return;
     event.preventDefault();
     to.closest("dialog")?.close();
     go(to.href);

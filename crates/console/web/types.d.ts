@@ -1,5 +1,5 @@
 // Types that all modules share. This file is not served.
-import type * as Answers from "./api.js";
+import * as Answers from "./api.js";
 import type english from "./words/en.js";
 
 declare global {

@@ -29,12 +29,20 @@ export const tabs = (label, key, choices, chosen = page.query[key] ?? choices[0]
   ${choices.map(([value, name, n]) => html`<button aria-pressed=${value == chosen} @click=${() => narrow({ [key]: value })}>${name}${n == null ? "" : html` <span class="faint">${count(n)}</span>`}</button>`)}
 </div>`;
 
+let typing = 0;
+
+/** @type {(event: On<HTMLInputElement>) => void} */
+const filter = ({ currentTarget: input }) => {
+  clearTimeout(typing);
+  typing = setTimeout(() => input.isConnected && narrow({ text: input.value }), 120);
+};
+
 /** @type {(label: string, hint?: string) => View} */
 export const search = (label, hint = label) => html`<input class="end" type="search" aria-label=${label} placeholder=${hint} maxlength="128" spellcheck="false"
-  .value=${page.query.text ?? ""} @input=${(/** @type {On<HTMLInputElement>} */ { currentTarget }) => narrow({ text: currentTarget.value })}>`;
+  .value=${page.query.text ?? ""} @input=${filter}>`;
 
 /** The line below a list. `next` is the query of the next page, if there is one. @type {(summary: string, next: Query | false) => View} */
-export const pager = (summary, next) => html`<p class="row note">${summary}
+export const pager = (summary, next) => html`<p class="row note pager">${summary}
   ${page.query.skip || page.query.after ? button(w.firstPage, () => narrow({}), "act") : ""}${next ? button(w.nextPage, () => narrow(next), "act") : ""}</p>`;
 
 /** Leaves out what is unknown. @type {(pairs: [View, View][]) => View} */
@@ -51,7 +59,7 @@ export const empty = (title, detail, commands) => html`<div class="state"><h2>${
 
 /** Trouble has a colour and a sign. @type {(level: string | null | undefined, label: View) => View} */
 export const flagged = (level, label) =>
-  html`<span class=${level ?? nothing}><span class="sign" aria-hidden="true">${{ critical: "▲", warning: "△", good: "↘", held: "‖", "good done": "✓" }[`${level}`]}</span>${label}</span>`;
+  html`<span class=${level ?? nothing}><span class="sign" aria-hidden="true">${{ critical: "▲", warning: "△", good: "↘", held: "‖", done: "✓" }[`${level}`]}</span>${label}</span>`;
 
 /** @type {(line: string) => void} */
 export const notify = (line) => {
@@ -62,9 +70,15 @@ export const notify = (line) => {
 
 /** @type {(value: string) => void} */
 export const copy = (value) => {
-  // The clipboard API is missing over plain HTTP, and this event is not.
-  addEventListener("copy", (event) => (event.clipboardData?.setData("text/plain", value), event.preventDefault(), notify(w.copied)), { once: true });
+  if (isSecureContext) return void navigator.clipboard.writeText(value).then(() => notify(w.copied), ({ message }) => notify(message));
+  // Over plain HTTP there is no clipboard API, only this event.
+  document.oncopy = (event) => {
+    event.preventDefault();
+    event.clipboardData?.setData("text/plain", value);
+    notify(w.copied);
+  };
   document.execCommand("copy");
+  document.oncopy = null;
 };
 
 /** The top of a page about one thing: the links that lead to it, its name, its buttons. @type {(links: string[][], name: View, tools: View) => View} */

@@ -25,5 +25,5 @@ const show = (finding) => {
 
 /** @type {(list: Api.FindingList) => View} */
 export const attention = (list) => section(w.needsAttention, html`<ul class="findings">${list.findings.map(show)}
-  ${list.findings.length ? "" : html`<li class="soft">${list.knows_queues ? html`${flagged("good done", "")}${say(w.calm, {
+  ${list.findings.length ? "" : html`<li class="soft">${list.knows_queues ? html`${flagged("done", "")}${say(w.calm, {
     serving: list.nodes_serving, nodes: list.nodes > 1 ? list.nodes : null, seconds: list.disk_seconds_left })}` : w.loading}</li>`}</ul>`);

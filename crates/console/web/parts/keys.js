@@ -15,6 +15,9 @@ const step = (selector, by) => {
   rows[Math.max(0, rows.findIndex((row) => row.contains(document.activeElement)) + by)]?.focus();
 };
 
+/** @type {(row: Element) => void} */
+export const openRow = (row) => /** @type {HTMLElement | null} */ (row.querySelector("a, [aria-expanded]"))?.click();
+
 /** @type {(theme?: string) => void} */
 export const setTheme = (theme) => {
   document.documentElement.dataset.theme = stored("theme", theme) ?? (matchMedia("(prefers-color-scheme: dark)").matches ? "dark" : "light");
@@ -54,7 +57,7 @@ const meaning = ({ key, ctrlKey, metaKey, altKey, target }) => {
   if (all("dialog[open], :popover-open").length || !page.session || altKey) return;
   if (ctrlKey || metaKey) return key == "k" ? find : undefined;
   if (focused.matches("input, textarea, select")) return key == "Escape" ? () => focused.blur() : undefined;
-  if (key == "Enter" && focused.matches("tr")) return () => all("tr:focus :is(a, button)")[0]?.click();
+  if (key == "Enter" && focused.matches("tr")) return () => openRow(focused);
   return place == null ? shortcuts[key] : () => go(root + place);
 };
 

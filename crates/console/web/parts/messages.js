@@ -9,7 +9,7 @@ import { bytes, count, say, span, text, time, w } from "./words.js";
 
 /** Where, and for whom, bodies are shown. It is not in the address: a link must not make its reader look. */
 let revealed = "";
-const here = () => location.pathname + page.session?.name;
+const here = () => `${location.pathname} ${page.session?.name} ${page.session?.reads_bodies}`;
 
 /** Answers that are too costly to ask for at each refresh, with their key and time. @type {Record<string, [string, number, unknown]>} */
 const kept = {};
@@ -72,9 +72,9 @@ export const messages = (queue, { list, whole }, { text: wanted, state = wanted 
       && (whole?.sequence == message.sequence ? details(queue, list, { ...message, body: whole.body, attributes: whole.attributes }, true) : details(queue, list, message, false)),
   });
   return section(w.messages, html`<p class="note">${w.lookingChangesNothing}</p>${list.messages.length ? rows : empty(wanted ? w.noMatch : w.noMessages)}
-    <div class="row">${pager(list.searched == null ? "" : say(list.searched_bodies ? w.searched : w.searchedIds, list), list.next != null && { after: list.next })}
+    <div class="row pager">${pager(list.searched == null ? "" : say(list.searched_bodies ? w.searched : w.searchedIds, list), list.next != null && { after: list.next })}
       ${list.next != null || newest ? button(newest ? w.oldestFirst : w.newestFirst, () => set({ newest: newest ? "" : true, after: "" }), "act") : ""}
-      ${list.messages.length > 1 ? html`<span class="row end">${action(w.moveShown, handleShown("move", queue, list, list.messages), "act")}
+      ${list.messages.length > 1 ? html`<span class="row end pager">${action(w.moveShown, handleShown("move", queue, list, list.messages), "act")}
         ${action(w.deleteShown, handleShown("delete", queue, list, list.messages), "act")}</span>` : ""}</div>`,
   html`${tabs(w.state, "state", [["visible", w.visible, queue.visible], ["in_flight", w.inFlight, queue.in_flight], ["delayed", w.delayed, queue.delayed]], state)}
     ${chip("source", source)}${search(w.searchMessages, w.searchHint)}${page.session?.reads_bodies ? button(isRevealed ? w.hideBodies : w.showBodies, toggle) : ""}`);

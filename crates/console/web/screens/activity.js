@@ -27,7 +27,7 @@ export const activity = {
     ${section(w.auditLog, notes.length ? table(w.auditLog, notes, [
       [w.time, ({ at }) => time(at), "soft"],
       [w.who, ({ actor }) => text(actor), "wrap"],
-      [w.what, ({ action, detail }) => html`${/^s[qn]s$/.test(action) ? "" : word(w.notes, action)} <span class="soft">${text(detail)}</span>`, "wrap"],
       [w.where, ({ target, account, tenant }) => text(tenant ? target.replace(`${account}`, tenant) : target), "wrap"],
+      [w.what, ({ action, detail }) => html`${/^s[qn]s$/.test(action) ? "" : word(w.notes, action)} <span class="soft">${text(detail)}</span>`, "wrap"],
     ]) : html`<p class="soft">${w.noNotes}</p>`)}`,
 };

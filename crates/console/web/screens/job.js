@@ -5,12 +5,12 @@ import { action, button, copy, facts, flagged, heading, notify, section } from "
 import { area, ask, edited, field } from "../parts/dialog.js";
 import { timeline } from "../parts/timeline.js";
 import { bytes, millis, reason, say, sentence, text, time, w } from "../parts/words.js";
-import { jobState, kindOf } from "./jobs.js";
+import { jobState, kindOf, SIGNS } from "./jobs.js";
 
 /** The input that is shown, and at which address. It is read once, because each reading is noted. @type {[string?, Api.JobContents?]} */
 let shown = [];
 
-const address = () => `/jobs/${page.params.slice(0, 3).join("/")}`;
+const address = () => path`/jobs/${page.params[0]}/${page.params[1]}/${page.params[2]}`;
 
 const reveal = async () => {
   try {
@@ -69,8 +69,8 @@ export const job = {
         ${job.is_cancel_requested && job.state == "running" ? w.cancelRequested : ""}</p>
       <div class="cols"><section>${timeline(job)}</section><aside>
         ${attempts.length ? section(w.attempts, html`<ul>${attempts.map(({ attempt, worker, outcome, reason, millis: took }) => html`<li>
-          <p class="row"><span>${flagged({ succeeded: "good done", failed: "warning", lost: "warning" }[`${outcome}`], "")}${attempt} · ${worker ?? "–"}</span><span class="end">${millis(took)}</span></p>
-          <p class="soft">${flagged(null, w.outcomes[outcome])} ${reason}</p></li>`)}</ul>`) : ""}
+          <p class="row"><span>${flagged(SIGNS[outcome], "")}${attempt} · ${worker ?? "–"}</span><span class="end">${millis(took)}</span></p>
+          <p class="soft">${flagged(null, [w.outcomes[outcome], reason].filter(Boolean).join(": "))}</p></li>`)}</ul>`) : ""}
         ${section(w.input, contentsOf(job))}
         ${section(w.job, facts([[w.queue, html`<a href=${link("queues", [owner, queue])}>${queue}</a>`], [w.account, owner], [w.kind, kindOf(job)],
           [w.runsAt, job.run_at && time(job.run_at)], [w.knownUntil, job.known_until && time(job.known_until, { dateStyle: "long" })]]))}

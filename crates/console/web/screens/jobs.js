@@ -5,8 +5,11 @@ import { ask, field } from "../parts/dialog.js";
 import { table, unseen } from "../parts/table.js";
 import { count, say, span, w } from "../parts/words.js";
 
+/** The sign of a job's state, or of an attempt's outcome. @type {Partial<Values>} */
+export const SIGNS = { quarantined: "warning", failed: "warning", lost: "warning", succeeded: "done" };
+
 /** @type {(state: Api.JobState) => View} */
-export const jobState = (state) => flagged({ quarantined: "warning", succeeded: "good done" }[`${state}`] ?? "soft", w.jobStates[state].toLowerCase());
+export const jobState = (state) => flagged(SIGNS[state] ?? "soft", w.jobStates[state].toLowerCase());
 
 /** @type {(job: { kind?: string | null, payload_version: number }) => string} */
 export const kindOf = (job) => (job.kind ? say(w.kindVersion, job) : "–");

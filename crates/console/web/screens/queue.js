@@ -1,5 +1,5 @@
 import { html } from "../lit/lit-html.js";
-import { link, may, page, post, set } from "../page.js";
+import { link, may, page, path, post, set } from "../page.js";
 import { chart } from "../parts/chart.js";
 import { action, button, facts, heading, menu, notify, section, tabs } from "../parts/controls.js";
 import { outlook } from "../parts/findings.js";
@@ -8,7 +8,7 @@ import { changeSettings, moreActions, send } from "../parts/queue-actions.js";
 import { bytes, count, rate, reason, say, sentence, span, text, w, word } from "../parts/words.js";
 import { operationTable } from "./activity.js";
 
-const address = () => `/queues/${page.params[0]}/${page.params[1]}`;
+const address = () => path`/queues/${page.params[0]}/${page.params[1]}`;
 
 /** @type {(queue: Api.QueueDetails, past: Api.History, query: Values) => View} */
 const charts = (queue, past, { for: range = "1h", table }) => {
@@ -33,7 +33,7 @@ const aside = (queue) => {
     (names.length ? names.map((name, i) => html`${i ? ", " : ""}<a href=${to(name)}>${name}</a>`) : null);
   const toQueue = (/** @type {string} */ name) => link("queues", [page.params[0], name]);
   return html`<aside>
-    ${section(w.consumers, facts([[w.listening, listeners === 0 ? w.nobody : count(listeners)],
+    ${section(w.consumers, facts([[w.listening, listeners === 0 ? html`<span class=${(queue.outlook.state == "unread" && queue.outlook.level) || ""}>${w.nobody}</span>` : count(listeners)],
       [w.lastReceive, queue.last_received ? say(w.ago, { seconds: queue.last_received_seconds }) : "–"]]))}
     ${section(w.settingsTitle, html`${facts([
       ...Object.entries(w.settings).map(([name, label]) => /** @type {[View, View]} */ ([label, +attributes[name] ? (name == "MaximumMessageSize" ? bytes : span)(+attributes[name]) : w.none])),

@@ -55,7 +55,7 @@ const tryMessage = (topic) => ask({
     const attributes = Object.fromEntries(attributesOf(typed).map(({ name, ...rest }) => [name, rest]));
     const { subscriptions } = /** @type {Api.Matches} */ (await post(path`/topics/${topic.account}/${topic.name}/match`, { body: typed.body || "{}", attributes }));
     return facts(subscriptions.map(({ target, result, reason }) =>
-      [text(target), html`${flagged(result == "delivered" ? "good done" : "soft", w.matches[result])} ${reason && html`<p class="faint">${text(reason)}</p>`}`]));
+      [text(target), html`${flagged(result == "delivered" ? "done" : "soft", w.matches[result])} ${reason && html`<p class="faint">${text(reason)}</p>`}`]));
   },
 });
 
@@ -69,7 +69,7 @@ const show = (topic) => html`<section class="rule" aria-label=${topic.name}>
   ${topic.subscribers?.length ? table(topic.name, topic.subscribers, [
     [w.subscription, ({ type, queue, target, raw }) => html`${queue && type != "webhook" ? html`<a href=${link("queues", [topic.tenant ?? topic.account, queue])}>${target}</a>` : text(target)}<small>${w.kinds[type]}${raw ? ` · ${w.raw}` : ""}</small>`, "wrap third"],
     [w.filter, ({ filter }) => (filter ? text(filter) : "–"), "wrap mono third w3"],
-    [w.perSecond, ({ per_second }) => rate(per_second), "n w3"],
+    [`${w.queue}: ${w.sent.toLowerCase()}${w.perS}`, ({ per_second }) => rate(per_second), "n w3"],
     [w.state, (to) => to.refused ? flagged("warning", say(w.webhookRefused, to)) : flagged(to.state == "ok" ? "soft" : "warning", w.subscriptionStates[to.state])],
     [unseen(w.actions), ({ arn, target }) => action(`${w.remove}…`, () => ask({
       title: say(w.unsubscribe, { name: target }), danger: true, submit: w.remove, run: () => sns(topic.account, "Unsubscribe", { SubscriptionArn: arn }),

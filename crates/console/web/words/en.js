@@ -139,7 +139,7 @@ export default {
     quarantined: "*Quarantined*[ {reason}]",
     discarded: "*Discarded*[ {reason}]",
     replayed: "*Replayed*",
-    duplicate_suppressed: "*Sent again[, {count} {count|time|times}]* and nobody received it",
+    duplicate_suppressed: "*Sent again[, {count}×]* and nobody received it",
   },
   outcomes: { running: "running", succeeded: "succeeded", failed: "failed", snoozed: "snoozed", lost: "lost", ended: "ended", unknown: "–" },
   input: "Input", showInput: "Show input", inputHidden: "Hidden. Reading it is noted under your name.", inputDeleted: "The input was deleted when the job ended.",
