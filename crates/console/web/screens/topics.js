@@ -54,7 +54,7 @@ const tryMessage = (topic) => ask({
   run: async (typed) => {
     const attributes = Object.fromEntries(attributesOf(typed).map(({ name, ...rest }) => [name, rest]));
     const { subscriptions } = /** @type {Api.Matches} */ (await post(path`/topics/${topic.account}/${topic.name}/match`, { body: typed.body || "{}", attributes }));
-    return facts(subscriptions.map(({ target, result, reason }) =>
+    return !subscriptions.length ? html`${w.noSubscriptions}` : facts(subscriptions.map(({ target, result, reason }) =>
       [text(target), html`${flagged(result == "delivered" ? "done" : "soft", w.matches[result])} ${reason && html`<p class="faint">${text(reason)}</p>`}`]));
   },
 });
