@@ -73,6 +73,17 @@ impl Endpoints {
         self
     }
 
+    /// Prints the address of the console for a browser on this machine.
+    pub(crate) fn print_console(&self) {
+        // A script may have closed the pipe after the line with the ports.
+        let _ = writeln!(io::stdout(), "holdfast: console on {}", self.console());
+    }
+
+    /// Browsers refuse `0.0.0.0`, and no certificate names it.
+    fn console(&self) -> String {
+        format!("{}/console/", self.seen_from(Port::Sqs, "localhost").control)
+    }
+
     /// Takes away the file of an earlier run: its ports are not these.
     pub(crate) fn remove(data_dir: &Path) -> io::Result<()> {
         match fs::remove_file(data_dir.join(FILE)) {
@@ -94,6 +105,18 @@ impl Endpoints {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_console_has_an_address_that_a_browser_opens() {
+        for (bound, is_https, expected) in [
+            ("0.0.0.0:4101", false, "http://localhost:4101/console/"),
+            ("[::]:4101", true, "https://localhost:4101/console/"),
+            ("10.0.0.7:4101", false, "http://10.0.0.7:4101/console/"),
+        ] {
+            let bound = bound.parse().unwrap();
+            assert_eq!(Endpoints::new(bound, bound, is_https).console(), expected);
+        }
+    }
 
     #[test]
     fn a_client_is_told_an_address_that_it_can_reach() {

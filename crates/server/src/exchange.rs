@@ -20,6 +20,7 @@ use types::TenantId;
 
 use crate::body_room::{Held, Standing, Upload};
 use crate::connection::{Connection, Order};
+use crate::console_pages;
 use crate::cpu_share::Payer;
 use crate::data_plane::DataPlane;
 use crate::departure::{Departure, has_left};
@@ -559,6 +560,7 @@ impl DataPlane {
         let origin = proxied.map(|proxied| &proxied.origin);
         let (status, body) = match (request.method, request.path) {
             ("OPTIONS", "*") => (StatusCode::NO_CONTENT, String::new()),
+            ("GET", "/") => return console_pages::directions(request, &self.health.endpoints),
             ("GET" | "HEAD" | "OPTIONS", path) => self.health.answer(path, request.host(), origin)?,
             (_, _) => return None,
         };

@@ -14,6 +14,7 @@ use crate::tools::{capture, cargo, root};
 pub(super) const THIRD_PARTY: &str = "THIRD-PARTY-LICENSES.txt";
 /// What the toolchains link in, which is not a crate.
 const RUNTIME: &str = include_str!("runtime-notices.txt");
+const LIT_HTML: &str = include_str!("../../../crates/console/web/lit/LICENSE");
 const FILE_PREFIXES: [&str; 5] = ["LICENSE", "LICENCE", "COPYING", "COPYRIGHT", "NOTICE"];
 /// Folders of a crate whose code is not compiled into its users.
 const NOT_LINKED: [&str; 5] = ["tests", "test", "examples", "benches", "docs"];
@@ -69,7 +70,8 @@ fn third_party() -> Result<String> {
             users.insert(name.clone());
         }
     }
-    let mut notices = format!("{RUNTIME}\n{rule}\nRust crates\n{rule}\n\n{list}");
+    let mut notices = format!("{RUNTIME}\n{rule}\nlit-html, in the web console\n{rule}\n\n{LIT_HTML}");
+    notices += &format!("\n{rule}\nRust crates\n{rule}\n\n{list}");
     for (text, users) in texts.into_values() {
         let users = Vec::from_iter(users).join("\n");
         notices += &format!("\n{rule}\n{users}\n{rule}\n\n{}\n", text.trim_end());

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use super::{TOKEN, only_from, only_over_tls};
 use crate::cluster::LIMIT;
+use crate::serving_console::linked_files;
 use crate::tls::{Authority, Files};
 
 const PAGE: &str = include_str!("../../../../../docs/operations/proxy.md");
@@ -38,10 +39,7 @@ impl Proxy {
         let read = |name| Ok::<_, anyhow::Error>(fs::read_to_string(files.text(name)?)?);
         fs::write(files.text("both.pem")?, read("cert.pem")? + &read("key.pem")?)?;
 
-        let block = PAGE
-            .split_once(&format!("```{program}\n"))
-            .and_then(|(_, rest)| rest.split_once("```"));
-        let mut block = block.context("the page has no such block")?.0.to_owned();
+        let mut block = block_of(program, 0)?.to_owned();
         for (old, new) in changes {
             ensure!(block.contains(old), "{old}");
             block = block.replace(old, new);
@@ -153,6 +151,13 @@ impl Drop for Proxy {
     }
 }
 
+/// Returns one of the page's blocks for a program.
+fn block_of(program: &str, index: usize) -> Result<&'static str> {
+    let rest = PAGE.split(&format!("```{program}\n")).nth(index + 1);
+    let block = rest.and_then(|rest| rest.split_once("```"));
+    Ok(block.context("the page has no such block")?.0)
+}
+
 /// Completes a block for one process that writes only below its prefix.
 fn nginx_file(block: &str) -> String {
     let folders = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"]
@@ -257,6 +262,51 @@ fn check_block(program: &str) -> Result<()> {
 #[test]
 fn f05_f06_the_block_for_nginx_works() -> Result<()> {
     check_block("nginx")
+}
+
+#[test]
+fn the_console_works_under_a_path_prefix_of_nginx() -> Result<()> {
+    let usual = block_of("nginx", 0)?;
+    let second_server = &usual[usual.rfind("server {").context("no server")?..];
+    let proxy = Proxy::start("nginx", "127.0.0.1", &[(second_server, block_of("nginx", 1)?)])?;
+    let root = format!("{}/holdfast", proxy.url(1));
+    let (status, page) = proxy.curl(INSIDE, &["--location", &root])?;
+    ensure!(status == 200 && page.contains("<title>"), "{page}");
+
+    let job = format!("{root}/console/jobs/{ACCOUNT}/exports/2026%2F05");
+    let files = linked_files(&job, &proxy.curl(INSIDE, &[&job])?.1)?;
+    ensure!(
+        files == linked_files(&format!("{root}/console/"), &page)?,
+        "{files:?}"
+    );
+    let main = files
+        .iter()
+        .find(|file| file.ends_with("/main.js"))
+        .context("no script")?;
+    let (status, script) = proxy.curl(INSIDE, &["--compressed", main])?;
+    ensure!(status == 200 && script.contains("import "), "{script}");
+
+    let (origin, token) = (
+        format!("Origin: {}", proxy.url(1)),
+        json!({ "token": TOKEN }).to_string(),
+    );
+    let jar = proxy.files.text("cookies")?;
+    let browser = [
+        "-H",
+        &origin,
+        "-H",
+        "X-Holdfast-Proof: proof",
+        "-b",
+        &jar,
+        "-c",
+        &jar,
+    ];
+    let call = |more: &[&str]| proxy.curl(INSIDE, &[&browser[..], more].concat());
+    let queues = format!("{root}/api/v1/queues?max=1");
+    ensure!(call(&[&queues])?.0 == 401);
+    let (status, session) = call(&["--json", &token, &format!("{root}/api/v1/session")])?;
+    ensure!(status == 200 && call(&[&queues])?.0 == 200, "{session}");
+    Ok(())
 }
 
 #[test]

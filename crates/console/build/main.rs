@@ -1,0 +1,64 @@
+//! Makes the table of the files in `web/`. It compresses them here, so that the binary needs no compressor.
+
+mod strip;
+
+use std::fmt::Write as _;
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+use std::{env, fs};
+
+use flate2::Compression;
+use flate2::write::GzEncoder;
+use xxhash_rust::xxh3::Xxh3;
+
+/// What is served, by extension. Type declarations and licences are not.
+const CONTENT_TYPES: [(&str, &str); 4] = [
+    ("css", "text/css; charset=utf-8"),
+    ("html", "text/html; charset=utf-8"),
+    ("js", "text/javascript; charset=utf-8"),
+    ("svg", "image/svg+xml"),
+];
+
+fn main() -> Result<(), Box<dyn std::error::Error>> {
+    println!("cargo::rerun-if-changed=web");
+    let out = PathBuf::from(env::var_os("OUT_DIR").ok_or("cargo names no OUT_DIR")?);
+    let (mut table, mut hash) = (String::new(), Xxh3::new());
+    for (index, path) in paths_below(Path::new("web"))?.iter().enumerate() {
+        let is_its = |(extension, _): &&(&str, &str)| path.extension().is_some_and(|own| own == *extension);
+        let Some((extension, content_type)) = CONTENT_TYPES.iter().find(is_its) else {
+            continue;
+        };
+        let (name, mut text) = (path.strip_prefix("web")?, fs::read_to_string(path)?);
+        if matches!(*extension, "css" | "js") && !name.starts_with("lit") {
+            text = strip::strip(&text);
+        }
+        hash.update(format!("{}\0{text}\0", name.display()).as_bytes());
+        let mut gzip = GzEncoder::new(Vec::new(), Compression::best());
+        gzip.write_all(text.as_bytes())?;
+        fs::write(out.join(format!("{index}.gz")), gzip.finish()?)?;
+        let gzip = format!("include_bytes!(concat!(env!(\"OUT_DIR\"), \"/{index}.gz\"))");
+        writeln!(
+            table,
+            "File {{ path: {name:?}, content_type: {content_type:?}, text: {text:?}, gzip: {gzip} }},"
+        )?;
+    }
+    println!("cargo::rustc-env=CONSOLE_HASH={:016x}", hash.digest());
+    Ok(fs::write(out.join("files.rs"), format!("&[{table}]"))?)
+}
+
+/// Returns the files at any depth, sorted. Hidden ones belong to editors.
+fn paths_below(folder: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut paths = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        if entry.file_name().as_encoded_bytes().starts_with(b".") {
+            continue;
+        }
+        match entry.file_type()?.is_dir() {
+            true => paths.extend(paths_below(&entry.path())?),
+            false => paths.push(entry.path()),
+        }
+    }
+    paths.sort();
+    Ok(paths)
+}

@@ -1,0 +1,134 @@
+//! The answers for `/` and for everything below `/console`.
+//!
+//! Every address in them is relative, so the console works behind mapped ports and under a proxy's path prefix without a setting.
+
+use bytes::Bytes;
+use http::header::{self, HeaderName};
+use http::response::Builder;
+use http::{HeaderMap, Method, Response, StatusCode, Uri};
+
+use crate::file::{FILES, File, HASH};
+
+const SECURITY_HEADERS: [(HeaderName, &str); 3] = [
+    (
+        header::CONTENT_SECURITY_POLICY,
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; base-uri 'none'; \
+         form-action 'self'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types lit-html",
+    ),
+    (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    (header::REFERRER_POLICY, "no-referrer"),
+];
+const KEEP_FOR_EVER: &str = "public, max-age=31536000, immutable";
+const NO_STORE: &str = "no-store";
+/// The one page of all screens.
+const PAGE: &str = "index.html";
+/// Most folders above a screen. Each makes every link of the page longer.
+const DEPTH_MAX: usize = 16;
+/// How many entries of `Accept-Language` are read.
+const LANGUAGES_MAX: usize = 16;
+
+/// Answers a request; `None` if it is not for the console.
+pub fn answer(method: &Method, uri: &Uri, headers: &HeaderMap) -> Option<Response<Bytes>> {
+    if method != Method::GET && method != Method::HEAD {
+        return None;
+    }
+    let below = match (uri.path(), uri.query()) {
+        // An SQS client at the wrong port needs an error, not a page.
+        ("/", Some(query)) if query.contains("Action=") => return None,
+        ("/" | "/console", query) => return Some(redirect(query)),
+        (path, _) => path.strip_prefix("/console/")?,
+    };
+    let found = match below.split_once('/') {
+        Some((HASH, path)) => file(path, accepts_gzip(headers)),
+        // A page of another version asks for its files.
+        Some((folder, _)) if is_hash(folder) => None,
+        Some(_) | None => page(below.matches('/').count(), words(headers)),
+    };
+    Some(found.unwrap_or_else(not_found))
+}
+
+fn is_hash(folder: &str) -> bool {
+    !folder.is_empty() && folder.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+fn redirect(query: Option<&str>) -> Response<Bytes> {
+    let location = query.map_or_else(|| "console/".to_owned(), |query| format!("console/?{query}"));
+    let head = head(StatusCode::FOUND, NO_STORE).header(header::LOCATION, location);
+    with_body(head, Bytes::new())
+}
+
+fn file(path: &str, is_compressed: bool) -> Option<Response<Bytes>> {
+    let file = File::at(path).filter(|_| path != PAGE)?;
+    let head = head(StatusCode::OK, KEEP_FOR_EVER)
+        .header(header::CONTENT_TYPE, file.content_type)
+        .header(header::VARY, "accept-encoding");
+    Some(match is_compressed {
+        true => with_body(head.header(header::CONTENT_ENCODING, "gzip"), file.gzip),
+        false => with_body(head, file.text),
+    })
+}
+
+/// Returns the page for an address that is `depth` folders below `/console/`.
+fn page(depth: usize, words: &str) -> Option<Response<Bytes>> {
+    let page = File::at(PAGE).filter(|_| depth <= DEPTH_MAX)?;
+    let assets = match depth {
+        0 => format!("./{HASH}"),
+        _ => "../".repeat(depth) + HASH,
+    };
+    let links = FILES.iter().filter(|file| is_preloaded(file.path, words));
+    let links = links.map(|file| format!(r#"<link rel="modulepreload" href="{assets}/{}">"#, file.path));
+    let text = page.text.replace("{{assets}}", &assets);
+    let text = text.replace("{{preload}}", &String::from_iter(links));
+    let head = head(StatusCode::OK, NO_STORE).header(header::CONTENT_TYPE, page.content_type);
+    Some(with_body(head, text))
+}
+
+/// Without preloading, each level of imports costs a round trip.
+fn is_preloaded(path: &str, words: &str) -> bool {
+    path.ends_with(".js") && (!path.starts_with("words/") || path == words)
+}
+
+/// Returns the file of the first language that the browser asks for and the console has. The page chooses in the same way.
+fn words(headers: &HeaderMap) -> &'static str {
+    let languages = headers
+        .get(header::ACCEPT_LANGUAGE)
+        .and_then(|list| list.to_str().ok());
+    let mut languages = languages.unwrap_or_default().split(',').take(LANGUAGES_MAX);
+    let file = languages.find_map(|tag| File::at(&format!("words/{}.js", tag.trim().get(..2)?)));
+    file.map_or("words/en.js", |file| file.path)
+}
+
+fn not_found() -> Response<Bytes> {
+    let head =
+        head(StatusCode::NOT_FOUND, NO_STORE).header(header::CONTENT_TYPE, "text/plain; charset=utf-8");
+    with_body(
+        head,
+        "This version of the console has no such file. Reload the page.\n",
+    )
+}
+
+fn accepts_gzip(headers: &HeaderMap) -> bool {
+    let lines = headers.get_all(header::ACCEPT_ENCODING).iter();
+    let mut codings = lines.flat_map(|line| line.to_str().unwrap_or_default().split(','));
+    codings.any(|coding| {
+        let (name, weight) = coding.split_once(';').unwrap_or((coding, ""));
+        let weight = weight
+            .split_once('=')
+            .and_then(|(_, weight)| weight.trim().parse::<f32>().ok());
+        name.trim().eq_ignore_ascii_case("gzip") && weight.is_none_or(|weight| weight > 0.0)
+    })
+}
+
+fn head(status: StatusCode, caching: &'static str) -> Builder {
+    let head = Response::builder()
+        .status(status)
+        .header(header::CACHE_CONTROL, caching);
+    SECURITY_HEADERS
+        .into_iter()
+        .fold(head, |head, (name, value)| head.header(name, value))
+}
+
+fn with_body(head: Builder, body: impl Into<Bytes>) -> Response<Bytes> {
+    head.body(body.into())
+        .expect("the headers are constants, or part of a valid URI")
+}

@@ -1,0 +1,1313 @@
+// Generated from the admin API by: UPDATE_REFERENCE=1 cargo xtask test --only 'test(reference)'
+
+export type AcceptedLoss = {
+  /** Messages dropped because their bodies are lost, by queue */
+  dropped: { [key: string]: number };
+  /** Messages kept from the state in memory; null if the log in Redis was taken as it is */
+  kept?: number | null;
+};
+
+/** A managed account */
+export type Account = {
+  /** Account number, 12 digits */
+  account: string;
+  created: string;
+  /** Number of access keys */
+  keys: number;
+  name: string;
+  /** The limits of which it uses 95 % or more */
+  near_limits: Limit[];
+  /** Its requests on this node */
+  per_second: Activity;
+  quotas: AccountQuotas;
+  /** Whether its requests are refused */
+  suspended: boolean;
+  usage: AccountUsage;
+};
+
+export type AccountChange = {
+  /** Limits to change; null removes a limit, missing ones stay as they are */
+  quotas?: AccountQuotas | null;
+  /** Whether its requests are refused */
+  suspended?: boolean | null;
+};
+
+/** Limits of an account; a field that is missing or null means no limit */
+export type AccountQuotas = {
+  /** Bytes stored */
+  bytes?: number | null;
+  /** Messages in flight */
+  in_flight?: number | null;
+  /** Messages in all queues */
+  messages?: number | null;
+  /** Queues and topics */
+  queues?: number | null;
+  /** Requests per second on each node */
+  requests_per_second?: number | null;
+};
+
+/** Usage of an account */
+export type AccountUsage = {
+  bytes: number;
+  in_flight: number;
+  messages: number;
+  /** Queues and topics */
+  queues: number;
+};
+
+export type Accounts = {
+  /** With `details`: the keys of the managed accounts */
+  access_keys?: Key[] | null;
+  /** With `details`, for an admin */
+  operators?: Operator[] | null;
+  tenants: Account[];
+  unmanaged: UnmanagedAccount[];
+};
+
+export type ActiveAccount = {
+  account: string;
+  /** Its name, if the account is managed */
+  name?: string | null;
+  per_second: Activity;
+};
+
+/** Requests of an account on this node, per second over the last seconds */
+export type Activity = {
+  bytes_in: number;
+  bytes_out: number;
+  empty_receives: number;
+  receives: number;
+  refused: number;
+  requests: number;
+  sends: number;
+};
+
+export type ActivityList = {
+  accounts: ActiveAccount[];
+};
+
+/** Why a request failed, for programs and people. */
+export type AdminError = {
+  /** Why. */
+  cause: string;
+  /** A fixed word for programs. */
+  code: string;
+  /** What to try. */
+  hint: string;
+  /** What failed. */
+  message: string;
+  /** True if the caller lacks the right to read bodies. */
+  reads_bodies?: boolean | null;
+  /** Whether a retry can succeed. */
+  retryable: boolean;
+  /** If the caller's rights are too few: the least role that may do this. */
+  role?: Role | null;
+};
+
+/** `ended`: the job was cancelled, discarded or too old; `unknown`: the events of its end are not kept */
+export type AttemptOutcome = "running" | "succeeded" | "failed" | "snoozed" | "lost" | "ended" | "unknown";
+
+export type AuditLog = {
+  notes: AuditNote[];
+};
+
+export type AuditNote = {
+  /** The number of the account that the note is about */
+  account?: string | null;
+  action: string;
+  /** Who did it, and how they authenticated */
+  actor: string;
+  at: string;
+  detail: string;
+  target: string;
+  /** Its name, if the account is managed */
+  tenant?: string | null;
+};
+
+export type Changed = {
+  /** done */
+  status: string;
+};
+
+export type Config = {
+  /** Queues declared in the configuration file */
+  queues: DeclaredQueue[];
+  schema: string;
+  settings: Setting[];
+};
+
+export type DeadLetterSource = {
+  account: string;
+  max_receive_count: number;
+  name: string;
+};
+
+export type DeclaredQueue = {
+  account: string;
+  name: string;
+  origin: string;
+};
+
+export type DefinedAccount = {
+  /** Account number, 12 digits */
+  account: string;
+  name: string;
+  quotas?: AccountQuotas;
+};
+
+export type DefinedQueue = {
+  account: string;
+  /** Attributes as for SetQueueAttributes */
+  attributes?: { [key: string]: string };
+  name: string;
+  tags?: { [key: string]: string };
+};
+
+export type DefinedSubscription = {
+  /** Attributes as for SetSubscriptionAttributes */
+  attributes?: { [key: string]: string };
+  endpoint: string;
+  protocol: string;
+};
+
+export type DefinedTopic = {
+  account: string;
+  /** Attributes as for SetTopicAttributes */
+  attributes?: { [key: string]: string };
+  name: string;
+  /** An export leaves out webhooks with credentials in their URL, and those that were not created through SNS */
+  subscriptions?: DefinedSubscription[];
+  tags?: { [key: string]: string };
+};
+
+export type Definitions = {
+  queues?: DefinedQueue[];
+  /** holdfast.definitions/v1 */
+  schema: string;
+  tenants?: DefinedAccount[];
+  topics?: DefinedTopic[];
+  /** What an export leaves out; an import ignores this */
+  warnings?: string[];
+};
+
+export type DeletedAccount = {
+  /** Account number */
+  deleted: string;
+};
+
+/** Whether a queue delivers messages */
+export type Delivery = {
+  name: string;
+  state: QueueState;
+};
+
+export type DeliveryState = "visible" | "delayed" | "in_flight";
+
+/** A difference */
+export type Difference = {
+  action: string;
+  /** New values by name */
+  changes: { [key: string]: unknown };
+  /** The account, ACCOUNT/QUEUE or ACCOUNT/TOPIC */
+  target: string;
+};
+
+export type Differences = {
+  differences: Difference[];
+  dry_run: boolean;
+  /** In a dry run: what an import would refuse. An account's quotas are not checked */
+  refusals?: string[];
+  /** What was imported although the SQS API refuses it, and changes that delete messages */
+  warnings?: string[];
+};
+
+/** Where a write is when it is answered */
+export type Durability = "synced" | "unsynced" | "memory" | "unknown";
+
+export type FilterScope = "attributes" | "body";
+
+export type FindResults = {
+  /** Whether more than these match */
+  has_more: boolean;
+  /** `after` for the rest, if the time ran out before all jobs and messages were searched */
+  next?: string | null;
+  /** At most 20, exact matches first */
+  results: Found[];
+};
+
+/** Something that needs attention */
+export type Finding = {
+  age_seconds: number;
+  /** The Prometheus alert for the same trouble */
+  alert?: string | null;
+  cause?: WebhookCause | null;
+  code: FindingCode;
+  /** New dead letters, quarantined jobs, failed requests in a row, or throttled requests per second */
+  count?: number | null;
+  /** Until the oldest message reaches the retention */
+  first_expires_in_seconds?: number | null;
+  free_bytes?: number | null;
+  in_flight?: number | null;
+  level: FindingLevel;
+  limit?: FindingLimit | null;
+  max?: number | null;
+  /** Growth of the visible messages */
+  per_minute?: number | null;
+  /** Anchor in docs/operations/runbooks.md */
+  runbook: string;
+  /** Until the disk is full at this pace, or the certificate expires */
+  seconds_left?: number | null;
+  /** Since when this node has seen it */
+  since: string;
+  /** The queue that dead letters came from, if it is only one */
+  source?: string | null;
+  subject: FindingSubject;
+  sync_millis?: number | null;
+  /** How many findings this line stands for. More than three with one code are one line: the worst and oldest of them */
+  total: number;
+  /** Usage of a limit, or bytes of memory */
+  used?: number | null;
+  visible?: number | null;
+};
+
+/** What was found */
+export type FindingCode = "redis_down" | "no_leader" | "disk_full" | "disk_low" | "slow_disk" | "memory_low" | "node_down" | "node_behind" | "certificate" | "account_limit" | "throttled" | "unread" | "undeleted" | "growing" | "new_dead_letters" | "quarantine" | "webhook_failing" | "paused";
+
+/** critical: requests are refused, or messages are about to be lost; held: an operator has stopped something */
+export type FindingLevel = "critical" | "warning" | "held";
+
+/** A limit on what an account holds */
+export type FindingLimit = "queues" | "messages" | "bytes" | "in_flight";
+
+export type FindingList = {
+  /** Until the first disk is full, at the pace of the last hour; null if none is filling */
+  disk_seconds_left?: number | null;
+  /** The worst first, then the oldest */
+  findings: Finding[];
+  /** False while this node cannot read its queues: their findings are missing then */
+  knows_queues: boolean;
+  /** The node that answers, as findings name it */
+  node?: string | null;
+  nodes: number;
+  nodes_serving: number;
+};
+
+/** What a finding is about; empty for a single server, and for the memory of Redis */
+export type FindingSubject = {
+  /** Account number, 12 digits */
+  account?: string | null;
+  /** The address of a node, or the name of an instance over Redis */
+  node?: string | null;
+  queue?: string | null;
+  /** The name of the account, if it is managed */
+  tenant?: string | null;
+  topic?: string | null;
+};
+
+export type Found = {
+  account: string;
+  /** The name of a queue or topic, or the id of a job or message */
+  name: string;
+  /** The queue of a job or message */
+  queue?: string | null;
+  /** The sequence number of a message */
+  sequence?: number | null;
+  /** The state of a job */
+  state?: JobState | null;
+  /** The name of the account, if it is managed */
+  tenant?: string | null;
+  type: FoundType;
+};
+
+export type FoundType = "queue" | "topic" | "job" | "message";
+
+/** The body of `POST /api/v1/tenants/{tenant}/quarantine/{queue}/replay` that replays these jobs, and none that come later */
+export type GroupReplay = {
+  code: string;
+  kind?: string | null;
+  max: number;
+  payload_version: number;
+  until: string;
+};
+
+/** What became of the messages */
+export type Handled = {
+  /** How many of `sequences` were moved or deleted */
+  done: number;
+  /** With `until`: messages that stay because they have no queue to return to */
+  left: number;
+  /** With `until`: the operation that was started */
+  operation?: Operation | null;
+  /** The others of `sequences` */
+  skipped: SkippedMessage[];
+};
+
+/** One list for each number, oldest first; the last point is the present. A point is null where this node knows nothing */
+export type History = {
+  dead_lettered_per_second: (number | null)[];
+  delayed: (number | null)[];
+  deleted_per_second: (number | null)[];
+  /** When the first point begins */
+  from: string;
+  in_flight: (number | null)[];
+  /** 0 where there was no message */
+  oldest_age_seconds: (number | null)[];
+  received_per_second: (number | null)[];
+  /** How long ago that was */
+  sample_age_seconds: number;
+  /** When the numbers were read */
+  sampled: string;
+  sent_per_second: (number | null)[];
+  step_seconds: number;
+  visible: (number | null)[];
+};
+
+/** How far back a history goes */
+export type HistoryPeriod = "15m" | "1h" | "4h" | "24h";
+
+export type Invitation = {
+  /** Name of the cluster */
+  name: string;
+  schema: string;
+  /** The secret of the cluster, encrypted for the holder of the token */
+  sealed: string;
+  seeds: string[];
+};
+
+export type JobAction = "cancel" | "replay" | "discard";
+
+export type JobAttempt = {
+  attempt: number;
+  /** Whether an earlier attempt had saved it */
+  found_result: boolean;
+  /** How long the worker had the job, or has had it so far */
+  millis: number;
+  outcome: AttemptOutcome;
+  reason?: string | null;
+  /** Whether this attempt saved the result */
+  saved_result: boolean;
+  worker?: string | null;
+};
+
+export type JobContents = {
+  checkpoint?: string | null;
+  error_message?: string | null;
+  /** Its message group */
+  group?: string | null;
+  /** The payload as text, exactly as it was submitted; submit a copy with it as `body` */
+  input?: string | null;
+  result?: JobResult | null;
+};
+
+/** Jobs by state; of the filters, only `tenant` and `queue` apply */
+export type JobCounts = {
+  cancelled: number;
+  discarded: number;
+  quarantined: number;
+  queued: number;
+  running: number;
+  succeeded: number;
+  waiting: number;
+};
+
+export type JobDetail = {
+  account: string;
+  /** What its state allows */
+  actions: JobAction[];
+  age_seconds: number;
+  attempt: number;
+  attempts: JobAttempt[];
+  /** The age of its last event */
+  changed_seconds_ago: number;
+  created: string;
+  /** The first 8 and the last 56 stored events, those that they imply, and repetitions last */
+  events: JobEvent[];
+  /** The input is deleted when the job ends */
+  has_input: boolean;
+  id: string;
+  is_cancel_requested: boolean;
+  kind?: string | null;
+  /** When a job that has ended is forgotten at the latest */
+  known_until?: string | null;
+  /** The sender, the queue, up to four workers, and one for all further workers */
+  lanes: JobLane[];
+  /** Calls of workers that no longer had it */
+  late_calls: number;
+  max_attempts: number;
+  payload_version: number;
+  queue: string;
+  /** The code of its last failure, or why it was quarantined or discarded */
+  reason?: string | null;
+  /** How often it was submitted again */
+  repetitions: number;
+  replays: number;
+  result_state?: JobResultState | null;
+  /** Null without `reveal` */
+  revealed?: JobContents | null;
+  run_at?: string | null;
+  state: JobState;
+  /** The name of the account, if it is managed */
+  tenant?: string | null;
+  /** From its creation to its end */
+  took_millis?: number | null;
+};
+
+export type JobEvent = {
+  /** Time since the previous event; null for the first, and for a repetition that came before that one */
+  after_millis?: number | null;
+  at: string;
+  attempt?: number | null;
+  /** The number of the replay, or how often the job was submitted again */
+  count?: number | null;
+  event: JobEventType;
+  /** Where the job came from, if it changed hands */
+  from_lane?: number | null;
+  /** Where it happened, as an index of `lanes` */
+  lane: number;
+  /** Events before this one that are not kept */
+  left_out_before: number;
+  /** The source that sent the job, or the worker that had it */
+  name?: string | null;
+  reason?: string | null;
+  /** The wait of `retry_scheduled` and `snoozed` */
+  seconds?: number | null;
+  /** Where the job was until the next event */
+  then?: JobStretch | null;
+};
+
+export type JobEventType = "job_created" | "outbox_published" | "enqueued" | "delivered" | "result_reserved" | "result_saved" | "succeeded" | "failed" | "retry_scheduled" | "snoozed" | "lease_expired" | "lease_regained" | "cancel_requested" | "cancelled" | "quarantined" | "replayed" | "discarded" | "duplicate_suppressed";
+
+export type JobLane = {
+  name?: string | null;
+  type: JobLaneType;
+};
+
+export type JobLaneType = "sender" | "outbox" | "queue" | "worker" | "other_workers";
+
+export type JobList = {
+  counts: JobCounts;
+  jobs: JobRow[];
+  /** `after` for the next page; null on the last page */
+  next?: string | null;
+  /** The names of up to 100 queues that have jobs */
+  queues: string[];
+  /** For how long a job is known after its end */
+  remembers_seconds: number;
+  sample_age_seconds: number;
+};
+
+export type JobResult = {
+  key: string;
+  sha256?: string | null;
+  size?: number | null;
+};
+
+export type JobResultState = "reserved" | "saved";
+
+export type JobRow = {
+  account: string;
+  age_seconds: number;
+  attempt: number;
+  /** The age of its last event */
+  changed_seconds_ago: number;
+  created: string;
+  id: string;
+  kind?: string | null;
+  max_attempts: number;
+  payload_version: number;
+  queue: string;
+  /** The code of its last failure, or why it was quarantined or discarded */
+  reason?: string | null;
+  state: JobState;
+  /** The name of the account, if it is managed */
+  tenant?: string | null;
+};
+
+export type JobState = "queued" | "running" | "waiting" | "quarantined" | "succeeded" | "cancelled" | "discarded";
+
+export type JobStretch = {
+  lane: number;
+  state: JobStretchState;
+};
+
+/** A worker is silent from its last event until its lease expires */
+export type JobStretchState = "waits" | "holds" | "silent" | "delayed" | "quarantined";
+
+export type JoinQuestion = {
+  /** Created from the token by `holdfast cluster join` */
+  question: string;
+};
+
+export type JoinToken = {
+  expires_at_millis: number;
+  schema: string;
+  token: string;
+};
+
+/** An access key, without its secret */
+export type Key = {
+  access_key_id: string;
+  account: string;
+  created: string;
+  /** Whether its secret is stored encrypted */
+  encrypted: boolean;
+  /** Whether it has expired */
+  expired: boolean;
+  expires?: string | null;
+  expires_in_seconds?: number | null;
+  /** Whether this node can decrypt its secret */
+  readable: boolean;
+  /** Permissions; if empty, everything is allowed */
+  scopes: string[];
+};
+
+export type KeyChange = {
+  /** Seconds from now; null for never */
+  expires_in_seconds: number | null;
+};
+
+export type KeyEnd = {
+  access_key_id: string;
+  expires?: string | null;
+};
+
+export type KeyList = {
+  keys: Key[];
+};
+
+export type KeyWish = {
+  /** How long the key is valid; by default, it never expires */
+  expires_in_seconds?: number | null;
+  /** Permissions: admin, send:NAME or recv:NAME, where NAME is a queue or topic and may end in *; if empty, everything is allowed */
+  scopes?: string[];
+};
+
+/** One of the limits of an account */
+export type Limit = "queues" | "messages" | "bytes" | "in_flight" | "requests_per_second";
+
+/** Where a subscription leads */
+export type Match = {
+  /** Credentials in a URL are masked; for a viewer, so are its path and query */
+  endpoint: string;
+  /** Tells the subscriptions of a topic apart */
+  number: number;
+  protocol: string;
+  /** The queue that gets the messages; for a webhook, its own queue, which a viewer is not shown */
+  queue?: string | null;
+  /** Why it would not be delivered */
+  reason?: string | null;
+  result: MatchResult;
+  /** The name of its queue or consumer group, or else its endpoint */
+  target: string;
+  type: SubscriberType;
+};
+
+export type MatchResult = "delivered" | "filtered" | "dead_lettered" | "dropped" | "skipped";
+
+export type Matches = {
+  subscriptions: Match[];
+};
+
+/** A message; body, deduplication id and attributes are only included with `reveal` */
+export type Message = {
+  /** Since it was sent */
+  age_seconds: number;
+  attributes?: { [key: string]: MessageAttribute };
+  body?: string;
+  body_bytes?: number | null;
+  /** Whether `body` is only the beginning */
+  body_cut?: boolean;
+  /** The queue that it was dead-lettered from */
+  dead_letter_source?: string | null;
+  first_received?: string | null;
+  /** Whether it carries a job */
+  is_job: boolean;
+  message_deduplication_id?: string | null;
+  message_group_id?: string | null;
+  message_id?: string | null;
+  receive_count: number;
+  sent: string;
+  sequence: number;
+  state: DeliveryState;
+  /** What is left of its delay or visibility timeout */
+  visible_in_seconds?: number | null;
+};
+
+export type MessageAttribute = {
+  /** A binary value, where a single message is shown */
+  base64?: string | null;
+  /** True if `value` is only the beginning */
+  cut?: boolean;
+  type: string;
+  /** The text, or the number of bytes of a binary value */
+  value: string;
+};
+
+/** A page of messages */
+export type MessageList = {
+  /** Tells this queue from others that had or will have its name; moves and deletes need it */
+  incarnation: number;
+  messages: Message[];
+  /** `after` for the next page; null on the last page. A search may have a next page although it found nothing */
+  next?: number | null;
+  /** How many messages were searched; null without `text` */
+  searched?: number | null;
+  /** Whether the search went through bodies and attributes, or only through ids */
+  searched_bodies: boolean;
+};
+
+/** Which messages to take: either `sequences`, or `until` */
+export type MessageSelection = {
+  /** For a move: a queue of the same account and type. Without it, each message returns to where it came from */
+  destination?: string | null;
+  /** `incarnation` of the list that showed them */
+  incarnation: number;
+  /** With `until`: at most so many messages a second, 1 to 500 */
+  rate?: number | null;
+  /** 1 to 100 messages, taken at once */
+  sequences?: number[] | null;
+  /** With `until`: only those that were dead-lettered from this queue; empty for those that were not dead-lettered */
+  source?: string | null;
+  /** All messages up to this sequence, taken by an operation */
+  until?: number | null;
+};
+
+export type NamedAccount = {
+  /** Account number, 12 digits */
+  account: string;
+  /** Its name, if the account is managed */
+  name?: string | null;
+};
+
+export type NewAccount = {
+  /** Account number, 12 digits */
+  account: string;
+  /** Letters, digits, hyphens, underscores and dots, at most 64 */
+  name: string;
+  quotas?: AccountQuotas;
+};
+
+/** A new access key; only this response contains its secret */
+export type NewKey = {
+  access_key_id: string;
+  account: string;
+  expires?: string | null;
+  /** Permissions; if empty, everything is allowed */
+  scopes: string[];
+  secret_access_key: string;
+};
+
+/** A new operator; only this response contains the token */
+export type NewOperator = {
+  /** Account numbers; null for an admin, who has all */
+  accounts?: string[] | null;
+  created: string;
+  /** The last request to this node since it started */
+  last_seen?: string | null;
+  name: string;
+  /** Whether the operator may read bodies, attributes, and the inputs and results of jobs */
+  reads_bodies: boolean;
+  role: Role;
+  token: string;
+};
+
+export type Node = {
+  address: string;
+  applied_index?: number | null;
+  disk_used_percent?: number | null;
+  id: string;
+  /** Entries behind the node that has applied the most */
+  lag?: number | null;
+  leader?: string | null;
+  /** leader, follower, candidate, learner or unreachable */
+  role: string;
+  term?: number | null;
+};
+
+/** The node to change */
+export type NodeChoice = {
+  /** Removes it without a quorum */
+  force?: boolean;
+  /** Its id or address */
+  node?: string | null;
+};
+
+/** Whether what a node shows is current */
+export type NodeFreshness = "ok" | "no_leader" | "behind";
+
+export type NodeList = {
+  /** Name of the cluster, or its id */
+  cluster: string;
+  nodes: Node[];
+  schema: string;
+  term: number;
+};
+
+/** A single server, and the instance that owns the log in Redis, are leaders; a learner has no vote */
+export type NodeRole = "leader" | "follower" | "learner";
+
+/** Whether a node serves requests, or why not */
+export type NodeStatus = "serving" | "starting" | "behind" | "no_leader" | "no_redis" | "stalled" | "drained" | "halted" | "unreachable";
+
+/** A long-running operation */
+export type Operation = {
+  /** The account of `source` */
+  account: string;
+  /** Since it started */
+  age_seconds: number;
+  /** ACCOUNT/QUEUE; null if each message returns to the queue it came from, or is deleted */
+  destination?: string | null;
+  /** Names of the queues that messages move to, as far as they are known */
+  destinations: string[];
+  /** Messages moved or deleted so far */
+  done: number;
+  /** Why it failed */
+  error?: string | null;
+  error_code?: OperationError | null;
+  id: string;
+  kind: OperationKind;
+  /** The name of `source` */
+  queue: string;
+  /** Maximum number of messages per second */
+  rate?: number | null;
+  /** How long the rest takes at that rate; null without one, and when it has ended */
+  seconds_left?: number | null;
+  /** ACCOUNT/QUEUE */
+  source: string;
+  started: string;
+  state: OperationState;
+  /** Messages to take when it started */
+  total: number;
+};
+
+export type OperationError = "no_destination" | "no_source";
+
+export type OperationKind = "redrive" | "delete";
+
+/** Operations, newest first */
+export type OperationList = {
+  /** At most 1,000: those that are running, and then the newest of the others */
+  operations: Operation[];
+  /** How many there are in all */
+  total: number;
+};
+
+export type OperationState = "running" | "completed" | "cancelled" | "failed";
+
+/** An operator, without the token */
+export type Operator = {
+  /** Account numbers; null for an admin, who has all */
+  accounts?: string[] | null;
+  created: string;
+  /** The last request to this node since it started */
+  last_seen?: string | null;
+  name: string;
+  /** Whether the operator may read bodies, attributes, and the inputs and results of jobs */
+  reads_bodies: boolean;
+  role: Role;
+};
+
+export type OperatorRequest = {
+  /** Letters, digits and `.`, `_`, `-`, `@`, at most 64; the first is a letter or digit */
+  name: string;
+  /** Whether the operator may read bodies, attributes, and the inputs and results of jobs */
+  reads_bodies?: boolean;
+  role: Role;
+  /** Account numbers or names: 1 to 100, but none for an admin */
+  tenants?: string[];
+};
+
+export type Operators = {
+  operators: Operator[];
+};
+
+/** How a queue is doing */
+export type Outlook = {
+  /** How long ago that was */
+  age_seconds: number;
+  /** With new_dead_letters: how many came within 10 minutes */
+  count?: number | null;
+  level?: OutlookLevel | null;
+  /** With growing: by how many messages a minute */
+  per_minute?: number | null;
+  /** With draining: when it will be empty */
+  seconds?: number | null;
+  /** Since when; never before this node started */
+  since: string;
+  state: OutlookState;
+};
+
+/** How much attention a queue needs */
+export type OutlookLevel = "good" | "held" | "warning" | "critical";
+
+/** How a queue is doing; the first that fits */
+export type OutlookState = "paused" | "new_dead_letters" | "quiet" | "unread" | "undeleted" | "growing" | "draining" | "idle" | "keeps_up";
+
+export type QuarantineGroup = {
+  account: string;
+  count: number;
+  kind?: string | null;
+  payload_version: number;
+  queue: string;
+  reason?: string | null;
+  /** Null for jobs without a kind if a replay would also take other groups */
+  replay?: GroupReplay | null;
+  /** The bulk replay of the queue, while it runs */
+  replaying?: ReplayProgress | null;
+  /** When the first of these jobs was quarantined */
+  since: string;
+  since_seconds: number;
+  /** The name of the account, if it is managed */
+  tenant?: string | null;
+};
+
+export type QuarantineGroups = {
+  /** All quarantined jobs */
+  count: number;
+  /** The largest first */
+  groups: QuarantineGroup[];
+  sample_age_seconds: number;
+  /** All groups; at most 1,000 of each queue are counted */
+  total_groups: number;
+};
+
+export type Queue = {
+  account: string;
+  bytes: number;
+  dead_letter_queue?: string | null;
+  /** Messages in its dead-letter queue; null if it has none */
+  dead_letters?: number | null;
+  delayed: number;
+  deleted_per_second?: number | null;
+  deleted_total: number;
+  /** Only if it was asked for */
+  history?: QueueLine | null;
+  in_flight: number;
+  /** Whether a queue or a subscription names it as its dead-letter queue */
+  is_dead_letter_queue: boolean;
+  /** Background jobs by state; absent if the queue has none */
+  jobs?: { [key: string]: number };
+  /** When a message was last handed out; null if this node knows of none */
+  last_received?: string | null;
+  /** How long ago that was */
+  last_received_seconds?: number | null;
+  /** Long polls that wait for its messages; null on a node that does not lead */
+  listeners?: number | null;
+  name: string;
+  oldest_age_seconds?: number | null;
+  outlook: Outlook;
+  /** Who paused it; null if it is not paused, or the audit log does not go back that far */
+  paused_by?: string | null;
+  received_per_second?: number | null;
+  received_total: number;
+  retention_seconds: number;
+  /** Over the last 10 to 20 seconds; null in the first second after a start */
+  sent_per_second?: number | null;
+  sent_total: number;
+  state: QueueState;
+  /** Whether it is the queue of a consumer group or of a webhook */
+  subscriber?: Subscriber | null;
+  /** The name of the account, if it is managed */
+  tenant?: string | null;
+  type: QueueType;
+  visible: number;
+};
+
+/** How many queues each value of `show` would list */
+export type QueueCounts = {
+  all: number;
+  dead_letters: number;
+  paused: number;
+  with_messages: number;
+};
+
+export type QueueDetails = {
+  account: string;
+  /** The attributes that GetQueueAttributes returns */
+  attributes: { [key: string]: string };
+  bytes: number;
+  created: string;
+  dead_letter_queue?: string | null;
+  /** The first 100 queues that name this one as their dead-letter queue */
+  dead_letter_sources: DeadLetterSource[];
+  /** Messages in its dead-letter queue; null if it has none */
+  dead_letters?: number | null;
+  delayed: number;
+  deleted_per_second?: number | null;
+  deleted_total: number;
+  /** When the oldest message reaches the end of the retention; null if the queue is empty */
+  first_expires_in_seconds?: number | null;
+  /** Only if it was asked for */
+  history?: QueueLine | null;
+  in_flight: number;
+  /** Whether a queue or a subscription names it as its dead-letter queue */
+  is_dead_letter_queue: boolean;
+  /** Background jobs by state; absent if the queue has none */
+  jobs?: { [key: string]: number };
+  /** When a message was last handed out; null if this node knows of none */
+  last_received?: string | null;
+  /** How long ago that was */
+  last_received_seconds?: number | null;
+  /** Long polls that wait for its messages; null on a node that does not lead */
+  listeners?: number | null;
+  name: string;
+  oldest_age_seconds?: number | null;
+  outlook: Outlook;
+  /** Who paused it; null if it is not paused, or the audit log does not go back that far */
+  paused_by?: string | null;
+  received_per_second?: number | null;
+  received_total: number;
+  retention_seconds: number;
+  /** How long ago that was */
+  sample_age_seconds: number;
+  /** When the numbers were read */
+  sampled: string;
+  /** Over the last 10 to 20 seconds; null in the first second after a start */
+  sent_per_second?: number | null;
+  sent_total: number;
+  state: QueueState;
+  /** Whether it is the queue of a consumer group or of a webhook */
+  subscriber?: Subscriber | null;
+  tags: { [key: string]: string };
+  /** The name of the account, if it is managed */
+  tenant?: string | null;
+  /** The first 100 topics that lead to it */
+  topics: QueueTopic[];
+  type: QueueType;
+  visible: number;
+};
+
+/** A queue's visible messages, oldest first; the last point is the present */
+export type QueueLine = {
+  step_seconds: number;
+  visible: (number | null)[];
+};
+
+export type QueueList = {
+  counts: QueueCounts;
+  /** `after` for the next page; null on the last page */
+  next?: string | null;
+  queues: Queue[];
+  /** How long ago that was */
+  sample_age_seconds: number;
+  /** When the numbers were read */
+  sampled: string;
+  sums: QueueSums;
+  /** How many queues there are on all pages */
+  total: number;
+};
+
+/** Which queues are listed */
+export type QueueShow = "all" | "with_messages" | "dead_letters" | "paused";
+
+/** A paused queue accepts messages, but does not deliver them */
+export type QueueState = "ok" | "paused";
+
+/** Sums over all queues of the accounts, whatever the other filters are */
+export type QueueSums = {
+  delayed: number;
+  deleted_per_second?: number | null;
+  in_flight: number;
+  queues: number;
+  received_per_second?: number | null;
+  sent_per_second?: number | null;
+  visible: number;
+};
+
+export type QueueTopic = {
+  /** Whether the queue gets what a subscription cannot deliver, instead of the topic's messages */
+  dead_letters: boolean;
+  name: string;
+};
+
+export type QueueType = "standard" | "fifo";
+
+export type RedisInstance = {
+  /** Where other instances reach it */
+  address: string;
+  /** Last entry of the log that it has */
+  entry?: number | null;
+  /** Host name and process id */
+  name: string;
+  /** owner, follower, unreachable, or inactive: starting, drained, halted or without Redis */
+  role: string;
+  version: string;
+};
+
+export type RedisStatus = {
+  /** The instance that was asked comes first */
+  instances: RedisInstance[];
+  /** What is wrong, and what to try */
+  problem?: string | null;
+  /** What can be lost */
+  promise?: string | null;
+  term: number;
+  /** Version of Redis or Valkey */
+  version?: string | null;
+  /** What could not be checked or needs attention, each with its remedy */
+  warnings: string[];
+};
+
+/** An error response. */
+export type Refusal = {
+  error: AdminError;
+};
+
+export type ReplayProgress = {
+  replayed: number;
+  to_replay: number;
+};
+
+export type RevokedKey = {
+  /** Id of the key */
+  revoked: string;
+};
+
+/** What an operator may do; each role includes those before it */
+export type Role = "viewer" | "operator" | "admin";
+
+export type Rotation = {
+  /** How long the new key is valid; by default, it expires when the old one would have */
+  expires_in_seconds?: number | null;
+  /** How long the old key stays valid */
+  grace_seconds?: number;
+};
+
+export type ServerInfo = {
+  /** On how many disks, or servers of Redis, a write is when it is answered */
+  copies: number;
+  durability: Durability;
+  feature_level: number;
+  /** The last backup that a node has sent completely since its start */
+  last_backup?: string | null;
+  last_backup_age_seconds?: number | null;
+  mode: ServerMode;
+  /** The name of the cluster, or else of the machine */
+  name: string;
+  /** In the order of their addresses */
+  nodes: ServerNode[];
+  nodes_serving: number;
+  redis?: ServerRedis | null;
+  /** The address for SDKs */
+  sqs_url: string;
+  /** Of the node that answers */
+  status: NodeStatus;
+  uptime_seconds: number;
+  version: string;
+};
+
+export type ServerMode = "single" | "cluster" | "redis";
+
+/** A node, an instance over Redis, or the single server */
+export type ServerNode = {
+  address: string;
+  /** Log entries behind the node that has the most */
+  behind?: number | null;
+  /** Whether POST /api/cluster/transfer can hand leadership to it */
+  can_lead: boolean;
+  disk_free_bytes?: number | null;
+  /** Until it is full, at the pace of the last hour; null if it is not filling */
+  disk_seconds_left?: number | null;
+  /** Over Redis, the disk is the memory of Redis */
+  disk_used_percent?: number | null;
+  findings: FindingCode[];
+  id: string;
+  /** Whether it is the one that answers */
+  is_self: boolean;
+  memory_bytes?: number | null;
+  memory_max_bytes?: number | null;
+  role?: NodeRole | null;
+  status: NodeStatus;
+  /** Mean time of a sync, or of a write to Redis, in the last minute that had any */
+  sync_millis?: number | null;
+  version?: string | null;
+};
+
+export type ServerRedis = {
+  /** What is wrong, and what to try */
+  problem?: string | null;
+  /** What can be lost */
+  promise?: string | null;
+  replicas?: number | null;
+  version?: string | null;
+};
+
+/** Who is signed in */
+export type Session = {
+  /** The numbers of the caller's accounts; null for all */
+  accounts?: string[] | null;
+  /** Whether the server runs with --dev, where nobody signs in */
+  dev: boolean;
+  /** The end of the session; null for a caller without one */
+  expires?: string | null;
+  expires_in_seconds?: number | null;
+  name: string;
+  node: NodeFreshness;
+  /** Whether the caller may read bodies, attributes, and the inputs and results of jobs */
+  reads_bodies: boolean;
+  role: Role;
+  /** Up to 1,000 of them with their names. For an admin: the accounts that are managed or have a key in the configuration, and the default account of a development server */
+  tenants: NamedAccount[];
+};
+
+export type Setting = {
+  name: string;
+  /** Where the value comes from */
+  origin: string;
+  value: string;
+};
+
+export type SignIn = {
+  /** admin.token or a personal token */
+  token: string;
+};
+
+export type SignedOut = { [key: string]: unknown };
+
+export type SkipReason = "gone" | "in_flight" | "no_source" | "no_destination";
+
+export type SkippedMessage = {
+  reason: SkipReason;
+  sequence: number;
+};
+
+/** What queues are sorted by; equal ones by account and name */
+export type Sort = "name" | "visible" | "in_flight" | "delayed" | "oldest" | "bytes" | "sent" | "deleted" | "dead_letters" | "outlook";
+
+/** The direction of a sort */
+export type SortOrder = "asc" | "desc";
+
+/** The messages that came from one queue */
+export type Source = {
+  /** Whether the queue still exists, so that they can move back */
+  exists: boolean;
+  /** When the oldest was sent */
+  first: string;
+  first_age_seconds: number;
+  /** When the newest was sent */
+  last: string;
+  last_age_seconds: number;
+  messages: number;
+  /** The most receives that one had before it came here */
+  receives: number;
+  /** Name of the queue; null for messages that were not dead-lettered */
+  source?: string | null;
+};
+
+/** The messages of a queue by where they came from */
+export type SourceList = {
+  counted_seconds_ago: number;
+  /** Tells this queue from others that had or will have its name; moves and deletes need it */
+  incarnation: number;
+  messages: number;
+  /** The operation that is running on the queue */
+  operation?: Operation | null;
+  /** How many of them can move back */
+  returnable: number;
+  /** At most 100, those with the most messages first */
+  sources: Source[];
+  /** How many sources there are in all */
+  total: number;
+  /** The last sequence that was counted; a move or delete with it takes nothing that came later */
+  until: number;
+};
+
+/** What a queue was made for by a topic */
+export type Subscriber = "group" | "webhook";
+
+/** `other` has a protocol that gets no messages, such as email */
+export type SubscriberType = "queue" | "group" | "webhook" | "other";
+
+/** Where a subscription leads */
+export type Subscription = {
+  /** Null for a viewer, because it is enough to unsubscribe */
+  arn?: string | null;
+  /** Attributes as for SetSubscriptionAttributes */
+  attributes: { [key: string]: string };
+  /** Credentials in a URL are masked; for a viewer, so are its path and query */
+  endpoint: string;
+  /** Its filter policy, as JSON text */
+  filter?: string | null;
+  filter_scope?: FilterScope | null;
+  /** Until the first of them is tried again */
+  next_try_seconds?: number | null;
+  /** Tells the subscriptions of a topic apart */
+  number: number;
+  /** Messages that arrive in its queue, also from other senders */
+  per_second?: number | null;
+  protocol: string;
+  /** The queue that gets the messages; for a webhook, its own queue, which a viewer is not shown */
+  queue?: string | null;
+  /** Whether it gets messages without an envelope */
+  raw: boolean;
+  /** Messages of a webhook that are tried again after a failed request */
+  refused?: number | null;
+  state: SubscriptionState;
+  /** The name of its queue or consumer group, or else its endpoint */
+  target: string;
+  type: SubscriberType;
+};
+
+export type SubscriptionList = {
+  subscriptions: Subscription[];
+};
+
+/** `pending` is not confirmed yet; `unsupported` has a protocol that gets no messages */
+export type SubscriptionState = "ok" | "pending" | "queue_missing" | "unsupported";
+
+export type TestAttribute = {
+  /** String, Number or String.Array */
+  type: string;
+  value: string;
+};
+
+export type TestMessage = {
+  attributes?: { [key: string]: TestAttribute };
+  body?: string;
+};
+
+export type TokenWish = {
+  /** How long the token is valid */
+  ttl_seconds?: number;
+};
+
+export type Topic = {
+  account: string;
+  arn: string;
+  created: string;
+  /** Deliveries of those messages that no queue could take */
+  dropped_total: number;
+  /** Subscribed queues that do not exist; at most 10 are named */
+  missing_queues: string[];
+  name: string;
+  /** Over the last 10 s, through all nodes; a message that no subscription gets counts only on the node that took it */
+  published_per_second: number;
+  /** Messages published through this node since it started */
+  published_total: number;
+  /** Only with `subscribers` */
+  subscribers?: Subscription[] | null;
+  subscriptions: number;
+  /** The name of the account, if it is managed */
+  tenant?: string | null;
+  type: QueueType;
+};
+
+export type TopicList = {
+  /** `after` for the next page; null on the last page */
+  next?: string | null;
+  topics: Topic[];
+  /** Topics that match, on all pages */
+  total: number;
+};
+
+/** An account that is not managed, and has queues or topics or makes requests */
+export type UnmanagedAccount = {
+  /** Account number, 12 digits */
+  account: string;
+  /** Its requests on this node */
+  per_second: Activity;
+  usage: AccountUsage;
+};
+
+/** Why the last request to a webhook failed */
+export type WebhookCause = "rejected" | "timeout" | "blocked" | "failed";
