@@ -3,8 +3,11 @@ const js = require("@eslint/js");
 const globals = require("globals");
 const typescript = require("typescript-eslint");
 
+const BROWSER = "crates/console/web/**/*.{js,ts}";
+
 module.exports = [
   js.configs.recommended,
   ...typescript.configs.recommended.map((config) => ({ ...config, files: ["**/*.{ts,mts,cts}"] })),
-  { languageOptions: { globals: globals.node } },
+  { ignores: [BROWSER], languageOptions: { globals: globals.node } },
+  { files: [BROWSER], languageOptions: { globals: globals.browser } },
 ];

@@ -10,6 +10,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
 use crate::install::{home, node_packages, python_packages};
+use crate::tidy::{CONSOLE_FOLDER, LIT_HTML};
 use crate::tools::{capture, root, tracked_files};
 
 const PYTHON: [&str; 2] = ["py", "pyi"];
@@ -18,6 +19,7 @@ const JAVASCRIPT: [&str; 6] = ["js", "mjs", "cjs", "ts", "mts", "cts"];
 /// Checks every file of the repository that is not exempt.
 pub(super) fn check() -> Result<()> {
     let mut files = tracked_files()?;
+    files.retain(|file| file != LIT_HTML);
     let exempt = fs::read_to_string(settings().join("exempt.txt"))?;
     for path in exempt.lines().filter(|line| !line.starts_with('#')) {
         let at = files.iter().position(|file| file == path);
@@ -57,12 +59,16 @@ impl Linters {
             let files = files.iter().map(String::as_str).filter(is_of);
             files.filter(|file| with_tests || !is_test(file)).collect()
         };
+        let (for_browsers, for_node) = of(&JAVASCRIPT, false)
+            .into_iter()
+            .partition(|file| file.starts_with(CONSOLE_FOLDER));
         type Check = fn(&Linters, &Path, &[&str]) -> Result<()>;
-        let checks: [(_, Check, _); 4] = [
+        let checks: [(_, Check, _); 5] = [
             ("ruff", Self::ruff, of(&PYTHON, true)),
             ("mypy", Self::mypy, of(&PYTHON, false)),
             ("eslint", Self::eslint, of(&JAVASCRIPT, true)),
-            ("tsc", Self::tsc, of(&JAVASCRIPT, false)),
+            ("tsc", Self::tsc_for_node, for_node),
+            ("tsc for browsers", Self::tsc_for_browsers, for_browsers),
         ];
         let needed = checks.into_iter().filter(|(.., files)| !files.is_empty());
         let failed =
@@ -93,10 +99,18 @@ impl Linters {
         capture(eslint.env("NODE_PATH", modules).args(files).current_dir(folder)).map(drop)
     }
 
-    fn tsc(&self, folder: &Path, files: &[&str]) -> Result<()> {
+    fn tsc_for_node(&self, folder: &Path, files: &[&str]) -> Result<()> {
+        self.tsc("tsconfig.json", folder, files)
+    }
+
+    fn tsc_for_browsers(&self, folder: &Path, files: &[&str]) -> Result<()> {
+        self.tsc("tsconfig.browser.json", folder, files)
+    }
+
+    fn tsc(&self, config: &str, folder: &Path, files: &[&str]) -> Result<()> {
         let modules = self.node.join("node_modules");
         let project = json!({
-            "extends": settings().join("tsconfig.json"),
+            "extends": settings().join(config),
             "compilerOptions": { "typeRoots": [modules.join("@types")], "paths": { "*": [modules.join("*")] } },
             "files": files.iter().map(|file| folder.join(file)).collect::<Vec<_>>(),
         });
@@ -153,6 +167,7 @@ mod tests {
     fn findings(case: &str, files: &[(&str, &str)]) -> Vec<(&'static str, String)> {
         let folder = std::env::temp_dir().join(format!("holdfast-linters-{case}-{}", std::process::id()));
         fs::create_dir_all(folder.join("tests")).unwrap();
+        fs::create_dir_all(folder.join(CONSOLE_FOLDER)).unwrap();
         for (name, text) in files {
             fs::write(folder.join(name), text).unwrap();
         }
@@ -171,6 +186,7 @@ mod tests {
             ("old.mjs", javascript),
             ("tests/a.py", python),
             ("tests/a.mjs", javascript),
+            ("crates/console/web/a.js", "document.title = location.host;\n"),
             ("new.py", "from old import same\n\nONE: int = same(1)\n"),
             (
                 "new.mjs",
@@ -181,6 +197,7 @@ mod tests {
         let bad = [
             ("a.py", python),
             ("a.mjs", javascript),
+            ("crates/console/web/a.js", "document.titel = location.host;\n"),
             ("tests/b.py", "import os\n"),
             ("tests/b.mjs", "console.log(missing);\n"),
         ];
@@ -190,6 +207,7 @@ mod tests {
             ("mypy", "no-untyped-def"),
             ("eslint", "no-undef"),
             ("tsc", "TS7006"),
+            ("tsc for browsers", "titel"),
         ];
         assert_eq!(found.len(), expected.len(), "{found:?}");
         for ((linter, output), (expected, code)) in found.iter().zip(expected) {

@@ -5,6 +5,7 @@
 
 mod actions;
 mod circles;
+mod console;
 mod dependencies;
 mod files;
 mod function;
@@ -19,6 +20,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 
+pub(crate) use self::console::{CONSOLE_FOLDER, LIT_HTML};
 use self::rules::Rules;
 use crate::step::step;
 use crate::tools::{root, tracked_files};
@@ -36,6 +38,7 @@ pub(crate) fn check() -> Result<()> {
     files::check(root, &files, &mut report)?;
     source::check(root, &files, &mut report)?;
     words::check(root, &files, &mut report)?;
+    console::check(root, &files, &mut report)?;
     actions::check(root, &mut report)?;
     circles::check(root, &files, &mut report)?;
     walk::check(root, &mut report)?;

@@ -82,7 +82,7 @@ fn check_file_users(path: &str, code: &str, report: &mut Report) {
     else {
         return;
     };
-    if report.rules.file_users.contains(member) {
+    if report.rules.file_users.contains(member) || path.starts_with(&format!("crates/{member}/build/")) {
         return;
     }
     let uses_files = ["std::fs", "tokio::fs", "rustix::fs"]
