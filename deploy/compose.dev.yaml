@@ -9,5 +9,5 @@ services:
       HOLDFAST_OPEN: "true"
       # Queues that are there from the start.
       # HOLDFAST_QUEUES: "orders,events.fifo"
-    # On this machine alone.
+    # On this machine alone. The web console is at http://127.0.0.1:4101.
     ports: ["127.0.0.1:4100:4100", "127.0.0.1:4101:4101"]

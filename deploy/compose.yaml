@@ -2,6 +2,7 @@
 # come from the environment: HOLDFAST_CLUSTER_SECRET (32 bytes or more), HOLDFAST_ADMIN_TOKEN and HOLDFAST_SEAL_KEY. The keys of clients
 # ([[key]]) are in a file holdfast.toml beside this one, which the server's user must be able to read and nobody else should:
 # chown 65532 holdfast.toml && chmod 0400 holdfast.toml
+# Each node serves the web console, which asks for HOLDFAST_ADMIN_TOKEN: http://127.0.0.1:4101 for the first.
 x-node: &node
   image: holdfast:latest
   command: ["serve", "--config", "/etc/holdfast/holdfast.toml", "--data-dir", "/var/lib/holdfast"]

@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use compat::Sqs;
 use serde_json::json;
 
-use super::{bodies, follow, published, with_compose};
+use super::{bodies, follow, load_console, published, with_compose};
 
 /// As ElasticMQ's users write it, but for the image. The first service keeps its messages; the second moves its ports,
 /// which the image's own health check has to find.
@@ -58,6 +58,7 @@ fn a_compose_file_for_elasticmq_works_with_only_the_image_changed() -> Result<()
     follow(&podman, "In place of ElasticMQ", "docker compose up -d")?;
     podman.wait_until_healthy("shop-sqs-1")?;
     podman.wait_until_healthy("shop-other-1")?;
+    load_console(9325)?;
     let health = podman.run(&["exec", "shop-other-1", "curl", "-sf", "http://sqs:9324/health"])?;
     ensure!(health == "OK", "{health}");
     let listed = Sqs::new(published(19324)).call("ListQueues", json!({}))?;

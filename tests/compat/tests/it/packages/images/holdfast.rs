@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use compat::{Connection, Podman, Sqs, holdfast, run_to_end, wait_for};
 use serde_json::json;
 
-use super::{bodies, follow, published, section, with_compose};
+use super::{bodies, follow, load_console, published, section, with_compose};
 use crate::cluster::LIMIT;
 use crate::tls::{Authority, Files};
 use crate::webhooks::endpoint::Endpoint;
@@ -52,6 +52,7 @@ fn the_service_for_ci_works_behind_other_ports(podman: &Podman) -> Result<()> {
         docker exec ci holdfast health --ready --wait 30s"
     ))?;
     podman.wait_until_healthy("ci")?;
+    load_console(14101)?;
     let mut sqs = Sqs::new(published(14100));
     let urls = ["events.fifo", "orders"].map(|name| format!("http://127.0.0.1:14100/000000000000/{name}"));
     let listed = sqs.call("ListQueues", json!({}))?;

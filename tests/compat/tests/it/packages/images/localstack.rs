@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use compat::{Podman, Sqs, tool};
 use serde_json::json;
 
-use super::{bodies, follow, published};
+use super::{bodies, follow, load_console, published};
 use crate::documents::repository;
 
 #[test]
@@ -17,6 +17,7 @@ fn the_localstack_image_serves_testcontainers_scripts_and_health_checks() -> Res
     let printed = follow(&podman, "In place of LocalStack", "")?;
     ensure!(printed.contains("/000000000000/orders"), "{printed}");
     podman.wait_until_healthy("localstack")?;
+    load_console(4101)?;
     for check in [
         r#"curl -sf http://localhost:4566/_localstack/health | grep -E '"sqs": "(available|running)"'"#,
         "wget -q -O - http://localhost:4566/_localstack/health | grep -q sns",

@@ -10,9 +10,10 @@ use std::fs;
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result};
-use compat::{Podman, Sqs, packages, skip, tool};
+use compat::{Connection, Podman, Sqs, packages, skip, tool};
 
 use crate::documents::{repository, script, section_of};
+use crate::serving_console;
 
 const PAGE: &str = "docs/operations/containers.md";
 
@@ -46,6 +47,11 @@ fn with_compose(images: &[&str]) -> Result<Option<Podman>> {
 
 fn published(port: u16) -> SocketAddr {
     SocketAddr::from(([127, 0, 0, 1], port))
+}
+
+/// Loads the console through a published port.
+fn load_console(port: u16) -> Result<()> {
+    serving_console::load(&mut Connection::open(published(port))?)
 }
 
 /// Receives from a queue and returns the bodies.
