@@ -1,8 +1,9 @@
 //! What operators change: accounts, their keys and limits, whether a queue delivers, and the record of who did what.
 //!
-//! These commands are of feature level 2: nobody may propose one before every node understands it.
+//! These commands are of feature level 2, those about personal tokens of level 13: nobody may propose one before every node
+//! understands it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -14,11 +15,16 @@ use crate::tenant::{Quotas, Tenant};
 pub const OPERATOR_LEVEL: u32 = 2;
 /// Most access keys of an account.
 pub const KEYS_MAX: usize = 100;
+/// Most operators with a personal token.
+pub const OPERATORS_MAX: usize = 1_000;
 /// Notes that are kept; the oldest go first.
 pub const NOTES_MAX: usize = 1_000;
 
 /// The accounts that operators manage.
 pub type Tenants = BTreeMap<TenantId, Tenant>;
+
+/// The operators who have a personal token, by name.
+pub type Operators = BTreeMap<Box<str>, Operator>;
 
 /// One change by an operator. Variants are stored by their place: a new one comes last, with a new feature level.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,6 +93,57 @@ pub enum OperatorChange {
     },
     /// Records what somebody did.
     Note(Note),
+    /// Gives somebody a personal token. It is refused as a key is: with `KeyExists` or `TooManyKeys`.
+    AddOperator {
+        /// The operator's name; no other may have it.
+        name: Box<str>,
+        /// What the operator may do.
+        role: OperatorRole,
+        /// Whether the operator may read bodies.
+        reads_bodies: bool,
+        /// The operator's accounts.
+        accounts: BTreeSet<TenantId>,
+        /// The SHA-256 of the token.
+        token_hash: [u8; 32],
+    },
+    /// Takes a personal token away, or is refused with `NoSuchKey`.
+    RemoveOperator {
+        /// The operator's name.
+        name: Box<str>,
+    },
+}
+
+impl OperatorChange {
+    /// Whether it gives or takes a personal token, which needs a later feature level than the other changes.
+    pub(crate) const fn is_about_tokens(&self) -> bool {
+        matches!(self, Self::AddOperator { .. } | Self::RemoveOperator { .. })
+    }
+}
+
+/// Somebody with a personal token. The state only keeps the rights; the admin API enforces them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Operator {
+    /// What the operator may do.
+    pub role: OperatorRole,
+    /// Whether the operator may read bodies.
+    pub reads_bodies: bool,
+    /// The operator's accounts. An admin has all, and none is listed.
+    pub accounts: BTreeSet<TenantId>,
+    /// The SHA-256 of the token.
+    pub token_hash: [u8; 32],
+    /// When the operator was created.
+    pub created: WallTime,
+}
+
+/// What an operator may do. Variants are stored by their place.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum OperatorRole {
+    /// Looks.
+    Viewer,
+    /// Also changes queues and messages.
+    Operator,
+    /// Also manages the server.
+    Admin,
 }
 
 /// What somebody did, for whoever asks later.
@@ -111,4 +168,6 @@ pub struct Operations {
     pub tenants: Arc<Tenants>,
     /// What was done last, the oldest first.
     pub notes: Arc<VecDeque<Note>>,
+    /// Who has a personal token.
+    pub operators: Arc<Operators>,
 }

@@ -5,6 +5,7 @@
 //! end      block: 0
 //! ```
 
+use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 
@@ -15,13 +16,25 @@ use crate::codec::{
 };
 use crate::topic_table::{TopicTable, TopicsSnapshot};
 use crate::vectors::{RestoreError, read_vec, write_all, write_vec};
+use crate::{Operators, SelectiveTask};
 
 const END: u8 = 0;
 const JOBS: u8 = 1;
 const TOPICS: u8 = 2;
+const OPERATORS: u8 = 3;
+const SELECTIONS: u8 = 4;
+
+/// What the sections hold. The selections of move tasks go by the numbers of the tasks.
+pub(crate) type Sections = (Ledger, TopicTable, Operators, BTreeMap<u64, SelectiveTask>);
 
 /// Writes all sections.
-pub(crate) fn write(out: &mut dyn Write, jobs: &Tables, topics: &TopicsSnapshot) -> io::Result<()> {
+pub(crate) fn write(
+    out: &mut dyn Write,
+    jobs: &Tables,
+    topics: &TopicsSnapshot,
+    operators: &Operators,
+    selections: &BTreeMap<u64, &SelectiveTask>,
+) -> io::Result<()> {
     if !jobs.rows.is_empty() || jobs.last_number > 0 {
         let mut places = vec![JOBS];
         put_u64(&mut places, jobs.forgotten());
@@ -44,21 +57,38 @@ pub(crate) fn write(out: &mut dyn Write, jobs: &Tables, topics: &TopicsSnapshot)
         write_block(out, &[TOPICS])?;
         topics.write(out)?;
     }
+    if !operators.is_empty() {
+        let mut block = vec![OPERATORS];
+        put_postcard(&mut block, operators);
+        write_block(out, &block)?;
+    }
+    if !selections.is_empty() {
+        let mut block = vec![SELECTIONS];
+        put_postcard(&mut block, selections);
+        write_block(out, &block)?;
+    }
     write_block(out, &[END])
 }
 
 /// Reads all sections. `is_there` says which queues were neither purged nor deleted.
-pub(crate) fn read(
-    input: &mut dyn Read,
-    is_there: impl Fn(Home) -> bool,
-) -> Result<(Ledger, TopicTable), RestoreError> {
+pub(crate) fn read(input: &mut dyn Read, is_there: impl Fn(Home) -> bool) -> Result<Sections, RestoreError> {
     let (mut jobs, mut topics) = (Tables::default(), TopicTable::default());
+    let mut operators = Operators::new();
+    let mut selections = BTreeMap::new();
     loop {
         let block = read_block(input)?;
         let mut decoder = Decoder::new(&block);
         match decoder.u8()? {
             END => break,
             TOPICS => topics = TopicTable::read(input)?,
+            OPERATORS => {
+                operators = postcard(&mut decoder)?;
+                decoder.finish()?;
+            }
+            SELECTIONS => {
+                selections = postcard(&mut decoder)?;
+                decoder.finish()?;
+            }
             JOBS => {
                 jobs.ended_before = decoder.u64()?;
                 jobs.swept = decoder.u32()?;
@@ -81,5 +111,5 @@ pub(crate) fn read(
         }
     }
     let jobs = Ledger::restore(jobs, is_there).map_err(|_| DecodeError::Invalid("ledger of jobs"))?;
-    Ok((jobs, topics))
+    Ok((jobs, topics, operators, selections))
 }

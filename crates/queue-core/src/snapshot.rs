@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 
-use job_core::Ledger;
 use serde::{Deserialize, Serialize};
 use types::{LeaseToken, LogIndex, QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime, limits};
 
@@ -28,7 +27,7 @@ use crate::partition::Origin;
 use crate::queue::{Queue, Record, Settings};
 use crate::slab::Slab;
 use crate::task::{MoveTask, Moving, TaskStatus};
-use crate::topic_table::{TopicTable, TopicsSnapshot};
+use crate::topic_table::TopicsSnapshot;
 use crate::usage::Accounts;
 use crate::vectors::{RestoreError, read_vec, write_all, write_vec};
 use crate::{JOBS_LEVEL, OPERATOR_LEVEL, Operations, Partition, PayloadId, RunningHash};
@@ -172,7 +171,7 @@ impl Partition {
             MAGIC | MAGIC_4 | MAGIC_3 => agreement(&read_block(input)?)?,
             _ => Default::default(),
         };
-        let (operations, paused) = match &magic {
+        let (mut operations, paused) = match &magic {
             MAGIC | MAGIC_4 => said_by_operators(&read_block(input)?)?,
             _ => Default::default(),
         };
@@ -184,11 +183,12 @@ impl Partition {
         let in_flight_max = root.in_flight_max.unwrap_or(limits::IN_FLIGHT_MAX);
         let mut queues = read_queues(input, in_flight_max, &paused)?;
         let accounts = Accounts::restore(&operations.tenants, level, queues.values_mut());
-        let (jobs, topics) = match &magic {
+        let (jobs, topics, operators, selections) = match &magic {
             MAGIC => read_sections(input, &queues)?,
             _ => Default::default(),
         };
-        let partition = Self {
+        operations.operators = Arc::new(operators);
+        let mut partition = Self {
             clock: root.clock,
             in_flight_max: root.in_flight_max,
             slab: Slab::restore(headers, histories, free),
@@ -198,11 +198,7 @@ impl Partition {
             jobs,
             topics,
             deleted_names: DeletedNames::restore(root.deleted_names),
-            origins: root
-                .origins
-                .into_iter()
-                .map(|(id, key, messages)| (id, Origin { key, messages }))
-                .collect(),
+            origins: root.origins.into_iter().map(origin).collect(),
             garbage: root.garbage,
             reclaim_cursor: root.reclaim_cursor,
             last_queue: root.last_queue,
@@ -223,6 +219,7 @@ impl Partition {
             last_task: root.last_task,
             ..Self::default()
         };
+        partition.restore_selections(selections);
         partition.rebuild()
     }
 
@@ -327,6 +324,10 @@ fn read_queues(
     Ok(queues)
 }
 
+fn origin((id, key, messages): (QueueId, QueueKey, u64)) -> (QueueId, Origin) {
+    (id, Origin { key, messages })
+}
+
 fn names_of(queues: &BTreeMap<QueueId, Queue>) -> BTreeMap<QueueKey, QueueId> {
     let named = queues.iter().map(|(id, queue)| (queue.key().clone(), *id));
     named.collect()
@@ -335,7 +336,7 @@ fn names_of(queues: &BTreeMap<QueueId, Queue>) -> BTreeMap<QueueKey, QueueId> {
 fn read_sections(
     input: &mut dyn Read,
     queues: &BTreeMap<QueueId, Queue>,
-) -> Result<(Ledger, TopicTable), RestoreError> {
+) -> Result<sections::Sections, RestoreError> {
     sections::read(input, |home| {
         let queue = queues.get(&home.queue);
         queue.is_some_and(|queue| queue.record.generation == home.generation)
@@ -366,6 +367,7 @@ fn said_by_operators(block: &[u8]) -> Result<(Operations, BTreeSet<QueueId>), De
     let operations = Operations {
         tenants: Arc::new(tenants),
         notes: Arc::new(notes),
+        operators: Arc::default(),
     };
     Ok((operations, paused))
 }
@@ -404,7 +406,7 @@ impl PartitionSnapshot {
         put_u64(&mut agreement, self.running_hash.hash);
         write_block(out, &agreement)?;
         if has_operators {
-            let Operations { tenants, notes } = &self.operations;
+            let Operations { tenants, notes, .. } = &self.operations;
             write_block(out, &to_postcard(&(&**tenants, &**notes, &self.paused)))?;
         }
         write_vec(out, &self.headers, |out, header| {
@@ -421,7 +423,10 @@ impl PartitionSnapshot {
             write_all(out, attempts.len(), attempts.iter(), put_attempt)?;
         }
         match self.level {
-            JOBS_LEVEL.. => sections::write(out, &self.jobs, &self.topics),
+            JOBS_LEVEL.. => {
+                let operators = &self.operations.operators;
+                sections::write(out, &self.jobs, &self.topics, operators, &self.selections())
+            }
             _ => Ok(()),
         }
     }

@@ -1,11 +1,11 @@
-//! What operators change: accounts with their keys and limits, the delivery of queues, notes.
+//! What operators change: accounts with their keys and limits, the delivery of queues, notes, personal tokens.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use types::TenantId;
 
-use crate::operator::{KEYS_MAX, NOTES_MAX, Note, OperatorChange};
+use crate::operator::{KEYS_MAX, NOTES_MAX, Note, OPERATORS_MAX, Operator, OperatorChange};
 use crate::tenant::{AccessKey, Quotas, Tenant};
 use crate::{Context, Effect, Outcome, Partition, QueueError};
 
@@ -55,18 +55,52 @@ pub(super) fn apply(
                 partition.effects.push(Effect::Available(id));
             }
         }
-        OperatorChange::Note(note) => {
-            let notes = Arc::make_mut(&mut partition.operations.notes);
-            notes.push_back(Note {
-                at: context.wall,
-                ..note.clone()
-            });
-            while notes.len() > NOTES_MAX {
-                notes.pop_front();
-            }
+        OperatorChange::Note(note) => add_note(partition, context, note),
+        OperatorChange::AddOperator {
+            name,
+            role,
+            reads_bodies,
+            accounts,
+            token_hash,
+        } => {
+            let operator = Operator {
+                role: *role,
+                reads_bodies: *reads_bodies,
+                accounts: accounts.clone(),
+                token_hash: *token_hash,
+                created: context.wall,
+            };
+            add_operator(partition, name, operator)?;
+        }
+        OperatorChange::RemoveOperator { name } => {
+            let removed = Arc::make_mut(&mut partition.operations.operators).remove(name);
+            removed.ok_or(QueueError::NoSuchKey)?;
         }
     }
     Ok(Outcome::Done)
+}
+
+fn add_note(partition: &mut Partition, context: Context, note: &Note) {
+    let notes = Arc::make_mut(&mut partition.operations.notes);
+    notes.push_back(Note {
+        at: context.wall,
+        ..note.clone()
+    });
+    while notes.len() > NOTES_MAX {
+        notes.pop_front();
+    }
+}
+
+fn add_operator(partition: &mut Partition, name: &str, operator: Operator) -> Result<(), QueueError> {
+    let operators = &mut partition.operations.operators;
+    if operators.contains_key(name) {
+        return Err(QueueError::KeyExists);
+    }
+    if operators.len() >= OPERATORS_MAX {
+        return Err(QueueError::TooManyKeys);
+    }
+    Arc::make_mut(operators).insert(name.into(), operator);
+    Ok(())
 }
 
 fn create(partition: &mut Partition, context: Context, id: TenantId, name: &str) -> Result<(), QueueError> {
@@ -92,6 +126,10 @@ fn delete(partition: &mut Partition, id: TenantId) -> Result<(), QueueError> {
     }
     partition.accounts.set_quotas(id, Quotas::default());
     Arc::make_mut(&mut partition.operations.tenants).remove(&id);
+    // The number may be given to somebody else later.
+    for operator in Arc::make_mut(&mut partition.operations.operators).values_mut() {
+        operator.accounts.remove(&id);
+    }
     Ok(())
 }
 
