@@ -1,5 +1,8 @@
 //! Accounts as the API shows them: their limits, what they use, and what they ask of this node.
 
+use std::collections::BTreeSet;
+use std::sync::{Arc, PoisonError};
+
 use queue_core::{OperatorChange, Quotas, Tenant, Tenants, Usage};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -8,7 +11,12 @@ use types::TenantId;
 use crate::activity::Activity;
 use crate::answer::{AdminAnswer, encode};
 use crate::api::{AdminApi, Said};
-use crate::refusals::{invalid, refused};
+use crate::directory::Usages;
+use crate::refusals::{invalid, nearest, not_found, refused};
+use crate::samples::Sample;
+
+/// The share of a limit from which on an account is near it.
+const NEAR: f64 = 0.95;
 
 /// The account that a path names.
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -58,6 +66,19 @@ pub(crate) struct Account {
     usage: AccountUsage,
     /// Its requests on this node
     per_second: Activity,
+    /// The limits of which it uses 95 % or more
+    near_limits: Vec<Limit>,
+}
+
+/// One of the limits of an account
+#[derive(Debug, Clone, Copy, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum Limit {
+    Queues,
+    Messages,
+    Bytes,
+    InFlight,
+    RequestsPerSecond,
 }
 
 impl From<AccountQuotas> for Quotas {
@@ -97,6 +118,21 @@ impl From<Usage> for AccountUsage {
 
 impl Account {
     pub(crate) fn new(id: TenantId, tenant: &Tenant, usage: Usage, per_second: Activity) -> Self {
+        let quotas = tenant.quotas;
+        let limits = [
+            (Limit::Queues, usage.queues as f64, quotas.queues_max),
+            (Limit::Messages, usage.messages as f64, quotas.messages_max),
+            (Limit::Bytes, usage.bytes as f64, quotas.bytes_max),
+            (Limit::InFlight, usage.in_flight as f64, quotas.in_flight_max),
+            (
+                Limit::RequestsPerSecond,
+                per_second.requests,
+                quotas.requests_per_second_max,
+            ),
+        ];
+        let near = limits
+            .iter()
+            .filter(|(_, used, max)| max.is_some_and(|max| *used >= NEAR * max as f64));
         Self {
             account: id.to_string(),
             name: tenant.name.to_string(),
@@ -106,6 +142,7 @@ impl Account {
             quotas: tenant.quotas.into(),
             usage: usage.into(),
             per_second,
+            near_limits: near.map(|(limit, ..)| *limit).collect(),
         }
     }
 }
@@ -127,34 +164,67 @@ pub(crate) fn account_number(text: &str) -> Result<TenantId, AdminAnswer> {
 }
 
 impl AdminApi {
-    /// Returns what each account uses.
-    pub(crate) async fn usages(&self) -> Result<impl Fn(TenantId) -> Usage + use<>, AdminAnswer> {
-        let queues = self.broker.queues().await.map_err(|error| refused(&error))?;
-        let broker = self.broker.clone();
-        Ok(move |tenant| {
-            let topics = broker.topics().page(tenant, None, usize::MAX);
-            let of_topics = Usage {
-                queues: topics.len() as u64,
-                bytes: topics.iter().map(|topic| topic.held_bytes()).sum(),
-                ..Usage::default()
-            };
-            // In the order of accounts.
-            let from = queues.partition_point(|queue| queue.key().tenant < tenant);
-            let own = queues[from..]
-                .iter()
-                .take_while(|queue| queue.key().tenant == tenant);
-            own.fold(of_topics, |sum, queue| Usage {
-                queues: sum.queues + 1,
-                messages: sum.messages + queue.counters.total(),
-                bytes: sum.bytes + queue.held_bytes,
-                in_flight: sum.in_flight + queue.counters.in_flight,
-            })
+    /// Returns the account that a request names by its number or, if it is managed, by its name. An account that is not the caller's
+    /// is as if absent.
+    pub(crate) fn own_account(&self, named: &str) -> Result<TenantId, AdminAnswer> {
+        let found = match named.parse() {
+            Ok(tenant) => Some(tenant),
+            Err(_) => self.look_up(|said| {
+                let mut tenants = said.tenants.iter();
+                tenants.find_map(|(id, tenant)| (&*tenant.name == named).then_some(*id))
+            })?,
+        };
+        found.filter(|tenant| self.caller.sees(*tenant)).ok_or_else(|| {
+            let tenants = self.directory.said().tenants;
+            let own = tenants.iter().filter(|(id, _)| self.caller.sees(**id));
+            not_found(
+                "account",
+                named,
+                nearest(named, own.map(|(_, tenant)| &*tenant.name)),
+            )
         })
+    }
+
+    /// Returns what an account uses, by the queues of a sample.
+    pub(crate) fn usage_in(&self, sample: &Sample, tenant: TenantId) -> Usage {
+        let topics = self.broker.topics().page(tenant, None, usize::MAX);
+        let of_topics = Usage {
+            queues: topics.len() as u64,
+            bytes: topics.iter().map(|topic| topic.held_bytes()).sum(),
+            ..Usage::default()
+        };
+        let queues = sample.of_account(tenant).iter().map(|queue| &queue.view);
+        queues.fold(of_topics, |sum, queue| Usage {
+            queues: sum.queues + 1,
+            messages: sum.messages + queue.counters.total(),
+            bytes: sum.bytes + queue.held_bytes,
+            in_flight: sum.in_flight + queue.counters.in_flight,
+        })
+    }
+
+    /// Returns the usage of all accounts that have queues or topics. It is summed up once for each sample.
+    pub(crate) fn usages(&self, sample: &Arc<Sample>) -> Arc<Usages> {
+        let mut last = self
+            .directory
+            .usages
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        if let Some((of, usages)) = &*last
+            && std::ptr::addr_eq(of.as_ptr(), Arc::as_ptr(sample))
+        {
+            return Arc::clone(usages);
+        }
+        let mut accounts = BTreeSet::from_iter(sample.queues().iter().map(|queue| queue.view.key().tenant));
+        accounts.extend(self.broker.topics().all().iter().map(|topic| topic.key.tenant));
+        let usages = accounts.into_iter().map(|id| (id, self.usage_in(sample, id)));
+        let usages = Arc::new(Usages::from_iter(usages));
+        *last = Some((Arc::<Sample>::downgrade(sample), Arc::clone(&usages)));
+        usages
     }
 
     /// Returns a managed account as it is now.
     pub(crate) async fn account(&self, id: TenantId) -> Result<Account, AdminAnswer> {
-        let usage = self.usages().await?(id);
+        let usage = self.usage_in(&*self.sample(None).await?, id);
         let tenants = self.directory.said().tenants;
         let tenant = tenants.get(&id).ok_or_else(|| {
             let error = broker::BrokerError::Queue(queue_core::QueueError::NoSuchTenant);

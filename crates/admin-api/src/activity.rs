@@ -13,7 +13,7 @@ use crate::api::AdminApi;
 /// Requests of an account on this node, per second over the last seconds
 #[derive(Debug, Clone, Copy, Default, Serialize, JsonSchema)]
 pub(crate) struct Activity {
-    requests: f64,
+    pub(crate) requests: f64,
     sends: f64,
     receives: f64,
     empty_receives: f64,

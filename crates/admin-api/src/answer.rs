@@ -6,6 +6,8 @@ use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::Value;
 
+use crate::role::Role;
+
 /// The content type of documents.
 pub const JSON: &str = "application/json";
 
@@ -39,7 +41,28 @@ pub struct AdminError {
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Refusal")]
 pub(crate) struct Refusal<'a> {
+    error: Explained<'a>,
+}
+
+/// Why a request failed, for programs and people.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "AdminError")]
+struct Explained<'a> {
+    #[serde(flatten)]
     error: &'a AdminError,
+    #[serde(flatten)]
+    missing: Missing,
+}
+
+/// What a caller lacks.
+#[derive(Debug, Default, Serialize, JsonSchema)]
+pub(crate) struct Missing {
+    /// If the caller's rights are too few: the least role that may do this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) role: Option<Role>,
+    /// True if the caller lacks the right to read bodies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) reads_bodies: Option<bool>,
 }
 
 impl AdminAnswer {
@@ -55,6 +78,12 @@ impl AdminAnswer {
     /// Says why something was not done.
     #[must_use]
     pub fn refused(status: StatusCode, error: &AdminError) -> Self {
+        Self::lacking(status, error, Missing::default())
+    }
+
+    /// Says why something was not done, and which right it needs.
+    pub(crate) fn lacking(status: StatusCode, error: &AdminError, missing: Missing) -> Self {
+        let error = Explained { error, missing };
         Self {
             status,
             body: encode(&Refusal { error }),

@@ -7,7 +7,7 @@ use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
 use crate::answer::Refusal;
-use crate::endpoint::{Access, Entry, Schemas};
+use crate::endpoint::{Entry, Schemas};
 
 /// Where schemas with a name stand.
 const NAMED: &str = "#/components/schemas/";
@@ -42,8 +42,9 @@ pub(crate) fn of(table: &[Entry]) -> Value {
         "info": {
             "title": "Holdfast admin API",
             "version": "1",
-            "description": "Served on the control port. Send the header `Authorization: Bearer` with admin.token; with --dev, no token is \
-                needed. The header X-Holdfast-Actor names the actor for the audit log.",
+            "description": "Served on the control port. Send the header `Authorization: Bearer` with admin.token or a personal token; \
+                with --dev, no token is needed. x-holdfast-role is the least role for an operation. With admin.token, the header \
+                X-Holdfast-Actor names the actor for the audit log.",
         },
         "paths": paths,
         "components": {
@@ -81,8 +82,9 @@ fn operation(entry: &Entry, schemas: &Schemas, named: &Map<String, Value>) -> Va
     if name_of(&schemas.body) != Some(NOTHING) {
         operation["requestBody"] = json!({ "content": { "application/json": { "schema": schemas.body } } });
     }
-    if entry.access == Access::Anyone {
-        operation["security"] = json!([]);
+    match entry.access.role() {
+        Some(role) => operation["x-holdfast-role"] = json!(role),
+        None => operation["security"] = json!([]),
     }
     operation
 }
@@ -98,6 +100,7 @@ fn job_operation(name: &str, method: &str, path: &str, summary: &str) -> Value {
     let mut operation = json!({
         "operationId": name[..1].to_lowercase() + &name[1..],
         "summary": summary,
+        "x-holdfast-role": crate::jobs::least_role(method),
         "parameters": names.map(parameter).collect::<Vec<_>>(),
         "responses": {
             "2XX": { "description": "See docs/reference/jobs.md", "content": content },

@@ -1,27 +1,39 @@
 //! What operators have said of accounts and keys, as both ports know it: heard from the commit thread, told to whoever
 //! verifies requests.
 
-use std::sync::Arc;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{self, Arc, Weak};
 use std::time::Duration;
 
 use auth::{AccountRules, Key, ManagedKey, Secret, Verifier};
-use queue_core::{AccessKey, Operations, OperatorChange};
-use tokio::sync::watch;
+use queue_core::{AccessKey, Operations, OperatorChange, Usage};
+use tokio::sync::{Mutex, watch};
 use tokio::time::timeout;
 use tracing::{error, warn};
 use types::TenantId;
 
+use crate::caller::Caller;
 use crate::secret_box::SecretBox;
+use crate::tokens::LastSeen;
 
 /// How long this node may take to hear of a change that another one has committed.
 const HEARD_WITHIN: Duration = Duration::from_secs(2);
+
+/// What each account uses.
+pub(crate) type Usages = BTreeMap<TenantId, Usage>;
+/// The same with the sample that it was summed up from, of which only the address matters.
+type UsagesOfSample = (Weak<dyn Send + Sync>, Arc<Usages>);
 
 /// What operators have said.
 #[derive(Debug)]
 pub struct Directory {
     verifier: Arc<Verifier>,
     pub(crate) secrets: SecretBox,
+    /// When this node last noted each actor, action and target that is noted once a minute.
+    pub(crate) readings: Mutex<HashMap<[String; 3], u64>>,
+    pub(crate) last_seen: LastSeen,
+    pub(crate) usages: sync::Mutex<Option<UsagesOfSample>>,
     said: watch::Sender<Operations>,
     /// Set on a development server until it has warned that it does not check the stored keys.
     owes_warning: AtomicBool,
@@ -34,6 +46,9 @@ impl Directory {
         Self {
             verifier,
             secrets,
+            readings: Mutex::default(),
+            last_seen: LastSeen::default(),
+            usages: sync::Mutex::default(),
             said: watch::Sender::default(),
             owes_warning: AtomicBool::new(is_dev),
         }
@@ -73,6 +88,9 @@ impl Directory {
                 );
             }
         }
+        if !Arc::ptr_eq(&self.said.borrow().operators, &operations.operators) {
+            self.last_seen.keep(&operations.operators);
+        }
         self.said.send_replace(operations.clone());
         (!is_same).then_some(rejected)
     }
@@ -109,6 +127,16 @@ impl Directory {
         })
     }
 
+    /// Waits until the caller's personal token is removed; for ever if the caller has none.
+    pub(crate) async fn removed(&self, caller: &Caller) {
+        let is_removed = |said: &Operations| {
+            let stored = said.operators.get(&*caller.name);
+            stored.map(|operator| operator.token_hash) != caller.token_hash
+        };
+        // The sender lives as long as `self`.
+        drop(self.said.subscribe().wait_for(is_removed).await);
+    }
+
     /// Waits until this node has heard of a change that is committed: whoever asked for it finds it in force here.
     pub(crate) async fn heard(&self, change: &OperatorChange) {
         let mut said = self.said.subscribe();
@@ -137,6 +165,8 @@ fn is_said(said: &Operations, change: &OperatorChange) -> bool {
             key(tenant, id).is_none_or(|key| key.expires == *expires)
         }
         OperatorChange::RemoveKey { tenant, id } => key(tenant, id).is_none(),
+        OperatorChange::AddOperator { name, .. } => said.operators.contains_key(name),
+        OperatorChange::RemoveOperator { name } => !said.operators.contains_key(name),
         OperatorChange::PauseQueue { .. } | OperatorChange::Note(_) => true,
     }
 }

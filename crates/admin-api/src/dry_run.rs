@@ -13,13 +13,17 @@ use crate::api::AdminApi;
 use crate::endpoint::Entry;
 
 /// The endpoints that change things by writes alone, which is where a dry run stops.
-const SUPPORTED: [&str; 9] = [
+const SUPPORTED: [&str; 13] = [
     "CancelOperation",
     "ChangeTenant",
     "CreateKey",
+    "CreateOperator",
     "CreateTenant",
+    "DeleteMessages",
     "DeleteTenant",
+    "MoveMessages",
     "PauseQueue",
+    "RemoveOperator",
     "ResumeQueue",
     "RevokeKey",
     "RotateKey",

@@ -3,29 +3,35 @@
 use std::any::TypeId;
 use std::future::poll_fn;
 use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
 
-use axum::body::Bytes;
-use axum::extract::{DefaultBodyLimit, FromRequest, FromRequestParts, Path, Query, Request, State};
+use axum::body::{Body, Bytes};
+use axum::extract::{
+    DefaultBodyLimit, FromRequest, FromRequestParts, Path, Query, RawPathParams, Request, State,
+};
 use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter, on};
+use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
+use http::header::CONTENT_TYPE;
+use http::request::Parts;
 pub(crate) use http::{Method, StatusCode};
 use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
 use turns::aside;
 
 pub(crate) use crate::answer::{AdminAnswer, AdminError};
-use crate::answer::{JSON, answer, authorization, encode, json};
+use crate::answer::{JSON, answer, encode, json};
 pub(crate) use crate::api::{AdminApi, Said};
+use crate::caller::{Caller, Role};
 use crate::refusals::{read, refused, too_large, unreadable};
+use crate::session::Browser;
 
-/// Who asks, in the words of the client; written into the notes beside how they proved themselves.
-const ACTOR: &str = "x-holdfast-actor";
 /// The header in which a client names its region.
 const REGION: &str = "x-holdfast-region";
-/// Longest name of a client that is noted.
-const ACTOR_BYTES_MAX: usize = 64;
 
 /// One thing that can be asked of a server.
 pub(crate) trait Endpoint: Sized + 'static {
@@ -35,7 +41,8 @@ pub(crate) trait Endpoint: Sized + 'static {
     const SUMMARY: &'static str;
     /// The status of an answer that is no refusal.
     const STATUS: StatusCode = StatusCode::OK;
-    const ACCESS: Access = Access::Operator;
+    /// The least role that may call it.
+    const ACCESS: Access = Access::Admin;
     /// Whether a `GET` shows queues, accounts or other stored state. A node that has not loaded it yet must not answer that there is none.
     const SHOWS_STATE: bool = true;
     /// The variables of the path.
@@ -51,10 +58,26 @@ pub(crate) trait Endpoint: Sized + 'static {
 /// Who may use an endpoint.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Access {
-    /// Whoever has the token of operators.
+    /// Admins.
+    Admin,
+    /// Also operators. The endpoint leaves out what [`Caller::sees`] denies; a `{tenant}` in its path is checked for it.
     Operator,
+    /// Also viewers, in the same way.
+    Viewer,
     /// Everybody: the endpoint itself asks for a proof.
     Anyone,
+}
+
+impl Access {
+    /// Returns the least role; `None` if no credentials are needed.
+    pub(crate) fn role(self) -> Option<Role> {
+        match self {
+            Self::Admin => Some(Role::Admin),
+            Self::Operator => Some(Role::Operator),
+            Self::Viewer => Some(Role::Viewer),
+            Self::Anyone => None,
+        }
+    }
 }
 
 /// A request that has been read.
@@ -62,8 +85,12 @@ pub(crate) struct Call<E: Endpoint> {
     pub(crate) path: E::Path,
     pub(crate) query: E::Query,
     pub(crate) body: E::Body,
+    /// Who asks.
+    pub(crate) caller: Caller,
     /// Who asks, for the notes.
     pub(crate) actor: String,
+    /// What the request says about its session.
+    pub(crate) browser: Browser,
     /// Whether the client has read from the same stream before.
     pub(crate) is_resumed: bool,
 }
@@ -144,10 +171,11 @@ impl Entry {
 
 /// Answers a request to an endpoint. Only [`run`] is generic: the rest would be compiled again for each endpoint.
 async fn serve(entry: &Entry, mut api: AdminApi, request: Request) -> Response {
-    let region = request.headers().get(REGION);
+    let (mut head, body) = request.into_parts();
+    let region = head.headers.get(REGION);
     api.region = region.and_then(|region| region.to_str().ok()?.parse().ok());
-    if entry.access == Access::Operator
-        && let Err(refused) = api.gate.check_slowly(authorization(request.headers())).await
+    if let Some(role) = entry.access.role()
+        && let Err(refused) = admit(&mut api, &mut head, role).await
     {
         return answer(refused);
     }
@@ -155,14 +183,42 @@ async fn serve(entry: &Entry, mut api: AdminApi, request: Request) -> Response {
         if entry.method == Method::GET && entry.shows_state {
             api.broker.has_state().await.map_err(|error| refused(&error))?;
         }
-        (entry.run)(&api, request).await
+        (entry.run)(&api, Request::from_parts(head, body)).await
     });
-    let replied = match entry.access == Access::Operator && entry.method == Method::GET {
+    let replied = match entry.access != Access::Anyone && entry.method == Method::GET {
         // Accounts decide how much there is to read, and this thread also answers `/health` and `/ready`.
         true => poll_fn(|context| aside(|| replied.as_mut().poll(context))).await,
         false => replied.await,
     };
-    replied.unwrap_or_else(answer)
+    replied.map_or_else(answer, |response| end_with_rights(&api, response))
+}
+
+/// Finds out who asks. Refuses a lesser role, and a `{tenant}` in the path that is not the caller's.
+pub(crate) async fn admit(api: &mut AdminApi, head: &mut Parts, role: Role) -> Result<(), AdminAnswer> {
+    api.caller = api.gate.identify_slowly(&head.headers, &head.extensions).await?;
+    api.caller.require(role)?;
+    if api.caller.accounts().is_some() {
+        let variables = RawPathParams::from_request_parts(head, &()).await;
+        let variables = variables.map_err(|refused| unreadable(refused.body_text()))?;
+        for (_, tenant) in variables.iter().filter(|(name, _)| *name == "tenant") {
+            api.own_account(tenant)?;
+        }
+    }
+    Ok(())
+}
+
+/// Makes a stream of events end when its reader's token or session does.
+fn end_with_rights(api: &AdminApi, response: Response) -> Response {
+    let kind = response.headers().get(CONTENT_TYPE);
+    if !api.caller.is_person || kind.is_none_or(|kind| kind != "text/event-stream") {
+        return response;
+    }
+    let (directory, caller) = (Arc::clone(&api.directory), api.caller.clone());
+    let left = caller
+        .expires
+        .map_or(u64::MAX, |expires| api.seconds_until(expires));
+    let ended = async move { timeout(Duration::from_secs(left), directory.removed(&caller)).await };
+    response.map(|body| Body::from_stream(body.into_data_stream().take_until(ended)))
 }
 
 async fn run<E: Endpoint>(api: &AdminApi, request: Request) -> Result<Response, AdminAnswer> {
@@ -171,7 +227,7 @@ async fn run<E: Endpoint>(api: &AdminApi, request: Request) -> Result<Response, 
     let Path(path) = path.map_err(|refused| unreadable(refused.body_text()))?;
     let query = Query::try_from_uri(&parts.uri);
     let Query(query) = query.map_err(|refused| unreadable(refused.body_text()))?;
-    let actor = actor(&parts.headers, api.gate.is_dev);
+    let browser = Browser::of(&parts.headers, &parts.extensions);
     let is_resumed = parts.headers.contains_key("last-event-id");
     let mut body = read_body(Request::from_parts(parts, body), E::ACCESS).await?;
     if TypeId::of::<E::Body>() == TypeId::of::<Nothing>() {
@@ -183,7 +239,9 @@ async fn run<E: Endpoint>(api: &AdminApi, request: Request) -> Result<Response, 
         path,
         query,
         body,
-        actor,
+        actor: api.caller.actor.clone(),
+        caller: api.caller.clone(),
+        browser,
         is_resumed,
     };
     Ok(E::run(api, call).await?.respond(E::STATUS))
@@ -198,17 +256,4 @@ async fn read_body(mut request: Request, access: Access) -> Result<Bytes, AdminA
     }
     let body = Bytes::from_request(request, &()).await;
     body.map_err(|refused| too_large(refused.status(), refused.body_text()))
-}
-
-/// Returns who asks, for the notes.
-pub(crate) fn actor(headers: &http::HeaderMap, is_dev: bool) -> String {
-    let claimed = headers.get(ACTOR).and_then(|name| name.to_str().ok());
-    let proof = if is_dev { "dev" } else { "admin token" };
-    let is_plain = |name: &&str| {
-        (1..=ACTOR_BYTES_MAX).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_graphic())
-    };
-    match claimed.filter(is_plain) {
-        Some(name) => format!("{name} ({proof})"),
-        None => proof.to_owned(),
-    }
 }

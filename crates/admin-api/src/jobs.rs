@@ -9,9 +9,10 @@ use serde::Deserialize;
 use serde_json::Value;
 use types::TenantId;
 
-use crate::answer::{AdminAnswer, answer, authorization};
+use crate::answer::{AdminAnswer, answer};
 use crate::api::{AdminApi, Said};
-use crate::endpoint::actor;
+use crate::caller::Role;
+use crate::endpoint::admit;
 use crate::refusals::too_large;
 
 /// What stands before the path of a call.
@@ -39,17 +40,28 @@ pub(crate) fn routes() -> Router<AdminApi> {
         })
 }
 
+/// Returns the role that the calls with a method need.
+pub(crate) fn least_role(method: &str) -> Role {
+    if method == "GET" {
+        Role::Viewer
+    } else {
+        Role::Operator
+    }
+}
+
 async fn serve(
     root: &str,
-    State(api): State<AdminApi>,
+    State(mut api): State<AdminApi>,
     Path((tenant, rest)): Path<(String, String)>,
     request: Request,
 ) -> Response {
-    answer(
-        call(&api, &tenant, [root, &rest], request)
-            .await
-            .unwrap_or_else(|refused| refused),
-    )
+    let (mut head, body) = request.into_parts();
+    let role = least_role(head.method.as_str());
+    let called = async {
+        admit(&mut api, &mut head, role).await?;
+        call(&api, &tenant, [root, &rest], Request::from_parts(head, body)).await
+    };
+    answer(called.await.unwrap_or_else(|refused| refused))
 }
 
 async fn call(
@@ -59,11 +71,14 @@ async fn call(
     request: Request,
 ) -> Result<AdminAnswer, AdminAnswer> {
     let (head, body) = request.into_parts();
-    api.gate.check_slowly(authorization(&head.headers)).await?;
-    let tenant = api.tenant(tenant)?;
+    let (method, query) = (head.method.as_str(), head.uri.query());
+    let mut parameters = form_urlencoded::parse(query.unwrap_or_default().as_bytes());
+    if root == "claims" || parameters.any(|(name, value)| name == "payload" && value != "false") {
+        api.caller.require_bodies()?;
+    }
+    let tenant = api.own_account(tenant)?;
     let body = Bytes::from_request(Request::from_parts(head.clone(), body), &()).await;
     let body = body.map_err(|refused| too_large(refused.status(), refused.body_text()))?;
-    let (method, query) = (head.method.as_str(), head.uri.query());
     let path = format!("/{root}/{rest}");
     let noted = match root {
         "api" => noted_group(&head, &body),
@@ -76,13 +91,39 @@ async fn call(
             target: &format!("{tenant}/{target}"),
             detail: "",
         };
-        api.note(&actor(&head.headers, api.gate.is_dev), said).await?;
+        match action {
+            "job.claim" | "job.reveal" => api.note_once_a_minute(said).await?,
+            _ => api.note(&api.caller.actor, said).await?,
+        }
     }
+    let body = match api.caller.reads_bodies || body.is_empty() {
+        true => String::from_utf8_lossy(&body).into_owned(),
+        false => {
+            let mut document: Value = serde_json::from_slice(&body).unwrap_or_default();
+            hide_results(&mut document);
+            document.to_string()
+        }
+    };
     Ok(AdminAnswer {
         status,
-        body: String::from_utf8_lossy(&body).into_owned(),
+        body,
         header: matches!(status.as_u16(), 429 | 503).then_some(("retry-after", "1")),
     })
+}
+
+/// Takes the results of jobs and the texts of their errors out of an answer: both can quote the input.
+fn hide_results(document: &mut Value) {
+    match document {
+        Value::Object(job) if job.contains_key("result") => {
+            job["result"] = Value::Null;
+            if let Some(message) = job.get_mut("error").and_then(|error| error.get_mut("message")) {
+                *message = Value::Null;
+            }
+        }
+        Value::Object(fields) => fields.values_mut().for_each(hide_results),
+        Value::Array(items) => items.iter_mut().for_each(hide_results),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
 }
 
 /// Returns the action and the target of a call for the audit log: changes, and whatever shows payloads.

@@ -1,7 +1,7 @@
 //! Access keys: made, shown once, and given an end.
 
 use broker::{OsRandom, Random};
-use queue_core::{AccessKey, OperatorChange};
+use queue_core::{AccessKey, OperatorChange, Tenant};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use types::{TenantId, WallTime};
@@ -9,13 +9,14 @@ use types::{TenantId, WallTime};
 use crate::answer::AdminAnswer;
 use crate::api::{AdminApi, Said};
 use crate::refusals::{invalid, not_found};
+use crate::secret_box::SecretBox;
 
 /// What the id of an access key begins with.
 const PREFIX: &str = "HFAK";
 /// Random characters behind it: 80 bits.
 const ID_CHARACTERS: usize = 16;
 /// Characters of a secret: 200 bits.
-const SECRET_CHARACTERS: usize = 40;
+pub(crate) const SECRET_CHARACTERS: usize = 40;
 /// Longest life of a key that has an end.
 const LIFE_SECONDS_MAX: u64 = 10 * 365 * 86_400;
 /// Characters that cannot be taken for each other, and of which no encoding changes any.
@@ -37,6 +38,24 @@ pub(crate) struct NewKey {
     /// Permissions; if empty, everything is allowed
     scopes: Vec<Box<str>>,
     expires: Option<String>,
+}
+
+/// An access key, without its secret
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct Key {
+    access_key_id: String,
+    account: String,
+    /// Permissions; if empty, everything is allowed
+    scopes: Vec<Box<str>>,
+    created: String,
+    expires: Option<String>,
+    expires_in_seconds: Option<u64>,
+    /// Whether it has expired
+    expired: bool,
+    /// Whether this node can decrypt its secret
+    readable: bool,
+    /// Whether its secret is stored encrypted
+    encrypted: bool,
 }
 
 impl AdminApi {
@@ -85,6 +104,30 @@ impl AdminApi {
         Ok(Some(WallTime::from_millis(now + 1_000 * seconds)))
     }
 
+    /// Returns how long it is until a time; 0 if that has passed.
+    pub(crate) fn seconds_until(&self, time: WallTime) -> u64 {
+        time.as_millis()
+            .saturating_sub(self.broker.wall_now().as_millis())
+            / 1_000
+    }
+
+    /// Returns the keys of a managed account.
+    pub(crate) fn keys_of(&self, id: TenantId, tenant: &Tenant) -> Vec<Key> {
+        let now = self.broker.wall_now();
+        let keys = tenant.keys.iter().map(|(key_id, key)| Key {
+            access_key_id: key_id.to_string(),
+            account: id.to_string(),
+            scopes: key.scopes.clone(),
+            created: key.created.to_rfc3339(),
+            expires: key.expires.map(WallTime::to_rfc3339),
+            expires_in_seconds: key.expires.map(|expires| self.seconds_until(expires)),
+            expired: key.expires.is_some_and(|expires| expires <= now),
+            readable: self.directory.secrets.open(key_id, &key.secret).is_some(),
+            encrypted: !SecretBox::is_plain(&key.secret),
+        });
+        keys.collect()
+    }
+
     pub(crate) fn find_key(&self, id: &str) -> Result<(TenantId, AccessKey), AdminAnswer> {
         let found = self.look_up(|said| {
             let mut tenants = said.tenants.iter();
@@ -120,7 +163,7 @@ impl AdminApi {
 }
 
 /// Returns random characters, each as likely: the length of the alphabet divides 256.
-fn random_text(characters: usize) -> String {
+pub(crate) fn random_text(characters: usize) -> String {
     let mut bytes = vec![0; characters];
     OsRandom.fill(&mut bytes);
     let character = |byte: &u8| char::from(ALPHABET[usize::from(byte % 32)]);

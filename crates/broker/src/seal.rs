@@ -78,6 +78,15 @@ impl Sealer {
         })
     }
 
+    /// Returns a key that is made of the first seal key and a purpose.
+    pub(crate) fn derive(&self, purpose: &[u8]) -> Option<[u8; 32]> {
+        let mut mac = self.keys.first()?.clone();
+        // What is sealed of a receipt handle begins with its version, which is never 0.
+        mac.update(&[0]);
+        mac.update(purpose);
+        Some(mac.finalize().into_bytes().into())
+    }
+
     fn seal_of(&self, key: usize, tenant: TenantId, plain: &[u8]) -> Option<[u8; 16]> {
         let mut mac = self.keys.get(key)?.clone();
         mac.update(plain);

@@ -167,6 +167,8 @@ fn with_verbs(hint: String) -> String {
         ),
         (r#""account": "200000000001""#, "--account 200000000001"),
         (r#""name": "acme""#, "choose another name, such as acme"),
+        (r#""tenants": ["acme"]"#, "--tenant acme"),
+        ("GET /api/v1/operators", "holdfast operator list"),
         (r#""scopes": ["send:orders"]"#, "--scope send:orders"),
     ];
     let replace = |hint: String, (path, verb): (&str, &str)| hint.replace(path, verb);

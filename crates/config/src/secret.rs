@@ -40,6 +40,11 @@ impl AdminToken {
         Self(text)
     }
 
+    /// Returns the token, for a key that has to change with it.
+    pub fn expose(&self) -> &[u8] {
+        self.0.as_bytes()
+    }
+
     /// Whether this is the token; how long that takes tells at most how long the token is.
     pub fn is(&self, given: &[u8]) -> bool {
         self.0.as_bytes().ct_eq(given).into()

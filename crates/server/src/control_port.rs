@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use admin_api::{Gate, authorization};
+use admin_api::{Gate, OwnAddress};
 use auth::{Header, Headers};
 use axum::Router;
 use axum::response::{IntoResponse, Response};
@@ -175,11 +175,9 @@ impl ControlPort {
             let client = origin.as_ref().map_or(peer, Origin::limited_as);
             // A proxy's new connection does not show that its client is new.
             let is_first = !has_asked.swap(true, Ordering::Relaxed) && origin.is_none();
-            request.extensions_mut().insert(Asker(client));
-            if let Some(origin) = origin {
-                request.extensions_mut().insert(origin);
-            }
-            let is_operator = self.gate.check(authorization(request.headers())).is_ok();
+            self.add_addresses(&mut request, client, origin);
+            let caller = self.gate.identify(request.headers(), request.extensions());
+            let is_operator = caller.is_ok();
             if is_operator {
                 self.addresses.add_proved(client);
                 self.addresses.add_proved(peer);
@@ -226,6 +224,24 @@ impl ControlPort {
             biased;
             served = served => served.map_err(io::Error::other),
             () = left => Ok(()),
+        }
+    }
+
+    /// Tells the routes who the client is, where it has reached this port, and what a trusted proxy says about it.
+    fn add_addresses(&self, request: &mut Request<Incoming>, client: IpAddr, origin: Option<Origin>) {
+        let forwarded = origin.as_ref().and_then(|origin| origin.host.as_deref());
+        let host = forwarded
+            .or_else(|| Some(request.uri().authority()?.as_str()))
+            .or_else(|| request.headers().get(header::HOST)?.to_str().ok());
+        let is_https = origin.as_ref().and_then(|origin| origin.is_https);
+        let own = OwnAddress {
+            host: host.unwrap_or_default().to_owned(),
+            is_https: is_https.unwrap_or(self.tls.is_some()),
+        };
+        request.extensions_mut().insert(own);
+        request.extensions_mut().insert(Asker(client));
+        if let Some(origin) = origin {
+            request.extensions_mut().insert(origin);
         }
     }
 

@@ -2,9 +2,12 @@
 
 use std::sync::LazyLock;
 
-use admin_api::{AdminAnswer, Gate, encode};
+use admin_api::{AdminAnswer, Following, Gate, NodeFreshness, Role, answer, encode};
+use axum::extract::State;
+use axum::response::Response;
 use broker::{Broker, OsRandom, Random, Status, Writable};
 use http::StatusCode;
+use http::request::Parts;
 use serde::Serialize;
 
 use crate::declared_queues::AreTried;
@@ -73,6 +76,17 @@ struct Ready<'a> {
 struct Recovery {
     log_bytes: u64,
     of_log_bytes: u64,
+}
+
+impl Following for Health {
+    fn freshness(&self) -> NodeFreshness {
+        match self.broker.status() {
+            Status::Recovering => NodeFreshness::Behind,
+            _ if !self.has_leader() => NodeFreshness::NoLeader,
+            _ if self.is_behind() => NodeFreshness::Behind,
+            Status::Serving | Status::Stopping | Status::Stopped => NodeFreshness::Ok,
+        }
+    }
 }
 
 impl Health {
@@ -147,10 +161,19 @@ impl Health {
 
     /// `POST /api/drain`, by its method and its header `Authorization`.
     pub(crate) async fn drain(&self, method: &str, authorization: Option<&str>) -> AdminAnswer {
-        if method != "POST" {
-            return AdminAnswer::method_not_allowed("POST");
-        }
-        match self.gate.check(authorization) {
+        self.drain_if(method, self.gate.check(authorization)).await
+    }
+
+    /// Does the same on the control port, where a session counts too.
+    pub(crate) async fn drain_route(State(health): State<Self>, head: Parts) -> Response {
+        let caller = health.gate.identify_slowly(&head.headers, &head.extensions).await;
+        let admitted = caller.and_then(|caller| caller.require(Role::Admin));
+        answer(health.drain_if(head.method.as_str(), admitted).await)
+    }
+
+    async fn drain_if(&self, method: &str, admitted: Result<(), AdminAnswer>) -> AdminAnswer {
+        match admitted {
+            _ if method != "POST" => AdminAnswer::method_not_allowed("POST"),
             Ok(()) => self.drain.begin(&self.broker, &self.deployment).await,
             Err(refused) => refused,
         }

@@ -4,14 +4,13 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Said};
+use crate::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Said};
 
 /// What consumers do with messages that they have received would push everything else out of the notes.
-const NOT_NOTED: [&str; 6] = [
+const NOT_NOTED: [&str; 5] = [
     "Get",
     "List",
     "DryRun",
-    "Send",
     "DeleteMessage",
     "ChangeMessageVisibility",
 ];
@@ -31,6 +30,8 @@ impl Endpoint for CallSqs {
     const PATH: &'static str = "/api/v1/tenants/{tenant}/sqs/{action}";
     const SUMMARY: &'static str =
         "Calls an SQS action as the account; the body is its JSON input, the response its output";
+    /// Each action has its own needs, in `action_rights.rs`.
+    const ACCESS: Access = Access::Viewer;
     type Path = ActionPath;
     type Query = Nothing;
     type Body = Map<String, Value>;
@@ -39,17 +40,25 @@ impl Endpoint for CallSqs {
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<Map<String, Value>, AdminAnswer> {
         let ActionPath { tenant, action } = call.path;
         let tenant = api.tenant(&tenant)?;
+        call.caller.check_sqs(&action, &call.body)?;
         let input = Value::Object(call.body);
-        let output = api.call(tenant, &action, &input).await?;
-        if !NOT_NOTED.iter().any(|quiet| action.starts_with(quiet)) {
-            let named = ["QueueUrl", "QueueName", "SourceArn"].map(|name| input[name].as_str());
-            let queue = named.into_iter().flatten().next();
-            let name = queue
-                .and_then(|text| text.rsplit(['/', ':']).next())
-                .unwrap_or_default();
+        let mut output = api.call(tenant, &action, &input).await?;
+        call.caller.hide_webhook_queues(&mut output)?;
+        let named = ["QueueUrl", "QueueName", "SourceArn"].map(|name| input[name].as_str());
+        let queue = named.into_iter().flatten().next();
+        let name = queue
+            .and_then(|text| text.rsplit(['/', ':']).next())
+            .unwrap_or_default();
+        let target = &format!("{tenant}/{name}");
+        if call.caller.is_person && action == "ReceiveMessage" {
+            let bodies = output["Messages"].as_array().map_or(0, Vec::len);
+            api.note_bodies("messages.reveal", target, bodies).await?;
+        } else if action.starts_with("Send") {
+            api.note_send(target).await;
+        } else if !NOT_NOTED.iter().any(|quiet| action.starts_with(quiet)) {
             let said = Said {
                 action: "sqs",
-                target: &format!("{tenant}/{name}"),
+                target,
                 detail: &action,
             };
             api.note(&call.actor, said).await?;

@@ -8,7 +8,7 @@ use types::TenantId;
 
 use crate::accounts::name_of;
 use crate::activity::Activity;
-use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
 
 pub(crate) struct ListActivity;
 
@@ -37,6 +37,7 @@ impl Endpoint for ListActivity {
     const PATH: &'static str = "/api/v1/activity";
     const SUMMARY: &'static str = "Lists the request rates of accounts on this node, busiest first";
     const SHOWS_STATE: bool = false;
+    const ACCESS: Access = Access::Viewer;
     type Path = Nothing;
     type Query = ActivityQuery;
     type Body = Nothing;
@@ -47,7 +48,7 @@ impl Endpoint for ListActivity {
         let rates = api.metrics.accounts.rates(Instant::now());
         let shown = rates.iter().filter_map(|rates| {
             let tenant: TenantId = format!("{:012}", rates.account).parse().ok()?;
-            Some(ActiveAccount {
+            call.caller.sees(tenant).then(|| ActiveAccount {
                 account: tenant.to_string(),
                 name: name_of(&tenants, tenant),
                 per_second: rates.into(),

@@ -4,20 +4,37 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use types::TenantId;
 
 use crate::accounts::{Account, AccountUsage};
 use crate::activity::Activity;
-use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
-use crate::refusals::refused;
+use crate::caller::Role;
+use crate::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::keys::Key;
+use crate::operators::Operator;
 
 pub(crate) struct ListTenants;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+pub(crate) struct TenantsQuery {
+    /// How many seconds old the usage may be; by default it is current
+    max_age: Option<u32>,
+    /// Whether to add the access keys and, for an admin, the operators
+    #[serde(default)]
+    details: bool,
+}
 
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Accounts {
     tenants: Vec<Account>,
     unmanaged: Vec<UnmanagedAccount>,
+    /// With `details`: the keys of the managed accounts
+    #[serde(skip_serializing_if = "Option::is_none")]
+    access_keys: Option<Vec<Key>>,
+    /// With `details`, for an admin
+    #[serde(skip_serializing_if = "Option::is_none")]
+    operators: Option<Vec<Operator>>,
 }
 
 /// An account that is not managed, and has queues or topics or makes requests
@@ -33,29 +50,30 @@ struct UnmanagedAccount {
 impl Endpoint for ListTenants {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/tenants";
-    const SUMMARY: &'static str = "Lists all accounts with their usage and their request rates on this node";
+    const SUMMARY: &'static str = "Lists accounts with their usage and their request rates on this node";
+    const ACCESS: Access = Access::Viewer;
     type Path = Nothing;
-    type Query = Nothing;
+    type Query = TenantsQuery;
     type Body = Nothing;
     type Reply = Accounts;
 
-    async fn run(api: &AdminApi, _: Call<Self>) -> Result<Accounts, AdminAnswer> {
-        let usage = api.usages().await?;
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<Accounts, AdminAnswer> {
+        let TenantsQuery { max_age, details } = call.query;
+        let usages = api.usages(&api.sample(max_age).await?);
+        let usage = |id| usages.get(&id).copied().unwrap_or_default();
         let tenants = api.directory.said().tenants;
         let activity = api.activities();
-        let shown = tenants
-            .iter()
-            .map(|(id, tenant)| Account::new(*id, tenant, usage(*id), activity(*id)));
-        let queues = api.broker.queues().await.map_err(|error| refused(&error))?;
-        let mut others = BTreeSet::from_iter(queues.iter().map(|queue| queue.key().tenant));
-        others.extend(api.broker.topics().all().iter().map(|topic| topic.key.tenant));
+        let own = || tenants.iter().filter(|(id, _)| call.caller.sees(**id));
+        let shown = own().map(|(id, tenant)| Account::new(*id, tenant, usage(*id), activity(*id)));
+        let keys = own().flat_map(|(id, tenant)| api.keys_of(*id, tenant));
+        let mut others = BTreeSet::from_iter(usages.keys().copied());
         let rates = api.metrics.accounts.rates(Instant::now());
         others.extend(
             rates
                 .iter()
                 .filter_map(|rates| format!("{:012}", rates.account).parse::<TenantId>().ok()),
         );
-        others.retain(|id| tenants.get(id).is_none());
+        others.retain(|id| !tenants.contains_key(id) && call.caller.sees(*id));
         let unmanaged = others.into_iter().map(|id| UnmanagedAccount {
             account: id.to_string(),
             usage: usage(id).into(),
@@ -64,6 +82,8 @@ impl Endpoint for ListTenants {
         Ok(Accounts {
             tenants: shown.collect(),
             unmanaged: unmanaged.collect(),
+            access_keys: details.then(|| keys.collect()),
+            operators: (details && call.caller.role == Role::Admin).then(|| api.operators()),
         })
     }
 }

@@ -1,7 +1,7 @@
 //! `GET /api/v1/tenants/{tenant}`.
 
 use crate::accounts::{Account, AccountPath};
-use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
 
 pub(crate) struct ShowTenant;
 
@@ -9,6 +9,7 @@ impl Endpoint for ShowTenant {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/tenants/{tenant}";
     const SUMMARY: &'static str = "Shows an account";
+    const ACCESS: Access = Access::Viewer;
     type Path = AccountPath;
     type Query = Nothing;
     type Body = Nothing;

@@ -1,0 +1,213 @@
+//! The cookie of a signed-in operator, and what a request says about the page that sent it.
+//!
+//! ```text
+//! name . end (Unix milliseconds) . HMAC of the proof, or nothing . HMAC of all that and of the operator's token
+//! ```
+//!
+//! Nothing is stored: every node derives the same key from the journaled seals. Browsers send a cookie with the requests of pages on
+//! other ports of its host, and to the servers there. So it counts only for requests of the own origin, and the console binds it to a
+//! proof that no other origin can read.
+
+use std::fmt::Write;
+
+use http::{Extensions, HeaderMap, header};
+use ring::hmac;
+use types::WallTime;
+
+/// How long a session lasts.
+pub(crate) const LIFE_SECONDS: u64 = 12 * 3_600;
+/// The header with the random text that a session is bound to.
+const PROOF: &str = "x-holdfast-proof";
+
+/// Where the client has reached the control port. The port adds it to each request as an extension.
+#[derive(Debug, Clone, Default)]
+pub struct OwnAddress {
+    /// The host, with its port if the client named one.
+    pub host: String,
+    /// Whether the client speaks TLS.
+    pub is_https: bool,
+}
+
+impl OwnAddress {
+    /// Returns the name and the port.
+    fn split(&self) -> (&str, u16) {
+        let named = self.host.rsplit_once(':');
+        let named = named.and_then(|(name, port)| Some((name, port.parse().ok()?)));
+        named.unwrap_or((&self.host, if self.is_https { 443 } else { 80 }))
+    }
+
+    fn is(&self, origin: &str) -> bool {
+        let scheme = if self.is_https { "https://" } else { "http://" };
+        let Some(host) = origin.strip_prefix(scheme) else {
+            return false;
+        };
+        let other = Self {
+            host: host.to_owned(),
+            is_https: self.is_https,
+        };
+        let [(name, port), (other_name, other_port)] = [self.split(), other.split()];
+        name.eq_ignore_ascii_case(other_name) && port == other_port
+    }
+
+    fn cookie_name(&self) -> String {
+        format!("holdfast_{}", self.split().1)
+    }
+}
+
+/// Which page has made a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Site {
+    Own,
+    Other,
+    /// A program, or a browser's `GET` over plain HTTP to another machine.
+    Unknown,
+}
+
+/// What a request says about its session.
+pub(crate) struct Browser {
+    address: OwnAddress,
+    pub(crate) site: Site,
+    pub(crate) cookie: Option<String>,
+    pub(crate) proof: Option<Box<[u8]>>,
+}
+
+impl Browser {
+    pub(crate) fn of(headers: &HeaderMap, extensions: &Extensions) -> Self {
+        let address: OwnAddress = extensions.get().cloned().unwrap_or_default();
+        let site = match (headers.get("sec-fetch-site"), headers.get(header::ORIGIN)) {
+            (Some(site), _) if site == "same-origin" => Site::Own,
+            (None, Some(origin)) if origin.to_str().is_ok_and(|origin| address.is(origin)) => Site::Own,
+            (None, None) => Site::Unknown,
+            _ => Site::Other,
+        };
+        let start = address.cookie_name() + "=";
+        // Read as bytes: other servers of the host set cookies too, and not only in ASCII.
+        let pairs = headers.get_all(header::COOKIE).iter();
+        let pairs = pairs.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+        // The cookie with the shortest path comes last, and this one's is `/`.
+        let mut values = pairs.filter_map(|pair| pair.trim_ascii().strip_prefix(start.as_bytes()));
+        let cookie = values.next_back().filter(|value| !value.is_empty());
+        Self {
+            cookie: cookie.map(|value| String::from_utf8_lossy(value).into_owned()),
+            proof: headers.get(PROOF).map(|proof| proof.as_bytes().into()),
+            address,
+            site,
+        }
+    }
+
+    /// Returns the header `Set-Cookie` that stores a cookie, or deletes it.
+    pub(crate) fn set_cookie(&self, cookie: Option<&str>) -> String {
+        format!(
+            "{}={}; Path=/; Max-Age={}; HttpOnly; SameSite=Strict{}",
+            self.address.cookie_name(),
+            cookie.unwrap_or_default(),
+            if cookie.is_some() { LIFE_SECONDS } else { 0 },
+            if self.address.is_https { "; Secure" } else { "" },
+        )
+    }
+}
+
+/// What a cookie claims.
+pub(crate) struct Cookie<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) expires: WallTime,
+    proof_tag: &'a str,
+    signed: &'a str,
+    signature: &'a str,
+}
+
+impl<'a> Cookie<'a> {
+    pub(crate) fn parse(text: &'a str) -> Option<Self> {
+        let (signed, signature) = text.rsplit_once('.')?;
+        let (rest, proof_tag) = signed.rsplit_once('.')?;
+        let (name, expires) = rest.rsplit_once('.')?;
+        Some(Self {
+            name,
+            expires: WallTime::from_millis(expires.parse().ok()?),
+            proof_tag,
+            signed,
+            signature,
+        })
+    }
+
+    /// Whether its session was opened with a proof.
+    pub(crate) fn is_bound(&self) -> bool {
+        !self.proof_tag.is_empty()
+    }
+}
+
+/// The key for the sessions of one token.
+pub(crate) struct SessionKey(hmac::Key);
+
+impl SessionKey {
+    /// Derives it. `token_hash` is that of a personal token, and empty for `admin`.
+    pub(crate) fn new(server_key: &[u8; 32], token_hash: &[u8]) -> Self {
+        let key = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, server_key), token_hash);
+        Self(hmac::Key::new(hmac::HMAC_SHA256, key.as_ref()))
+    }
+
+    /// Returns the value of a new cookie.
+    pub(crate) fn sign(&self, name: &str, expires: WallTime, proof: Option<&[u8]>) -> String {
+        let proof_tag = proof.map(|proof| self.tag(b"proof ", proof)).unwrap_or_default();
+        let signed = format!("{name}.{}.{proof_tag}", expires.as_millis());
+        format!("{signed}.{}", self.tag(b"cookie ", signed.as_bytes()))
+    }
+
+    pub(crate) fn has_signed(&self, cookie: &Cookie<'_>) -> bool {
+        self.is_tag(cookie.signature, b"cookie ", cookie.signed.as_bytes())
+    }
+
+    pub(crate) fn is_proof(&self, cookie: &Cookie<'_>, proof: &[u8]) -> bool {
+        self.is_tag(cookie.proof_tag, b"proof ", proof)
+    }
+
+    fn tag(&self, purpose: &[u8], text: &[u8]) -> String {
+        let tag = hmac::sign(&self.0, &[purpose, text].concat());
+        tag.as_ref().iter().fold(String::new(), |mut hex, byte| {
+            write!(hex, "{byte:02x}").expect("a string takes any text");
+            hex
+        })
+    }
+
+    /// Compares in constant time: `ring` does so only for tags, so both texts are signed once more.
+    fn is_tag(&self, given: &str, purpose: &[u8], text: &[u8]) -> bool {
+        let expected = hmac::sign(&self.0, self.tag(purpose, text).as_bytes());
+        hmac::verify(&self.0, given.as_bytes(), expected.as_ref()).is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_own_origin_has_the_same_scheme_name_and_port() {
+        for (host, is_https, origin, is_own, cookie) in [
+            ("q:4101", false, "http://Q:4101", true, "holdfast_4101"),
+            ("q:4101", false, "http://q:4102", false, "holdfast_4101"),
+            ("q:4101", true, "http://q:4101", false, "holdfast_4101"),
+            ("q:443", true, "https://q", true, "holdfast_443"),
+            ("[::1]", false, "http://[::1]", true, "holdfast_80"),
+            ("[::1]:9", false, "http://[::1]", false, "holdfast_9"),
+            ("q", false, "null", false, "holdfast_80"),
+        ] {
+            let host = host.to_owned();
+            let address = OwnAddress { host, is_https };
+            assert_eq!((address.is(origin), &*address.cookie_name()), (is_own, cookie));
+        }
+    }
+
+    #[test]
+    fn a_cookie_counts_only_unchanged_and_with_its_token() {
+        let key = SessionKey::new(&[1; 32], &[2; 32]);
+        let text = key.sign("ana.m@x", WallTime::from_millis(77), Some(b"p"));
+        let cookie = Cookie::parse(&text).unwrap();
+        assert_eq!((cookie.name, cookie.expires.as_millis()), ("ana.m@x", 77));
+        assert!(key.has_signed(&cookie) && key.is_proof(&cookie, b"p") && !key.is_proof(&cookie, b"q"));
+        assert!(!SessionKey::new(&[1; 32], &[3; 32]).has_signed(&cookie));
+        for at in 0..text.len() {
+            let cut = [&text[..at], &text[at + 1..]].concat();
+            assert!(!Cookie::parse(&cut).is_some_and(|cookie| key.has_signed(&cookie)));
+        }
+    }
+}
