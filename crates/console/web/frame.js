@@ -133,6 +133,8 @@ export const start = (all) => {
   Object.assign(page, { draw, refresh });
   document.documentElement.lang = language;
   setTheme();
+  // Browsers resolve a relative icon again whenever the address changes.
+  document.querySelector("[rel=icon]")?.setAttribute("href", `${new URL("icon.svg", import.meta.url)}`);
   addEventListener("popstate", () => refresh());
   document.addEventListener("visibilitychange", () => document.hidden || page.isPaused || refresh());
   addEventListener("click", (event) => {

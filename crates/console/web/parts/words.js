@@ -71,5 +71,6 @@ export const sentence = (template, values) => template.split("*").map((part, i) 
 export const word = (words, code) => (code && Object.hasOwn(words, code) ? words[code] : (code ?? "–"));
 
 /** @type {(failure: Failure) => string} */
-export const reason = ({ code, role, message, cause, hint }) => role ? say(w.needsRole, { role: w.roles[role] })
+export const reason = ({ code, role, reads_bodies, message, cause, hint }) => reads_bodies ? w.needsBodies
+  : role ? say(w.needsRole, { role: w.roles[role] })
   : code in w.errors ? word(w.errors, code) : visible([message, cause, hint].filter(Boolean).join(". "));
