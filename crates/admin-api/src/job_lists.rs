@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 
 use job_core::limits::{GROUPS_MAX, REMEMBERED_SECONDS};
 use job_core::{Counts, Group, Home, Job, Picture, Position, Quarantine, Selection};
-use types::{QueueKey, TenantId, WallTime};
+use types::{QueueKey, TenantId};
 
 use crate::answer::AdminAnswer;
 use crate::api::AdminApi;
+use crate::found_jobs::{FoundGroup, FoundGroups, FoundJobs};
 use crate::lookups::Computed;
 use crate::refusals::refused;
 
@@ -41,38 +42,6 @@ pub(crate) struct JobFilter {
     pub(crate) scope: Scope,
     pub(crate) selection: Selection,
     pub(crate) max: usize,
-}
-
-#[derive(Debug)]
-pub(crate) struct FoundJobs {
-    pub(crate) jobs: Vec<(QueueKey, Job)>,
-    pub(crate) next: Option<Position>,
-    pub(crate) counts: Counts,
-    pub(crate) queues: Vec<String>,
-    pub(crate) remembers_seconds: u64,
-}
-
-#[derive(Debug)]
-pub(crate) struct FoundGroups {
-    /// The largest first, at most [`GROUPS_MAX`].
-    pub(crate) groups: Vec<FoundGroup>,
-    pub(crate) total_groups: usize,
-    pub(crate) count: u64,
-}
-
-#[derive(Debug)]
-pub(crate) struct FoundGroup {
-    pub(crate) queue: QueueKey,
-    pub(crate) code: Option<String>,
-    pub(crate) kind: Option<String>,
-    pub(crate) payload_version: u32,
-    pub(crate) count: u64,
-    pub(crate) first: WallTime,
-    pub(crate) last: WallTime,
-    /// Whether a filter by its code, kind and version selects no other group.
-    pub(crate) is_selectable: bool,
-    /// How many jobs the running bulk replay of its queue has replayed, and of how many.
-    pub(crate) replaying: Option<(u64, u64)>,
 }
 
 /// All jobs at one instant, with the queues of a scope's accounts that have any.

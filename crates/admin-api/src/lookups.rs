@@ -10,7 +10,7 @@ use queue_core::Retries;
 use types::QueueId;
 
 use crate::answer::AdminAnswer;
-use crate::job_lists::{FoundGroups, FoundJobs};
+use crate::found_jobs::{FoundGroups, FoundJobs};
 use crate::recent::Recent;
 
 /// An answer is shared for this many times its cost, so that a repeated search of all jobs takes one percent of a core.

@@ -17,7 +17,7 @@ use types::{Slot, Timestamp, WallTime};
 use crate::places::Places;
 use crate::repack::Repacker;
 use crate::row::{Head, Mark};
-use crate::{Home, Job, Moment, Picture, Replay, ReplayPlan, ReplayStatus, Row, RowId, State};
+use crate::{Counts, Home, Job, Moment, Picture, Replay, ReplayPlan, ReplayStatus, Row, RowId, State};
 
 /// A job that ended: when, and its row. It counts only if that row says so too, as a job may have been replayed since.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,9 +27,6 @@ pub struct Ended {
     /// The row.
     pub row: u32,
 }
-
-/// How many jobs of a queue are in each state, in the order of [`State`].
-pub type Counts = [u64; 7];
 
 /// What a snapshot keeps of a ledger. It shares the chunks of the ledger that it was taken from.
 #[derive(Debug, Clone, Default)]

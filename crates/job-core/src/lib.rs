@@ -23,10 +23,10 @@ pub use job::{
     Checkpoint, Failure, FailureClass, Job, Lease, Moment, NewJob, Refused, ResultRef, Spec, State, Verdict,
     Via,
 };
-pub use ledger::{Counts, Damaged, Ended, Ledger, Tables};
+pub use ledger::{Damaged, Ended, Ledger, Tables};
 pub use name::{JobId, Name, NotAName, Word};
 pub use outline::{Outline, Position, Selection};
-pub use picture::{Group, Picture, Quarantine, Search, contains};
+pub use picture::{Counts, Group, Picture, Quarantine, Search, contains};
 pub use replay::{Filter, Replay, ReplayPlan, ReplayStatus};
 pub use row::{Home, Row, RowId};
 pub use timeline::{Event, EventKind, Timeline};

@@ -13,7 +13,10 @@ use types::{Timestamp, WallTime};
 
 use crate::limits::GROUPS_MAX;
 use crate::row::Head;
-use crate::{Counts, FailureClass, Filter, Home, Job, Replay, Row, State, Timeline};
+use crate::{FailureClass, Filter, Home, Job, Replay, Row, State, Timeline};
+
+/// How many jobs of a queue are in each state, in the order of [`State`].
+pub type Counts = [u64; 7];
 
 /// All jobs at one instant.
 pub struct Picture {
@@ -22,7 +25,7 @@ pub struct Picture {
     pub counts: Vec<(Home, Counts)>,
     /// The bulk replays that are running.
     pub replays: Vec<(Home, Replay)>,
-    /// See [`Ledger::remembers_since`](crate::Ledger::remembers_since).
+    /// The time since which every job that ended is still known; none if no job was forgotten yet.
     pub remembers_since: Option<Timestamp>,
 }
 

@@ -8,7 +8,7 @@ use types::WallTime;
 
 use crate::accounts::name_of;
 use crate::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
-use crate::job_lists::FoundGroup;
+use crate::found_jobs::FoundGroup;
 use crate::job_row::seconds_between;
 
 const GROUPS: usize = 20;
