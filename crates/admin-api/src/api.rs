@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use broker::Broker;
 use cluster::Cluster;
@@ -18,7 +19,7 @@ use crate::answer::AdminAnswer;
 use crate::directory::Directory;
 use crate::gate::Gate;
 use crate::refusals::{not_found, refused, refused_action};
-use crate::samples::Sampler;
+use crate::samples::{Sample, Sampler};
 
 /// How often the same is noted that somebody does in a loop.
 const NOTED_EVERY_MILLIS: u64 = 60_000;
@@ -126,6 +127,20 @@ impl AdminApi {
             (None, Err(error)) => Err(refused(&error)),
             (found, _) => Ok(found),
         }
+    }
+
+    /// Returns a sample of the queues of all accounts that is less than so many seconds old; without a number, a fresh one.
+    pub(crate) async fn sample(&self, max_age_seconds: Option<u32>) -> Result<Arc<Sample>, AdminAnswer> {
+        let max_age = Duration::from_secs(max_age_seconds.unwrap_or(0).into());
+        self.sampler
+            .sample(max_age)
+            .await
+            .map_err(|error| refused(&error))
+    }
+
+    /// Returns the age of a sample in seconds.
+    pub(crate) fn age_of(&self, sample: &Sample) -> f64 {
+        self.sampler.age(sample).as_millis() as f64 / 1_000.0
     }
 
     /// Returns the account that a request names by its number or, if it is managed, by its name.

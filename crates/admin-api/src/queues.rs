@@ -1,14 +1,27 @@
 //! Queues as lists and events show them, and what stops and resumes their delivery.
 
+use std::cell::OnceCell;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use queue_core::{OperatorChange, QueueView};
+use broker::BrokerError;
+use queue_core::{Operations, OperatorChange, QueueError, QueueView};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use types::{QueueKey, TenantId};
 
+use crate::accounts::name_of;
 use crate::answer::AdminAnswer;
 use crate::api::{AdminApi, Said};
+use crate::caller::{Caller, Role};
+use crate::refusals::{nearest, not_found, refused};
+use crate::samples::{
+    Outlook, OutlookLevel, OutlookState, Point, Sample, SampledQueue, Subscriber, Window, is_of_webhook,
+};
+
+const PAUSE: &str = "queue.pause";
+const RESUME: &str = "queue.resume";
 
 /// The queue that a path names.
 #[derive(Debug, Deserialize, JsonSchema)]
@@ -35,7 +48,7 @@ pub(crate) enum QueueState {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
-pub(crate) struct Queue {
+pub(crate) struct QueueStats {
     account: String,
     /// The name of the account, if it is managed
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -59,6 +72,63 @@ pub(crate) struct Queue {
     jobs: BTreeMap<&'static str, u64>,
 }
 
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct Queue {
+    #[serde(flatten)]
+    stats: QueueStats,
+    /// Whether a queue or a subscription names it as its dead-letter queue
+    is_dead_letter_queue: bool,
+    /// Whether it is the queue of a consumer group or of a webhook
+    subscriber: Option<Subscriber>,
+    /// Over the last 10 to 20 seconds; null in the first second after a start
+    sent_per_second: Option<f64>,
+    received_per_second: Option<f64>,
+    deleted_per_second: Option<f64>,
+    outlook: QueueOutlook,
+    /// Messages in its dead-letter queue; null if it has none
+    dead_letters: Option<u64>,
+    /// Long polls that wait for its messages; null on a node that does not lead
+    listeners: Option<u32>,
+    /// When a message was last handed out; null if this node knows of none
+    last_received: Option<String>,
+    /// How long ago that was
+    last_received_seconds: Option<u64>,
+    /// Who paused it; null if it is not paused, or the audit log does not go back that far
+    paused_by: Option<String>,
+    /// Only if it was asked for
+    #[serde(skip_serializing_if = "Option::is_none")]
+    history: Option<QueueLine>,
+}
+
+/// How a queue is doing
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "Outlook")]
+struct QueueOutlook {
+    state: OutlookState,
+    level: Option<OutlookLevel>,
+    /// Since when; never before this node started
+    since: String,
+    /// How long ago that was
+    age_seconds: u64,
+    /// With new_dead_letters: how many came within 10 minutes
+    #[serde(skip_serializing_if = "Option::is_none")]
+    count: Option<u64>,
+    /// With growing: by how many messages a minute
+    #[serde(skip_serializing_if = "Option::is_none")]
+    per_minute: Option<u64>,
+    /// With draining: when it will be empty
+    #[serde(skip_serializing_if = "Option::is_none")]
+    seconds: Option<u64>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct Sampled {
+    /// When the numbers were read
+    sampled: String,
+    /// How long ago that was
+    sample_age_seconds: f64,
+}
+
 /// Whether a queue delivers messages
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct Delivery {
@@ -66,7 +136,7 @@ pub(crate) struct Delivery {
     state: QueueState,
 }
 
-impl Queue {
+impl QueueStats {
     pub(crate) fn new(queue: &QueueView, tenant: Option<String>) -> Self {
         let attributes = queue.attributes();
         let policy = attributes.redrive_policy.as_ref();
@@ -100,7 +170,155 @@ impl Queue {
     }
 }
 
+impl QueueOutlook {
+    fn new(outlook: &Outlook, sample: &Sample) -> Self {
+        let number = |state| outlook.number.filter(|_| outlook.state == state);
+        Self {
+            state: outlook.state,
+            level: outlook.level,
+            since: sample.wall_of(outlook.since).to_rfc3339(),
+            age_seconds: sample.seconds_since(outlook.since),
+            count: number(OutlookState::NewDeadLetters),
+            per_minute: number(OutlookState::Growing),
+            seconds: number(OutlookState::Draining),
+        }
+    }
+}
+
+impl Sampled {
+    pub(crate) fn new(api: &AdminApi, sample: &Sample) -> Self {
+        Self {
+            sampled: sample.wall.to_rfc3339(),
+            sample_age_seconds: api.age_of(sample),
+        }
+    }
+}
+
+/// A queue's visible messages, oldest first; the last point is the present
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct QueueLine {
+    step_seconds: u64,
+    visible: Vec<Option<u64>>,
+}
+
+impl QueueLine {
+    pub(crate) fn new(points: &[Option<Point>], window: Window) -> Self {
+        Self {
+            step_seconds: window.step_seconds(),
+            visible: points.iter().map(|point| Some((*point)?.stock[0])).collect(),
+        }
+    }
+}
+
+/// Describes the queues of one answer.
+pub(crate) struct Describer<'a> {
+    sample: &'a Sample,
+    said: Operations,
+    /// For each `ACCOUNT/QUEUE`, the place of the last note that it was paused or resumed.
+    pauses: OnceCell<BTreeMap<Box<str>, usize>>,
+}
+
+impl<'a> Describer<'a> {
+    pub(crate) fn new(api: &AdminApi, sample: &'a Sample) -> Self {
+        Self {
+            sample,
+            said: api.directory.said(),
+            pauses: OnceCell::new(),
+        }
+    }
+
+    pub(crate) fn queue(&self, queue: &SampledQueue, history: Option<QueueLine>) -> Queue {
+        let (sample, view) = (self.sample, &queue.view);
+        let received = view.totals.last_received;
+        Queue {
+            stats: QueueStats::new(view, name_of(&self.said.tenants, view.key().tenant)),
+            is_dead_letter_queue: queue.is_dead_letter_queue,
+            subscriber: queue.subscriber,
+            sent_per_second: queue.rates.map(|rates| rates.sent),
+            received_per_second: queue.rates.map(|rates| rates.received),
+            deleted_per_second: queue.rates.map(|rates| rates.deleted),
+            outlook: QueueOutlook::new(&queue.outlook, sample),
+            dead_letters: queue.dead_letters,
+            listeners: view.listeners,
+            last_received: received.map(|at| sample.wall_of(at).to_rfc3339()),
+            last_received_seconds: received.map(|at| sample.seconds_since(at)),
+            paused_by: view.is_paused.then(|| self.paused_by(view)).flatten(),
+            history,
+        }
+    }
+
+    fn paused_by(&self, queue: &QueueView) -> Option<String> {
+        let pauses = self.pauses.get_or_init(|| {
+            let mut pauses = BTreeMap::new();
+            for (place, note) in self.said.notes.iter().enumerate() {
+                if [PAUSE, RESUME].contains(&&*note.action) {
+                    pauses.insert(note.target.clone(), place);
+                }
+            }
+            pauses
+        });
+        let note = &self.said.notes[*pauses.get(target(queue.key()).as_str())?];
+        // An older note is of another queue that had this name.
+        (&*note.action == PAUSE && note.at >= queue.created()).then(|| note.actor.to_string())
+    }
+}
+
+impl Caller {
+    /// The name of a webhook's queue is enough to unsubscribe it, which a viewer may not do.
+    pub(crate) fn sees_webhook_queues(&self) -> bool {
+        self.role > Role::Viewer
+    }
+
+    /// Whether lists show a queue to the caller.
+    pub(crate) fn sees_queue(&self, key: &QueueKey) -> bool {
+        self.sees(key.tenant) && (self.sees_webhook_queues() || !is_of_webhook(key))
+    }
+}
+
+fn target(key: &QueueKey) -> String {
+    format!("{}/{}", key.tenant, key.name)
+}
+
 impl AdminApi {
+    /// Returns the account that `?tenant=` names, or else the caller's accounts, in order; `None` for all.
+    pub(crate) fn accounts_meant(&self, named: Option<&str>) -> Result<Option<Vec<TenantId>>, AdminAnswer> {
+        Ok(match named {
+            Some(named) => Some(vec![self.tenant(named)?]),
+            None => self.caller.accounts().map(|own| own.iter().copied().collect()),
+        })
+    }
+
+    /// Returns a sample that has the queue of a path, even if that was created after the last sample.
+    pub(crate) async fn sample_with(
+        &self,
+        path: &QueuePath,
+        max_age: Option<u32>,
+    ) -> Result<(Arc<Sample>, QueueKey), AdminAnswer> {
+        let key = self.key(&path.tenant, &path.queue).await?;
+        let mut sample = self.sample(max_age).await?;
+        if sample.queue(&key).is_none() && max_age.is_some() {
+            // A page that stays open on a deleted queue must not cost a sample, or a search for a similar name, with each request.
+            sample = match self.broker.find_queue(key.clone()).await {
+                Ok(()) => self.sample(None).await?,
+                Err(BrokerError::Queue(_)) => return Err(not_found("queue", &path.queue, None)),
+                Err(error) => return Err(refused(&error)),
+            };
+        }
+        if sample.queue(&key).is_none() {
+            let keys = sample.of_account(key.tenant).iter().map(|queue| queue.view.key());
+            let names = keys
+                .filter(|key| self.caller.sees_queue(key))
+                .map(|key| key.name.as_str());
+            return Err(not_found("queue", &path.queue, nearest(&path.queue, names)));
+        }
+        Ok((sample, key))
+    }
+
+    /// Whether a queue is known not to exist.
+    pub(crate) async fn lacks_queue(&self, key: &QueueKey) -> bool {
+        self.broker.find_queue(key.clone()).await == Err(BrokerError::Queue(QueueError::NoSuchQueue))
+    }
+
     pub(crate) async fn set_paused(
         &self,
         actor: &str,
@@ -109,8 +327,8 @@ impl AdminApi {
     ) -> Result<Delivery, AdminAnswer> {
         let key = self.key(&tenant, &queue).await?;
         let said = Said {
-            action: if is_paused { "queue.pause" } else { "queue.resume" },
-            target: &format!("{}/{}", key.tenant, key.name),
+            action: if is_paused { PAUSE } else { RESUME },
+            target: &target(&key),
             detail: "",
         };
         let change = OperatorChange::PauseQueue { key, is_paused };

@@ -115,7 +115,7 @@ impl Broker {
         }
     }
 
-    async fn with_contents(
+    pub(crate) async fn with_contents(
         &self,
         queue: QueueId,
         messages: Vec<MessageView>,
@@ -157,7 +157,7 @@ impl Broker {
 
     /// Has due timers applied by whoever leads, so that what is shown is as it is now. Without anybody who leads it is
     /// shown as it was.
-    async fn settle(&self) {
+    pub(crate) async fn settle(&self) {
         if let Err(reason) = self.ask::<()>(Request::Read(Read::Settle)).await {
             tracing::debug!(%reason, "timers were not applied before a look");
         } else if self.shared.options.leader.is_some()
@@ -169,7 +169,7 @@ impl Broker {
 }
 
 /// Ends a page with the message at which its contents reach `bytes_max`, and returns their length. A page of the newest keeps its end.
-fn shorten(messages: &mut Vec<MessageView>, page: queue_core::Page, bytes_max: u64) -> u64 {
+pub(crate) fn shorten(messages: &mut Vec<MessageView>, page: queue_core::Page, bytes_max: u64) -> u64 {
     let mut bytes = 0;
     let has_room = |message: &&MessageView| {
         let has_room = bytes < bytes_max;

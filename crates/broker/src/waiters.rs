@@ -63,6 +63,12 @@ impl<R> Waiters<R> {
         self.parked.is_empty()
     }
 
+    /// Returns how many receives wait for a queue.
+    pub(crate) fn of_queue(&self, queue: QueueId) -> u32 {
+        let waiting = self.lines.get(&queue).map_or(0, BTreeMap::len);
+        u32::try_from(waiting).unwrap_or(u32::MAX)
+    }
+
     /// Says whether one more receive of an account may wait.
     pub(crate) fn check(&self, max: u64, tenant: TenantId) -> Result<(), Shortage> {
         let own = self.by_tenant.get(&tenant).copied().unwrap_or_default();

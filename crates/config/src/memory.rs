@@ -13,13 +13,14 @@ const MIB: u64 = 1 << 20;
 const SHARED_BYTES_MIN: u64 = 512 * MIB;
 
 /// Options whose default is at most the memory divided by the first number, and at least the second.
-static FOLLOWERS: [(&Declared, u64, u64); 6] = [
+static FOLLOWERS: [(&Declared, u64, u64); 7] = [
     // A connection can hold tens of kilobytes that no other limit counts, and the kernel more for it.
     (&table::CONNECTIONS_MAX, 512 << 10, 1_000),
     // An account's half has room for the largest request, and for the largest response.
     (&table::REQUEST_BYTES_IN_FLIGHT_MAX, 16, 32 * MIB),
     (&table::BYTES_IN_FLIGHT_MAX, 16, 32 * MIB),
     (&table::CACHE_BYTES, 16, 0),
+    (&table::HISTORY_BYTES, 64, 0),
     // Metrics, snapshots and operators' reads each take memory for every queue.
     (&table::QUEUES_MAX, 32 << 10, 1),
     // Jobs can take six times as much, and unlike messages they take all that they count as.

@@ -107,6 +107,8 @@ pub struct ServerOptions {
     pub requests_max: Option<u32>,
     /// How many bytes of request bodies are held at once.
     pub request_bytes_in_flight_max: u64,
+    /// How much memory the history of queues may take.
+    pub history_bytes: u64,
 }
 
 /// Where and how state is kept.
@@ -444,6 +446,7 @@ fn server_options(raw: &Raw, is_dev: bool, memory_bytes: u64) -> Result<ServerOp
         requests_max: (!is_dev && raw.text(&table::REQUESTS_PER_TENANT_MAX).is_none())
             .then_some(connections_max),
         request_bytes_in_flight_max: raw.number(&table::REQUEST_BYTES_IN_FLIGHT_MAX)?,
+        history_bytes: raw.number(&table::HISTORY_BYTES)?,
     })
 }
 

@@ -232,7 +232,7 @@ pub(crate) static MEMORY_BYTES: Declared = Declared {
     doc: "The memory that the server may use. On Linux, the default is that of the machine, or the limit of the container or \
           service, and the server throttles large accounts as the process comes close to it. Elsewhere it has no default and \
           only lowers other defaults. These follow it: `server.connections_max`, `server.request_bytes_in_flight_max`, \
-          `broker.bytes_in_flight_max`, `broker.queues_max`, `broker.state_memory_max`, `jobs.memory_bytes` and \
+          `server.history_bytes`, `broker.bytes_in_flight_max`, `broker.queues_max`, `broker.state_memory_max`, `jobs.memory_bytes` and \
           `store.cache_bytes`. `holdfast config show --origin` prints their values.",
     ..Declared::BLANK
 };
@@ -300,6 +300,17 @@ pub(crate) static REQUEST_BYTES_IN_FLIGHT_MAX: Declared = Declared {
           At the limit, unfinished uploads get 503 and can be retried: first those that name no access key of this \
           server, then those of whoever takes the most room. Unread responses can take as much again. With little memory, the default is 1/16 of it, \
           and at least 32 MiB.",
+    ..Declared::BLANK
+};
+
+pub(crate) static HISTORY_BYTES: Declared = Declared {
+    name: "server.history_bytes",
+    kind: Kind::Bytes(0..=1 << 40),
+    default: Some("32MiB"),
+    variable: Some("HOLDFAST_HISTORY_BYTES"),
+    doc: "The maximum memory for the last 24 hours of queue history, which the console shows as charts. A queue or account takes 8 KB \
+          if its numbers have changed in that time, and nothing otherwise. At the limit, those that have been idle longest lose their \
+          history. 0 keeps none. With little memory, the default is 1/64 of it.",
     ..Declared::BLANK
 };
 
@@ -614,6 +625,7 @@ pub static OPTIONS: &[&Declared] = &[
     &PRIORITY_NETWORKS,
     &REQUESTS_PER_TENANT_MAX,
     &REQUEST_BYTES_IN_FLIGHT_MAX,
+    &HISTORY_BYTES,
     &redis::STORE,
     &DATA_DIR,
     &FSYNC,

@@ -149,11 +149,10 @@ impl Partition {
         if was_at_limit && !queue.is_at_limit() {
             self.effects.push(Effect::Available(header.queue));
         }
-        queue
-            .record
-            .moving
-            .iter_mut()
-            .for_each(|moving| moving.left(header.sequence));
+        if let Some(moving) = &mut queue.record.moving {
+            moving.left(header.sequence);
+            queue.selected.remove(&header.sequence);
+        }
         self.hidden -= usize::from(header.delivery != Delivery::Available);
         self.leave_order(slot, &header);
     }
@@ -201,6 +200,9 @@ impl Partition {
         let is_fifo = source.is_fifo();
         let clock = self.clock;
         self.effects.push(Effect::DeadLettered { from: old.queue });
+        if let Some(target) = self.queues.get_mut(&target) {
+            target.totals.count_dead_letter(clock);
+        }
         self.transfer(slot, target, |header, history| {
             history.origin = old.queue;
             // What waits in a quarantine waits there for as long as any message may.

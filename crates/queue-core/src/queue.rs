@@ -1,7 +1,7 @@
 //! One queue: its attributes, its counters, and the orders in which its messages are received and expire.
 
 use std::cmp::Reverse;
-use std::collections::BinaryHeap;
+use std::collections::{BTreeMap, BinaryHeap};
 use std::sync::Arc;
 
 use types::{QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime, limits};
@@ -21,6 +21,7 @@ use crate::partition::ends_after;
 use crate::slab::Slab;
 use crate::tags::Tags;
 use crate::task::Moving;
+use crate::totals::Totals;
 use crate::usage::Held;
 
 /// How many messages a queue holds, each counted once.
@@ -47,23 +48,6 @@ impl Counters {
             Delivery::InFlight => &mut self.in_flight,
         }
     }
-}
-
-/// What has happened in a queue since the state was loaded. Nothing is decided by it, and it is not part of the state.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Totals {
-    /// Messages added by clients.
-    pub sent: u64,
-    /// Sends that repeated an earlier one.
-    pub deduplicated: u64,
-    /// Messages handed out.
-    pub received: u64,
-    /// Messages deleted by clients.
-    pub deleted: u64,
-    /// Messages that were too old.
-    pub expired: u64,
-    /// Messages moved to the dead-letter queue.
-    pub dead_lettered: u64,
 }
 
 /// What a client sees of a queue and can set. Shared with snapshots.
@@ -134,6 +118,8 @@ pub struct Queue {
     pub(crate) attempts: Attempts,
     /// In which order its messages are served.
     pub(crate) order: Order,
+    /// The messages that a running task with a selection has found and not yet taken.
+    pub(crate) selected: BTreeMap<Sequence, Slot>,
     /// All messages but the late ones, in the order of age, which is also that of their sequence numbers.
     ages: ChunkedDeque<Entry>,
     /// Messages that came with an age: dead-letter moves.
@@ -168,6 +154,7 @@ impl Queue {
             in_flight_max: limits::IN_FLIGHT_MAX,
             deduplication: Memory::default(),
             attempts: Attempts::default(),
+            selected: BTreeMap::new(),
             ages: ChunkedDeque::default(),
             late_ages: BinaryHeap::new(),
             last_age: Timestamp::ZERO,
@@ -375,6 +362,7 @@ impl Queue {
         if let Some(moving) = &mut self.record.moving {
             moving.remaining = 0;
         }
+        self.selected = BTreeMap::new();
         self.order = Order::new(self.is_fifo());
         self.ages = ChunkedDeque::default();
         self.late_ages = BinaryHeap::new();

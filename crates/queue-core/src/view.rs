@@ -1,6 +1,7 @@
 //! What operators see of queues and messages. Looking changes nothing: no receive is counted, no order or lease touched.
 
 use std::collections::{BTreeMap, BinaryHeap};
+use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,8 +14,9 @@ use crate::group::Group;
 use crate::header::{Delivery, Header, NO_GROUP};
 use crate::history::{self, History};
 use crate::page::Page;
-use crate::queue::{Counters, Record, Settings, Totals};
-use crate::{MoveTask, Partition, PartitionSnapshot, PayloadId, Via};
+use crate::queue::{Counters, Record, Settings};
+use crate::totals::Totals;
+use crate::{MoveTask, Origins, Partition, PartitionSnapshot, PayloadId, Via};
 
 /// A queue at one instant.
 #[derive(Debug, Clone)]
@@ -36,6 +38,8 @@ pub struct QueueView {
     pub oldest: Option<Duration>,
     /// What that age is counted from.
     pub oldest_from: Option<Timestamp>,
+    /// How many receives wait for its messages. Only an owner that leads knows.
+    pub listeners: Option<u32>,
     jobs: Counts,
 }
 
@@ -124,10 +128,16 @@ pub struct MessageView {
     pub state: MessageState,
     /// How long its delay or lease still runs.
     pub visible_in: Option<Duration>,
+    /// When that ends, by the state clock.
+    pub visible_at: Option<Timestamp>,
     /// How often it was received.
     pub receive_count: u32,
     /// When it was sent.
     pub sent: WallTime,
+    /// Its age, as retention counts it.
+    pub age: Duration,
+    /// What that is counted from, by the state clock.
+    pub age_from: Timestamp,
     /// When it was received for the first time.
     pub first_received: Option<WallTime>,
     /// Its message group.
@@ -142,6 +152,8 @@ pub struct MessageView {
     pub message_id: Option<MessageId>,
     /// The subscription that brought it.
     pub via: Via,
+    /// Whether it carries a job.
+    pub is_job: bool,
 }
 
 impl From<Delivery> for MessageState {
@@ -157,6 +169,11 @@ impl From<Delivery> for MessageState {
 impl Partition {
     /// Returns all queues as they are now, in the order of tenant and name.
     pub fn queue_views(&mut self) -> Vec<QueueView> {
+        self.queue_views_after(None, usize::MAX)
+    }
+
+    /// Returns the first `max` of them that follow a key.
+    pub fn queue_views_after(&mut self, after: Option<&QueueKey>, max: usize) -> Vec<QueueView> {
         let Self {
             names,
             queues,
@@ -182,9 +199,12 @@ impl Partition {
                 is_paused: queue.is_paused,
                 oldest: oldest.map(|(age_from, _)| clock.since(age_from)),
                 oldest_from: oldest.map(|(age_from, _)| age_from),
+                listeners: None,
             })
         };
-        names.values().filter_map(view).collect()
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let ids = names.range((from, Bound::Unbounded)).map(|(_, id)| id);
+        ids.filter_map(view).take(max).collect()
     }
 
     /// Returns what [`PartitionSnapshot::messages`] would, from the queue's own lists. `None` if the page is not among the first
@@ -228,14 +248,19 @@ impl PartitionSnapshot {
     /// Returns a page of the messages of a queue, in order. Goes through all messages of the partition: not for the thread of the
     /// owner.
     pub fn messages(&self, queue: QueueId, options: PeekOptions) -> Vec<MessageView> {
-        let mut records = self.queues.iter().map(|(record, ..)| record);
-        let Some(record) = records.find(|record| record.id == queue) else {
+        self.messages_from(queue, options, &Origins::Any)
+    }
+
+    /// Does the same for the messages of some origins.
+    pub fn messages_from(&self, queue: QueueId, options: PeekOptions, origins: &Origins) -> Vec<MessageView> {
+        let Some(record) = self.record(queue) else {
             return Vec::new();
         };
         // The largest is the one that has to go when there are too many.
         let mut kept: BinaryHeap<(u64, u32)> = BinaryHeap::with_capacity(options.max);
-        for (at, header) in (0..).zip(self.headers.iter()) {
-            let is_wanted = header.queue == queue && header.sequence >= record.floor && options.wants(header);
+        for (Slot(at), header) in self.headers_of(record) {
+            let origin = || self.origin(history::read(&self.histories, header.history).origin);
+            let is_wanted = options.wants(header) && (*origins == Origins::Any || origins.admit(origin()));
             let Some(rank) = options.page.rank(header.sequence).filter(|_| is_wanted) else {
                 continue;
             };
@@ -252,10 +277,7 @@ impl PartitionSnapshot {
             histories: &self.histories,
             groups: &self.groups,
         };
-        let origin = |id| {
-            let found = self.root.origins.iter().find(|(origin, ..)| *origin == id);
-            found.map(|(_, key, _)| key.clone())
-        };
+        let origin = |id| self.origin(id).cloned();
         tables.messages(record, kept.into_iter().map(|(_, at)| Slot(at)), origin)
     }
 
@@ -290,14 +312,17 @@ impl Tables<'_> {
             let history = history::read(self.histories, header.history);
             let group = (header.group != NO_GROUP).then(|| self.groups.get(header.group as usize));
             let is_hidden = header.delivery != Delivery::Available;
+            let visible_at = is_hidden.then(|| record.hidden_until(self.level, header, history));
             Some(MessageView {
                 slot,
                 sequence: header.sequence,
                 state: header.delivery.into(),
-                visible_in: is_hidden
-                    .then(|| record.hidden_until(self.level, header, history).since(self.clock)),
+                visible_in: visible_at.map(|at| at.since(self.clock)),
+                visible_at,
                 receive_count: history.receive_count,
                 sent: header.sent,
+                age: self.clock.since(header.age_from),
+                age_from: header.age_from,
                 first_received: (history.receive_count > 0).then_some(history.first_received),
                 group: group.flatten().map(|group| Arc::clone(&group.name)),
                 dead_letter_source: origin(history.origin),
@@ -305,6 +330,7 @@ impl Tables<'_> {
                 content_bytes: header.content_bytes,
                 message_id: history.message_id,
                 via: header.via,
+                is_job: header.is_job,
             })
         };
         let mut messages: Vec<_> = slots.filter_map(describe).collect();

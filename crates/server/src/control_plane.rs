@@ -92,7 +92,10 @@ impl ControlPlane {
             .route("/ready", probe(ready))
             .route("/api/cluster/status", probe(cluster_status))
             .route("/leader", probe(leader))
-            .route(drain::PATH, any(drain))
+            .route(
+                drain::PATH,
+                any(Health::drain_route).with_state(self.health.clone()),
+            )
             .route("/metrics", get(metrics))
             .route("/metrics/cloudwatch", get(cloudwatch));
         if self.is_dev {
@@ -139,10 +142,6 @@ async fn cluster_status(State(plane): State<ControlPlane>) -> Response {
 
 async fn leader(State(plane): State<ControlPlane>) -> Response {
     json(plane.health.leader())
-}
-
-async fn drain(State(plane): State<ControlPlane>, method: Method, headers: HeaderMap) -> Response {
-    answer(plane.health.drain(method.as_str(), authorization(&headers)).await)
 }
 
 #[derive(Debug, Deserialize)]
@@ -303,7 +302,12 @@ async fn advance(State(plane): State<ControlPlane>, Query(advance): Query<Advanc
         );
         return (StatusCode::BAD_REQUEST, text).into_response();
     };
-    match plane.health.broker.advance_clock(by).await {
+    let advanced = async {
+        // Outlooks count only the time since the first sample, which a test that has just started the server must not overtake.
+        plane.admin_api.sampler.begin().await?;
+        plane.health.broker.advance_clock(by).await
+    };
+    match advanced.await {
         Ok(()) => {
             let body = format!(r#"{{"advanced_millis":{}}}"#, by.as_millis());
             json((StatusCode::OK, body))

@@ -1,6 +1,6 @@
 //! `POST /api/v1/queues/{tenant}/{queue}/pause`.
 
-use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
 use crate::queues::{Delivery, QueuePath};
 
 pub(crate) struct PauseQueue;
@@ -9,6 +9,7 @@ impl Endpoint for PauseQueue {
     const METHOD: Method = Method::POST;
     const PATH: &'static str = "/api/v1/queues/{tenant}/{queue}/pause";
     const SUMMARY: &'static str = "Stops delivering messages; the queue still accepts them";
+    const ACCESS: Access = Access::Operator;
     type Path = QueuePath;
     type Query = Nothing;
     type Body = Nothing;

@@ -1,6 +1,6 @@
 //! `POST /api/v1/queues/{tenant}/{queue}/resume`.
 
-use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
 use crate::queues::{Delivery, QueuePath};
 
 pub(crate) struct ResumeQueue;
@@ -9,6 +9,7 @@ impl Endpoint for ResumeQueue {
     const METHOD: Method = Method::POST;
     const PATH: &'static str = "/api/v1/queues/{tenant}/{queue}/resume";
     const SUMMARY: &'static str = "Resumes delivery";
+    const ACCESS: Access = Access::Operator;
     type Path = QueuePath;
     type Query = Nothing;
     type Body = Nothing;

@@ -3,15 +3,25 @@
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::accounts::name_of;
-use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
-use crate::queues::{Queue, QueuePath};
-use crate::refusals::{nearest, not_found, refused};
+use crate::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::queues::{Describer, Queue, QueuePath, Sampled};
+use crate::refusals::not_found;
+use crate::samples::SampledQueue;
+
+/// Most sources, and most topics, of one queue that are listed.
+const LISTED_MAX: usize = 100;
 
 pub(crate) struct ShowQueue;
+
+// Unknown parameters are ignored: this route took any before it had one of its own.
+#[derive(Debug, Deserialize, JsonSchema)]
+pub(crate) struct QueueQuery {
+    /// Accepts numbers that are up to so many seconds old, which costs the server less
+    max_age: Option<u32>,
+}
 
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct QueueDetails {
@@ -22,37 +32,96 @@ pub(crate) struct QueueDetails {
     #[schemars(with = "BTreeMap<String, String>")]
     attributes: Value,
     tags: BTreeMap<String, String>,
+    /// When the oldest message reaches the end of the retention; null if the queue is empty
+    first_expires_in_seconds: Option<u64>,
+    /// The first 100 queues that name this one as their dead-letter queue
+    dead_letter_sources: Vec<DeadLetterSource>,
+    /// The first 100 topics that lead to it
+    topics: Vec<QueueTopic>,
+    #[serde(flatten)]
+    sampled: Sampled,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct DeadLetterSource {
+    account: String,
+    name: String,
+    max_receive_count: u32,
+}
+
+#[derive(Debug, PartialEq, Eq, Serialize, JsonSchema)]
+struct QueueTopic {
+    name: String,
+    /// Whether the queue gets what a subscription cannot deliver, instead of the topic's messages
+    dead_letters: bool,
 }
 
 impl Endpoint for ShowQueue {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/queues/{tenant}/{queue}";
-    const SUMMARY: &'static str = "Shows a queue with its attributes and tags";
+    const SUMMARY: &'static str = "Shows a queue with its outlook, attributes and tags, and what leads to it";
+    const ACCESS: Access = Access::Viewer;
     type Path = QueuePath;
-    type Query = Nothing;
+    type Query = QueueQuery;
     type Body = Nothing;
     type Reply = QueueDetails;
 
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<QueueDetails, AdminAnswer> {
-        let QueuePath { tenant, queue } = call.path;
-        let key = api.key(&tenant, &queue).await?;
-        let queues = api.broker.queues().await.map_err(|error| refused(&error))?;
-        let Some(found) = queues.iter().find(|found| *found.key() == key) else {
-            let names = queues.iter().filter(|found| found.key().tenant == key.tenant);
-            let names = names.map(|found| found.key().name.as_str());
-            return Err(not_found("queue", &queue, nearest(&queue, names)));
-        };
+        let (sample, key) = api.sample_with(&call.path, call.query.max_age).await?;
+        let missing = || not_found("queue", &call.path.queue, None);
+        let found = sample.queue(&key).ok_or_else(missing)?;
         let input = json!({ "QueueUrl": key.name.as_str(), "AttributeNames": ["All"] });
-        let mut output = api.call(key.tenant, "GetQueueAttributes", &input).await?;
+        let mut output = match api.call(key.tenant, "GetQueueAttributes", &input).await {
+            Ok(output) => output,
+            // It may have been deleted since the sample.
+            Err(_) if api.lacks_queue(&key).await => return Err(missing()),
+            Err(refusal) => return Err(refusal),
+        };
         let tags = found
+            .view
             .tags()
             .map(|(key, value)| (key.to_owned(), value.to_owned()));
-        let tenants = api.directory.said().tenants;
+        let sources = sample
+            .sources(found)
+            .filter(|source| api.caller.sees_queue(source.view.key()));
+        let mut topics =
+            Vec::from_iter(
+                sample
+                    .topics(found)
+                    .take(LISTED_MAX)
+                    .map(|(name, dead_letters)| QueueTopic {
+                        name: name.to_string(),
+                        dead_letters,
+                    }),
+            );
+        topics.dedup();
         Ok(QueueDetails {
-            queue: Queue::new(found, name_of(&tenants, key.tenant)),
-            created: found.created().to_rfc3339(),
+            queue: Describer::new(api, &sample).queue(found, None),
+            created: found.view.created().to_rfc3339(),
             attributes: output["Attributes"].take(),
             tags: tags.collect(),
+            first_expires_in_seconds: found.first_expires_in_seconds(),
+            dead_letter_sources: sources
+                .filter_map(DeadLetterSource::new)
+                .take(LISTED_MAX)
+                .collect(),
+            topics,
+            sampled: Sampled::new(api, &sample),
+        })
+    }
+}
+
+impl DeadLetterSource {
+    fn new(source: &SampledQueue) -> Option<Self> {
+        Some(Self {
+            account: source.view.key().tenant.to_string(),
+            name: source.view.key().name.to_string(),
+            max_receive_count: source
+                .view
+                .attributes()
+                .redrive_policy
+                .as_ref()?
+                .max_receive_count,
         })
     }
 }

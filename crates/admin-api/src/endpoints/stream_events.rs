@@ -21,12 +21,14 @@ use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, interval};
 use types::TenantId;
 
-use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Reply, StatusCode};
-use crate::queues::Queue;
+use crate::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Reply, StatusCode};
+use crate::queues::QueueStats;
 use crate::refusals::invalid;
 
 /// How often a client hears of changes at most.
 const EVERY: Duration = Duration::from_secs(1);
+/// How old a sample may be that streams share. It is less than [`EVERY`], so that none looks at the same sample twice.
+const SAMPLE_AGE_MAX: Duration = Duration::from_millis(500);
 /// How often a silent stream says that it lives.
 const HEARTBEAT: Duration = Duration::from_secs(15);
 /// After a long look a stream pauses so many times as long, to leave the control port to others.
@@ -76,6 +78,7 @@ impl Endpoint for StreamEvents {
     const PATH: &'static str = "/api/v1/events";
     const SUMMARY: &'static str =
         "Streams changes as server-sent events: queue.stats, op.progress, job.stats, job.event, gap";
+    const ACCESS: Access = Access::Viewer;
     const SHOWS_STATE: bool = false;
     type Path = Nothing;
     type Query = EventsQuery;
@@ -189,12 +192,21 @@ impl Watch {
             jobs,
             ..
         } = &self.topics;
+        // The first look has everything that was answered before the stream began.
+        let max_age = if client.look == 0 {
+            Duration::ZERO
+        } else {
+            SAMPLE_AGE_MAX
+        };
         if (queues.is_some() || !job_queues.is_empty() || !jobs.is_empty())
-            && let Ok(views) = self.api.broker.queues().await
+            && let Ok(sample) = self.api.sampler.sample(max_age).await
         {
-            for view in views.iter() {
-                if self.tenant.is_none_or(|tenant| tenant == view.key().tenant) {
-                    self.look_at_queue(view, client).await;
+            let queues = self
+                .tenant
+                .map_or(sample.queues(), |tenant| sample.of_account(tenant));
+            for queue in queues {
+                if self.api.caller.sees_queue(queue.view.key()) {
+                    self.look_at_queue(&queue.view, client).await;
                 }
             }
         }
@@ -221,7 +233,7 @@ impl Watch {
             .is_some_and(|names| names.is_empty() || is_among(names))
         {
             client
-                .update("queue.stats", name(), &Queue::new(view, None))
+                .update("queue.stats", name(), &QueueStats::new(view, None))
                 .await;
         }
         for (_, id) in self.topics.jobs.iter().filter(|(name, _)| name == queue) {

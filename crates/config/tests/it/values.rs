@@ -32,6 +32,7 @@ fn defaults_are_valid_and_as_documented() {
     assert_eq!(options.store.snapshot_log_bytes, 64 << 20);
     assert_eq!(options.store.reserve_bytes, None);
     assert_eq!(options.store.cache_bytes, 64 << 20);
+    assert_eq!(options.server.history_bytes, 32 << 20);
     assert_eq!(options.broker.inbox_commands_max, 16_384);
     assert_eq!(
         (options.log.level.as_str(), options.log.format),
@@ -69,6 +70,7 @@ fn every_option_of_the_file_is_read() {
         requests_per_tenant_max = 7
         memory_bytes = '1GiB'
         request_bytes_in_flight_max = '1GiB'
+        history_bytes = '1MiB'
         [store]
         data_dir = '/var/lib/holdfast'
         fsync = 'off'
@@ -124,6 +126,7 @@ fn every_option_of_the_file_is_read() {
     assert_eq!(options.server.requests_per_tenant_max, Some(7));
     assert_eq!(options.server.requests_max, None);
     assert_eq!(options.server.request_bytes_in_flight_max, 1 << 30);
+    assert_eq!(options.server.history_bytes, 1 << 20);
     assert_eq!(options.store.data_dir, Path::new("/var/lib/holdfast"));
     assert_eq!(options.store.fsync, Fsync::Off);
     assert_eq!(options.store.segment_bytes, 1 << 20);
@@ -194,6 +197,7 @@ fn every_variable_and_flag_is_read() {
             | "store.snapshot_log_bytes"
             | "store.reserve_bytes"
             | "store.cache_bytes"
+            | "server.history_bytes"
             | "broker.state_memory_max"
             | "jobs.memory_bytes"
             | "broker.bytes_in_flight_max"

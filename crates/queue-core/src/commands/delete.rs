@@ -33,14 +33,14 @@ fn delete(partition: &mut Partition, id: QueueId, is_fifo: bool, handle: &Handle
     }
     if let Some(has_succeeded) = partition.succeed_by_delete(slot, handle) {
         let queue = partition.queues.get_mut(&id).filter(|_| has_succeeded);
-        queue.into_iter().for_each(|queue| queue.totals.deleted += 1);
+        queue.into_iter().for_each(|queue| queue.totals.count_deleted());
         return Ok(());
     }
     // An older handle deletes nothing while a newer lease runs; once that has lapsed, any handle deletes.
     if is_current || !is_in_flight {
         partition.give_up(slot, "deleted");
         if let Some(queue) = partition.queues.get_mut(&id) {
-            queue.totals.deleted += 1;
+            queue.totals.count_deleted();
         }
     }
     Ok(())

@@ -211,7 +211,7 @@ fn own_seconds(partition: &Partition, queue: QueueId) -> u32 {
 
 fn count_deleted(partition: &mut Partition, queue: QueueId) {
     if let Some(queue) = partition.queues.get_mut(&queue) {
-        queue.totals.deleted += 1;
+        queue.totals.count_deleted();
     }
 }
 

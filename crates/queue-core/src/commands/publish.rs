@@ -147,6 +147,9 @@ fn fan_out(
             published.dropped += 1;
             continue;
         };
+        if is_dead_letter && let Some(queue) = id.and_then(|id| partition.queues.get_mut(&id)) {
+            queue.totals.count_dead_letter(partition.clock);
+        }
         published.dead_lettered += u32::from(is_dead_letter);
         published.delivered += u32::from(!is_dead_letter);
         if let Some(slot) = added.slot {

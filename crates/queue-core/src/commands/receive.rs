@@ -96,7 +96,7 @@ pub(super) fn apply(
     }
     let until = partition.ends_after(timeout);
     if let Some(queue) = partition.queues.get_mut(&id) {
-        queue.totals.received += taken.len() as u64;
+        queue.totals.count_received(taken.len() as u64, clock);
         if let Some(key) = attempt.filter(|_| !taken.is_empty()) {
             queue.attempts.remember_taken(key, clock, until, &taken);
             partition.accounts.recount_ids(queue);

@@ -1,0 +1,285 @@
+//! The last 24 hours of queues, accounts and the server.
+//!
+//! Only a change is written. A subject that does not change takes neither memory nor time: its [`Course`] tells its history.
+
+use std::array;
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use types::Timestamp;
+
+use super::course::{Change, Course, Flow, News, Subject};
+use super::ring::{CELLS, Packed, RINGS, Ring};
+
+/// What one subject counts as against `server.history_bytes`.
+const SERIES_BYTES: u64 = 8_000;
+/// A series whose last change is older has nothing left to show.
+const KEPT: Duration = Duration::from_secs(24 * 3_600 + 600);
+/// A queue gives way to another only after it has been idle so long. Otherwise busy queues would take each other's place all the time.
+const IDLE_MIN: Duration = Duration::from_secs(600);
+/// The least time from which a rate is told.
+const RATE_MILLIS_MIN: u64 = 1_000;
+
+const _: () = assert!(size_of::<Series>() as u64 <= SERIES_BYTES);
+
+/// The last points of one ring.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Window {
+    ring: Ring,
+    points: u64,
+}
+
+impl Window {
+    pub(crate) const QUARTER_HOUR: Self = Self::whole(RINGS[0]);
+    pub(crate) const DAY: Self = Self::whole(RINGS[2]);
+    /// The most minutes that have a point each.
+    pub(crate) const MINUTES_MAX: u64 = RINGS[1].len;
+
+    const fn whole(ring: Ring) -> Self {
+        Self {
+            ring,
+            points: ring.len,
+        }
+    }
+
+    pub(crate) fn minutes(minutes: u64) -> Self {
+        Self {
+            ring: RINGS[1],
+            points: minutes.clamp(1, Self::MINUTES_MAX),
+        }
+    }
+
+    pub(crate) const fn step_seconds(self) -> u64 {
+        self.ring.step_millis / 1_000
+    }
+
+    /// Returns how long before `now` its first point begins.
+    pub(crate) const fn millis_back(self, now: Timestamp) -> u64 {
+        now.as_millis() % self.ring.step_millis + (self.points - 1) * self.ring.step_millis
+    }
+}
+
+/// One step of a history.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Point {
+    /// Visible, in flight, delayed, and the age of the oldest in seconds, at its end.
+    pub(crate) stock: [u64; 4],
+    /// Sent, received, deleted and dead-lettered per second; `None` if too little of it was sampled.
+    pub(crate) rates: Option<[f64; 4]>,
+}
+
+#[derive(Debug)]
+pub(super) struct History {
+    series_max: usize,
+    series: BTreeMap<Subject, Box<Series>>,
+    /// For each cell, the slot that it holds and how many milliseconds of it were sampled.
+    sampled: Vec<Option<(u64, u64)>>,
+}
+
+#[derive(Debug)]
+struct Series {
+    /// The first slot of each ring that is known.
+    first: [u64; 3],
+    /// The last sample that was written.
+    written: Timestamp,
+    /// The exact flow in the slot of that sample. Adding to a packed number would add up its errors.
+    open: [Flow; 3],
+    stocks: [[Packed; 4]; CELLS],
+    flows: [[Packed; 4]; CELLS],
+}
+
+impl History {
+    pub(super) fn new(bytes: u64) -> Self {
+        Self {
+            series_max: usize::try_from(bytes / SERIES_BYTES).unwrap_or(usize::MAX),
+            series: BTreeMap::new(),
+            sampled: vec![None; CELLS],
+        }
+    }
+
+    /// Enters what has happened between two samples. For the first sample, both times are the same.
+    pub(super) fn record(&mut self, news: &News, before: Timestamp, now: Timestamp) {
+        if self.series_max == 0 {
+            return;
+        }
+        for ring in RINGS {
+            for span in ring.spans(before, now) {
+                let millis = self.sampled_millis(ring, span.slot).unwrap_or(0) + span.millis();
+                self.sampled[ring.cell(span.slot)] = Some((span.slot, millis));
+            }
+        }
+        for subject in &news.ended {
+            self.series.remove(subject);
+        }
+        self.series.retain(|_, series| now.since(series.written) <= KEPT);
+        let mut newcomers = Vec::new();
+        for change in &news.changes {
+            match self.series.get_mut(&change.subject) {
+                Some(series) => series.write(change, before, now),
+                None => newcomers.push(change),
+            }
+        }
+        // Sums come first.
+        newcomers.sort_unstable_by_key(|change| change.subject);
+        let mut leaving = None;
+        for change in newcomers {
+            if self.series.len() < self.series_max || self.make_room(change.subject, &mut leaving, now) {
+                let mut series = Series::new(&change.before);
+                series.write(change, before, now);
+                self.series.insert(change.subject, series);
+            }
+        }
+    }
+
+    /// Drops the series that has been idle longest, if it has to give way. `leaving` lists the candidates, once for all newcomers.
+    fn make_room(
+        &mut self,
+        newcomer: Subject,
+        leaving: &mut Option<Vec<(Timestamp, Subject)>>,
+        now: Timestamp,
+    ) -> bool {
+        let is_queue = |subject| matches!(subject, Subject::Queue(_));
+        let is_idle = |written| now.since(written) >= IDLE_MIN;
+        let leaving = leaving.get_or_insert_with(|| {
+            let all = self
+                .series
+                .iter()
+                .map(|(subject, series)| (series.written, *subject));
+            let may_leave = |&(written, subject): &(Timestamp, Subject)| {
+                is_queue(subject) || (subject != Subject::Server && is_idle(written))
+            };
+            let mut leaving = Vec::from_iter(all.filter(may_leave));
+            leaving.sort_unstable_by_key(|candidate| Reverse(*candidate));
+            leaving
+        });
+        let left = leaving.pop_if(|(written, _)| !is_queue(newcomer) || is_idle(*written));
+        left.is_some_and(|(_, subject)| self.series.remove(&subject).is_some())
+    }
+
+    /// Returns the sums of subjects up to a sample, oldest first. A point is `None` if none of them existed, or one is not known.
+    pub(super) fn read(
+        &self,
+        subjects: &[(Subject, Course)],
+        window: Window,
+        now: Timestamp,
+    ) -> Vec<Option<Point>> {
+        let (ring, last) = (window.ring, window.ring.slot(now));
+        let with_series =
+            |(subject, course): &(Subject, Course)| (*course, self.series.get(subject).map(Box::as_ref));
+        let subjects = Vec::from_iter(subjects.iter().map(with_series));
+        let sums = |slot: u64| {
+            let millis = self.sampled_millis(ring, slot)?;
+            let there = subjects
+                .iter()
+                .filter(|(course, _)| ring.slot(course.began) <= slot);
+            let mut each = there.map(|(course, series)| numbers(course, *series, ring, slot, now));
+            let first = each.next()??;
+            let (stock, flow) = each.try_fold(first, |(sum, flow), one| {
+                let (stock, more) = one?;
+                let stock = [
+                    sum[0] + stock[0],
+                    sum[1] + stock[1],
+                    sum[2] + stock[2],
+                    sum[3].max(stock[3]),
+                ];
+                Some((stock, flow.plus(more)))
+            })?;
+            Some((stock, flow, millis))
+        };
+        let point = |back: u64| {
+            let slot = last.checked_sub(back)?;
+            let (stock, mut flow, mut millis) = sums(slot)?;
+            // The rate of a slot that has only just begun would jump about, so the slot before counts too.
+            if back == 0
+                && millis < ring.step_millis / 2
+                && let Some((_, earlier, more)) = slot.checked_sub(1).and_then(&sums)
+            {
+                (flow, millis) = (flow.plus(earlier), millis + more);
+            }
+            let per_second = |count: u64| count as f64 * 1_000.0 / millis as f64;
+            let rates = (millis >= RATE_MILLIS_MIN).then(|| flow.0.map(per_second));
+            Some(Point { stock, rates })
+        };
+        (0..window.points).rev().map(point).collect()
+    }
+
+    fn sampled_millis(&self, ring: Ring, slot: u64) -> Option<u64> {
+        let (held, millis) = self.sampled[ring.cell(slot)]?;
+        (held == slot).then_some(millis)
+    }
+}
+
+/// Returns the stock at the end of a slot and the flow in it, if they are known.
+fn numbers(
+    course: &Course,
+    series: Option<&Series>,
+    ring: Ring,
+    slot: u64,
+    now: Timestamp,
+) -> Option<([u64; 4], Flow)> {
+    let still = course.stock.numbers(ring.end(slot, now));
+    let Some(series) = series.filter(|series| slot <= ring.slot(series.written)) else {
+        return (slot >= first_still_slot(course, ring)).then_some((still, Flow::default()));
+    };
+    let is_kept = ring
+        .kept(series.first[ring.number], ring.slot(series.written))
+        .contains(&slot);
+    let stock = match slot >= ring.slot(course.still_since()) {
+        true => still,
+        false => series.stocks[ring.cell(slot)].map(Packed::number),
+    };
+    is_kept.then(|| (stock, Flow(series.flows[ring.cell(slot)].map(Packed::number))))
+}
+
+/// Returns the first slot that a course alone tells all about.
+fn first_still_slot(course: &Course, ring: Ring) -> u64 {
+    course
+        .changed
+        .map_or(ring.slot(course.began), |at| ring.slot(at) + 1)
+}
+
+impl Series {
+    fn new(course: &Course) -> Box<Self> {
+        Box::new(Self {
+            first: RINGS.map(|ring| first_still_slot(course, ring)),
+            written: course.still_since(),
+            open: Default::default(),
+            stocks: [[Packed::default(); 4]; CELLS],
+            flows: [[Packed::default(); 4]; CELLS],
+        })
+    }
+
+    fn write(&mut self, change: &Change, before: Timestamp, now: Timestamp) {
+        for ring in RINGS {
+            let open = &mut self.open[ring.number];
+            let (written, previous) = (ring.slot(self.written), ring.slot(before));
+            // The slots in which nothing changed were not written at their time.
+            for slot in ring.kept(written, previous) {
+                let stock = change.before.stock.numbers(ring.end(slot, before));
+                self.stocks[ring.cell(slot)] = stock.map(Packed::new);
+                if slot > written {
+                    *open = Flow::default();
+                    self.flows[ring.cell(slot)] = Default::default();
+                }
+            }
+            for span in ring.spans(before, now) {
+                let kept = if span.slot > previous {
+                    Flow::default()
+                } else {
+                    *open
+                };
+                *open = kept.plus(Flow(array::from_fn(|at| span.share(change.flow.0[at]))));
+                self.flows[ring.cell(span.slot)] = open.0.map(Packed::new);
+                if span.slot > previous || span.slot == ring.slot(now) {
+                    let stock = change.stock.numbers(ring.end(span.slot, now));
+                    self.stocks[ring.cell(span.slot)] = stock.map(Packed::new);
+                }
+            }
+        }
+        self.written = now;
+    }
+}
+
+#[cfg(test)]
+mod tests;

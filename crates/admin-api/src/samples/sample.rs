@@ -1,0 +1,406 @@
+//! All queues at one time, with what follows from the sample before.
+
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Instant;
+
+use broker::KnownTopic;
+use queue_core::QueueView;
+use schemars::JsonSchema;
+use serde::Serialize;
+use types::{QueueKey, QueueName, TenantId, Timestamp, TopicName, WallTime};
+
+use super::course::{Course, Flow, News, Stock, Subject};
+use super::outlook::{Outlook, OutlookLevel, OutlookState};
+use super::selection::Selections;
+use super::track::{Rates, Reading, Step, Track};
+
+/// What the sampler has read of the broker.
+#[derive(Debug)]
+pub(super) struct Found {
+    /// In the order of account and name.
+    pub(super) queues: Vec<QueueView>,
+    pub(super) topics: Vec<Arc<KnownTopic>>,
+    pub(super) at: Timestamp,
+    pub(super) wall: WallTime,
+    pub(super) taken: Instant,
+    /// When the process started.
+    pub(super) started: WallTime,
+}
+
+#[derive(Debug)]
+pub(crate) struct Sample {
+    /// Its time on the state clock.
+    pub(crate) at: Timestamp,
+    pub(crate) wall: WallTime,
+    pub(super) taken: Instant,
+    pub(super) step: Step,
+    queues: Vec<SampledQueue>,
+    /// The places in `queues` of those that need attention.
+    troubled: Vec<usize>,
+    links: Links,
+    /// The sums of each account that has queues, in order.
+    accounts: Vec<(TenantId, Course)>,
+    server: Course,
+    pub(super) selections: Selections,
+}
+
+#[derive(Debug)]
+pub(crate) struct SampledQueue {
+    pub(crate) view: QueueView,
+    pub(crate) outlook: Outlook,
+    pub(crate) rates: Option<Rates>,
+    pub(crate) is_dead_letter_queue: bool,
+    /// How many messages its dead-letter queue holds.
+    pub(crate) dead_letters: Option<u64>,
+    pub(crate) subscriber: Option<Subscriber>,
+    pub(super) course: Course,
+    track: Track,
+}
+
+/// What a queue was made for by a topic
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Subscriber {
+    Group,
+    Webhook,
+}
+
+/// What leads to queues, which are named by their places in the sample. Both lists are sorted by them.
+#[derive(Debug, Default)]
+struct Links {
+    /// A dead-letter queue, and a queue that names it.
+    sources: Vec<(usize, usize)>,
+    feeds: Vec<Feed>,
+}
+
+/// A subscription's way to a queue.
+#[derive(Debug)]
+struct Feed {
+    queue: usize,
+    topic: Arc<KnownTopic>,
+    is_for_dead_letters: bool,
+    subscriber: Option<Subscriber>,
+}
+
+/// The queues of an account or of the server, added up.
+#[derive(Debug, Clone, Copy, Default)]
+struct Sum {
+    stock: Stock,
+    flow: Flow,
+    /// Whether one of them was in the sample before.
+    has_survivor: bool,
+}
+
+impl Sample {
+    /// Makes the sample that follows another, or the first.
+    pub(super) fn new(before: Option<&Self>, found: Found) -> (Self, News) {
+        let step = before.map_or(Step::first(found.at), |before| before.step.next(found.at));
+        let (links, dead_letters) = Links::new(&found.queues, &found.topics);
+        let (mut news, mut sums) = (News::default(), Vec::<(TenantId, Sum)>::new());
+        let mut earlier = before.map_or(&[][..], Self::queues).iter().peekable();
+        let mut queues = Vec::with_capacity(found.queues.len());
+        for (place, (view, dead_letters)) in found.queues.into_iter().zip(dead_letters).enumerate() {
+            let mut same = None;
+            while let Some(queue) = earlier.next_if(|queue| queue.view.key() <= view.key()) {
+                match queue.view.id == view.id {
+                    true => same = Some(queue),
+                    false => news.ended.push(Subject::Queue(queue.view.id)),
+                }
+            }
+            let past = match (same, before) {
+                (Some(queue), _) => Past::Sampled(queue),
+                (None, Some(_)) => Past::Absent,
+                (None, None) => Past::Unknown {
+                    is_new: view.created() >= found.started,
+                },
+            };
+            let (mut queue, flow) =
+                SampledQueue::new(view, past, links.is_dead_letter_queue(place), &step, &mut news);
+            queue.dead_letters = dead_letters;
+            queue.subscriber = links.feeds(place).iter().find_map(|feed| feed.subscriber);
+            let (tenant, stock, has_survivor) = (queue.view.key().tenant, queue.course.stock, same.is_some());
+            let others = sums.pop_if(|(last, _)| *last == tenant).map(|(_, sum)| sum);
+            sums.push((
+                tenant,
+                others.unwrap_or_default().plus(Sum {
+                    stock,
+                    flow,
+                    has_survivor,
+                }),
+            ));
+            queues.push(queue);
+        }
+        news.ended
+            .extend(earlier.map(|queue| Subject::Queue(queue.view.id)));
+        let (accounts, server) = courses_of_sums(before, &sums, &step, &mut news);
+        let is_troubled = |place: &usize| queues[*place].outlook.level >= Some(OutlookLevel::Held);
+        let sample = Self {
+            at: step.now,
+            wall: found.wall,
+            taken: found.taken,
+            step,
+            troubled: (0..queues.len()).filter(is_troubled).collect(),
+            queues,
+            links,
+            accounts,
+            server,
+            selections: Selections::default(),
+        };
+        (sample, news)
+    }
+
+    /// Returns the queues of all accounts, in the order of account and name.
+    pub(crate) fn queues(&self) -> &[SampledQueue] {
+        &self.queues
+    }
+
+    pub(crate) fn of_account(&self, tenant: TenantId) -> &[SampledQueue] {
+        &self.queues[equal_range(&self.queues, tenant, |queue| queue.view.key().tenant)]
+    }
+
+    pub(crate) fn queue(&self, key: &QueueKey) -> Option<&SampledQueue> {
+        Some(&self.queues[self.place(key)?])
+    }
+
+    /// Returns the queues whose outlook is held, a warning or critical.
+    pub(crate) fn troubled(&self) -> impl Iterator<Item = &SampledQueue> {
+        self.troubled.iter().map(|place| &self.queues[*place])
+    }
+
+    /// Returns the queues that name this one as their dead-letter queue.
+    pub(crate) fn sources(&self, queue: &SampledQueue) -> impl Iterator<Item = &SampledQueue> + use<'_> {
+        let sources = self
+            .place(queue.view.key())
+            .map(|place| self.links.sources(place));
+        sources
+            .into_iter()
+            .flatten()
+            .map(|(_, source)| &self.queues[*source])
+    }
+
+    /// Returns the topic of each subscription that leads to a queue, and whether only its dead letters go there.
+    pub(crate) fn topics(&self, queue: &SampledQueue) -> impl Iterator<Item = (&TopicName, bool)> + use<'_> {
+        let feeds = self.place(queue.view.key()).map(|place| self.links.feeds(place));
+        feeds
+            .into_iter()
+            .flatten()
+            .map(|feed| (&feed.topic.key.name, feed.is_for_dead_letters))
+    }
+
+    pub(crate) fn seconds_since(&self, time: Timestamp) -> u64 {
+        self.at.since(time).as_secs()
+    }
+
+    /// Returns the time of day at an earlier time of the state clock, as if the two had run alike since.
+    pub(crate) fn wall_of(&self, time: Timestamp) -> WallTime {
+        let passed = self.at.as_millis().saturating_sub(time.as_millis());
+        WallTime::from_millis(self.wall.as_millis().saturating_sub(passed))
+    }
+
+    /// Returns what adds up to these accounts, or to all.
+    pub(super) fn sums(&self, accounts: Option<&[TenantId]>) -> Vec<(Subject, Course)> {
+        let course = |tenant: &TenantId| Some((Subject::Account(*tenant), find(&self.accounts, *tenant)?));
+        match accounts {
+            Some(accounts) => accounts.iter().filter_map(course).collect(),
+            None => vec![(Subject::Server, self.server)],
+        }
+    }
+
+    fn place(&self, key: &QueueKey) -> Option<usize> {
+        self.queues
+            .binary_search_by(|queue| queue.view.key().cmp(key))
+            .ok()
+    }
+}
+
+/// Returns the courses of the accounts and of the server. A sum starts afresh when none of its queues is left, as after a reset.
+fn courses_of_sums(
+    before: Option<&Sample>,
+    sums: &[(TenantId, Sum)],
+    step: &Step,
+    news: &mut News,
+) -> (Vec<(TenantId, Course)>, Course) {
+    let all = sums.iter().fold(Sum::default(), |all, (_, sum)| all.plus(*sum));
+    let Some(before) = before else {
+        let first = |(tenant, sum): &(TenantId, Sum)| (*tenant, Course::new(sum.stock, step.now));
+        return (sums.iter().map(first).collect(), Course::new(all.stock, step.now));
+    };
+    let survives = |tenant| find(sums, tenant).is_some_and(|sum| sum.has_survivor);
+    let ended = before.accounts.iter().filter(|(tenant, _)| !survives(*tenant));
+    news.ended
+        .extend(ended.map(|(tenant, _)| Subject::Account(*tenant)));
+    let goes_on = all.has_survivor || before.queues.is_empty();
+    news.ended.extend((!goes_on).then_some(Subject::Server));
+    let mut next = |subject, course: Option<Course>, sum: &Sum| {
+        let course = course.unwrap_or(Course::new(Stock::default(), step.before));
+        course.next(subject, sum.stock, sum.flow, step.now, news)
+    };
+    let server = next(Subject::Server, goes_on.then_some(before.server), &all);
+    let account = |(tenant, sum): &(TenantId, Sum)| {
+        let course = find(&before.accounts, *tenant).filter(|_| sum.has_survivor);
+        (*tenant, next(Subject::Account(*tenant), course, sum))
+    };
+    (sums.iter().map(account).collect(), server)
+}
+
+impl Sum {
+    fn plus(self, other: Self) -> Self {
+        Self {
+            stock: self.stock.plus(other.stock),
+            flow: self.flow.plus(other.flow),
+            has_survivor: self.has_survivor || other.has_survivor,
+        }
+    }
+}
+
+/// What is known of a queue at the sample before.
+#[derive(Debug, Clone, Copy)]
+enum Past<'a> {
+    Sampled(&'a SampledQueue),
+    Absent,
+    /// There is no sample before. A queue is new if it was made after the process started.
+    Unknown {
+        is_new: bool,
+    },
+}
+
+impl SampledQueue {
+    fn new(
+        view: QueueView,
+        past: Past<'_>,
+        is_dead_letter_queue: bool,
+        step: &Step,
+        news: &mut News,
+    ) -> (Self, Flow) {
+        let now = Reading::new(&view, is_dead_letter_queue);
+        let fresh = |reading: Reading| {
+            (
+                reading,
+                Course::new(reading.stock, step.before),
+                Track::new(step.before),
+                None,
+            )
+        };
+        let (before, course, track, outlook) = match past {
+            Past::Sampled(queue) => {
+                let reading = Reading::new(&queue.view, queue.is_dead_letter_queue);
+                (reading, queue.course, queue.track.clone(), Some(queue.outlook))
+            }
+            Past::Absent => fresh(Reading::default()),
+            // The totals include what was replayed from the log, which is no news.
+            Past::Unknown { is_new } => {
+                let mut reading = now;
+                reading.totals.dead_letters_added *= u64::from(!is_new);
+                fresh(reading)
+            }
+        };
+        let was_unread = outlook.is_some_and(|outlook| outlook.state == OutlookState::Unread);
+        let track = track.next(&before, &now, was_unread, step);
+        let flow = Flow::between(&before.totals, &now.totals);
+        let queue = Self {
+            outlook: Outlook::new(&now, &track, outlook, step.now),
+            rates: track.rates(step),
+            is_dead_letter_queue,
+            dead_letters: None,
+            subscriber: None,
+            course: course.next(Subject::Queue(view.id), now.stock, flow, step.now, news),
+            track,
+            view,
+        };
+        (queue, flow)
+    }
+
+    /// Returns the seconds until its oldest message reaches the end of the retention.
+    pub(crate) fn first_expires_in_seconds(&self) -> Option<u64> {
+        let retention = u64::from(self.view.attributes().message_retention_seconds);
+        Some(retention.saturating_sub(self.view.oldest?.as_secs()))
+    }
+}
+
+impl Links {
+    /// Also returns, for each queue, how many messages its dead-letter queue holds.
+    fn new(queues: &[QueueView], topics: &[Arc<KnownTopic>]) -> (Self, Vec<Option<u64>>) {
+        let place = |tenant: TenantId, name: &QueueName| {
+            let found =
+                queues.binary_search_by(|queue| (queue.key().tenant, &queue.key().name).cmp(&(tenant, name)));
+            found.ok()
+        };
+        let (mut links, mut dead_letters) = (Self::default(), vec![None; queues.len()]);
+        for (source, queue) in queues.iter().enumerate() {
+            let named = queue
+                .attributes()
+                .redrive_policy
+                .as_ref()
+                .map(|policy| &policy.dead_letter_queue);
+            if let Some(target) = named
+                .and_then(|key| place(key.tenant, &key.name))
+                .filter(|target| *target != source)
+            {
+                links.sources.push((target, source));
+                dead_letters[source] = Some(queues[target].counters.total());
+            }
+        }
+        for topic in topics {
+            for subscription in topic.subscriptions.values() {
+                let subscriber = match &subscription.queue {
+                    Some(_) if subscription.owns_queue => Some(Subscriber::Webhook),
+                    Some(name) if subscription.is_raw && is_group_of(&topic.key.name, name) => {
+                        Some(Subscriber::Group)
+                    }
+                    Some(_) | None => None,
+                };
+                for (name, is_for_dead_letters) in [
+                    (&subscription.queue, false),
+                    (&subscription.dead_letter_queue, true),
+                ] {
+                    let queue = name.as_ref().and_then(|name| place(topic.key.tenant, name));
+                    links.feeds.extend(queue.map(|queue| Feed {
+                        queue,
+                        topic: Arc::clone(topic),
+                        is_for_dead_letters,
+                        subscriber: subscriber.filter(|_| !is_for_dead_letters),
+                    }));
+                }
+            }
+        }
+        links.sources.sort_unstable();
+        links
+            .feeds
+            .sort_by_key(|feed| (feed.queue, feed.is_for_dead_letters));
+        (links, dead_letters)
+    }
+
+    fn sources(&self, place: usize) -> &[(usize, usize)] {
+        &self.sources[equal_range(&self.sources, place, |(target, _)| *target)]
+    }
+
+    fn feeds(&self, place: usize) -> &[Feed] {
+        &self.feeds[equal_range(&self.feeds, place, |feed| feed.queue)]
+    }
+
+    fn is_dead_letter_queue(&self, place: usize) -> bool {
+        !self.sources(place).is_empty()
+            || self
+                .feeds(place)
+                .last()
+                .is_some_and(|feed| feed.is_for_dead_letters)
+    }
+}
+
+/// The queue of a consumer group is named `TOPIC--GROUP`.
+fn is_group_of(topic: &TopicName, queue: &QueueName) -> bool {
+    let rest = queue
+        .as_str()
+        .strip_prefix(topic.as_str().trim_end_matches(".fifo"));
+    rest.is_some_and(|rest| rest.starts_with("--"))
+}
+
+fn find<T: Copy>(sorted: &[(TenantId, T)], tenant: TenantId) -> Option<T> {
+    let place = sorted.binary_search_by_key(&tenant, |(tenant, _)| *tenant).ok()?;
+    Some(sorted[place].1)
+}
+
+fn equal_range<T, K: Ord>(sorted: &[T], wanted: K, key: impl Fn(&T) -> K) -> Range<usize> {
+    sorted.partition_point(|item| key(item) < wanted)..sorted.partition_point(|item| key(item) <= wanted)
+}

@@ -1,0 +1,191 @@
+//! The one task that takes samples: every 10 seconds, and whenever somebody needs a newer one than the last.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use broker::{Broker, BrokerError, Status};
+use tokio::sync::{Notify, oneshot};
+use tokio::task::spawn_blocking;
+use tokio::time::timeout_at;
+use types::{TenantId, WallTime};
+
+use super::course::Subject;
+use super::history::{History, Point, Window};
+use super::sample::{Found, Sample, SampledQueue};
+
+/// The longest time between two samples.
+const EVERY: Duration = Duration::from_secs(10);
+/// How often a node that has no state yet is looked at.
+const STARTING_EVERY: Duration = Duration::from_millis(100);
+/// Most queues and topics that are worked through on the thread that also answers `/health`.
+const INLINE_MAX: usize = 500;
+
+type Sampled = Result<Arc<Sample>, BrokerError>;
+
+/// Takes samples of all queues, and keeps the last one and the history.
+#[derive(Debug)]
+pub struct Sampler {
+    broker: Broker,
+    started: WallTime,
+    last: Mutex<Option<Arc<Sample>>>,
+    history: Mutex<History>,
+    askers: Mutex<Vec<Asker>>,
+    asked: Notify,
+}
+
+/// Somebody who waits for a sample.
+#[derive(Debug)]
+struct Asker {
+    /// Zero for a sample that begins after the question.
+    max_age: Duration,
+    reply: oneshot::Sender<Sampled>,
+}
+
+impl Sampler {
+    /// Makes a sampler that answers once [`Sampler::run`] has been spawned.
+    pub fn new(broker: Broker, history_bytes: u64) -> Arc<Self> {
+        Arc::new(Self {
+            started: broker.wall_now(),
+            broker,
+            last: Mutex::default(),
+            history: Mutex::new(History::new(history_bytes)),
+            askers: Mutex::default(),
+            asked: Notify::new(),
+        })
+    }
+
+    /// Takes samples until its runtime ends. It holds nothing that a stopping server waits for.
+    pub async fn run(self: Arc<Self>) {
+        let mut due = Instant::now();
+        loop {
+            let is_due = timeout_at(due.into(), self.asked.notified()).await.is_err();
+            let mut askers = Vec::new();
+            let waiting = std::mem::take(&mut *lock(&self.askers));
+            for asker in waiting {
+                match self.last_within(asker.max_age) {
+                    Some(sample) => asker.answer(Ok(sample)),
+                    None => askers.push(asker),
+                }
+            }
+            if askers.is_empty() && !is_due {
+                continue;
+            }
+            let has_state = self.broker.knows_keys().is_ok();
+            if !askers.is_empty() || (has_state && self.broker.status() == Status::Serving) {
+                let sampled = self.take(&askers, has_state).await;
+                askers.into_iter().for_each(|asker| asker.answer(sampled.clone()));
+            }
+            due = Instant::now()
+                + if lock(&self.last).is_some() {
+                    EVERY
+                } else {
+                    STARTING_EVERY
+                };
+        }
+    }
+
+    /// Takes the first sample now if there is none yet. Time that passes before it is not watched.
+    pub async fn begin(&self) -> Result<(), BrokerError> {
+        self.sample(Duration::MAX).await.map(drop)
+    }
+
+    /// Returns a sample that is younger than `max_age`; for zero, one that has everything that was answered before the call.
+    pub(crate) async fn sample(&self, max_age: Duration) -> Sampled {
+        if let Some(sample) = self.last_within(max_age) {
+            return Ok(sample);
+        }
+        let (reply, replied) = oneshot::channel();
+        {
+            let mut askers = lock(&self.askers);
+            // While the disk hangs, those who have given up would pile up.
+            askers.retain(|asker| !asker.reply.is_closed());
+            askers.push(Asker { max_age, reply });
+        }
+        self.asked.notify_one();
+        replied.await.unwrap_or(Err(BrokerError::Stopping))
+    }
+
+    /// Returns the history of a queue up to a sample.
+    pub(crate) fn queue_history(
+        &self,
+        sample: &Sample,
+        queue: &SampledQueue,
+        window: Window,
+    ) -> Vec<Option<Point>> {
+        let subject = (Subject::Queue(queue.view.id), queue.course);
+        lock(&self.history).read(&[subject], window, sample.at)
+    }
+
+    /// Returns the history of the sums of these accounts, or of all.
+    pub(crate) fn sums_history(
+        &self,
+        sample: &Sample,
+        accounts: Option<&[TenantId]>,
+        window: Window,
+    ) -> Vec<Option<Point>> {
+        lock(&self.history).read(&sample.sums(accounts), window, sample.at)
+    }
+
+    fn last_within(&self, max_age: Duration) -> Option<Arc<Sample>> {
+        let last = lock(&self.last).clone();
+        last.filter(|sample| self.age(sample) < max_age)
+    }
+
+    /// The state clock can be advanced, and it stands still after a long time without a leader. So both clocks count.
+    pub(crate) fn age(&self, sample: &Sample) -> Duration {
+        let passed = self.broker.time().map(|now| now.since(sample.at));
+        sample.taken.elapsed().max(passed.unwrap_or_default())
+    }
+
+    async fn take(self: &Arc<Self>, askers: &[Asker], has_state: bool) -> Sampled {
+        let taken = Instant::now();
+        let queues = match askers.iter().any(|asker| asker.max_age.is_zero()) {
+            true => Arc::unwrap_or_clone(self.broker.queues().await?),
+            // The leader's own samples have its timers applied, so a follower asks for that only if somebody waits.
+            false => {
+                self.broker
+                    .queues_in_pages(!askers.is_empty() || self.broker.leads())
+                    .await?
+            }
+        };
+        let found = Found {
+            queues,
+            topics: self.broker.topics().all(),
+            at: self.broker.time().ok_or(BrokerError::Recovering)?,
+            wall: self.broker.wall_now(),
+            taken,
+            started: self.started,
+        };
+        let subscriptions: usize = found.topics.iter().map(|topic| topic.subscriptions.len()).sum();
+        if found.queues.len() + subscriptions <= INLINE_MAX {
+            return Ok(self.enter(found, has_state));
+        }
+        // Not `aside`: this task would go on to its timer on a runtime that has been shut down meanwhile, and panic.
+        let sampler = Arc::clone(self);
+        let entered = spawn_blocking(move || sampler.enter(found, has_state)).await;
+        entered.map_err(|_| BrokerError::Stopping)
+    }
+
+    /// A node that is still catching up keeps no sample: it would take the entries that it lacks for new traffic.
+    fn enter(&self, found: Found, is_kept: bool) -> Arc<Sample> {
+        let before = lock(&self.last).clone();
+        let (sample, news) = Sample::new(before.as_deref(), found);
+        let sample = Arc::new(sample);
+        if is_kept {
+            lock(&self.history).record(&news, sample.step.before, sample.at);
+            *lock(&self.last) = Some(Arc::clone(&sample));
+        }
+        sample
+    }
+}
+
+impl Asker {
+    fn answer(self, sampled: Sampled) {
+        // It fails only if the client has left.
+        let _ = self.reply.send(sampled);
+    }
+}
+
+pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,412 @@
+//! The queues of a sample that a list shows: filtered, counted and sorted once for all who ask for the same.
+
+use std::cmp::Ordering;
+use std::collections::VecDeque;
+use std::fmt;
+use std::sync::{Arc, Mutex};
+
+use queue_core::WEBHOOK_QUEUE_PREFIX;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use types::{QueueKey, TenantId};
+
+use super::outlook::OutlookState;
+use super::sample::{Sample, SampledQueue};
+use super::sampler::lock;
+use super::track::{Rates, rounded};
+
+/// How many selections a sample remembers.
+const REMEMBERED_MAX: usize = 32;
+
+/// What is asked for.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Filter {
+    /// In order; `None` for all.
+    pub(crate) accounts: Option<Vec<TenantId>>,
+    pub(crate) hides_webhooks: bool,
+    pub(crate) prefix: String,
+    /// Anywhere in the name, in any case.
+    pub(crate) text: String,
+    pub(crate) show: Show,
+    pub(crate) sort: Sort,
+    pub(crate) order: Option<Order>,
+}
+
+/// Which queues are listed
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "QueueShow")]
+pub(crate) enum Show {
+    #[default]
+    All,
+    WithMessages,
+    DeadLetters,
+    Paused,
+}
+
+/// What queues are sorted by; equal ones by account and name
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Sort {
+    #[default]
+    Name,
+    Visible,
+    InFlight,
+    Delayed,
+    Oldest,
+    Bytes,
+    Sent,
+    Deleted,
+    DeadLetters,
+    Outlook,
+}
+
+/// The direction of a sort
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[schemars(rename = "SortOrder")]
+pub(crate) enum Order {
+    Asc,
+    Desc,
+}
+
+/// How many queues each value of `show` would list
+#[derive(Debug, Clone, Copy, Default, Serialize, JsonSchema)]
+pub(crate) struct QueueCounts {
+    all: usize,
+    with_messages: usize,
+    dead_letters: usize,
+    paused: usize,
+}
+
+/// Sums over all queues of the accounts, whatever the other filters are
+#[derive(Debug, Clone, Copy, Default, Serialize, JsonSchema)]
+pub(crate) struct QueueSums {
+    queues: usize,
+    visible: u64,
+    in_flight: u64,
+    delayed: u64,
+    sent_per_second: Option<f64>,
+    received_per_second: Option<f64>,
+    deleted_per_second: Option<f64>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Selection {
+    /// Places in the sample, in the order that was asked for.
+    pub(crate) places: Vec<usize>,
+    pub(crate) counts: QueueCounts,
+    pub(crate) sums: QueueSums,
+}
+
+/// The last selections of one sample.
+#[derive(Debug, Default)]
+pub(super) struct Selections(Mutex<VecDeque<(Filter, Arc<Selection>)>>);
+
+impl Sample {
+    pub(crate) fn select(&self, filter: &Filter) -> Arc<Selection> {
+        let mut known = lock(&self.selections.0);
+        if let Some((_, selection)) = known.iter().find(|(asked, _)| asked == filter) {
+            return Arc::clone(selection);
+        }
+        let selection = Arc::new(Selection::new(self, filter));
+        known.truncate(REMEMBERED_MAX - 1);
+        known.push_front((filter.clone(), Arc::clone(&selection)));
+        selection
+    }
+}
+
+impl Selection {
+    fn new(sample: &Sample, filter: &Filter) -> Self {
+        let (mut counts, mut sums, mut rates) =
+            (QueueCounts::default(), QueueSums::default(), Rates::default());
+        let mut found = Vec::new();
+        for (place, queue) in sample.queues().iter().enumerate() {
+            let (key, counters) = (queue.view.key(), queue.view.counters);
+            if filter
+                .accounts
+                .as_ref()
+                .is_some_and(|own| own.binary_search(&key.tenant).is_err())
+            {
+                continue;
+            }
+            let own = queue.rates.unwrap_or_default();
+            rates.sent += own.sent;
+            rates.received += own.received;
+            rates.deleted += own.deleted;
+            sums.queues += 1;
+            sums.visible += counters.visible;
+            sums.in_flight += counters.in_flight;
+            sums.delayed += counters.delayed;
+            if !filter.admits(key) {
+                continue;
+            }
+            counts.all += 1;
+            counts.with_messages += usize::from(Show::WithMessages.admits(queue));
+            counts.dead_letters += usize::from(Show::DeadLetters.admits(queue));
+            counts.paused += usize::from(Show::Paused.admits(queue));
+            if filter.show.admits(queue) {
+                found.push((filter.sort.rank(queue), place));
+            }
+        }
+        let rate = |sum| sample.step.rate_seconds().map(|_| rounded(sum));
+        sums.sent_per_second = rate(rates.sent);
+        sums.received_per_second = rate(rates.received);
+        sums.deleted_per_second = rate(rates.deleted);
+        // Places are in the order of keys.
+        found.sort_unstable_by(|one, other| filter.compare(*one, *other));
+        Self {
+            places: found.into_iter().map(|(_, place)| place).collect(),
+            counts,
+            sums,
+        }
+    }
+
+    /// Returns how many queues were on earlier pages: those up to where the last page ended. Its last queue may have moved or gone since.
+    pub(crate) fn passed(&self, sample: &Sample, filter: &Filter, end: &PageEnd) -> usize {
+        self.places.partition_point(|place| {
+            let queue = &sample.queues()[*place];
+            filter
+                .compare((filter.sort.rank(queue), queue.view.key()), (end.rank, &end.key))
+                .is_le()
+        })
+    }
+}
+
+impl Filter {
+    fn admits(&self, key: &QueueKey) -> bool {
+        let (name, text) = (key.name.as_str(), self.text.as_bytes());
+        let has_text = text.is_empty()
+            || name
+                .as_bytes()
+                .windows(text.len())
+                .any(|part| part.eq_ignore_ascii_case(text));
+        has_text && name.starts_with(&self.prefix) && !(self.hides_webhooks && is_of_webhook(key))
+    }
+
+    /// Orders two queues by their ranks, and then by what stands for their keys.
+    fn compare<K: Ord>(&self, one: (u64, K), other: (u64, K)) -> Ordering {
+        match (self.sort == Sort::Name, self.order) {
+            (true, Some(Order::Desc)) => other.1.cmp(&one.1),
+            (true, Some(Order::Asc) | None) | (false, Some(Order::Asc)) => one.cmp(&other),
+            (false, Some(Order::Desc) | None) => other.0.cmp(&one.0).then_with(|| one.1.cmp(&other.1)),
+        }
+    }
+}
+
+pub(crate) fn is_of_webhook(key: &QueueKey) -> bool {
+    key.name.as_str().starts_with(WEBHOOK_QUEUE_PREFIX)
+}
+
+impl Show {
+    const fn admits(self, queue: &SampledQueue) -> bool {
+        match self {
+            Self::All => true,
+            Self::WithMessages => queue.view.counters.total() > 0,
+            Self::DeadLetters => queue.is_dead_letter_queue,
+            Self::Paused => queue.view.is_paused,
+        }
+    }
+}
+
+impl Sort {
+    /// Returns what a queue is sorted by, before its account and name.
+    fn rank(self, queue: &SampledQueue) -> u64 {
+        let (view, rates) = (&queue.view, queue.rates.unwrap_or_default());
+        match self {
+            Self::Name => 0,
+            Self::Visible => view.counters.visible,
+            Self::InFlight => view.counters.in_flight,
+            Self::Delayed => view.counters.delayed,
+            // Not the age, which grows between pages. A queue without messages is the youngest.
+            Self::Oldest => view.oldest_from.map_or(0, |from| u64::MAX - from.as_millis()),
+            Self::Bytes => view.bytes,
+            Self::Sent => (rates.sent * 1_000.0).round() as u64,
+            Self::Deleted => (rates.deleted * 1_000.0).round() as u64,
+            Self::DeadLetters => queue.dead_letters.map_or(0, |messages| messages + 1),
+            Self::Outlook => {
+                let calm = u64::from(queue.outlook.state != OutlookState::Idle);
+                let trouble = queue.outlook.level.map_or(calm, |level| level as u64 + 2);
+                trouble << 40 | view.counters.visible.min((1 << 40) - 1)
+            }
+        }
+    }
+}
+
+/// Where a page of a list ends: at a queue, and at the rank that it had.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct PageEnd {
+    rank: u64,
+    key: QueueKey,
+}
+
+impl PageEnd {
+    pub(crate) fn at(queue: &SampledQueue, sort: Sort) -> Self {
+        Self {
+            rank: sort.rank(queue),
+            key: queue.view.key().clone(),
+        }
+    }
+
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let mut parts = text.rsplitn(3, '/');
+        let (name, tenant) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        Some(Self {
+            rank: parts.next().map_or(Some(0), |rank| rank.parse().ok())?,
+            key: QueueKey { tenant, name },
+        })
+    }
+}
+
+impl fmt::Display for PageEnd {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.rank > 0 {
+            write!(f, "{}/", self.rank)?;
+        }
+        write!(f, "{}/{}", self.key.tenant, self.key.name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Instant;
+
+    use queue_core::{Command, Context, Deduplication, EnqueueEntry, Outcome, Partition};
+    use types::{LogIndex, MessageId, Timestamp, WallTime};
+
+    use super::*;
+    use crate::samples::sample::Found;
+
+    fn apply(partition: &mut Partition, command: &Command) -> Outcome {
+        let context = Context {
+            at: Timestamp::from_millis(partition.clock().as_millis() + 1_000),
+            wall: WallTime::from_millis(1),
+            index: LogIndex(1),
+            ordinal: 0,
+        };
+        partition.apply(context, command).outcome.unwrap()
+    }
+
+    /// Makes queues of two accounts that hold 0 to 3 messages each.
+    fn partition() -> Partition {
+        let mut partition = Partition::default();
+        for (at, account) in (0..20).zip(["000000000001", "000000000002"].iter().cycle()) {
+            let create = Command::CreateQueue {
+                key: QueueKey {
+                    tenant: account.parse().unwrap(),
+                    name: format!("q{at}").parse().unwrap(),
+                },
+                attributes: Vec::new(),
+                tags: Vec::new(),
+                deleted_name_wait_seconds: 0,
+            };
+            let Outcome::Queue(queue) = apply(&mut partition, &create) else {
+                panic!("no queue");
+            };
+            let entry = EnqueueEntry {
+                message_id: MessageId::default(),
+                content: [].into(),
+                size_bytes: 1,
+                delay_seconds: None,
+                group: None,
+                deduplication: None::<Deduplication>,
+                job: None,
+            };
+            let entries = vec![entry; at % 4];
+            apply(&mut partition, &Command::Enqueue { queue, entries });
+        }
+        partition
+    }
+
+    fn sample(partition: &mut Partition) -> Sample {
+        let found = Found {
+            queues: partition.queue_views(),
+            topics: Vec::new(),
+            at: partition.clock(),
+            wall: WallTime::default(),
+            taken: Instant::now(),
+            started: WallTime::default(),
+        };
+        Sample::new(None, found).0
+    }
+
+    fn listed<'a>(sample: &'a Sample, filter: &Filter, after: Option<&str>) -> Vec<&'a SampledQueue> {
+        let selection = sample.select(filter);
+        let passed = after.map_or(0, |end| {
+            selection.passed(sample, filter, &PageEnd::parse(end).unwrap())
+        });
+        let places = selection.places[passed..].iter();
+        places.map(|place| &sample.queues()[*place]).collect()
+    }
+
+    #[test]
+    fn those_who_ask_for_the_same_share_one_selection() {
+        let sample = sample(&mut partition());
+        let with = |text: &str| {
+            sample.select(&Filter {
+                text: text.to_owned(),
+                ..Filter::default()
+            })
+        };
+        assert!(Arc::ptr_eq(&with("Q1"), &with("Q1")));
+        assert_eq!([with("Q1").places.len(), with("9").places.len()], [11, 2]);
+    }
+
+    #[test]
+    fn a_list_goes_on_where_a_page_ended_although_that_queue_has_moved() {
+        let (mut partition, sort) = (partition(), Sort::Oldest);
+        let filter = Filter {
+            sort,
+            ..Filter::default()
+        };
+        let first = sample(&mut partition);
+        let before = listed(&first, &filter, None);
+        let purge = Command::PurgeQueue {
+            queue: before[1].view.id,
+            purge_wait_seconds: 0,
+        };
+        apply(&mut partition, &purge);
+        let (second, end) = (sample(&mut partition), PageEnd::at(before[1], sort).to_string());
+        assert_eq!(
+            listed(&second, &filter, Some(&end))[0].view.key(),
+            before[2].view.key()
+        );
+    }
+
+    #[test]
+    fn a_list_goes_on_where_a_page_ended_although_that_queue_is_gone() {
+        for sort in [
+            Sort::Name,
+            Sort::Visible,
+            Sort::Oldest,
+            Sort::Bytes,
+            Sort::Outlook,
+        ] {
+            for order in [None, Some(Order::Asc), Some(Order::Desc)] {
+                let filter = Filter {
+                    sort,
+                    order,
+                    ..Filter::default()
+                };
+                let mut partition = partition();
+                let keys = |queues: &[&SampledQueue]| {
+                    Vec::from_iter(queues.iter().map(|queue| queue.view.key().clone()))
+                };
+                let all = keys(&listed(&sample(&mut partition), &filter, None));
+                let (mut seen, mut after) = (Vec::new(), None::<String>);
+                loop {
+                    let sample = sample(&mut partition);
+                    let mut page = listed(&sample, &filter, after.as_deref());
+                    page.truncate(3);
+                    let Some(last) = page.last() else {
+                        break;
+                    };
+                    seen.extend(keys(&page));
+                    after = Some(PageEnd::at(last, sort).to_string());
+                    apply(&mut partition, &Command::DeleteQueue { queue: last.view.id });
+                }
+                assert_eq!((seen.len(), &seen), (20, &all), "{filter:?}");
+            }
+        }
+    }
+}
