@@ -15,7 +15,7 @@ mod trust;
 
 pub use advice::{Settings, explain};
 pub use host::name_of;
-pub use pem::{CertificateError, chain, identity, private_key, roots, unusable};
+pub use pem::{CertificateError, chain, identity, private_key, roots, unusable, validity};
 pub use provider::provider;
 pub use pruned::{client_verifier, server_verifier};
 pub use trust::{Verify, trusting};

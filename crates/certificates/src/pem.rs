@@ -9,6 +9,7 @@ use tokio_rustls::rustls::crypto::CryptoProvider;
 use tokio_rustls::rustls::pki_types::pem::{Error as PemError, PemObject};
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::sign::CertifiedKey;
+use x509_cert::der::Decode;
 
 use crate::homemade::Certificate;
 
@@ -54,6 +55,14 @@ pub fn chain(what: &'static str, text: &[u8]) -> Result<Vec<CertificateDer<'stat
         return Err(CertificateError::Pem { what, reason });
     }
     Ok(found)
+}
+
+/// Returns from when and until when the first certificate of a text is valid, in seconds of Unix time.
+pub fn validity(text: &[u8]) -> Option<[u64; 2]> {
+    let chain = chain("certificate", text).ok()?;
+    let parsed = x509_cert::Certificate::from_der(chain.first()?).ok()?;
+    let validity = parsed.tbs_certificate.validity;
+    Some([validity.not_before, validity.not_after].map(|time| time.to_unix_duration().as_secs()))
 }
 
 /// Reads a private key that is not encrypted.

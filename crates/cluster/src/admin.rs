@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{info, warn};
 
 use crate::cluster::Cluster;
-use crate::messages::{Answer, CHANGE, STATUS, begin, check_end, check_version, put_text, text};
+use crate::messages::{Answer, CHANGE, STATUS, VITALS, begin, check_end, check_version, put_text, text};
 use crate::node::{Role, View};
 use crate::raft::codec::CodecError;
 
@@ -119,6 +119,22 @@ pub(crate) async fn seek_leadership(cluster: Cluster) {
 impl Cluster {
     /// Asks every node how it is.
     pub async fn survey(&self) -> Vec<Surveyed> {
+        self.survey_among(true).await
+    }
+
+    /// Asks the nodes that were heard lately, and so does not wait for one that hangs.
+    pub async fn survey_heard(&self) -> Vec<Surveyed> {
+        self.survey_among(false).await
+    }
+
+    /// Asks another node for its vitals. An older version has none.
+    pub async fn ask_vitals(&self, node: &Surveyed) -> Option<Bytes> {
+        let (cluster, id, address) = (self.clone(), node.id, node.address.clone());
+        let asked = async move { cluster.ask_about_itself(VITALS, id, address).await };
+        self.runtime().spawn(asked).await.ok()?
+    }
+
+    async fn survey_among(&self, asks_silent: bool) -> Vec<Surveyed> {
         let Some(node) = self.started() else {
             return Vec::new();
         };
@@ -129,6 +145,8 @@ impl Cluster {
             let report = if id == view.id {
                 let own = cluster.report(&view);
                 self.runtime().spawn(async move { Some(own) })
+            } else if !asks_silent && !self.reaches(id) {
+                self.runtime().spawn(async { None })
             } else {
                 self.runtime()
                     .spawn(async move { cluster.ask_report(id, address_asked).await })
@@ -164,13 +182,17 @@ impl Cluster {
     }
 
     async fn ask_report(&self, id: u64, address: String) -> Option<Report> {
+        Report::decode(self.ask_about_itself(STATUS, id, address).await?).ok()
+    }
+
+    async fn ask_about_itself(&self, kind: u16, id: u64, address: String) -> Option<Bytes> {
         let target = Target::node(NodeId::new(id)?, address);
-        let request = Request::new(STATUS, Bytes::new());
+        let request = Request::new(kind, Bytes::new());
         let answer = self
             .links()
             .call(&target, request, Instant::now() + STATUS_TIMEOUT)
             .await;
-        Report::decode(answer.ok()?).ok()
+        answer.ok()
     }
 
     /// Answers another node how this one is.

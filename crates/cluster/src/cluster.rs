@@ -16,7 +16,7 @@ use link::{
     Request, Security, Target, answer_bytes_max,
 };
 use tokio::runtime::Handle;
-use tokio::sync::Mutex;
+use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, sleep_until};
 use tracing::{debug, warn};
 
@@ -28,7 +28,7 @@ use crate::driver::ClusterJournal;
 use crate::forming;
 use crate::messages::{
     self, ADOPT, CHANGE, CLOCK, COMPARE, DISCOVER, FORWARD, Found, Founding, JOIN, Place, REVERTED, ROOM,
-    STATUS, TELL,
+    STATUS, TELL, VITALS,
 };
 use crate::node::{ElectionSilence, FOLLOWS_WITHIN, Node, NodeError, NodeOptions, Role};
 use crate::raft::codec::CodecError;
@@ -139,6 +139,7 @@ struct Inner {
     halted: OnceLock<String>,
     /// Whether this node is to lead only if nobody else can.
     avoids_leading: AtomicBool,
+    vitals: watch::Sender<Bytes>,
 }
 
 impl Cluster {
@@ -157,6 +158,7 @@ impl Cluster {
             rooms: Rooms::default(),
             halted: OnceLock::new(),
             avoids_leading: AtomicBool::new(false),
+            vitals: watch::Sender::default(),
         }))
     }
 
@@ -229,6 +231,11 @@ impl Cluster {
     /// Takes the broker that serves what other nodes send on.
     pub fn serve(&self, broker: Broker) {
         self.0.broker.get_or_init(|| broker);
+    }
+
+    /// Sets what other nodes get when they ask for the vitals of this one. The cluster does not read them.
+    pub fn set_vitals(&self, vitals: Vec<u8>) {
+        self.0.vitals.send_replace(vitals.into());
     }
 
     /// Returns the node; none before its log is read.
@@ -668,6 +675,7 @@ impl Handler for Serving {
             FORWARD | TELL if !node.has_member(peer.node.as_u64()) => Err(HandlerError::Busy),
             FORWARD | TELL => cluster.answer_forwarded(&peer, &body).await,
             STATUS => Ok(cluster.answer_report()),
+            VITALS => Ok(cluster.0.vitals.borrow().clone()),
             CHANGE => {
                 // Goes on if the node that asked has gone.
                 let (runtime, cluster) = (cluster.runtime().clone(), cluster.clone());

@@ -18,6 +18,7 @@ pub(crate) const ROOM: u16 = 275;
 pub(crate) const STATUS: u16 = 276;
 pub(crate) const REVERTED: u16 = 277;
 pub(crate) const CLOCK: u16 = 278;
+pub(crate) const VITALS: u16 = 279;
 pub(crate) const JOIN: u16 = 288;
 pub(crate) const CHANGE: u16 = 289;
 

@@ -23,7 +23,7 @@ use tracing::{debug, error, info, warn};
 use types::{LogIndex, QueueKey};
 
 use crate::agreement::{Hashes, Point, first_difference};
-use crate::messages::{self, CATCH_UP, FORWARD, LOOK, REPORT, Report, request};
+use crate::messages::{self, CATCH_UP, FORWARD, LOOK, REPORT, Report, VITALS, request};
 use crate::others::{ASK_TIMEOUT, Other, Others, lock};
 
 /// How often the others are asked for their reports.
@@ -79,6 +79,7 @@ struct Inner {
     is_leaving: AtomicBool,
     /// What the data directory last noted, and when.
     noted: Mutex<Option<(Marker, Instant)>>,
+    vitals: Mutex<Bytes>,
 }
 
 /// An instance as operators see it.
@@ -131,6 +132,7 @@ impl Instance {
                 halted: OnceLock::new(),
                 is_leaving: AtomicBool::new(false),
                 noted: Mutex::default(),
+                vitals: Mutex::default(),
             }
         }))
     }
@@ -189,6 +191,18 @@ impl Instance {
             }
         };
         self.0.others.survey(hear).await;
+    }
+
+    /// Sets what other instances get when they ask for the vitals of this one. Instances do not read them.
+    pub fn set_vitals(&self, vitals: Vec<u8>) {
+        *lock(&self.0.vitals) = vitals.into();
+    }
+
+    /// Asks another instance for its vitals. An older version has none.
+    pub async fn ask_vitals(&self, other: &Registration) -> Option<Bytes> {
+        let (instance, other) = (self.clone(), other.clone());
+        let asked = async move { instance.0.others.ask(&other, request(VITALS, &[])).await };
+        self.0.settings.runtime.spawn(asked).await.ok()?
     }
 
     /// Returns all instances, this one first.
@@ -583,6 +597,7 @@ impl Handler for Serving {
                 instance.0.others.heard(&peer);
                 return Ok(instance.report().encode());
             }
+            VITALS => return Ok(lock(&instance.0.vitals).clone()),
             LOOK => instance.log().look_now(),
             CATCH_UP => broker
                 .for_operators()

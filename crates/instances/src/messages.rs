@@ -17,6 +17,8 @@ pub(crate) const REPORT: u16 = 513;
 pub(crate) const LOOK: u16 = 514;
 /// Answered once the instance has applied all that the owner has.
 pub(crate) const CATCH_UP: u16 = 515;
+/// Asks for what an instance tells operators about itself.
+pub(crate) const VITALS: u16 = 516;
 
 pub(crate) fn request(kind: u16, body: &[u8]) -> Request {
     Request {

@@ -105,6 +105,7 @@ impl Observer for MetricsObserver {
 
     fn room(&self, space: Space, is_short: bool, refused: Refused) {
         self.metrics.disk_available.set(space.available);
+        self.metrics.disk_size.set(space.total);
         let reserve = broker::reserve_bytes(self.reserve_bytes, space.total);
         self.metrics.disk_reserve.set(reserve);
         self.metrics.disk_short.set(i64::from(is_short));

@@ -80,6 +80,8 @@ struct State {
     serving: RwLock<Arc<ServerConfig>>,
     /// The [fingerprint](Texts::fingerprint) of what the files held when they were last looked at.
     seen: AtomicU64,
+    /// The validity of the certificate that was served at the start.
+    first_validity: Option<[u64; 2]>,
 }
 
 impl Tls {
@@ -90,6 +92,7 @@ impl Tls {
             serving: RwLock::new(Arc::new(texts.config(files)?)),
             seen: AtomicU64::new(texts.fingerprint()),
             files: files.clone(),
+            first_validity: certificates::validity(&texts.cert),
         };
         Ok(Self::for_port(Arc::new(state)))
     }
@@ -146,7 +149,7 @@ impl Tls {
 
     /// Looks at the files now and then, and when the process gets a SIGHUP, and serves what is new in them.
     pub(crate) async fn follow_files(self, metrics: Arc<Metrics>) -> io::Result<()> {
-        metrics.tls_stale.set(0);
+        report_served(&metrics, self.state.first_validity);
         let mut asked = signal(SignalKind::hangup())?;
         let mut looks = interval(LOOK);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -168,10 +171,10 @@ impl Tls {
         if state.seen.swap(found, Ordering::Relaxed) == found && !is_asked {
             return;
         }
-        match texts.and_then(|texts| texts.config(&state.files)) {
-            Ok(config) => {
+        match texts.and_then(|texts| Ok((texts.config(&state.files)?, texts))) {
+            Ok((config, texts)) => {
                 *state.serving.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(config);
-                metrics.tls_stale.set(0);
+                report_served(metrics, certificates::validity(&texts.cert));
                 info!(certificate = %state.files.cert.display(), "new connections use the certificate from the files");
             }
             Err(error) => {
@@ -180,6 +183,15 @@ impl Tls {
             }
         }
     }
+}
+
+/// Sets the metrics of a certificate that has just begun to be served.
+fn report_served(metrics: &Metrics, validity: Option<[u64; 2]>) {
+    if let Some([not_before, not_after]) = validity {
+        metrics.tls_not_before.set(not_before);
+        metrics.tls_not_after.set(not_after);
+    }
+    metrics.tls_stale.set(0);
 }
 
 /// What the files hold. The key is among it, so it has no `Debug`.

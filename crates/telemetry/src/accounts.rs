@@ -84,6 +84,8 @@ pub struct AccountRates {
     pub empty_receives: f64,
     /// Those that were refused.
     pub refused: f64,
+    /// Those among them that were refused at a limit of the account.
+    pub throttled: f64,
     /// Bytes of bodies that came.
     pub bytes_in: f64,
     /// Bytes of bodies that were answered.
@@ -309,6 +311,7 @@ impl AccountRates {
             receives: of(RequestKind::Receive),
             empty_receives: of(RequestKind::EmptyReceive),
             refused: of(RequestKind::Refused) + of(RequestKind::Throttled),
+            throttled: of(RequestKind::Throttled),
             bytes_in: rate(counts[BYTES_IN]),
             bytes_out: rate(counts[BYTES_OUT]),
         })

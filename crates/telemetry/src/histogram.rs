@@ -132,6 +132,11 @@ impl Histogram {
     pub fn count(&self) -> u64 {
         self.distribution.count()
     }
+
+    /// Returns the sum of all observations.
+    pub fn sum(&self) -> u64 {
+        self.distribution.sum.load(Ordering::Relaxed)
+    }
 }
 
 impl Family for Histogram {

@@ -20,6 +20,7 @@ mod table;
 mod topics;
 mod traces;
 mod value;
+mod webhooks;
 
 pub use accounts::{AccountRates, Accounts, LastAccount, RequestKind};
 pub use declared::{Declared, Kind};
@@ -32,3 +33,4 @@ pub use table::{METRICS, Metrics};
 pub use topics::{TopicSample, render_topics};
 pub use traces::{TracedRequest, Traces, TracesError};
 pub use value::{Counter, Counters, Gauge, Info, Reading, RefusalReason, Refusals};
+pub use webhooks::{FailingWebhook, FailingWebhooks};

@@ -5,6 +5,7 @@ use crate::declared::{Declared, Kind, Page};
 use crate::histogram::{BACKGROUND_NANOS, COMMANDS, FSYNC_NANOS, Histogram, WAIT_MILLIS};
 use crate::requests::Requests;
 use crate::value::{Counter, Counters, Gauge, Info, Reading, Refusals};
+use crate::webhooks::FailingWebhooks;
 
 const fn metric(name: &'static str, kind: Kind, unit: &'static str, meaning: &'static str) -> Declared {
     Declared {
@@ -88,6 +89,8 @@ macro_rules! metrics {
             pub requests: Requests,
             /// What accounts ask.
             pub accounts: Accounts,
+            /// Which webhooks fail.
+            pub failing_webhooks: FailingWebhooks,
             $(#[doc = $meaning] pub $field: $handle,)+
         }
 
@@ -97,6 +100,7 @@ macro_rules! metrics {
                 Self {
                     requests: Requests::new(actions),
                     accounts: Accounts::default(),
+                    failing_webhooks: FailingWebhooks::default(),
                     $($field: $handle::new(
                         const { &Declared { labels: &[$($label),*], ..metric($name, Kind::$kind, $unit, $meaning) } }
                         $(, $buckets)?
@@ -121,6 +125,10 @@ metrics! {
         "Open client connections.";
     tls_stale: Reading as Gauge, "holdfast_tls_certificate_stale", "", [],
         "1 while the certificate files are unusable and the previous certificate is still served, else 0. Absent without TLS.";
+    tls_not_before: Reading as Gauge, "holdfast_tls_certificate_not_before_seconds", "seconds", [],
+        "When the certificate that is served became valid, in Unix time. Absent without TLS.";
+    tls_not_after: Reading as Gauge, "holdfast_tls_certificate_not_after_seconds", "seconds", [],
+        "When the certificate that is served expires, in Unix time. Absent without TLS.";
     access_keys_unsealed: Gauge as Gauge, "holdfast_access_keys_unsealed", "keys", [],
         "Access keys whose secrets are stored unencrypted, because `auth.seal_key` was not set when they were created.";
     access_keys_rejected: Gauge as Gauge, "holdfast_access_keys_rejected", "keys", [],
@@ -187,6 +195,8 @@ metrics! {
         "Memory used to cache message bodies, as of the last check.";
     disk_available: Reading as Gauge, "holdfast_disk_available_bytes", "bytes", [],
         "Free space on the file system of the data directory, or free memory of Redis. Absent if that is not known.";
+    disk_size: Reading as Gauge, "holdfast_disk_size_bytes", "bytes", [],
+        "Size of the file system of the data directory, or the memory limit of Redis. Absent if that is not known.";
     disk_reserve: Reading as Gauge, "holdfast_disk_reserve_bytes", "bytes", [],
         "The free space that is kept in reserve: `store.reserve_bytes` or its default. Sends are refused below it, plus room for a snapshot.";
     disk_short: Gauge as Gauge, "holdfast_disk_short", "", [],

@@ -151,6 +151,12 @@ impl Reading {
         self.value.set(i64::try_from(value).unwrap_or(i64::MAX));
         self.is_taken.store(true, Ordering::Release);
     }
+
+    /// Returns the last reading; none before the first.
+    pub fn get(&self) -> Option<u64> {
+        let is_taken = self.is_taken.load(Ordering::Acquire);
+        is_taken.then(|| self.value.get().unsigned_abs())
+    }
 }
 
 impl Family for Reading {

@@ -161,13 +161,17 @@ impl Hook {
         metrics
             .webhook_request
             .observe(u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX));
-        metrics.webhook_requests.increment(match result {
-            Ok(()) => "delivered",
-            Err(Failure::Rejected(_)) => "rejected",
-            Err(Failure::Timeout) => "timeout",
-            Err(Failure::Io(_)) => "failed",
-            Err(Failure::Blocked(_)) => "blocked",
+        let cause = result.as_ref().err().map(|failure| match failure {
+            Failure::Rejected(_) => "rejected",
+            Failure::Timeout => "timeout",
+            Failure::Io(_) => "failed",
+            Failure::Blocked(_) => "blocked",
         });
+        metrics.webhook_requests.increment(cause.unwrap_or("delivered"));
+        let webhook = (self.topic.tenant.as_u64(), self.topic.name.as_str(), self.number);
+        metrics
+            .failing_webhooks
+            .record(webhook, cause, Instant::now().into_std());
         result.inspect_err(|failure| self.warn("a webhook request failed", failure))
     }
 

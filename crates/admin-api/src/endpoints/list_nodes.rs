@@ -4,7 +4,7 @@ use cluster::Role;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
 use crate::nodes::id_text;
 
 pub(crate) struct ListNodes;
@@ -36,6 +36,7 @@ impl Endpoint for ListNodes {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/cluster/nodes";
     const SUMMARY: &'static str = "Lists the nodes of the cluster with their state";
+    const ACCESS: Access = Access::Viewer;
     const SHOWS_STATE: bool = false;
     type Path = Nothing;
     type Query = Nothing;

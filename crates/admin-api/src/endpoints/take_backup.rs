@@ -24,8 +24,9 @@ use tokio::time::timeout;
 use tracing::{info, warn};
 
 use crate::endpoint::{
-    AdminAnswer, AdminApi, AdminError, Call, Endpoint, Method, Nothing, Reply, StatusCode,
+    AdminAnswer, AdminApi, AdminError, Call, Endpoint, Method, Nothing, Reply, Said, StatusCode,
 };
+use crate::findings::Watch;
 
 /// About how many bytes are handed over at a time.
 const PIECE_BYTES: usize = 256 << 10;
@@ -66,6 +67,15 @@ impl Endpoint for TakeBackup {
     type Reply = BackupStream;
 
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<BackupStream, AdminAnswer> {
+        call.caller.require_bodies()?;
+        if call.caller.is_person {
+            let said = Said {
+                action: "backup.take",
+                target: "",
+                detail: "",
+            };
+            api.note_once_a_minute(said).await?;
+        }
         let refused = |status, code, cause: String, hint: &str| {
             let error = AdminError {
                 code,
@@ -99,8 +109,8 @@ impl Endpoint for TakeBackup {
             committed: None,
             metrics: Arc::clone(&api.metrics),
         };
-        let after = call.query.after;
-        tokio::task::spawn_blocking(move || run(&frozen, after, outlet, turn));
+        let (after, watch) = (call.query.after, Arc::clone(&api.watch));
+        tokio::task::spawn_blocking(move || run(&frozen, after, outlet, turn, &watch));
         Ok(BackupStream(Body::from_stream(poll_fn(move |context| {
             from.poll_recv(context).map(|piece| piece.map(Ok::<_, io::Error>))
         }))))
@@ -120,12 +130,13 @@ impl Reply for BackupStream {
 }
 
 /// Writes an answer, and gives the turn up.
-fn run(frozen: &Frozen, after: u64, outlet: Outlet, turn: OwnedSemaphorePermit) {
+fn run(frozen: &Frozen, after: u64, outlet: Outlet, turn: OwnedSemaphorePermit, watch: &Watch) {
     let (entry, began) = (frozen.index().0, Instant::now());
     info!(entry, after, "sending a backup");
     match write(frozen, after, outlet) {
         Ok(contents) => {
             let seconds = began.elapsed().as_secs_f64();
+            watch.backup_sent();
             info!(entry, contents, seconds, "sent a backup");
         }
         Err(error) => warn!(entry, %error, "a backup was not sent completely"),

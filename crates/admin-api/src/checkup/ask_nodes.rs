@@ -1,0 +1,115 @@
+//! Asks the other nodes, or instances, how they are.
+
+use cluster::{Cluster, Role};
+use futures_util::future::join_all;
+use instances::Instance;
+
+use crate::api::AdminApi;
+use crate::findings::{Node, NodeRole, NodeStatus, Vitals};
+use crate::nodes::id_text;
+
+impl AdminApi {
+    /// Asks all nodes how they are, and returns them in the order of their addresses. This one is always among them.
+    pub(crate) async fn ask_nodes(&self) -> Vec<Node> {
+        let mut nodes = match (&self.cluster, &self.instance) {
+            (Some(cluster), _) => of_cluster(cluster).await,
+            (None, Some(instance)) => over_redis(instance).await,
+            (None, None) => Vec::new(),
+        };
+        if !nodes.iter().any(|node| node.is_self) {
+            // A node that is starting, or looks for its cluster, is no member yet.
+            let address = self.cluster.as_ref().map(|cluster| cluster.address().to_owned());
+            nodes.push(Node {
+                id: self.watch.host.name(),
+                address: address.clone().unwrap_or_else(|| self.host.clone()),
+                role: Some(address.as_ref().map_or(NodeRole::Leader, |_| NodeRole::Learner)),
+                name: address,
+                is_self: true,
+                ..Node::default()
+            });
+        }
+        for own in nodes.iter_mut().filter(|node| node.is_self) {
+            own.vitals = self.vitals();
+        }
+        nodes.sort_by_cached_key(|node| node.address.clone());
+        nodes
+    }
+}
+
+async fn of_cluster(cluster: &Cluster) -> Vec<Node> {
+    let own = cluster.started().map(cluster::Node::id);
+    let nodes = cluster.survey_heard().await.into_iter().map(|node| async move {
+        let is_self = own == Some(node.id);
+        let vitals = match &node.report {
+            None => unreachable(),
+            Some(_) if is_self => Vitals::default(),
+            Some(report) => decode(cluster.ask_vitals(&node).await.as_deref()).unwrap_or_else(|| Vitals {
+                status: report
+                    .leader
+                    .map_or(NodeStatus::NoLeader, |_| NodeStatus::Serving),
+                disk_used_percent: report.disk_used_percent,
+                ..Vitals::default()
+            }),
+        };
+        Node {
+            id: id_text(node.id),
+            name: Some(node.address.clone()),
+            address: node.address,
+            is_self,
+            role: node.report.as_ref().map(|report| match report.role {
+                Role::Leader => NodeRole::Leader,
+                Role::Follower | Role::Candidate => NodeRole::Follower,
+                Role::Learner => NodeRole::Learner,
+            }),
+            entry: node.report.map(|report| report.applied),
+            vitals,
+        }
+    });
+    join_all(nodes).await
+}
+
+async fn over_redis(instance: &Instance) -> Vec<Node> {
+    let nodes = instance.members().await.into_iter().map(|member| async move {
+        let registration = member.registration;
+        let is_self = registration.instance == instance.log().instance();
+        let mut vitals = match member.index {
+            None => unreachable(),
+            Some(_) if is_self => Vitals::default(),
+            Some(_) => {
+                decode(instance.ask_vitals(&registration).await.as_deref()).unwrap_or_else(|| Vitals {
+                    status: match member.is_candidate {
+                        true => NodeStatus::Serving,
+                        false => NodeStatus::Starting,
+                    },
+                    ..Vitals::default()
+                })
+            }
+        };
+        vitals.version = Some(registration.version).filter(|version| !version.is_empty());
+        Node {
+            id: registration.name.clone(),
+            name: Some(registration.name),
+            address: registration.address,
+            is_self,
+            role: member.index.map(|_| match member.is_owner {
+                true => NodeRole::Leader,
+                false => NodeRole::Follower,
+            }),
+            entry: member.index.map(|index| index.0),
+            vitals,
+        }
+    });
+    join_all(nodes).await
+}
+
+/// An older version sends no vitals.
+fn decode(bytes: Option<&[u8]>) -> Option<Vitals> {
+    serde_json::from_slice(bytes?).ok()
+}
+
+fn unreachable() -> Vitals {
+    Vitals {
+        status: NodeStatus::Unreachable,
+        ..Vitals::default()
+    }
+}

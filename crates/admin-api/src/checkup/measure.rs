@@ -1,0 +1,112 @@
+//! How a node measures its vitals.
+
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+use broker::Writable;
+
+use crate::api::AdminApi;
+use crate::findings::{FailingTopic, Reading, Vitals, WebhookCause, account};
+
+/// A webhook is failing after so many failed requests in a row.
+const FAILURES_MIN: u64 = 3;
+/// Most topics of one account that are named, so that it cannot crowd out the others.
+const TOPICS_PER_ACCOUNT_MAX: usize = 20;
+/// Most topics, and most throttled accounts, that are named.
+const NAMED_MAX: usize = 500;
+
+impl AdminApi {
+    /// Measures this node.
+    pub(crate) fn vitals(&self) -> Vitals {
+        let (metrics, host) = (&self.metrics, &self.watch.host);
+        let syncs = match self.instance {
+            Some(_) => &metrics.redis_append,
+            None => &metrics.fsync,
+        };
+        let (free, size) = (metrics.disk_available.get(), metrics.disk_size.get());
+        let above_reserve = free.map(|free| free.saturating_sub(metrics.disk_reserve.get().unwrap_or(0)));
+        let (disk_seconds_left, (syncs, sync_millis)) = {
+            // Read under the lock, so that readings are kept in their order.
+            let mut meters = self.watch.meters();
+            let reading = Reading {
+                uptime: self.watch.uptime(),
+                free_bytes: free,
+                syncs: syncs.count(),
+                sync_nanos: syncs.sum(),
+            };
+            meters.record(reading);
+            let seconds_left = above_reserve.and_then(|bytes| meters.seconds_for(bytes));
+            (seconds_left, meters.syncs(reading))
+        };
+        let (memory_bytes, memory_max_bytes) = host.memory_bytes();
+        let (not_before, not_after) = (metrics.tls_not_before.get(), metrics.tls_not_after.get());
+        let writable = self.broker.writable();
+        Vitals {
+            status: host.status(),
+            version: Some(env!("CARGO_PKG_VERSION").to_owned()),
+            disk_used_percent: free.zip(size).and_then(|(free, size)| used_percent(free, size)),
+            disk_free_bytes: free,
+            disk_seconds_left,
+            is_disk_short: metrics.disk_short.get() == 1 || writable == Writable::Nothing,
+            refuses_sends: matches!(writable, Writable::NoSends | Writable::Nothing),
+            refuses_account: writable == Writable::NotByLargest,
+            memory_bytes,
+            memory_max_bytes: Some(memory_max_bytes),
+            syncs,
+            sync_millis,
+            is_certificate_stale: metrics.tls_stale.get() == Some(1),
+            certificate_seconds_left: not_after
+                .map(|end| end.saturating_sub(self.broker.wall_now().as_seconds())),
+            certificate_lifetime_seconds: not_after.unwrap_or(0).saturating_sub(not_before.unwrap_or(0)),
+            last_backup_age_seconds: self.watch.backup_age().map(|age| age.as_secs()),
+            throttled: self.throttled(),
+            failing_topics: self.failing_topics(),
+        }
+    }
+
+    fn throttled(&self) -> Vec<(u64, u64)> {
+        let rates = self.metrics.accounts.rates(Instant::now());
+        let often = rates
+            .iter()
+            .filter(|rates| rates.throttled >= 1.0)
+            .take(NAMED_MAX);
+        often
+            .map(|rates| (rates.account, rates.throttled.round() as u64))
+            .collect()
+    }
+
+    fn failing_topics(&self) -> Vec<FailingTopic> {
+        let mut webhooks = self.metrics.failing_webhooks.all(Instant::now());
+        // A blocked address fails the same way each time.
+        webhooks.retain(|webhook| webhook.failures >= FAILURES_MIN || webhook.cause == "blocked");
+        // Only the leader sends, so what a former one remembers is out of date.
+        webhooks.retain(|webhook| self.broker.leads() && self.is_subscribed(webhook));
+        webhooks.sort_by_key(|webhook| std::cmp::Reverse(webhook.failures));
+        let mut accounts = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for webhook in webhooks {
+            let topics = accounts.entry(webhook.account).or_default();
+            if topics.len() < TOPICS_PER_ACCOUNT_MAX {
+                topics.entry(webhook.topic.clone()).or_insert(FailingTopic {
+                    account: webhook.account,
+                    topic: webhook.topic,
+                    failures: webhook.failures,
+                    cause: serde_json::from_value(webhook.cause.into()).unwrap_or(WebhookCause::Failed),
+                });
+            }
+        }
+        let topics = accounts.into_values().flat_map(BTreeMap::into_values);
+        topics.take(NAMED_MAX).collect()
+    }
+
+    fn is_subscribed(&self, webhook: &telemetry::FailingWebhook) -> bool {
+        let key = account(webhook.account).zip(webhook.topic.parse().ok());
+        let topic =
+            key.and_then(|(tenant, name)| self.broker.topics().get(&types::TopicKey { tenant, name }));
+        topic.is_some_and(|topic| topic.subscriptions.contains_key(&webhook.subscription))
+    }
+}
+
+fn used_percent(free: u64, size: u64) -> Option<u8> {
+    let percent = (u128::from(size.saturating_sub(free)) * 100).checked_div(size.into())?;
+    percent.try_into().ok()
+}

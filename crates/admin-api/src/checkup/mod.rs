@@ -1,0 +1,6 @@
+//! Gathers what findings are made from: the vitals of this node, those of the others, and a sample of the queues. The rules are in
+//! `findings`. Start reading at `rounds.rs`.
+
+mod ask_nodes;
+mod measure;
+mod rounds;

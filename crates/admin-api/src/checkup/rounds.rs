@@ -1,0 +1,108 @@
+//! Keeps the findings current, and shares them among all who ask.
+//!
+//! It also looks while nobody asks, or a finding would seem to have begun when somebody first did.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use tokio::time::{MissedTickBehavior, interval, timeout};
+use turns::aside;
+
+use crate::api::AdminApi;
+use crate::findings::{NodeStatus, QueueFindings, Survey, of_nodes, of_traffic};
+
+/// How often a node renews the vitals that others ask it for.
+const VITALS_EVERY: Duration = Duration::from_secs(1);
+/// How often the findings are renewed while nobody asks.
+const LOOK_EVERY_SECONDS: u32 = 10;
+/// How long the queues are waited for on a node that serves, and on one that does not.
+const QUEUES_WITHIN: Duration = Duration::from_secs(5);
+const QUEUES_WITHIN_IN_TROUBLE: Duration = Duration::from_secs(1);
+/// With more queues, their findings are worked out beside the thread that answers `/health`.
+const QUEUES_INLINE_MAX: usize = 500;
+
+impl AdminApi {
+    /// Keeps the findings and the vitals of this node current, for ever.
+    pub async fn keep_watch(self) {
+        let ticks = |every| {
+            let mut ticks = interval(every);
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            ticks
+        };
+        let offer = async {
+            let mut ticks = ticks(VITALS_EVERY);
+            while self.cluster.is_some() || self.instance.is_some() {
+                ticks.tick().await;
+                let vitals = serde_json::to_vec(&self.vitals()).unwrap_or_default();
+                match (&self.cluster, &self.instance) {
+                    (Some(cluster), _) => cluster.set_vitals(vitals),
+                    (None, Some(instance)) => instance.set_vitals(vitals),
+                    (None, None) => {}
+                }
+            }
+        };
+        let look = async {
+            let mut ticks = ticks(Duration::from_secs(LOOK_EVERY_SECONDS.into()));
+            // The first tick is at once, and a server that starts has enough to do.
+            ticks.tick().await;
+            loop {
+                ticks.tick().await;
+                self.survey(Some(LOOK_EVERY_SECONDS / 2)).await;
+                // Old enough to be the sample that is taken anyway.
+                self.queue_findings(Some(2 * LOOK_EVERY_SECONDS)).await;
+            }
+        };
+        tokio::join!(offer, look);
+    }
+
+    /// Returns a survey that began at most so many seconds ago; without an age, one that begins now or later.
+    pub(crate) async fn survey(&self, max_age_seconds: Option<u32>) -> Arc<Survey> {
+        let (asked, max_age) = (
+            Instant::now(),
+            Duration::from_secs(max_age_seconds.unwrap_or(0).into()),
+        );
+        let (last, seen) = &mut *self.watch.survey.lock().await;
+        if let Some(last) = last.as_ref().filter(|last| last.began + max_age >= asked) {
+            return Arc::clone(last);
+        }
+        let began = Instant::now();
+        let nodes = self.ask_nodes().await;
+        let now = self.broker.wall_now();
+        let mut findings = of_nodes(&nodes, self.instance.is_some(), now);
+        findings.extend(of_traffic(&nodes, &self.directory.said().tenants, now));
+        seen.date(&mut findings);
+        Arc::clone(last.insert(Arc::new(Survey {
+            began,
+            nodes,
+            findings,
+        })))
+    }
+
+    /// Returns the findings of the queues; none if this node cannot read them now.
+    pub(crate) async fn queue_findings(&self, max_age_seconds: Option<u32>) -> Option<Arc<QueueFindings>> {
+        let (within, max_age_seconds) = match self.watch.host.status() {
+            NodeStatus::Serving | NodeStatus::Drained => (QUEUES_WITHIN, max_age_seconds),
+            NodeStatus::Behind | NodeStatus::NoLeader | NodeStatus::NoRedis | NodeStatus::Halted => {
+                // A fresh sample would wait for a leader first.
+                (QUEUES_WITHIN_IN_TROUBLE, max_age_seconds.max(Some(1)))
+            }
+            NodeStatus::Starting | NodeStatus::Stalled | NodeStatus::Unreachable => return None,
+        };
+        let sample = async {
+            self.broker.has_state().await.ok()?;
+            self.sample(max_age_seconds).await.ok()
+        };
+        let sample = timeout(within, sample).await.ok()??;
+        let (of, findings, seen) = &mut *self.watch.queues.lock().await;
+        if !of.ptr_eq(&Arc::downgrade(&sample)) {
+            let (tenants, usage) = (self.directory.said().tenants, |id| self.usage_in(&sample, id));
+            let mut work_out = || Arc::new(QueueFindings::new(&sample, &tenants, usage, seen));
+            *findings = match sample.queues().len() > QUEUES_INLINE_MAX {
+                true => aside(work_out),
+                false => work_out(),
+            };
+            *of = Arc::downgrade(&sample);
+        }
+        Some(Arc::clone(findings))
+    }
+}

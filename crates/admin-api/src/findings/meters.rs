@@ -1,0 +1,121 @@
+//! What takes more than one reading to know: how fast the disk fills, and how long syncs take lately.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+/// A little less than the time between two looks, so that the reading of each is kept.
+const KEPT_EVERY: Duration = Duration::from_secs(9);
+/// The pace of the disk is that of the last hour.
+const PACE_OVER: Duration = Duration::from_secs(3_600);
+/// Space is taken and freed in whole files, so a shorter time shows no pace.
+const PACE_AFTER: Duration = Duration::from_secs(600);
+/// A disk that lasts longer is not filling.
+const YEAR_SECONDS: f64 = 365.0 * 86_400.0;
+/// The time of a sync is the mean of so many of the last readings, about a minute.
+const SYNC_READINGS: usize = 6;
+
+/// The readings of the last hour.
+#[derive(Debug, Default)]
+pub(crate) struct Meters(VecDeque<Reading>);
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Reading {
+    pub(crate) uptime: Duration,
+    pub(crate) free_bytes: Option<u64>,
+    /// Syncs since the start, and the time that they took.
+    pub(crate) syncs: u64,
+    pub(crate) sync_nanos: u64,
+}
+
+impl Meters {
+    pub(crate) fn record(&mut self, now: Reading) {
+        if self
+            .0
+            .back()
+            .is_none_or(|last| now.uptime >= last.uptime + KEPT_EVERY)
+        {
+            self.0.retain(|kept| now.uptime <= kept.uptime + PACE_OVER);
+            self.0.push_back(now);
+        }
+    }
+
+    /// Returns how long so many bytes last, by a least-squares line through the readings; none if the disk is not filling.
+    pub(crate) fn seconds_for(&self, bytes: u64) -> Option<u64> {
+        let point = |kept: &Reading| Some((kept.uptime.as_secs_f64(), kept.free_bytes? as f64));
+        let points = Vec::from_iter(self.0.iter().filter_map(point));
+        if points.last()?.0 - points.first()?.0 < PACE_AFTER.as_secs_f64() {
+            return None;
+        }
+        let count = points.len() as f64;
+        let (mean_time, mean_free) = (
+            points.iter().map(|(time, _)| time).sum::<f64>() / count,
+            points.iter().map(|(_, free)| free).sum::<f64>() / count,
+        );
+        let (mut covariance, mut variance) = (0.0, 0.0);
+        for (time, free) in points {
+            covariance += (time - mean_time) * (free - mean_free);
+            variance += (time - mean_time).powi(2);
+        }
+        let seconds = bytes as f64 * variance / -covariance;
+        (covariance < 0.0 && seconds < YEAR_SECONDS).then(|| seconds.round() as u64)
+    }
+
+    /// Returns how many syncs there were in the last minute, and their mean time in milliseconds. After a minute without any, the time is
+    /// that of earlier ones.
+    pub(crate) fn syncs(&self, now: Reading) -> (u64, Option<f64>) {
+        let start = Reading::default();
+        let older = || self.0.iter().rev().skip(SYNC_READINGS);
+        let lately = now.syncs - older().next().unwrap_or(&start).syncs;
+        let from = older().find(|kept| kept.syncs < now.syncs).unwrap_or(&start);
+        let micros =
+            (now.sync_nanos.saturating_sub(from.sync_nanos) / 1_000).checked_div(now.syncs - from.syncs);
+        (lately, micros.map(|micros| micros as f64 / 1_000.0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn after(seconds: u64, free_at: impl Fn(u64) -> u64) -> Meters {
+        let mut meters = Meters::default();
+        for second in (0..=seconds).step_by(2) {
+            meters.record(Reading {
+                uptime: Duration::from_secs(second),
+                free_bytes: Some(free_at(second)),
+                ..Reading::default()
+            });
+        }
+        meters
+    }
+
+    #[test]
+    fn the_time_left_follows_the_pace_of_the_last_hour() {
+        let filling = |second| 10_000_000 - 1_000 * second;
+        assert_eq!(after(590, filling).seconds_for(5_000), None);
+        assert_eq!(after(600, filling).seconds_for(5_000), Some(5));
+        assert_eq!(after(600, |_| 7).seconds_for(5_000), None);
+        assert_eq!(after(600, |second| second).seconds_for(5_000), None);
+        let stopped = after(5_000, |second| filling(second.min(1_000)));
+        assert_eq!(stopped.seconds_for(5_000), None);
+        assert!(stopped.0.len() <= 361);
+    }
+
+    #[test]
+    fn the_time_of_a_sync_is_that_of_the_last_minute_with_any() {
+        let (mut meters, mut now) = (Meters::default(), Reading::default());
+        assert_eq!(meters.syncs(now), (0, None));
+        let mut minutes = |syncs: u64, millis: u64| {
+            for _ in 0..12 {
+                now.uptime += KEPT_EVERY;
+                now.syncs += syncs;
+                now.sync_nanos += syncs * millis * 1_000_000;
+                meters.record(now);
+            }
+            meters.syncs(now)
+        };
+        assert_eq!(minutes(1, 200), (6, Some(200.0)));
+        assert_eq!(minutes(5, 2), (30, Some(2.0)));
+        assert_eq!(minutes(0, 0), (0, Some(2.0)));
+    }
+}

@@ -1,0 +1,23 @@
+//! Findings: what needs attention, on any node and in any queue. Clients make the sentences from a code and its numbers.
+//!
+//! `code.rs` has the table, and `of_nodes.rs` and `of_queues.rs` have the rules. `checkup` gathers what they judge.
+
+mod code;
+mod finding;
+mod meters;
+mod nodes;
+mod of_nodes;
+mod of_queues;
+mod vitals;
+mod watch;
+
+pub(crate) use code::FindingCode;
+pub(crate) use finding::{Finding, WebhookCause, lines};
+pub(crate) use meters::Reading;
+pub(crate) use nodes::{Node, NodeRole};
+pub(crate) use of_nodes::{of_nodes, of_traffic};
+pub(crate) use of_queues::QueueFindings;
+pub(crate) use vitals::{FailingTopic, Vitals, account};
+pub use vitals::{Host, NodeStatus};
+pub(crate) use watch::Survey;
+pub use watch::Watch;

@@ -1,0 +1,28 @@
+//! A node of a cluster, an instance over Redis, or a single server, in one form.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use super::vitals::Vitals;
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Node {
+    pub(crate) id: String,
+    pub(crate) address: String,
+    /// What findings call it; none for a single server.
+    pub(crate) name: Option<String>,
+    pub(crate) is_self: bool,
+    pub(crate) role: Option<NodeRole>,
+    /// The last entry of the log that it has.
+    pub(crate) entry: Option<u64>,
+    pub(crate) vitals: Vitals,
+}
+
+/// A single server, and the instance that owns the log in Redis, are leaders; a learner has no vote
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum NodeRole {
+    Leader,
+    Follower,
+    Learner,
+}

@@ -1,0 +1,259 @@
+//! The findings that follow from the vitals of nodes.
+
+use std::collections::BTreeMap;
+
+use queue_core::Tenants;
+use types::WallTime;
+
+use super::code::FindingCode;
+use super::finding::FindingLevel::{Critical, Held, Warning};
+use super::finding::{Finding, FindingLevel, FindingSubject, Numbers};
+use super::nodes::Node;
+use super::vitals::{NodeStatus, Vitals, account};
+
+/// A disk that lasts less is low: it may not get through a night.
+const DISK_SECONDS_MIN: u64 = 12 * 3_600;
+/// Syncs that take longer on average are slow, if there were enough of them to tell.
+const SYNC_MILLIS_MAX: f64 = 100.0;
+const SYNCS_MIN: u64 = 10;
+/// A certificate is due within its last 14 days, or the last sixth of its life if that is shorter: tools renew at the last third.
+const CERTIFICATE_SECONDS_MIN: u64 = 14 * 86_400;
+const CERTIFICATE_PARTS: u64 = 6;
+
+type Found = Option<((FindingCode, FindingLevel), Numbers)>;
+
+/// Returns what is wrong with the nodes. Instances over Redis have their storage in common.
+pub(crate) fn of_nodes(nodes: &[Node], is_redis: bool, now: WallTime) -> Vec<Finding> {
+    let finding = |name: Option<&String>, found: Found| {
+        let subject = FindingSubject {
+            node: name.cloned(),
+            ..FindingSubject::default()
+        };
+        found.map(|(kind, numbers)| Finding::new(kind, subject, now, numbers))
+    };
+    let mut findings = Vec::new();
+    for node in nodes {
+        let vitals = &node.vitals;
+        let own_disk = disk(vitals).filter(|_| !is_redis);
+        let found = [
+            status(node, nodes),
+            own_disk,
+            syncs(vitals),
+            memory(vitals),
+            certificate(vitals),
+        ];
+        findings.extend(
+            found
+                .into_iter()
+                .filter_map(|found| finding(node.name.as_ref(), found)),
+        );
+    }
+    if is_redis {
+        let found = nodes.iter().filter_map(|node| disk(&node.vitals));
+        findings.extend(finding(None, found.min_by_key(|(kind, _)| *kind)));
+    }
+    findings
+}
+
+/// Returns what the nodes have seen of accounts.
+pub(crate) fn of_traffic(nodes: &[Node], tenants: &Tenants, now: WallTime) -> Vec<Finding> {
+    let subject = |number| {
+        let account = account(number)?;
+        Some(FindingSubject {
+            account: Some(account),
+            tenant: tenants.get(&account).map(|managed| managed.name.to_string()),
+            ..FindingSubject::default()
+        })
+    };
+    let mut throttled = BTreeMap::<_, u64>::new();
+    for (account, rate) in nodes.iter().flat_map(|node| &node.vitals.throttled) {
+        *throttled.entry(*account).or_default() += rate;
+    }
+    let throttled = throttled.into_iter().filter_map(|(account, rate)| {
+        let numbers = Numbers {
+            count: Some(rate),
+            ..Numbers::default()
+        };
+        Some(Finding::new(
+            (FindingCode::Throttled, Warning),
+            subject(account)?,
+            now,
+            numbers,
+        ))
+    });
+    let failing = nodes.iter().flat_map(|node| &node.vitals.failing_topics);
+    let failing = failing.filter_map(|failing| {
+        let subject = FindingSubject {
+            topic: Some(failing.topic.clone()),
+            ..subject(failing.account)?
+        };
+        let numbers = Numbers {
+            count: Some(failing.failures),
+            cause: Some(failing.cause),
+            ..Numbers::default()
+        };
+        Some(Finding::new(
+            (FindingCode::WebhookFailing, Warning),
+            subject,
+            now,
+            numbers,
+        ))
+    });
+    throttled.chain(failing).collect()
+}
+
+fn status(node: &Node, nodes: &[Node]) -> Found {
+    let others_serve = nodes.iter().any(|node| node.vitals.status == NodeStatus::Serving);
+    let level = if others_serve { Warning } else { Critical };
+    let is_own_too = |status| {
+        nodes
+            .iter()
+            .any(|node| node.is_self && node.vitals.status == status)
+    };
+    let kind = match node.vitals.status {
+        NodeStatus::Serving => return None,
+        NodeStatus::NoLeader if node.is_self => (FindingCode::NoLeader, Critical),
+        // One cause is reported once.
+        status @ (NodeStatus::NoLeader | NodeStatus::NoRedis) if !node.is_self && is_own_too(status) => {
+            return None;
+        }
+        NodeStatus::NoRedis => (FindingCode::RedisDown, Critical),
+        NodeStatus::Stalled => (FindingCode::SlowDisk, Critical),
+        NodeStatus::Starting | NodeStatus::Behind => (FindingCode::NodeBehind, Warning),
+        NodeStatus::Drained => (FindingCode::NodeDown, if others_serve { Held } else { Critical }),
+        NodeStatus::Halted => (FindingCode::NodeDown, level),
+        NodeStatus::NoLeader | NodeStatus::Unreachable => (FindingCode::NodeDown, Warning),
+    };
+    Some((kind, Numbers::default()))
+}
+
+fn disk(vitals: &Vitals) -> Found {
+    let seconds_left = vitals.disk_seconds_left;
+    let is_filling = seconds_left.is_some_and(|left| left < DISK_SECONDS_MIN);
+    let (kind, seconds_left) = match vitals.is_disk_short {
+        // A cluster takes messages while most of its nodes have room.
+        true if vitals.refuses_sends => ((FindingCode::DiskFull, Critical), None),
+        true => ((FindingCode::DiskFull, Warning), None),
+        false if is_filling || vitals.refuses_account => ((FindingCode::DiskLow, Warning), seconds_left),
+        false => return None,
+    };
+    let numbers = Numbers {
+        free_bytes: vitals.disk_free_bytes,
+        seconds_left,
+        ..Numbers::default()
+    };
+    Some((kind, numbers))
+}
+
+fn syncs(vitals: &Vitals) -> Found {
+    let is_slow = vitals.syncs >= SYNCS_MIN && vitals.sync_millis? > SYNC_MILLIS_MAX;
+    let numbers = Numbers {
+        sync_millis: vitals.sync_millis,
+        ..Numbers::default()
+    };
+    (is_slow && vitals.status != NodeStatus::Stalled).then_some(((FindingCode::SlowDisk, Warning), numbers))
+}
+
+fn memory(vitals: &Vitals) -> Found {
+    let (used, max) = (vitals.memory_bytes?, vitals.memory_max_bytes?);
+    // The last eighth is kept for small accounts: all others are throttled by then.
+    let level = if used >= max - max / 8 { Critical } else { Warning };
+    let numbers = Numbers {
+        used: Some(used),
+        max: Some(max),
+        ..Numbers::default()
+    };
+    (used >= max - max / 4).then_some(((FindingCode::MemoryLow, level), numbers))
+}
+
+fn certificate(vitals: &Vitals) -> Found {
+    let due = CERTIFICATE_SECONDS_MIN.min(vitals.certificate_lifetime_seconds / CERTIFICATE_PARTS);
+    let seconds_left = vitals.certificate_seconds_left.filter(|left| *left <= due);
+    let level = if seconds_left == Some(0) {
+        Critical
+    } else {
+        Warning
+    };
+    let numbers = Numbers {
+        seconds_left,
+        ..Numbers::default()
+    };
+    (seconds_left.is_some() || vitals.is_certificate_stale)
+        .then_some(((FindingCode::Certificate, level), numbers))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::FindingCode::{
+        Certificate, DiskFull, DiskLow, MemoryLow, NoLeader, NodeBehind, NodeDown, RedisDown, SlowDisk,
+    };
+    use super::*;
+
+    /// The first node is the one that is asked.
+    fn found(vitals: &[Value], is_redis: bool) -> Vec<(FindingCode, FindingLevel)> {
+        let nodes = Vec::from_iter(vitals.iter().enumerate().map(|(number, vitals)| Node {
+            is_self: number == 0,
+            vitals: serde_json::from_value(vitals.clone()).unwrap(),
+            ..Node::default()
+        }));
+        let findings = of_nodes(&nodes, is_redis, WallTime::default());
+        findings
+            .iter()
+            .map(|finding| (finding.code, finding.level))
+            .collect()
+    }
+
+    #[test]
+    fn each_measure_has_its_threshold() {
+        let memory = |used: u64| json!({ "memory_bytes": used, "memory_max_bytes": 800 });
+        let certificate = |hours: u64, of_days: u64| json!({ "certificate_seconds_left": hours * 3_600, "certificate_lifetime_seconds": of_days * 86_400 });
+        for (vitals, expected) in [
+            (json!({ "of_a_later_version": 1 }), None),
+            (json!({ "disk_seconds_left": 43_200 }), None),
+            (json!({ "disk_seconds_left": 43_199 }), Some((DiskLow, Warning))),
+            (json!({ "refuses_account": true }), Some((DiskLow, Warning))),
+            (json!({ "is_disk_short": true }), Some((DiskFull, Warning))),
+            (json!({ "sync_millis": 900, "syncs": 9 }), None),
+            (
+                json!({ "sync_millis": 101, "syncs": 10 }),
+                Some((SlowDisk, Warning)),
+            ),
+            (memory(599), None),
+            (memory(600), Some((MemoryLow, Warning))),
+            (memory(700), Some((MemoryLow, Critical))),
+            (certificate(337, 365), None),
+            (certificate(336, 365), Some((Certificate, Warning))),
+            (certificate(8, 1), None),
+            (certificate(0, 1), Some((Certificate, Critical))),
+            (
+                json!({ "is_certificate_stale": true }),
+                Some((Certificate, Warning)),
+            ),
+        ] {
+            assert_eq!(
+                found(std::slice::from_ref(&vitals), false),
+                Vec::from_iter(expected),
+                "{vitals}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_cause_that_nodes_share_is_reported_once() {
+        let are = |statuses: &[&str]| {
+            let vitals = Vec::from_iter(statuses.iter().map(|status| json!({ "status": status })));
+            found(&vitals, false)
+        };
+        assert_eq!(are(&["no_leader", "no_leader"]), [(NoLeader, Critical)]);
+        assert_eq!(are(&["no_redis", "no_redis"]), [(RedisDown, Critical)]);
+        assert_eq!(are(&["drained"]), [(NodeDown, Critical)]);
+        assert_eq!(
+            are(&["serving", "no_leader", "behind", "drained"]),
+            [(NodeDown, Warning), (NodeBehind, Warning), (NodeDown, Held)]
+        );
+        let full = json!({ "is_disk_short": true, "refuses_sends": true });
+        assert_eq!(found(&[full.clone(), full], true), [(DiskFull, Critical)]);
+    }
+}

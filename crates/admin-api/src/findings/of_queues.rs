@@ -1,0 +1,173 @@
+//! The findings in a sample of the queues: outlooks with a level, quarantines, and accounts at their limits.
+
+use std::collections::BTreeMap;
+
+use queue_core::{Quotas, Tenants, Usage, WEBHOOK_QUEUE_PREFIX};
+use types::{TenantId, WallTime};
+
+use super::code::FindingCode;
+use super::finding::{Finding, FindingLevel, FindingLimit, FindingSubject, FirstSeen, Numbers, lines};
+use crate::caller::Caller;
+use crate::samples::{OutlookLevel, OutlookState, Sample, SampledQueue};
+
+/// An account is at a limit when at most one part in so many is left.
+const LIMIT_PARTS: u64 = 20;
+
+/// The findings of one sample. They are folded into lines once, so that a request does not walk thousands of them.
+#[derive(Debug, Default)]
+pub(crate) struct QueueFindings {
+    all: Vec<Finding>,
+    /// By account, and whether they name the queue of a webhook, which viewers are not shown.
+    by_account: BTreeMap<(TenantId, bool), Vec<Finding>>,
+}
+
+impl QueueFindings {
+    pub(crate) fn new(
+        sample: &Sample,
+        tenants: &Tenants,
+        usage: impl Fn(TenantId) -> Usage,
+        seen: &mut FirstSeen,
+    ) -> Self {
+        let mut findings = Vec::from_iter(
+            sample
+                .queues()
+                .iter()
+                .filter_map(|queue| quarantine(queue, sample.wall)),
+        );
+        for (id, tenant) in tenants
+            .iter()
+            .filter(|(_, tenant)| tenant.quotas != Quotas::default())
+        {
+            findings.extend(limits(*id, tenant.quotas, usage(*id), sample.wall));
+        }
+        seen.date(&mut findings);
+        findings.extend(sample.troubled().filter_map(|queue| outlook(queue, sample)));
+        let mut by_account = BTreeMap::<_, Vec<_>>::new();
+        for mut finding in findings {
+            if let Some(account) = finding.subject.account {
+                finding.subject.tenant = tenants.get(&account).map(|managed| managed.name.to_string());
+                let is_webhook = finding.subject.queue.as_deref().is_some_and(is_webhook);
+                by_account.entry((account, is_webhook)).or_default().push(finding);
+            }
+        }
+        for findings in by_account.values_mut() {
+            *findings = lines(findings.iter(), sample.wall);
+        }
+        Self {
+            all: lines(by_account.values().flatten(), sample.wall),
+            by_account,
+        }
+    }
+
+    /// Returns the lines that a caller may see, of one of its accounts or of all.
+    pub(crate) fn seen_by(&self, caller: &Caller, only: Option<TenantId>) -> Vec<&Finding> {
+        let sees_webhooks = caller.sees_webhook_queues();
+        let accounts = match (only, caller.accounts()) {
+            (Some(account), _) => vec![account],
+            (None, Some(own)) => own.iter().copied().collect(),
+            (None, None) if sees_webhooks => return self.all.iter().collect(),
+            (None, None) => Vec::from_iter(self.by_account.keys().filter(|key| !key.1).map(|key| key.0)),
+        };
+        let of_account = |account| self.by_account.range((account, false)..=(account, sees_webhooks));
+        let own = accounts.into_iter().flat_map(of_account);
+        own.flat_map(|(_, lines)| lines).collect()
+    }
+}
+
+fn is_webhook(queue: &str) -> bool {
+    queue.starts_with(WEBHOOK_QUEUE_PREFIX)
+}
+
+fn subject(queue: &SampledQueue) -> FindingSubject {
+    FindingSubject {
+        account: Some(queue.view.key().tenant),
+        queue: Some(queue.view.key().name.to_string()),
+        ..FindingSubject::default()
+    }
+}
+
+fn outlook(queue: &SampledQueue, sample: &Sample) -> Option<Finding> {
+    let (outlook, counters) = (&queue.outlook, &queue.view.counters);
+    let level = match outlook.level? {
+        OutlookLevel::Good => return None,
+        OutlookLevel::Held => FindingLevel::Held,
+        OutlookLevel::Warning => FindingLevel::Warning,
+        OutlookLevel::Critical => FindingLevel::Critical,
+    };
+    let mut numbers = Numbers {
+        visible: Some(counters.visible),
+        ..Numbers::default()
+    };
+    let code = match outlook.state {
+        OutlookState::Paused => FindingCode::Paused,
+        OutlookState::NewDeadLetters => {
+            let sources = sample.sources(queue);
+            let mut sources = sources.filter(|source| source.view.totals.dead_lettered > 0);
+            let only = sources.next().filter(|_| sources.next().is_none());
+            numbers.source = only.map(|source| source.view.key().name.to_string());
+            numbers.source.take_if(|name| is_webhook(name));
+            numbers.count = outlook.number;
+            FindingCode::NewDeadLetters
+        }
+        OutlookState::Unread => {
+            numbers.first_expires_in_seconds = queue.first_expires_in_seconds();
+            FindingCode::Unread
+        }
+        // The webhook's failures are a finding of their own, which names the topic.
+        OutlookState::Undeleted if is_webhook(queue.view.key().name.as_str()) => return None,
+        OutlookState::Undeleted => {
+            numbers.in_flight = Some(counters.in_flight);
+            FindingCode::Undeleted
+        }
+        OutlookState::Growing => {
+            numbers.per_minute = outlook.number;
+            FindingCode::Growing
+        }
+        OutlookState::Quiet | OutlookState::Draining | OutlookState::Idle | OutlookState::KeepsUp => {
+            return None;
+        }
+    };
+    Some(Finding::new(
+        (code, level),
+        subject(queue),
+        sample.wall_of(outlook.since),
+        numbers,
+    ))
+}
+
+fn quarantine(queue: &SampledQueue, now: WallTime) -> Option<Finding> {
+    let (_, count) = queue
+        .view
+        .jobs()
+        .find(|(state, count)| *state == "quarantined" && *count > 0)?;
+    let numbers = Numbers {
+        count: Some(count),
+        ..Numbers::default()
+    };
+    let kind = (FindingCode::Quarantine, FindingLevel::Warning);
+    Some(Finding::new(kind, subject(queue), now, numbers))
+}
+
+fn limits(account: TenantId, quotas: Quotas, usage: Usage, now: WallTime) -> impl Iterator<Item = Finding> {
+    let limits = [
+        (FindingLimit::Queues, usage.queues, quotas.queues_max),
+        (FindingLimit::Messages, usage.messages, quotas.messages_max),
+        (FindingLimit::Bytes, usage.bytes, quotas.bytes_max),
+        (FindingLimit::InFlight, usage.in_flight, quotas.in_flight_max),
+    ];
+    limits.into_iter().filter_map(move |(limit, used, max)| {
+        let max = max.filter(|max| used >= max - max / LIMIT_PARTS)?;
+        let subject = FindingSubject {
+            account: Some(account),
+            ..FindingSubject::default()
+        };
+        let numbers = Numbers {
+            limit: Some(limit),
+            used: Some(used),
+            max: Some(max),
+            ..Numbers::default()
+        };
+        let kind = (FindingCode::AccountLimit, FindingLevel::Warning);
+        Some(Finding::new(kind, subject, now, numbers))
+    })
+}

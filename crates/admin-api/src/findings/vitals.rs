@@ -1,0 +1,89 @@
+//! What a node knows about itself without asking its commit thread, and so also while that hangs.
+//!
+//! Nodes exchange this as JSON. A field may be added; a missing one is unknown.
+
+use std::fmt::Debug;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::finding::WebhookCause;
+
+/// What only the process around the API knows.
+pub trait Host: Debug + Send + Sync {
+    /// Returns the name of the machine.
+    fn name(&self) -> String;
+    /// Returns whether this node serves, or why not.
+    fn status(&self) -> NodeStatus;
+    /// Returns the memory that the process takes, if the system says, and its limit.
+    fn memory_bytes(&self) -> (Option<u64>, u64);
+    /// Whether commits are synced to the disk before they are answered.
+    fn syncs(&self) -> bool;
+    /// Returns the address for SDKs, for a client that reached the control port at `host`.
+    fn sqs_url(&self, host: &str) -> String;
+}
+
+/// Whether a node serves requests, or why not
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum NodeStatus {
+    /// It serves
+    #[default]
+    Serving,
+    /// It reads its log
+    Starting,
+    /// It does not keep up with the leader
+    Behind,
+    /// No leader answers it
+    NoLeader,
+    /// It cannot use Redis
+    NoRedis,
+    /// A write to its disk hangs
+    Stalled,
+    /// It takes no requests until it is restarted
+    Drained,
+    /// Its state differs from that of the others
+    Halted,
+    /// It does not answer the node that was asked
+    Unreachable,
+}
+
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Vitals {
+    pub(crate) status: NodeStatus,
+    pub(crate) version: Option<String>,
+    pub(crate) disk_used_percent: Option<u8>,
+    pub(crate) disk_free_bytes: Option<u64>,
+    /// Until the reserve is reached.
+    pub(crate) disk_seconds_left: Option<u64>,
+    pub(crate) is_disk_short: bool,
+    pub(crate) refuses_sends: bool,
+    pub(crate) refuses_account: bool,
+    pub(crate) memory_bytes: Option<u64>,
+    pub(crate) memory_max_bytes: Option<u64>,
+    /// Syncs within the last minute.
+    pub(crate) syncs: u64,
+    pub(crate) sync_millis: Option<f64>,
+    pub(crate) is_certificate_stale: bool,
+    pub(crate) certificate_seconds_left: Option<u64>,
+    pub(crate) certificate_lifetime_seconds: u64,
+    pub(crate) last_backup_age_seconds: Option<u64>,
+    /// Accounts, and how many of their requests are throttled each second.
+    pub(crate) throttled: Vec<(u64, u64)>,
+    pub(crate) failing_topics: Vec<FailingTopic>,
+}
+
+/// A topic, with the one of its webhooks that has failed most often.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct FailingTopic {
+    pub(crate) account: u64,
+    pub(crate) topic: String,
+    pub(crate) failures: u64,
+    pub(crate) cause: WebhookCause,
+}
+
+/// Returns the account that has this number.
+pub(crate) fn account(number: u64) -> Option<types::TenantId> {
+    format!("{number:012}").parse().ok()
+}

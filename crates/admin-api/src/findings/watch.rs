@@ -1,0 +1,71 @@
+//! What a node remembers between two looks at itself, the other nodes and its queues.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::{Duration, Instant};
+
+use super::finding::{Finding, FirstSeen};
+use super::meters::Meters;
+use super::nodes::Node;
+use super::of_queues::QueueFindings;
+use super::vitals::{Host, NodeStatus};
+use crate::samples::Sample;
+
+/// What a node remembers for its findings.
+#[derive(Debug)]
+pub struct Watch {
+    pub(crate) host: Box<dyn Host>,
+    started: Instant,
+    meters: Mutex<Meters>,
+    last_backup: Mutex<Option<Instant>>,
+    pub(crate) survey: tokio::sync::Mutex<(Option<Arc<Survey>>, FirstSeen)>,
+    pub(crate) queues: tokio::sync::Mutex<(Weak<Sample>, Arc<QueueFindings>, FirstSeen)>,
+}
+
+/// All nodes at one moment, and what is wrong with them.
+#[derive(Debug)]
+pub(crate) struct Survey {
+    pub(crate) began: Instant,
+    pub(crate) nodes: Vec<Node>,
+    pub(crate) findings: Vec<Finding>,
+}
+
+impl Watch {
+    /// Begins to count the uptime. `AdminApi::keep_watch` does the rest.
+    pub fn new(host: impl Host + 'static) -> Self {
+        Self {
+            host: Box::new(host),
+            started: Instant::now(),
+            meters: Mutex::default(),
+            last_backup: Mutex::default(),
+            survey: tokio::sync::Mutex::default(),
+            queues: tokio::sync::Mutex::default(),
+        }
+    }
+
+    pub(crate) fn uptime(&self) -> Duration {
+        self.started.elapsed()
+    }
+
+    pub(crate) fn meters(&self) -> MutexGuard<'_, Meters> {
+        self.meters.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes that a backup has been sent completely.
+    pub(crate) fn backup_sent(&self) {
+        *self.last_backup.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
+    pub(crate) fn backup_age(&self) -> Option<Duration> {
+        let last = self.last_backup.lock().unwrap_or_else(PoisonError::into_inner);
+        last.map(|sent| sent.elapsed())
+    }
+}
+
+impl Survey {
+    pub(crate) fn serving(&self) -> usize {
+        let nodes = self.nodes.iter();
+        nodes
+            .filter(|node| node.vitals.status == NodeStatus::Serving)
+            .count()
+    }
+}

@@ -1,0 +1,83 @@
+//! Which webhooks fail. Only operators see this: as labels, the names would be unbounded.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+/// Most webhooks that are remembered.
+const WEBHOOKS_MAX: usize = 10_000;
+/// How long a failure is remembered without a further request.
+const KEPT_FOR: Duration = Duration::from_secs(15 * 60);
+
+/// The webhooks whose last request from this process failed.
+#[derive(Debug, Default)]
+pub struct FailingWebhooks(Mutex<BTreeMap<Key, (FailingWebhook, Instant)>>);
+
+/// Account, topic and subscription.
+type Key = (u64, String, u32);
+
+/// A webhook whose last request failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FailingWebhook {
+    /// The number of its account.
+    pub account: u64,
+    /// The name of its topic.
+    pub topic: String,
+    /// The number of its subscription in the topic.
+    pub subscription: u32,
+    /// How many requests in a row have failed.
+    pub failures: u64,
+    /// The result of the last one, as in `holdfast_webhook_requests_total`.
+    pub cause: &'static str,
+}
+
+impl FailingWebhooks {
+    /// Records a request, with the cause of its failure if it failed.
+    pub fn record(&self, webhook: (u64, &str, u32), cause: Option<&'static str>, now: Instant) {
+        let (account, topic, subscription) = webhook;
+        let key = (account, topic.to_owned(), subscription);
+        let mut failing = self.lock();
+        let before = failing.remove(&key).map_or(0, |(webhook, _)| webhook.failures);
+        if let Some(cause) = cause
+            && failing.len() < WEBHOOKS_MAX
+        {
+            let webhook = FailingWebhook {
+                account,
+                topic: topic.to_owned(),
+                subscription,
+                failures: before + 1,
+                cause,
+            };
+            failing.insert(key, (webhook, now));
+        }
+    }
+
+    /// Returns those that failed lately, in the order of account and topic.
+    pub fn all(&self, now: Instant) -> Vec<FailingWebhook> {
+        let mut failing = self.lock();
+        failing.retain(|_, (_, last)| now.saturating_duration_since(*last) < KEPT_FOR);
+        failing.values().map(|(webhook, _)| webhook.clone()).collect()
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, (FailingWebhook, Instant)>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failures_count_until_a_success_or_a_long_silence() {
+        let (webhooks, now) = (FailingWebhooks::default(), Instant::now());
+        let failures = |now| Vec::from_iter(webhooks.all(now).iter().map(|webhook| webhook.failures));
+        for subscription in [1, 1, 2] {
+            webhooks.record((7, "orders", subscription), Some("timeout"), now);
+        }
+        assert_eq!(failures(now), [2, 1]);
+        webhooks.record((7, "orders", 1), None, now);
+        assert_eq!(failures(now), [1]);
+        assert!(failures(now + KEPT_FOR).is_empty());
+    }
+}
