@@ -1,5 +1,7 @@
 //! `holdfast doctor`: what is wrong between this shell and its server, in the order in which one thing needs the other.
 
+mod reported;
+
 use std::collections::BTreeSet;
 use std::env;
 use std::fs::{self, File};
@@ -27,7 +29,7 @@ use crate::shell::quote;
 use crate::{context, ports};
 
 const AFTER_HELP: &str = "\
-Each line is one check, with a fix if it failed. Changes nothing.
+Each line is one check, with a fix if it failed. With an operator token, the findings of the server follow as warnings. Changes nothing.
 
 Examples:
   holdfast doctor
@@ -176,12 +178,12 @@ fn server(access: &Access, common: &Common, findings: &mut Vec<Finding>) {
         findings.extend(remembered(metrics.metric("holdfast_jobs_remembered_seconds")));
     }
     findings.extend(credentials(access, &called));
-    if called.as_ref().is_err_and(is_outage) {
-        // The calls for queues and topics would wait for a leader too.
-        return;
+    // The calls for queues and topics would wait for a leader too.
+    if !called.as_ref().is_err_and(is_outage) {
+        findings.extend(closed(common));
+        findings.extend(missing_queues(common));
     }
-    findings.extend(closed(common));
-    findings.extend(missing_queues(common));
+    findings.extend(reported::reported(common, findings));
 }
 
 /// Makes a call as clients do: what comes of it goes before all that the server says of itself.

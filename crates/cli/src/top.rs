@@ -11,6 +11,7 @@ use serde_json::Value;
 
 use crate::activity;
 use crate::failure::Failure;
+use crate::findings::outlook;
 use crate::operator::age;
 use crate::operator::{Operator, OperatorOptions, items, text, unless_away, with_schema};
 use crate::output::{print_on, print_screen};
@@ -57,7 +58,7 @@ const TOTALS: [(&str, &str); 3] = [
     ("deleted_total", "deleted_per_second"),
 ];
 
-/// How long messages are counted for the first rates.
+/// How long messages are counted for the first rates, if the server has none.
 const FIRST_RATES: Duration = Duration::from_secs(1);
 
 fn interval(text: &str) -> Result<u64, String> {
@@ -93,9 +94,10 @@ fn watch(arguments: &Top) -> Result<ExitCode, Failure> {
     let is_once = arguments.count.is_some_and(|count| count <= 1);
     let _quit_key = (!is_once).then(QuitKey::listen);
     let mut before: Option<(Instant, HashMap<String, Totals>)> = None;
-    if arguments.count.is_some() {
-        // Rates need two looks, and nobody waits for a later update.
-        let mut first = operator.get(&path)?;
+    // Without the server's rates, it takes two looks to have any, and nobody waits for a later update.
+    let first = arguments.count.map(|_| operator.get(&path)).transpose()?;
+    let lacks_rates = |first: &Value| items(first, "queues").any(|queue| queue["sent_per_second"].is_null());
+    if let Some(mut first) = first.filter(lacks_rates) {
         before = Some((
             Instant::now(),
             add_rates(&mut first, &HashMap::new(), Duration::ZERO),
@@ -180,6 +182,7 @@ fn lines(document: &Value, sort: &str) -> String {
             received,
             deleted,
             text(queue, "state"),
+            outlook(queue),
         ]
     };
     let rows: Vec<_> = items(document, "queues").map(row).collect();
@@ -195,6 +198,7 @@ fn lines(document: &Value, sort: &str) -> String {
         "RECEIVED/s",
         "DELETED/s",
         "STATE",
+        "OUTLOOK",
     ];
     let mut optional = vec![
         "OLDEST",
@@ -204,6 +208,7 @@ fn lines(document: &Value, sort: &str) -> String {
         "DELETED/s",
         "RECEIVED/s",
         "DELAYED",
+        "STATE",
     ];
     optional.retain(|column| !column.eq_ignore_ascii_case(sort));
     let redundant = activity::redundant_column(document, document);

@@ -45,7 +45,7 @@ pub(crate) fn call(server: &Server, request: &str, body: &Value) -> Result<Value
 }
 
 /// Claims the next job, ends the attempt with a permanent error or with success, and returns the job's id.
-fn work(server: &Server, error: Option<&str>) -> Result<String> {
+pub(crate) fn work(server: &Server, error: Option<&str>) -> Result<String> {
     let claimed = call(server, "POST /claims/exports", &json!({ "wait_seconds": 20 }))?;
     let (id, lease) = (
         claimed["jobs"][0]["id"].as_str().context("no job")?,

@@ -28,7 +28,7 @@ fn through_older_control_port(server: &Server) -> Result<Shell> {
     })
 }
 
-/// Answers one GET. That release has no route for the activity of accounts, and its `/health` does not say which port answers.
+/// Answers one GET. That release has no route for the activity of accounts or for findings, and its `/health` does not say which port answers.
 /// It lists queues from the top if `after` names none that exists.
 fn answer(mut client: TcpStream, control: SocketAddr) -> Result<()> {
     let lines = BufReader::new(&client).lines().map_while(Result::ok);
@@ -38,6 +38,7 @@ fn answer(mut client: TcpStream, control: SocketAddr) -> Result<()> {
         .and_then(|line| line.split(' ').nth(1))
         .context("no path")?;
     let path = path.replace("/api/v1/activity", "/api/v1/no-such-route");
+    let path = path.replace("/api/v1/findings", "/api/v1/no-such-route");
     let path = match path.split_once("&after=") {
         Some((from_the_top, after)) if after.ends_with("zzz") => from_the_top,
         Some(_) | None => &path,
@@ -47,6 +48,10 @@ fn answer(mut client: TcpStream, control: SocketAddr) -> Result<()> {
     let mut document: Value = serde_json::from_slice(&reply.body)?;
     if path == "/health" {
         document.as_object_mut().context("an object")?.remove("port");
+    }
+    let queues = document.get_mut("queues").and_then(Value::as_array_mut);
+    for queue in queues.into_iter().flatten().filter_map(Value::as_object_mut) {
+        queue.retain(|name, _| name != "outlook" && !name.ends_with("_per_second"));
     }
     let (status, body) = (reply.status, document.to_string());
     let head = format!(

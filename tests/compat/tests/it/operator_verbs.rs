@@ -239,8 +239,14 @@ fn files(folder: &Path) -> Result<BTreeMap<PathBuf, Vec<u8>>> {
 fn state(shell: &Shell) -> Result<String> {
     let mut status = shell.json(&["status"])?;
     for queue in status["queues"].as_array_mut().context("queues")? {
+        let passes_with_time = |name: &str| name == "outlook" || name.ends_with("_per_second");
+        let fields = queue.as_object_mut().context("a queue")?;
+        fields.retain(|name, _| !passes_with_time(name));
         queue["oldest_age_seconds"] = Value::Null;
+        queue["last_received_seconds"] = Value::Null;
     }
+    // They have ages, and follow from the queues and accounts.
+    status["findings"] = Value::Null;
     // Looking makes requests, and those count.
     status["accounts"] = Value::Null;
     let mut tenants = shell.json(&["tenant", "list"])?;

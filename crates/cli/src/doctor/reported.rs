@@ -1,0 +1,57 @@
+//! The server's own findings, as far as no check of `doctor` has said the same.
+//!
+//! They are warnings whatever their level: `doctor` fails only if this shell cannot use the server, and a backlog does not prevent that.
+
+use serde_json::Value;
+
+use super::{Finding, Level};
+use crate::findings;
+use crate::operator::{Operator, items, text};
+use crate::session::Common;
+
+/// Returns what the server reports beyond `said`; nothing without an operator's token, or from an older server.
+pub(super) fn reported(common: &Common, said: &[Finding]) -> Vec<Finding> {
+    let asked = Operator::find(&common.target, None).and_then(|operator| findings::ask(&operator));
+    let list = asked.unwrap_or_default();
+    let new = items(&list, "findings").filter(|finding| !is_said(finding, &list["node"], said));
+    let warning = |finding: &Value| {
+        let check = match text(finding, "code").as_str() {
+            "webhook_failing" => "webhooks",
+            "quarantine" => "jobs",
+            "certificate" => "certificate",
+            _ if finding["subject"]["queue"].is_string() => "queues",
+            _ if finding["subject"]["account"].is_string() => "accounts",
+            _ => "nodes",
+        };
+        let next = format!("see docs/operations/runbooks.md#{}", text(finding, "runbook"));
+        Finding::warning(check, findings::sentence(finding), next)
+    };
+    new.map(warning).collect()
+}
+
+/// `own_node` is the node that `doctor` has checked.
+fn is_said(finding: &Value, own_node: &Value, said: &[Finding]) -> bool {
+    let says = |check: &str, words: &str| {
+        let mut troubles = said
+            .iter()
+            .filter(|one| one.check == check && one.level != Level::Ok);
+        troubles.any(|one| format!("{} ", one.found).contains(words))
+    };
+    let subject = &finding["subject"];
+    let is_own = subject["node"].is_null() || subject["node"] == *own_node;
+    let account = subject["tenant"].as_str().or(subject["account"].as_str());
+    let account = account.unwrap_or_default();
+    match text(finding, "code").as_str() {
+        "paused" => says("queues", &format!("queue {} of account", text(subject, "queue"))),
+        "account_limit" => says("accounts", &format!("account {account} has ")),
+        "throttled" => says("accounts", &format!("a second of account {account} ")),
+        "webhook_failing" => finding["cause"] == "blocked" && says("webhooks", "blocked"),
+        "disk_full" | "disk_low" => is_own && (says("ready", "refused") || says("ready", "disk is full")),
+        "slow_disk" => is_own && says("ready", "stalled"),
+        "no_leader" | "redis_down" | "node_behind" | "node_down" if is_own => said
+            .iter()
+            .any(|one| one.check == "ready" && one.level == Level::Failure),
+        "node_down" => says("nodes", &format!(" {} ", text(subject, "node"))),
+        _ => false,
+    }
+}
