@@ -72,6 +72,7 @@ pub(crate) fn refusal(reply: Reply) -> BrokerError {
         | Reply::Queues(_)
         | Reply::State(_)
         | Reply::Messages(_)
+        | Reply::Clock(_)
         | Reply::LastEntry(_) => BrokerError::Unknown,
     }
 }

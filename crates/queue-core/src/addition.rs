@@ -59,6 +59,7 @@ impl Partition {
             // What is kept of tasks counts with their queue.
             | Command::StartMoveTask { .. }
             | Command::CancelMoveTask { .. }
+            | Command::Dispose { .. }
             | Command::Tick
             | Command::SetLimits { .. }
             | Command::AddSealKey { .. }

@@ -118,6 +118,7 @@ impl RunningHash {
             QueueError::NoSuchJob => (29, 0),
             QueueError::NotReplayed(refused) => (30, *refused as u32),
             QueueError::Topic(error) => (31, *error as u32),
+            QueueError::Skipped(why) => (32, *why as u32),
         };
         self.add(number << 32 | u64::from(detail));
     }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use types::{MessageId, QueueId, QueueKey, Timestamp, TopicKey, limits};
 
 use crate::task::TaskId;
-use crate::{AttributeChange, Handle, JobCall, OperatorChange, Publish, TopicChange, TopicStep};
+use crate::{AttributeChange, Chosen, Disposal, Handle, JobCall, OperatorChange, Publish, TopicChange, TopicStep};
 
 /// What a message takes at most in an entry beside what SQS counts: ids, digests, lengths, the trace header.
 const MESSAGE_EXTRA_BYTES_MAX: usize = 4 << 10;
@@ -191,6 +191,13 @@ pub enum Command {
     Topic(Box<TopicChange>),
     /// Adds messages to the queues of a topic's subscriptions. From [`TOPICS_LEVEL`](crate::TOPICS_LEVEL) on.
     Publish(Box<Publish>),
+    /// Moves or deletes messages that an operator chose. From [`CONSOLE_LEVEL`](crate::CONSOLE_LEVEL) on.
+    Dispose {
+        /// The queue that holds them.
+        queue: QueueId,
+        /// Which ones, and what happens to them.
+        disposal: Box<Disposal>,
+    },
 }
 
 impl Command {
@@ -210,6 +217,11 @@ impl Command {
         const COPY_BYTES: usize = 128;
         if let Self::Publish(publish) = self {
             return COPY_BYTES * publish.copies();
+        }
+        if let Self::Dispose { disposal, .. } = self
+            && let Chosen::Listed(messages) = &disposal.chosen
+        {
+            return COPY_BYTES * messages.len();
         }
         let Self::Topic(change) = self else { return 0 };
         if let TopicStep::Backfill { messages, .. } = &change.step {
@@ -232,6 +244,7 @@ impl Command {
             | Self::UntagQueue { queue, .. }
             | Self::Job { queue, .. }
             | Self::ReplayJobs { queue, .. }
+            | Self::Dispose { queue, .. }
             | Self::StartMoveTask { source: queue, .. }
             | Self::CancelMoveTask { source: queue, .. } => Some(queue),
             Self::CreateQueue { .. }
@@ -285,6 +298,7 @@ impl Command {
             | Self::Operate(_)
             | Self::Job { .. }
             | Self::ReplayJobs { .. }
+            | Self::Dispose { .. }
             | Self::ForgetJobs { .. }
             | Self::Compare => 0,
         }

@@ -23,8 +23,8 @@ use crate::codec::{
     Decoder, postcard, put_block, put_length, put_optional_u32, put_postcard, put_u32, put_u64, repeat,
 };
 use crate::{
-    COMMAND_BYTES_MAX, Command, DELIVERY_LEVEL, Deduplication, Denied, EnqueueEntry, Handle, JOBS_LEVEL,
-    OPERATOR_LEVEL, Publish, TOPICS_LEVEL,
+    COMMAND_BYTES_MAX, CONSOLE_LEVEL, Command, DELIVERY_LEVEL, Deduplication, Denied, EnqueueEntry, Handle,
+    JOBS_LEVEL, OPERATOR_LEVEL, Publish, TOPICS_LEVEL,
 };
 
 const ENTRY_VERSION: u8 = 1;
@@ -72,6 +72,8 @@ pub mod kind {
     pub const PUBLISH: u8 = 29;
     /// From [`DELIVERY_LEVEL`](crate::DELIVERY_LEVEL) on.
     pub const PUBLISH_DENIED: u8 = 30;
+    /// From [`CONSOLE_LEVEL`](crate::CONSOLE_LEVEL) on.
+    pub const DISPOSE: u8 = 31;
 }
 
 const NO_DEDUPLICATION: u8 = 0;
@@ -337,6 +339,7 @@ fn put_fields(out: &mut Vec<u8>, command: &Command, key: Option<&QueueKey>, cont
         Command::Publish(publish) => put_publish(out, publish, contents),
         Command::Job { queue, call } => put_queue_with(out, *queue, key, call),
         Command::ReplayJobs { queue, plan } => put_queue_with(out, *queue, key, plan),
+        Command::Dispose { queue, disposal } => put_queue_with(out, *queue, key, disposal),
         Command::ForgetJobs { before } => put_u64(out, before.as_millis()),
         Command::AddSealKey { key } => out.extend_from_slice(key),
         Command::SetLimits { in_flight_max } => put_u64(out, *in_flight_max),
@@ -421,10 +424,14 @@ impl Command {
     /// Returns the feature level from which on every node understands the command.
     pub fn level(&self) -> u32 {
         match kind_of(self) {
+            kind::OPERATE if matches!(self, Self::Operate(change) if change.is_about_tokens()) => {
+                CONSOLE_LEVEL
+            }
             kind::OPERATE => OPERATOR_LEVEL,
             kind::ENQUEUE_JOBS..=kind::REPLAY_JOBS => JOBS_LEVEL,
             kind::TOPIC | kind::PUBLISH => TOPICS_LEVEL,
             kind::PUBLISH_DENIED => DELIVERY_LEVEL,
+            kind::DISPOSE => CONSOLE_LEVEL,
             _ => 0,
         }
     }
@@ -467,6 +474,7 @@ pub fn kind_of(command: &Command) -> u8 {
         Command::Job { .. } => kind::JOB,
         Command::ForgetJobs { .. } => kind::FORGET_JOBS,
         Command::ReplayJobs { .. } => kind::REPLAY_JOBS,
+        Command::Dispose { .. } => kind::DISPOSE,
         Command::Topic(_) => kind::TOPIC,
         Command::Publish(publish) if publish.denied.is_empty() => kind::PUBLISH,
         Command::Publish(_) => kind::PUBLISH_DENIED,
@@ -522,10 +530,8 @@ fn fields(
             Command::UntagQueue { queue, keys }
         }
         kind::START_MOVE_TASK => start_move_task(decoder, named)?,
-        kind::CANCEL_MOVE_TASK => {
-            let (source, task) = named.queue_with(decoder)?;
-            Command::CancelMoveTask { source, task }
-        }
+        kind::CANCEL_MOVE_TASK => cancel_move_task(decoder, named)?,
+        kind::DISPOSE => dispose(decoder, named)?,
         kind::TICK => Command::Tick,
         kind::COMPARE => Command::Compare,
         kind::OPERATE => Command::Operate(postcard(decoder)?),
@@ -620,6 +626,16 @@ fn start_move_task(decoder: &mut Decoder<'_>, named: &mut Named) -> Result<Comma
         destination,
         rate,
     })
+}
+
+fn cancel_move_task(decoder: &mut Decoder<'_>, named: &mut Named) -> Result<Command, DecodeError> {
+    let (source, task) = named.queue_with(decoder)?;
+    Ok(Command::CancelMoveTask { source, task })
+}
+
+fn dispose(decoder: &mut Decoder<'_>, named: &mut Named) -> Result<Command, DecodeError> {
+    let (queue, disposal) = named.queue_with(decoder)?;
+    Ok(Command::Dispose { queue, disposal })
 }
 
 fn create_queue(decoder: &mut Decoder<'_>, named: &mut Named) -> Result<Command, DecodeError> {

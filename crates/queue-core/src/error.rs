@@ -2,7 +2,7 @@
 
 use job_core::Refused;
 
-use crate::{AttributeName, Quota, TopicError};
+use crate::{AttributeName, Quota, Skipped, TopicError};
 
 /// Why a command, or one entry of it, was refused. Nothing has changed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -80,6 +80,9 @@ pub enum QueueError {
     /// A command about a topic was refused.
     #[error(transparent)]
     Topic(#[from] TopicError),
+    /// A message that an operator chose stays as it is.
+    #[error(transparent)]
+    Skipped(Skipped),
     /// Too many messages of the queue are in flight.
     #[error("too many messages are in flight")]
     OverLimit,

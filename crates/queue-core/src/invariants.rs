@@ -279,7 +279,10 @@ impl Partition {
                 *left.entry(header.queue).or_default() += 1;
             }
         }
+        let mut selected = self.find_selected();
         for (id, queue) in &self.queues {
+            let found = selected.remove(id).unwrap_or_default();
+            assert_eq!(queue.selected, found, "selected messages of {}", queue.key());
             let Some(moving) = queue.record.moving else {
                 continue;
             };

@@ -3,7 +3,7 @@
 use types::{QueueId, TenantId};
 
 use crate::header::Delivery;
-use crate::{Command, Handle, JobCall, JobStep, Partition, WorkStep};
+use crate::{Command, DisposalAction, Handle, JobCall, JobStep, Partition, WorkStep};
 
 /// A result whose key is no longer than this takes less memory than the message that its success deletes.
 const SHORT_KEY_BYTES: usize = 200;
@@ -35,6 +35,9 @@ impl Partition {
         | Command::StartMoveTask { source: queue, .. } = command
         {
             owner(queue)
+        } else if let Command::Dispose { queue, disposal } = command {
+            // Deleting is never refused: it is how an account gets below its limits.
+            owner(queue).filter(|_| disposal.action != DisposalAction::Delete)
         } else if let Command::Enqueue { queue, entries } = command {
             entries
                 .iter()

@@ -4,16 +4,16 @@
 //! A task is state: it goes on after a restart where it was, and each message moves once. A moved message is new: new
 //! id, new time of sending, counts at zero.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use types::{MessageId, QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime};
 
-use crate::Partition;
 use crate::line::Whose;
 use crate::order::Order;
+use crate::{Partition, SelectiveTask};
 
 /// Names a task: the bytes of a UUID.
 pub type TaskId = MessageId;
@@ -61,6 +61,9 @@ pub struct MoveTask {
     pub moved: u64,
     /// When the next message may move.
     pub(crate) next_at: Timestamp,
+    /// What it takes, unless that is everything. A snapshot has it in a section of its own, and other nodes are not told.
+    #[serde(skip)]
+    pub selective: Option<Box<SelectiveTask>>,
 }
 
 /// What a source knows of the task that empties it.
@@ -149,7 +152,8 @@ impl Partition {
         let Some(moving) = self.queues.get(&source).and_then(|queue| queue.record.moving) else {
             return false;
         };
-        if moving.remaining == 0 {
+        let is_selective = self.selective((source, moving.task)).is_some();
+        if moving.remaining == 0 && !is_selective {
             self.end_task(source, TaskStatus::Completed);
             return false;
         }
@@ -158,24 +162,29 @@ impl Partition {
             self.schedule_task((source, moving.task), self.clock);
             return false;
         }
+        if is_selective {
+            return self.step_selective((source, moving.task));
+        }
         let slot = match self.find_movable(source, moving) {
             Found::Message(slot) => slot,
             Found::NotYet => return true,
             Found::Nothing => {
-                // All that wait look at the same instants, so that many cost no more ticks than one.
-                let at = (self.clock.as_millis() / WAIT_MILLIS + 1) * WAIT_MILLIS;
-                self.schedule_task((source, moving.task), Timestamp::from_millis(at));
+                self.wait_for_leases((source, moving.task));
                 return false;
             }
         };
-        match self.task_target((source, moving.task), slot) {
-            Ok(target) => self.move_one((source, moving.task), slot, target),
-            Err(failure) => {
-                self.end_task(source, TaskStatus::Failed(failure));
-                return false;
-            }
+        if let Err(failure) = self.move_by_task((source, moving.task), slot) {
+            self.end_task(source, TaskStatus::Failed(failure));
+            return false;
         }
         self.after_move((source, moving.task))
+    }
+
+    /// Lets a task rest that can take none of its messages now.
+    pub(crate) fn wait_for_leases(&mut self, key: (QueueId, u64)) {
+        // All that wait look at the same instants, so that many cost no more ticks than one.
+        let at = (self.clock.as_millis() / WAIT_MILLIS + 1) * WAIT_MILLIS;
+        self.schedule_task(key, Timestamp::from_millis(at));
     }
 
     /// Ends a task that moved its last message, or says when it moves the next. Returns whether that is now.
@@ -185,6 +194,11 @@ impl Partition {
             self.end_task(key.0, TaskStatus::Completed);
             return false;
         }
+        self.pace_task(key)
+    }
+
+    /// Says when a task that took a message takes the next. Returns whether that is now.
+    pub(crate) fn pace_task(&mut self, key: (QueueId, u64)) -> bool {
         let Some(task) = self.tasks.get(&key) else {
             return false;
         };
@@ -211,8 +225,11 @@ impl Partition {
 
     /// Ends the task that empties a source.
     pub(crate) fn end_task(&mut self, source: QueueId, status: TaskStatus) {
-        let queue = self.queues.get_mut(&source);
-        let Some(moving) = queue.and_then(|queue| queue.record.moving.take()) else {
+        let Some(queue) = self.queues.get_mut(&source) else {
+            return;
+        };
+        queue.selected = BTreeMap::new();
+        let Some(moving) = queue.record.moving.take() else {
             return;
         };
         if let Some(task) = self.tasks.get_mut(&(source, moving.task)) {
@@ -253,8 +270,12 @@ impl Partition {
         Found::NotYet
     }
 
-    fn task_target(&self, key: (QueueId, u64), slot: Slot) -> Result<QueueId, TaskFailure> {
-        let destination = self.tasks.get(&key).and_then(|task| task.destination.as_ref());
+    /// Returns the queue that a message moves to: the destination, or else the one that it was dead-lettered from.
+    pub(crate) fn move_target(
+        &self,
+        slot: Slot,
+        destination: Option<&QueueKey>,
+    ) -> Result<QueueId, TaskFailure> {
         let origin = self.slab.history(slot).origin;
         let name = match destination {
             Some(name) => name,
@@ -268,7 +289,7 @@ impl Partition {
             .queue_id(name)
             .and_then(|id| self.queue(id))
             .ok_or(TaskFailure::NoDestination)?;
-        let is_same_type = self.queues[&key.0].is_fifo() == target.is_fifo();
+        let is_same_type = self.queues[&self.slab.header(slot).queue].is_fifo() == target.is_fifo();
         if is_same_type {
             Ok(target.id())
         } else {
@@ -276,13 +297,20 @@ impl Partition {
         }
     }
 
+    /// Moves one message of a task, and counts it.
+    pub(crate) fn move_by_task(&mut self, key: (QueueId, u64), slot: Slot) -> Result<(), TaskFailure> {
+        let destination = self.tasks.get(&key).and_then(|task| task.destination.as_ref());
+        let target = self.move_target(slot, destination)?;
+        if let Some(task) = self.tasks.get_mut(&key) {
+            task.moved += 1;
+            let message_id = new_id(&task.id, task.moved);
+            self.move_as_new(slot, target, message_id);
+        }
+        Ok(())
+    }
+
     /// Moves one message to its target, where it is new.
-    fn move_one(&mut self, key: (QueueId, u64), slot: Slot, target: QueueId) {
-        let Some(task) = self.tasks.get_mut(&key) else {
-            return;
-        };
-        task.moved += 1;
-        let message_id = new_id(&task.id, task.moved);
+    pub(crate) fn move_as_new(&mut self, slot: Slot, target: QueueId, message_id: MessageId) {
         let (clock, wall) = (self.clock, self.wall);
         let origin = self.slab.history(slot).origin;
         self.transfer(slot, target, |header, history| {
@@ -299,7 +327,7 @@ impl Partition {
 
 /// Returns the id of the nth message that a task moves: every node finds the same, and nobody can guess it who does
 /// not know the task's.
-fn new_id(task: &TaskId, number: u64) -> MessageId {
+pub(crate) fn new_id(task: &TaskId, number: u64) -> MessageId {
     let hash = Sha256::new()
         .chain_update(task.as_bytes())
         .chain_update(number.to_le_bytes())

@@ -337,7 +337,7 @@ impl ApiError {
             QueueError::JobConflict => Self::InvalidParameterValue(ANOTHER_JOB.to_owned()),
             // No action of SQS makes a command that is refused so.
             QueueError::NoSuchJob
-            | QueueError::NotReplayed(_)
+            | QueueError::NotReplayed(_) | QueueError::Skipped(_)
             | QueueError::TenantExists
             | QueueError::NoSuchTenant
             | QueueError::TenantHasQueues

@@ -36,6 +36,7 @@ pub(super) fn put_error(out: &mut Vec<u8>, error: &QueueError) {
         | QueueError::NoSuchJob => {}
         QueueError::NotReplayed(refused) => put_postcard(out, refused),
         QueueError::Topic(error) => put_postcard(out, error),
+        QueueError::Skipped(why) => put_postcard(out, why),
         QueueError::QuotaExceeded(quota) => out.push(match quota {
             Quota::Queues => 0,
             Quota::Messages => 1,
@@ -78,6 +79,7 @@ const fn code_of(error: &QueueError) -> u8 {
         QueueError::NoSuchJob => 29,
         QueueError::NotReplayed(_) => 30,
         QueueError::Topic(_) => 31,
+        QueueError::Skipped(_) => 32,
     }
 }
 
@@ -124,6 +126,7 @@ pub(super) fn error(decoder: &mut Decoder<'_>) -> Result<QueueError, DecodeError
         29 => QueueError::NoSuchJob,
         30 => QueueError::NotReplayed(postcard(decoder)?),
         31 => QueueError::Topic(postcard(decoder)?),
+        32 => QueueError::Skipped(postcard(decoder)?),
         _ => return Err(DecodeError::Invalid("refusal")),
     })
 }

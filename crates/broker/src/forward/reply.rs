@@ -68,7 +68,9 @@ fn kind_of(reply: &Reply) -> u8 {
         Reply::Tasks(_) => kind::TASKS,
         Reply::Page(_) => kind::PAGE,
         Reply::Description(_) => kind::DESCRIPTION,
-        Reply::Queues(_) | Reply::State(_) | Reply::Messages(_) | Reply::Picture(_) => kind::NONE,
+        Reply::Queues(_) | Reply::State(_) | Reply::Messages(_) | Reply::Clock(_) | Reply::Picture(_) => {
+            kind::NONE
+        }
         Reply::Refused(_) => kind::REFUSED,
         Reply::Unknown => kind::UNKNOWN,
         Reply::NotTaken => kind::NOT_TAKEN,
@@ -142,6 +144,7 @@ pub fn encode_reply(reply: &Reply) -> Vec<u8> {
         | Reply::Queues(_)
         | Reply::State(_)
         | Reply::Messages(_)
+        | Reply::Clock(_)
         | Reply::Picture(_) => {}
     }
     bytes

@@ -260,6 +260,7 @@ pub(crate) fn received(reply: Reply) -> Vec<Taken> {
         | Reply::Jobs(_)
         | Reply::Picture(_)
         | Reply::Messages(_)
+        | Reply::Clock(_)
         | Reply::Tasks(_)
         | Reply::Page(_)
         | Reply::Description(_)

@@ -5,6 +5,7 @@ mod create_queue;
 mod delete;
 mod delete_queue;
 mod discard;
+mod dispose;
 mod enqueue;
 mod give_back;
 mod job;
@@ -77,6 +78,7 @@ pub(crate) fn apply(
             rate,
         } => move_task::start(partition, context, *source, *task, destination.as_ref(), *rate),
         Command::CancelMoveTask { source, task } => move_task::cancel(partition, *source, task),
+        Command::Dispose { queue, disposal } => dispose::apply(partition, context, *queue, disposal),
         Command::SetLimits { in_flight_max } => Ok(partition.set_in_flight_max(*in_flight_max)),
         Command::AddSealKey { key } => Ok(partition.add_seal_key(*key)),
         Command::RaiseLevel { level } => Ok(partition.raise_level(*level, context.index)),

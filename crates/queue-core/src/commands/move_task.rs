@@ -1,6 +1,6 @@
 //! StartMoveTask and CancelMoveTask: what a task does between them is in `task.rs`.
 
-use types::{QueueId, QueueKey};
+use types::{QueueId, QueueKey, Sequence};
 
 use crate::task::{MoveTask, Moving, TaskId, TaskStatus};
 use crate::{Context, Outcome, Partition, QueueError};
@@ -31,13 +31,6 @@ pub(super) fn start(
         return Err(QueueError::TaskRunning);
     }
     let (to_move, boundary) = (queue.counters().total(), queue.record.next_sequence);
-    forget_oldest(partition, source);
-    partition.last_task += 1;
-    let number = partition.last_task;
-    partition.running.insert((partition.clock, source));
-    if let Some(queue) = partition.queues.get_mut(&source) {
-        queue.record.moving = Some(Moving::new(number, boundary, to_move));
-    }
     let task = MoveTask {
         id: task,
         source,
@@ -48,9 +41,23 @@ pub(super) fn start(
         to_move,
         moved: 0,
         next_at: partition.clock,
+        selective: None,
     };
-    partition.tasks.insert((source, number), task);
+    begin(partition, task, boundary, to_move);
     Ok(Outcome::Done)
+}
+
+/// Lets a task run on a queue that has none running. `remaining` messages lie before `boundary`.
+pub(super) fn begin(partition: &mut Partition, task: MoveTask, boundary: Sequence, remaining: u64) {
+    let source = task.source;
+    forget_oldest(partition, source);
+    partition.last_task += 1;
+    let number = partition.last_task;
+    partition.running.insert((task.next_at, source));
+    if let Some(queue) = partition.queues.get_mut(&source) {
+        queue.record.moving = Some(Moving::new(number, boundary, remaining));
+    }
+    partition.tasks.insert((source, number), task);
 }
 
 pub(super) fn cancel(

@@ -3,9 +3,7 @@
 //! A file is never rewritten: a new layout is a new version with a file of its own. `UPDATE_FIXTURES=1` writes those
 //! that are missing.
 
-use std::fs;
 use std::panic::catch_unwind;
-use std::path::Path;
 use std::sync::Arc;
 
 use queue_core::attributes::{DeduplicationScope, FifoThroughputLimit, RedrivePolicy};
@@ -15,6 +13,7 @@ use queue_core::{
 };
 use types::{LeaseToken, LogIndex, MessageId, QueueId, Sequence, Slot, Timestamp, WallTime};
 
+use crate::fixture::{fixture, hex};
 use crate::job_calls;
 use crate::steps::key;
 
@@ -23,7 +22,9 @@ const WALL: WallTime = WallTime::from_millis(1_764_000_000_123);
 
 #[test]
 fn every_kind_of_entry_keeps_its_bytes() {
-    for (name, command) in entries().into_iter().chain(job_calls::examples()) {
+    let later = crate::personal_tokens::examples().into_iter();
+    let later = later.chain(crate::disposals::examples());
+    for (name, command) in entries().into_iter().chain(job_calls::examples()).chain(later) {
         let mut bytes = Vec::new();
         let mut encoder = EntryEncoder::begin(&mut bytes, AT, WALL);
         encoder.push(&command);
@@ -105,6 +106,11 @@ fn a_snapshot_keeps_its_bytes() {
         ("snapshot-3.hex", small_partition()),
         ("snapshot-4.hex", operated_partition()),
         ("snapshot-5.hex", partition_with_jobs()),
+        ("snapshot-5-operators.hex", partition_with_operator()),
+        (
+            "snapshot-5-selection.hex",
+            crate::disposals::node_with_selection().partition,
+        ),
     ] {
         let mut bytes = Vec::new();
         partition.snapshot().write(&mut bytes).unwrap();
@@ -561,6 +567,22 @@ fn partition_with_jobs() -> Partition {
     partition
 }
 
+/// The same with a personal token.
+fn partition_with_operator() -> Partition {
+    let mut partition = operated_partition();
+    let context = Context {
+        at: partition.clock(),
+        wall: WALL,
+        index: LogIndex(700),
+        ordinal: 0,
+    };
+    let level = queue_core::CONSOLE_LEVEL;
+    for command in [Command::RaiseLevel { level }, crate::personal_tokens::add("ana")] {
+        assert_eq!(partition.apply(context, &command).outcome, Ok(Outcome::Done));
+    }
+    partition
+}
+
 /// Every attribute with a value.
 fn attributes() -> Vec<AttributeChange> {
     vec![
@@ -761,35 +783,4 @@ fn small_partition() -> Partition {
     let task = partition.move_tasks(plain).next().unwrap();
     assert_eq!((task.status, task.moved), (TaskStatus::Running, 1));
     partition
-}
-
-/// Returns the bytes of a fixture; writes it if it is missing and that was asked for.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "new fixtures are written on request only"
-)]
-fn fixture(name: &str, bytes: &[u8]) -> Vec<u8> {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("tests/fixtures")
-        .join(name);
-    if !path.exists() && std::env::var("UPDATE_FIXTURES").is_ok() {
-        fs::create_dir_all(path.parent().unwrap()).unwrap();
-        fs::write(&path, hex(bytes)).unwrap();
-    }
-    let text = fs::read_to_string(&path)
-        .unwrap_or_else(|error| panic!("fixture {name}: {error}. UPDATE_FIXTURES=1 writes new ones"));
-    let digits: Vec<u8> = text.bytes().filter(u8::is_ascii_hexdigit).collect();
-    let pair = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap();
-    digits.chunks(2).map(pair).collect()
-}
-
-/// Returns the bytes as lines of 32, so that a difference shows where it is.
-fn hex(bytes: &[u8]) -> String {
-    let line = |line: &[u8]| {
-        line.iter()
-            .map(|byte| format!("{byte:02x}"))
-            .chain(["\n".to_owned()])
-            .collect::<String>()
-    };
-    bytes.chunks(32).map(line).collect()
 }

@@ -10,6 +10,8 @@
 mod attempts;
 #[path = "model/check.rs"]
 pub(crate) mod check;
+#[path = "model/disposals.rs"]
+mod disposals;
 #[path = "model/effects.rs"]
 mod effects;
 #[path = "model/fair.rs"]
@@ -28,6 +30,7 @@ use types::{MessageId, QueueId, QueueKey};
 
 use attempts::Attempt;
 use check::New;
+use disposals::Disposed;
 use fair::Share;
 use tasks::Task;
 
@@ -52,6 +55,8 @@ pub(crate) struct Model {
     ids: BTreeSet<[u8; 16]>,
     top_queue: u64,
     top_uid: u64,
+    /// Slots that there are, free ones included.
+    top_slots: usize,
     pub(crate) seen: Coverage,
 }
 
@@ -185,6 +190,8 @@ pub(crate) struct Coverage {
     pub(crate) tasks_cancelled: u64,
     pub(crate) tasks_restarted: u64,
     pub(crate) task_moves: u64,
+    /// Only some sequences have these, so they are neither added up nor required with the others.
+    pub(crate) disposed: Disposed,
 }
 
 impl Model {

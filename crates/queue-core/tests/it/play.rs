@@ -177,12 +177,8 @@ impl Play {
                 destination,
                 rate,
             } => {
-                self.sent += 1;
-                let mut id = [1; 16];
-                id[..8].copy_from_slice(&self.sent.to_le_bytes());
-                let task = TaskId::from_random(id);
                 let source = self.ids[*queue];
-                self.tasks.push((source, task));
+                let task = self.new_task(source);
                 Command::StartMoveTask {
                     source,
                     task,
@@ -197,6 +193,10 @@ impl Play {
                 },
                 None => Command::Tick,
             },
+            Op::Dispose { queue, seed } => {
+                let queue = self.ids[*queue];
+                crate::disposing::command(queue, *seed, self.new_task(queue), model)
+            }
             Op::SealKey => Command::AddSealKey { key: [7; 32] },
             Op::RaiseLevel => Command::RaiseLevel { level: LEVEL },
             Op::Tick | Op::Restart => Command::Tick,
@@ -219,6 +219,15 @@ impl Play {
             }
             _ => {}
         }
+    }
+
+    fn new_task(&mut self, source: QueueId) -> TaskId {
+        self.sent += 1;
+        let mut id = [1; 16];
+        id[..8].copy_from_slice(&self.sent.to_le_bytes());
+        let task = TaskId::from_random(id);
+        self.tasks.push((source, task));
+        task
     }
 
     fn entry(&mut self, send: &Send) -> EnqueueEntry {

@@ -6,6 +6,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use queue_core::Partition;
 
+use crate::disposing::sequence_with_disposals;
 use crate::model::{Coverage, Verdict};
 use crate::runner::run;
 use crate::shrink::{name, number, report, shrink};
@@ -33,6 +34,29 @@ fn sequences_3() {
 #[test]
 fn sequences_4() {
     sequences(3);
+}
+
+#[test]
+fn sequences_in_which_operators_move_and_delete_messages() {
+    let count = number("HOLDFAST_SEQUENCES").unwrap_or(SEQUENCES) / PARTS / 4;
+    let seen = |seed| {
+        check_steps(
+            &format!("disposals of seed {seed}"),
+            &sequence_with_disposals(seed),
+        )
+    };
+    let seen: Vec<_> = (0..count).map(|seed| seen(seed).disposed).collect();
+    let counts = |n: usize| {
+        let each = seen
+            .iter()
+            .map(|one| [one.listed, one.in_flight, one.by_tasks, one.waits][n]);
+        each.sum::<u64>()
+    };
+    let counts = [0, 1, 2, 3].map(counts);
+    assert!(
+        counts.iter().all(|n| *n >= count / 20),
+        "unknown: only {counts:?}"
+    );
 }
 
 /// One partition through many sequences, so that what is cleaned up only now and then is cleaned up.

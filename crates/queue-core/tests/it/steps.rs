@@ -179,6 +179,11 @@ pub(crate) enum Op {
         /// Named with another queue than its source.
         queue: Option<usize>,
     },
+    /// An operator moves or deletes messages; `disposing.rs` chooses them by the seed.
+    Dispose {
+        queue: usize,
+        seed: u64,
+    },
     SealKey,
     RaiseLevel,
     Tick,
@@ -301,6 +306,7 @@ fn follow(rng: &mut Rng, op: &Op) -> Vec<Step> {
         | Op::Untag { .. }
         | Op::StartTask { .. }
         | Op::CancelTask { .. }
+        | Op::Dispose { .. }
         | Op::SealKey
         | Op::RaiseLevel
         | Op::Tick

@@ -52,6 +52,7 @@ fn sequence(seed: u64) -> (u64, u64) {
         };
         let command = match index {
             0 if has_jobs => Command::RaiseLevel { level: LEVEL },
+            _ if has_jobs && rng.percent(8) => disposal(&mut rng),
             _ if has_jobs && rng.percent(30) => job_command(&mut rng, &known),
             _ => command(&mut rng, &known),
         };
@@ -184,6 +185,41 @@ fn command(rng: &mut Rng, known: &[Handle]) -> Command {
         _ if rng.percent(30) => Command::Compare,
         _ => Command::Tick,
     }
+}
+
+fn disposal(rng: &mut Rng) -> Command {
+    use queue_core::{Chosen, Disposal, DisposalAction, Origins, Selection};
+
+    let queue = QueueId(rng.below(6));
+    let chosen = if rng.percent(50) {
+        let slots = [0, 1, 2, 3, 4, u32::MAX].map(Slot);
+        let all = (0..6).flat_map(|sequence| slots.map(|slot| (Sequence(sequence), slot)));
+        Chosen::Listed(all.filter(|_| rng.percent(50)).collect())
+    } else {
+        let origins = match rng.below(3) {
+            0 => Origins::Any,
+            1 => Origins::Direct,
+            _ => Origins::Among((0..QUEUES).filter(|_| rng.percent(50)).map(key).collect()),
+        };
+        let until = Sequence(rng.pick(&[0, 2, u64::MAX, u64::MAX]));
+        Chosen::Matching {
+            selection: Selection { until, origins },
+            expected: rng.pick(&[0, u64::MAX]),
+            rate: rng.pick(&[None, None, Some(0), Some(1), Some(u32::MAX)]),
+        }
+    };
+    let action = match rng.below(4) {
+        0 => DisposalAction::Delete,
+        1 => DisposalAction::MoveBack,
+        _ => DisposalAction::MoveTo(key(rng.index(QUEUES))),
+    };
+    let disposal = Box::new(Disposal {
+        incarnation: queue,
+        id: TaskId::from_random(rng.bytes()),
+        action,
+        chosen,
+    });
+    Command::Dispose { queue, disposal }
 }
 
 fn entry(rng: &mut Rng, queue: QueueId) -> EnqueueEntry {

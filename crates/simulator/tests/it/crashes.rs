@@ -38,7 +38,10 @@ fn sequences(part: u64) {
 
 /// Runs the sequence of a seed, and panics with what is left of it if something was lost.
 fn check(seed: u64) -> Seen {
-    let steps = sequence(seed);
+    let steps = match seed % 5 {
+        0 => crate::disposing::sequence_with_disposals(seed),
+        _ => sequence(seed),
+    };
     let (verdict, seen) = attempt(seed, &steps);
     if verdict.is_err() {
         let short = shrink(&steps, |steps| attempt(seed, steps).0.is_err());

@@ -8,6 +8,8 @@ mod planted;
 mod world;
 
 // The model of the rules of delivery and its sequences: what holds without a crash must hold across one.
+#[path = "../../../queue-core/tests/it/disposing.rs"]
+mod disposing;
 #[allow(
     dead_code,
     reason = "shared with the tests of queue-core, which use all of it"

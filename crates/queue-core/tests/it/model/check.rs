@@ -151,6 +151,10 @@ impl Model {
                 let want = self.cancel_task(*source, *task);
                 must_be("cancel a task", answer, &want)?;
             }
+            Command::Dispose { queue, disposal } => {
+                let want = self.dispose(context, *queue, disposal);
+                must_be("dispose", answer, &want)?;
+            }
             Command::RaiseLevel { level } => {
                 self.seen.levels_raised += u64::from(*level > self.level);
                 self.level = self.level.max(*level);

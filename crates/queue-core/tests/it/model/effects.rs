@@ -87,6 +87,7 @@ impl Model {
                 ));
             }
             self.slots.push(*new);
+            self.top_slots = self.top_slots.max(new.slot as usize + 1);
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 use queue_core::{Context, Outcome, QueueError, TaskFailure, TaskId, TaskStatus};
 use types::{QueueId, QueueKey};
 
+use super::disposals::Selective;
 use super::{Message, Model, NewId};
 
 /// A task that finds nothing which it can move looks again when the clock comes to a multiple of this.
@@ -23,7 +24,8 @@ pub(crate) struct Task {
     pub(crate) moved: u64,
     pub(crate) next_at: u64,
     /// What the source held at the start and the task has not moved.
-    left: Vec<u64>,
+    pub(super) left: Vec<u64>,
+    pub(super) selective: Option<Selective>,
 }
 
 impl Task {
@@ -62,6 +64,20 @@ impl Model {
         }
         let queue = self.queue_mut(source).ok_or(QueueError::NoSuchQueue)?;
         let left: Vec<u64> = queue.messages.iter().map(|message| message.uid).collect();
+        self.add_task(context, source, id, destination, rate, left);
+        self.seen.tasks_started += 1;
+        Ok(Outcome::Done)
+    }
+
+    pub(super) fn add_task(
+        &mut self,
+        context: &Context,
+        source: QueueId,
+        id: TaskId,
+        destination: Option<&QueueKey>,
+        rate: Option<u32>,
+        left: Vec<u64>,
+    ) -> &mut Task {
         if self.tasks_of(source).len() == KEPT
             && let Some(oldest) = self.tasks.iter().position(|task| task.source == source)
         {
@@ -78,9 +94,9 @@ impl Model {
             moved: 0,
             next_at: self.now,
             left,
+            selective: None,
         });
-        self.seen.tasks_started += 1;
-        Ok(Outcome::Done)
+        self.tasks.last_mut().expect("it was just added")
     }
 
     fn refuses_task(&self, source: QueueId, destination: Option<&QueueKey>) -> Option<QueueError> {
@@ -141,6 +157,9 @@ impl Model {
     /// Moves one message. Returns whether the task goes on at once.
     fn step_task(&mut self, context: &Context, at: usize) -> bool {
         let source = self.place_of(self.tasks[at].source);
+        if self.tasks[at].selective.is_some() {
+            return self.step_selective(context, at, source);
+        }
         if self.is_done(at, source) {
             self.end_task(at, TaskStatus::Completed);
             return false;
@@ -149,19 +168,36 @@ impl Model {
             self.tasks[at].next_at = (self.now / WAIT_MILLIS + 1) * WAIT_MILLIS;
             return false;
         };
-        let message = &self.queues[source].messages[place];
-        let Some(key) = self.tasks[at].destination.as_ref().or(message.source.as_ref()) else {
-            self.end_task(at, TaskStatus::Failed(TaskFailure::NoOrigin));
+        let destination = self.tasks[at].destination.clone();
+        if let Err(failure) = self.move_message(context, source, place, destination.as_ref()) {
+            self.end_task(at, TaskStatus::Failed(failure));
             return false;
-        };
+        }
+        self.seen.task_moves += 1;
+        self.schedule_task(at, source)
+    }
+
+    /// Moves a message to a destination, or back to where it came from.
+    pub(super) fn move_message(
+        &mut self,
+        context: &Context,
+        source: usize,
+        place: usize,
+        destination: Option<&QueueKey>,
+    ) -> Result<(), TaskFailure> {
+        let message = &self.queues[source].messages[place];
+        let key = destination
+            .or(message.source.as_ref())
+            .ok_or(TaskFailure::NoOrigin)?;
         let same_type =
             |other: &super::Queue| other.key == *key && other.is_fifo() == self.queues[source].is_fifo();
-        let Some(target) = self.queues.iter().position(same_type) else {
-            self.end_task(at, TaskStatus::Failed(TaskFailure::NoDestination));
-            return false;
-        };
+        let target = self
+            .queues
+            .iter()
+            .position(same_type)
+            .ok_or(TaskFailure::NoDestination)?;
         let message = self.queues[source].messages.remove(place);
-        self.tasks[at].left.retain(|uid| *uid != message.uid);
+        self.leaves_tasks(message.uid);
         // A FIFO queue may be its own destination: then a group that had no other message comes back at the tail.
         self.queues[source].order_servable();
         self.queues[target].enter(Message {
@@ -181,12 +217,11 @@ impl Model {
         });
         self.queues[source].order_groups();
         self.queues[target].order_groups();
-        self.seen.task_moves += 1;
-        self.schedule_task(at, source)
+        Ok(())
     }
 
     /// Says when the task moves the next message, and whether that is now.
-    fn schedule_task(&mut self, at: usize, source: usize) -> bool {
+    pub(super) fn schedule_task(&mut self, at: usize, source: usize) -> bool {
         self.tasks[at].moved += 1;
         if self.is_done(at, source) {
             self.end_task(at, TaskStatus::Completed);
@@ -232,14 +267,14 @@ impl Model {
         })
     }
 
-    /// A message that a dead-letter move took is no longer one of the start.
+    /// A message that was moved is no longer one of the start.
     pub(super) fn leaves_tasks(&mut self, uid: u64) {
         for task in &mut self.tasks {
             task.left.retain(|left| *left != uid);
         }
     }
 
-    fn end_task(&mut self, at: usize, status: TaskStatus) {
+    pub(super) fn end_task(&mut self, at: usize, status: TaskStatus) {
         self.tasks[at].status = status;
         match status {
             TaskStatus::Completed => self.seen.tasks_completed += 1,
