@@ -105,6 +105,7 @@ pub(crate) fn refused(error: &BrokerError) -> AdminAnswer {
             | QueueError::QuotaExceeded(_)
             | QueueError::JobConflict
             | QueueError::NotReplayed(_)
+            | QueueError::Skipped(_)
             | QueueError::KeyExists => conflict("resolve the cause, then try again"),
         },
         BrokerError::Overloaded

@@ -1,6 +1,6 @@
 //! `POST /api/v1/operations/{id}/cancel`.
 
-use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Said};
+use crate::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Said};
 use crate::operations::{Operation, OperationPath};
 use crate::refusals::refused;
 
@@ -9,7 +9,8 @@ pub(crate) struct CancelOperation;
 impl Endpoint for CancelOperation {
     const METHOD: Method = Method::POST;
     const PATH: &'static str = "/api/v1/operations/{id}/cancel";
-    const SUMMARY: &'static str = "Cancels an operation; messages already moved stay where they are";
+    const SUMMARY: &'static str = "Cancels an operation; messages already moved or deleted stay so";
+    const ACCESS: Access = Access::Operator;
     type Path = OperationPath;
     type Query = Nothing;
     type Body = Nothing;
@@ -20,6 +21,7 @@ impl Endpoint for CancelOperation {
         let (source, task) = api.operation(&id).await?;
         let target = format!("{}/{}", source.tenant, source.name);
         let cancelled = api.broker.cancel_move_task(source, task.id).await;
+        api.recent.forget();
         cancelled.map_err(|error| refused(&error))?;
         let said = Said {
             action: "operation.cancel",
@@ -28,6 +30,6 @@ impl Endpoint for CancelOperation {
         };
         api.note(&call.actor, said).await?;
         let (source, task) = api.operation(&id).await?;
-        Ok(Operation::new(&source, &task))
+        Ok(Operation::new(api, &source, &task))
     }
 }

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
 use crate::operations::OperationList;
 
 pub(crate) struct ListOperations;
@@ -13,12 +13,17 @@ pub(crate) struct ListOperations;
 pub(crate) struct OperationsQuery {
     /// Only operations of this account
     tenant: Option<String>,
+    /// Most operations to list, 1 to 1,000
+    max: Option<usize>,
+    /// Accepts a list that is up to so many seconds old
+    max_age: Option<u32>,
 }
 
 impl Endpoint for ListOperations {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/operations";
-    const SUMMARY: &'static str = "Lists long-running operations: moves out of dead-letter queues";
+    const SUMMARY: &'static str = "Lists long-running operations: moves and deletes of many messages";
+    const ACCESS: Access = Access::Viewer;
     type Path = Nothing;
     type Query = OperationsQuery;
     type Body = Nothing;
@@ -26,6 +31,7 @@ impl Endpoint for ListOperations {
 
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<OperationList, AdminAnswer> {
         let tenant = call.query.tenant.map(|named| api.tenant(&named)).transpose()?;
-        api.operations(tenant).await
+        api.operation_list(tenant, call.query.max, call.query.max_age)
+            .await
     }
 }

@@ -1,6 +1,6 @@
 //! `GET /api/v1/operations/{id}`.
 
-use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
 use crate::operations::{Operation, OperationPath};
 
 pub(crate) struct ShowOperation;
@@ -9,6 +9,7 @@ impl Endpoint for ShowOperation {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/operations/{id}";
     const SUMMARY: &'static str = "Shows an operation";
+    const ACCESS: Access = Access::Viewer;
     type Path = OperationPath;
     type Query = Nothing;
     type Body = Nothing;
@@ -16,6 +17,6 @@ impl Endpoint for ShowOperation {
 
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<Operation, AdminAnswer> {
         let (source, task) = api.operation(&call.path.id).await?;
-        Ok(Operation::new(&source, &task))
+        Ok(Operation::new(api, &source, &task))
     }
 }

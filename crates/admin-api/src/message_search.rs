@@ -1,0 +1,77 @@
+//! Searches the messages of one queue for a text, for a limited time.
+
+use std::time::{Duration, Instant};
+
+use broker::{Broker, BrokerError, PEEK_BYTES_MAX, Peeked};
+use queue_core::content::{Attribute, AttributeValue, Content};
+use queue_core::{MessageView, Page, Via};
+use types::{QueueId, Sequence};
+
+/// Most messages that one call searches.
+pub(crate) const SEARCHED_MAX: usize = 10_000;
+/// After this time a call reads no further messages.
+const TIME_MAX: Duration = Duration::from_millis(200);
+/// Messages that are read together.
+const BATCH: usize = 256;
+
+/// What is looked for. Case is ignored.
+#[derive(Debug)]
+pub(crate) struct Search {
+    lowercase: String,
+    /// Whether bodies and attributes are searched beside ids.
+    pub(crate) in_bodies: bool,
+}
+
+impl Search {
+    pub(crate) fn new(text: &str, in_bodies: bool) -> Self {
+        let lowercase = text.to_lowercase();
+        Self { lowercase, in_bodies }
+    }
+
+    /// Goes through messages in their order until a page of `max` is full or the time is over. Returns the page, and how many it searched.
+    pub(crate) async fn run(
+        &self,
+        broker: &Broker,
+        queue: QueueId,
+        messages: &[MessageView],
+        max: usize,
+    ) -> Result<(Vec<Peeked>, usize), BrokerError> {
+        let (began, mut page, mut bytes, mut searched) = (Instant::now(), Vec::new(), 0, 0);
+        while searched < messages.len() && (searched == 0 || began.elapsed() < TIME_MAX) {
+            let batch = messages[searched..].iter().take(BATCH).cloned().collect();
+            for peeked in broker
+                .read_messages(queue, batch, Page::After(Sequence(0)))
+                .await?
+            {
+                searched += 1;
+                if self.matches(&peeked) {
+                    bytes += u64::from(peeked.message.content_bytes);
+                    page.push(peeked);
+                }
+                if page.len() == max || bytes >= PEEK_BYTES_MAX {
+                    return Ok((page, searched));
+                }
+            }
+        }
+        Ok((page, searched))
+    }
+
+    /// Looks at what was sent or published. An envelope would have the text escaped, and takes a signature to make.
+    fn matches(&self, Peeked { message, content }: &Peeked) -> bool {
+        let Some(content) = content.as_deref().and_then(|bytes| Content::decode(bytes).ok()) else {
+            return false;
+        };
+        let id = message
+            .message_id
+            .unwrap_or_else(|| match message.via == Via::DIRECT {
+                true => content.message_id,
+                false => message.via.message_id(content.message_id),
+            });
+        let has_it = |text: &str| text.to_lowercase().contains(&self.lowercase);
+        let is_in = |attribute: &Attribute<'_>| {
+            has_it(attribute.name) || matches!(attribute.value, AttributeValue::Text(text) if has_it(text))
+        };
+        let is_in_content = || has_it(content.body) || content.attributes.iter().any(is_in);
+        has_it(&id.to_string()) || (self.in_bodies && is_in_content())
+    }
+}
