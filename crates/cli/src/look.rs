@@ -13,6 +13,7 @@ use crate::activity;
 use crate::definitions::{check_refusals, import};
 use crate::failure::finish;
 use crate::failure::{Failure, Kind};
+use crate::findings;
 use crate::operator::{Operator, OperatorOptions, age, items, part, text, with_schema};
 use crate::output::complain;
 use crate::portable::{Destination, ExportOptions, export};
@@ -45,6 +46,12 @@ struct Peek {
     /// Only messages in this state.
     #[arg(long, default_value = "any", value_parser = ["any", "visible", "delayed", "in-flight"])]
     state: String,
+    /// Only messages with this text in the id, the body or an attribute, in any case; searching bodies is recorded in the audit log.
+    #[arg(long)]
+    text: Option<String>,
+    /// Only messages that were dead-lettered from this queue; "" for those that were not dead-lettered.
+    #[arg(long, value_name = "QUEUE")]
+    from: Option<String>,
     /// Maximum number of messages, up to 100.
     #[arg(long, default_value_t = 10, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
     limit: u32,
@@ -141,7 +148,7 @@ struct Ops {
 pub fn commands() -> [Command; 5] {
     let peek = Peek::augment_args(Command::new("peek")).about("Shows messages without receiving them");
     let status = Status::augment_args(Command::new("status"))
-        .about("Shows the state of a server, its busiest accounts and its queues");
+        .about("Shows the state of a server, what needs attention, its busiest accounts and its queues");
     let definitions = Definitions::augment_args(Command::new("definitions"))
         .about("Exports, compares and imports accounts, queues and topics");
     let ops = Ops::augment_args(Command::new("ops")).about("Manages long-running operations");
@@ -209,15 +216,32 @@ fn peek(operator: &Operator, arguments: &Peek) -> Result<String, Failure> {
         queue,
         account,
         state,
+        text: searched,
+        from,
         limit,
         after,
         reveal,
         access,
     } = arguments;
     let (tenant, queue) = (account.of(queue, access)?, part(queue_name(queue)));
-    let path =
-        format!("/queues/{tenant}/{queue}/messages?state={state}&max={limit}&after={after}&reveal={reveal}");
-    let document = operator.get(&path)?;
+    let mut path = format!("/queues/{tenant}/{queue}/messages?state={state}&reveal={reveal}");
+    path.extend(searched.as_deref().map(|text| format!("&text={}", part(text))));
+    path.extend(
+        from.as_deref()
+            .map(|from| format!("&source={}", part(queue_name(from)))),
+    );
+    let mut document = operator.get(&format!("{path}&max={limit}&after={after}"))?;
+    // The server searches only so much in one call.
+    while let (Some(before), Some(next)) = (document["searched"].as_u64(), document["next"].as_u64()) {
+        let mut found = Vec::from_iter(items(&document, "messages").cloned());
+        let Some(left @ 1..) = (*limit as usize).checked_sub(found.len()) else {
+            break;
+        };
+        document = operator.get(&format!("{path}&max={left}&after={next}"))?;
+        found.extend(items(&document, "messages").cloned());
+        document["messages"] = found.into();
+        document["searched"] = (before + document["searched"].as_u64().unwrap_or_default()).into();
+    }
     if access.json {
         return Ok(with_schema("peek", document));
     }
@@ -225,6 +249,9 @@ fn peek(operator: &Operator, arguments: &Peek) -> Result<String, Failure> {
     let header = ["#", "MESSAGE ID", "STATE", "SENT", "RECEIVES", "BYTES", "BODY"];
     let optional = ["RECEIVES", "MESSAGE ID", "SENT", "BYTES"];
     let mut shown = Table::new(header, &rows).optional(&optional).text();
+    if document["searched"].is_u64() && document["searched_bodies"] == false {
+        complain("note: only ids were searched, because this token may not read bodies");
+    }
     if let Some(next) = document["next"].as_u64() {
         shown += &format!("more: --after {next}\n");
     }
@@ -258,11 +285,18 @@ fn status(operator: &Operator, arguments: &Status) -> Result<String, Failure> {
         }) if document["status"].is_string() => document,
         Err(failure) => return Err(failure),
     };
-    let queues = operator.get(&format!("/queues?sort=oldest&max={}", arguments.queues.max(1)))?;
+    let found = findings::ask(operator)?;
+    let queues = operator.get(&format!("/queues?sort=oldest&max={}", arguments.queues.max(1)));
+    if queues.is_err() && !arguments.access.json {
+        // They may say why there are no queues to show.
+        crate::output::print(findings::lines(&found));
+    }
+    let queues = queues?;
     let accounts = activity::busiest(operator, activity::ACCOUNTS)?;
     if arguments.access.json {
-        let document =
-            json!({ "server": ready, "accounts": accounts["accounts"], "queues": queues["queues"] });
+        let document = json!({
+            "server": ready, "findings": found["findings"], "accounts": accounts["accounts"], "queues": queues["queues"],
+        });
         return Ok(with_schema("status", document));
     }
     let row = |queue: &Value| {
@@ -276,6 +310,7 @@ fn status(operator: &Operator, arguments: &Status) -> Result<String, Failure> {
             age(queue),
             text(queue, "dead_letter_queue"),
             text(queue, "state"),
+            findings::outlook(queue),
         ]
     };
     let rows: Vec<_> = items(&queues, "queues").map(row).collect();
@@ -289,6 +324,7 @@ fn status(operator: &Operator, arguments: &Status) -> Result<String, Failure> {
         "OLDEST",
         "DLQ",
         "STATE",
+        "OUTLOOK",
     ];
     let more = if queues["next"].is_null() {
         ""
@@ -296,14 +332,15 @@ fn status(operator: &Operator, arguments: &Status) -> Result<String, Failure> {
         "more queues: --queues N\n"
     };
     let redundant = activity::redundant_column(&accounts, &queues);
-    let optional = ["IN-FLIGHT", "OLDEST", "DELAYED", "DLQ", "TYPE"];
+    let optional = ["IN-FLIGHT", "OLDEST", "DELAYED", "DLQ", "TYPE", "STATE"];
     let table = Table::new(header, &rows).optional(&optional).redundant(redundant);
     let reason = ready["reason"].as_str();
     let reason = reason.map_or_else(String::new, |reason| format!("\n{reason}"));
     Ok(format!(
-        "server: {}, durability: {}{reason}\n\n{}{}{more}",
+        "server: {}, durability: {}{reason}\n\n{}{}{}{more}",
         text(&ready, "status"),
         text(&ready, "durability"),
+        findings::lines(&found),
         activity::lines(&accounts, redundant),
         table.text()
     ))
@@ -382,12 +419,17 @@ fn warn(document: &Value) {
     }
 }
 
-fn watch(operator: &Operator, id: &str, is_silent: bool) -> Result<Value, Failure> {
+pub(crate) fn watch(operator: &Operator, id: &str, is_silent: bool) -> Result<Value, Failure> {
     let look = || operator.get(&format!("/operations/{}", part(id)));
     let mut operation = look()?;
     let total = operation["total"].as_u64().unwrap_or_default();
     let done = |operation: &Value| operation["done"].as_u64().unwrap_or_default();
-    let progress = Progress::resumed("moving", done(&operation), total, is_silent);
+    let doing = if operation["kind"] == "delete" {
+        "deleting"
+    } else {
+        "moving"
+    };
+    let progress = Progress::resumed(doing, done(&operation), total, is_silent);
     while operation["state"] == "running" {
         progress.at(done(&operation));
         thread::sleep(WATCH);
@@ -403,6 +445,15 @@ fn watch(operator: &Operator, id: &str, is_silent: bool) -> Result<Value, Failur
     let what = format!("operation {id} did not complete: {}", text(&operation, "state"));
     let hint = "what it has done stays done; start it again for the rest";
     Err(Failure::new(Kind::Failed, what, cause, hint))
+}
+
+/// Returns the destination that was named, or else the queues that messages return to.
+fn destinations(operation: &Value) -> String {
+    let names = Vec::from_iter(items(operation, "destinations").filter_map(Value::as_str));
+    match operation["destination"].is_null() && !names.is_empty() {
+        true => names.join(","),
+        false => text(operation, "destination"),
+    }
 }
 
 fn ops(operator: &Operator, verb: OpsVerb, as_json: bool) -> Result<String, Failure> {
@@ -431,7 +482,7 @@ fn ops(operator: &Operator, verb: OpsVerb, as_json: bool) -> Result<String, Fail
             format!("{}/{}", text(operation, "done"), text(operation, "total")),
             text(operation, "rate"),
             text(operation, "source"),
-            text(operation, "destination"),
+            destinations(operation),
             text(operation, "error"),
         ]
     };

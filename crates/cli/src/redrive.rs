@@ -9,7 +9,8 @@ use client::Action;
 use serde_json::{Value, json};
 
 use crate::failure::{Failure, Kind};
-use crate::operator::text;
+use crate::messages::{self, Choice, Disposal};
+use crate::operator::{OperatorOptions, text, with_schema};
 use crate::output::text_or_json;
 use crate::output::{counted, print};
 use crate::progress::Progress;
@@ -24,6 +25,7 @@ The server moves the messages, so a redrive continues after this command has end
 Examples:
   holdfast redrive start orders-dlq
   holdfast redrive start orders-dlq --to orders-new --rate 50/s --yes --wait
+  holdfast redrive start orders-dlq --from returns
   holdfast redrive list orders-dlq
 
 Exit codes: 0 done, 1 failed, 2 invalid argument, 4 no such queue or redrive, 5 not possible in the current state or not
@@ -37,10 +39,13 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Starts moving all messages out of a dead-letter queue.
+    /// Starts moving all messages, or those of one source, out of a dead-letter queue.
     Start {
         /// The dead-letter queue.
         queue: String,
+        /// Only messages that were dead-lettered from this queue; needs the operator token.
+        #[arg(long, value_name = "QUEUE")]
+        from: Option<String>,
         /// Destination queue [default: the queue each message came from].
         #[arg(long, value_name = "QUEUE")]
         to: Option<String>,
@@ -86,10 +91,45 @@ pub fn command() -> Command {
 pub fn run(matches: &ArgMatches) -> ExitCode {
     let arguments = Arguments::from_arg_matches(matches).expect("the matches are those of this command");
     let as_json = arguments.common.json;
-    match Session::open(&arguments.common).and_then(|session| perform(session, &arguments.verb, as_json)) {
+    let by_sqs = || perform(Session::open(&arguments.common)?, &arguments.verb, as_json);
+    match start_from_source(&arguments).unwrap_or_else(by_sqs) {
         Ok(text) => print(text),
         Err(failure) => failure.report(as_json),
     }
+}
+
+/// Does what `start --from` says, for which SQS has no action; `None` for all other arguments.
+fn start_from_source(Arguments { verb, common }: &Arguments) -> Option<Result<String, Failure>> {
+    let Verb::Start {
+        queue,
+        from: from @ Some(_),
+        to,
+        rate,
+        yes,
+        wait,
+    } = verb
+    else {
+        return None;
+    };
+    let choice = Choice {
+        queue: queue.clone(),
+        from: from.clone(),
+        rate: *rate,
+        wait: *wait,
+        yes: *yes,
+        ..Choice::default()
+    };
+    let access = OperatorOptions {
+        target: common.target.clone(),
+        token: None,
+        json: common.json,
+    };
+    let disposal = Disposal::Move(to.as_deref());
+    let answer = messages::dispose(&choice, disposal, &common.account, &access);
+    Some(answer.map(|document| match common.json {
+        true => with_schema("messages.move", document),
+        false => messages::summary(&document, disposal),
+    }))
 }
 
 fn perform(mut session: Session, verb: &Verb, as_json: bool) -> Result<String, Failure> {
@@ -100,6 +140,7 @@ fn perform(mut session: Session, verb: &Verb, as_json: bool) -> Result<String, F
             rate,
             yes,
             wait,
+            ..
         } => {
             let source = attributes(&mut session, queue)?;
             let mut input = json!({ "SourceArn": source["QueueArn"] });
