@@ -31,7 +31,7 @@ impl AdminApi {
         if bodies == 0 {
             return Ok(());
         }
-        let detail = &format!("{bodies} messages");
+        let detail = &format!("{bodies} message{}", if bodies == 1 { "" } else { "s" });
         self.note_once_a_minute(Said {
             action,
             target,

@@ -350,7 +350,7 @@ fn readings_and_sends_are_noted_once_a_minute_under_the_name_of_the_token() -> R
         json!(["messages.send", orders, ""]),
         json!(["messages.reveal", orders, "2 messages"]),
         json!(["messages.send", returns, ""]),
-        json!(["messages.reveal", returns, "1 messages"]),
+        json!(["messages.reveal", returns, "1 message"]),
     ];
     ensure!(own == expected, "{log}");
 
