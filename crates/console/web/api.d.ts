@@ -610,7 +610,7 @@ export type Matches = {
 
 /** A message; body, deduplication id and attributes are only included with `reveal` */
 export type Message = {
-  /** Since it was sent */
+  /** As retention and the age of a queue's oldest message count it */
   age_seconds: number;
   attributes?: { [key: string]: MessageAttribute };
   body?: string;
