@@ -203,11 +203,9 @@ impl Gate {
         if cookie.expires <= now || self.closed().contains_key(text) {
             return Err(ended());
         }
-        match proof {
-            Some(proof) if !key.is_proof(&cookie, proof) => return Err(foreign()),
-            // Any server on another port of this host gets the cookie, but never the proof.
-            None if cookie.is_bound() => (caller.role, caller.reads_bodies) = (Role::Viewer, false),
-            Some(_) | None => {}
+        // Any server on another port of this host gets the cookie, but never the proof.
+        if cookie.is_bound() && !proof.is_some_and(|proof| key.is_proof(&cookie, proof)) {
+            return Err(foreign());
         }
         if let Some(operator) = operator {
             directory.last_seen.set(operator, now);

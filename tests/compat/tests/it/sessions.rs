@@ -75,7 +75,7 @@ fn a_cookie_counts_only_for_the_own_origin_and_with_its_proof() -> Result<()> {
     let url = server.control_url();
     let (origin, other_port) = (("origin", &*url), ("origin", "http://127.0.0.1:1"));
     let cases: [(Headers<'_>, _, _); 10] = [
-        (&[OWN], "operator", "viewer"),
+        (&[OWN], "operator", "401"),
         (&[OWN, PROOF], "operator", "operator"),
         (
             &[OWN, PROOF, ("authorization", "Basic YTpi")],
@@ -98,7 +98,7 @@ fn a_cookie_counts_only_for_the_own_origin_and_with_its_proof() -> Result<()> {
     let peek = format!("/api/v1/tenants/{SHOP}/jobs/q/j?payload=true");
     let reply =
         Connection::open(server.control_address())?.request("GET", &peek, &[OWN, ("cookie", &bound)], b"")?;
-    ensure!(reply.status == 403, "bodies without the proof: {}", reply.text());
+    ensure!(reply.status == 401, "bodies without the proof: {}", reply.text());
 
     for method in ["POST", "DELETE"] {
         let reply = ask(&server, method, &[other_port], &ana)?;
