@@ -498,7 +498,7 @@ pub(crate) static ADMIN_TOKEN: Declared = Declared {
         },
     ],
     doc: "The token that operators send as `Authorization: Bearer`, for example to drain the server or change its \
-          cluster. Without it, operator commands are disabled, except with `--dev`, which needs no token.",
+          cluster. It also opens the console. Without it, only personal tokens work. `--dev` needs no token.",
     ..Declared::BLANK
 };
 

@@ -196,7 +196,7 @@ mod tests {
 
 The `holdfast` command line uses this API on the control port, and your programs can too. [openapi.json](openapi.json) describes every
 field; a server sends its own at `/api/v1/openapi.json`. Send `Authorization: Bearer` with `admin.token`, and `X-Holdfast-Actor` with a
-name for the audit log. With `--dev`, no token is needed.
+name for the audit log, or send a [personal token](../operations/operators.md). With `--dev`, no token is needed.
 
 `GET /api/v1/queues` answers in pages of `?max=` queues. Pass `next` as `?after=` for the following page, even if that queue was deleted.
 [Rates, outlooks and history](queue-samples.md) explains its numbers.
