@@ -61,7 +61,12 @@ const newOperator = () => ask({
   run: ({ name, role, account, reads }) => post("/operators", { name, role, tenants: account ? [account] : [], reads_bodies: !!reads }).then(({ token }) => showOnce(w.token, token)),
 });
 
-const newAccount = () => ask({ title: w.newAccount, body: () => field(w.name, "name", { required: true }), submit: w.create, run: (typed) => post("/tenants", typed) });
+const newAccount = () => ask({
+  title: w.newAccount,
+  body: () => html`${field(w.name, "name", { required: true })}${field(w.accountNumber, "account", { required: true })}`,
+  submit: w.create,
+  run: (typed) => post("/tenants", typed),
+});
 
 /** @type {(account: Api.UnmanagedAccount & Partial<Api.Account>) => View} */
 const usage = ({ usage, per_second, quotas, near_limits }) => html`<dl class="sums small">${LIMITS.map((limit) => {

@@ -32,7 +32,10 @@ const submitCopy = async ({ account, tenant, queue, id, kind, payload_version, m
       ${area(w.input, "input", contents?.input ?? "", true)}${queue.endsWith(".fifo") ? field(w.group, "group", { value: contents?.group ?? "", required: true }) : ""}`,
     submit: w.submit,
     run: async (typed) => {
-      await call("PUT", path`/tenants/${account}/jobs/${queue}/${typed.id}`, { kind, payload_version, max_attempts, group: typed.group, body: edited(typed.input, contents?.input) });
+      // In a path, an id with a slash or of dots would be refused as an unknown path.
+      const jobs = [{ id: typed.id, kind, payload_version, max_attempts, group: typed.group, body: edited(typed.input, contents?.input) }];
+      const { results: [{ error }] } = /** @type {{ results: { error?: Failure }[] }} */ (await post(path`/tenants/${account}/jobs/${queue}`, { jobs }));
+      if (error) throw error;
       go(link("jobs", [tenant ?? account, queue, typed.id]));
     },
   });

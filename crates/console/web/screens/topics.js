@@ -1,5 +1,5 @@
 import { html } from "../lit/lit-html.js";
-import { link, path, post } from "../page.js";
+import { link, may, path, post } from "../page.js";
 import { action, button, empty, facts, flagged, menu, pager, search } from "../parts/controls.js";
 import { accountField, area, ask, attributeFields, attributesOf, check, field } from "../parts/dialog.js";
 import { table, unseen } from "../parts/table.js";
@@ -63,9 +63,9 @@ const tryMessage = (topic) => ask({
 const show = (topic) => html`<section class="rule" aria-label=${topic.name}>
   <div class="row bar"><h2>${topic.name}</h2><span class="faint">${topic.tenant ?? topic.account} · ${say(w.topicSummary, topic)}</span>
     <div class="row end">${button(w.tryMessage, () => tryMessage(topic))}${action(`${w.subscribe}…`, () => subscribe(topic))}
-      ${menu(topic.arn, w.more, [[`${w.publish}…`, () => publish(topic)], [`${w.delete}…`, () => ask({
+      ${may("operator") ? menu(topic.arn, w.more, [[`${w.publish}…`, () => publish(topic)], [`${w.delete}…`, () => ask({
         title: say(w.deleteNamed, topic), confirm: topic.name, submit: w.delete, run: () => sns(topic.account, "DeleteTopic", { TopicArn: topic.arn }),
-      })]])}</div></div>
+      })]]) : ""}</div></div>
   ${topic.subscribers?.length ? table(topic.name, topic.subscribers, [
     [w.subscription, ({ type, queue, target, raw }) => html`${queue && type != "webhook" ? html`<a href=${link("queues", [topic.tenant ?? topic.account, queue])}>${target}</a>` : text(target)}<small>${w.kinds[type]}${raw ? ` · ${w.raw}` : ""}</small>`, "wrap third"],
     [w.filter, ({ filter }) => (filter ? text(filter) : "–"), "wrap mono third w3"],

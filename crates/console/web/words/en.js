@@ -157,7 +157,7 @@ export default {
   matches: { delivered: "gets it", filtered: "not, by its filter", dead_lettered: "becomes a dead letter", dropped: "dropped", skipped: "skipped" },
 
   // Accounts
-  newAccount: "New account", noAccounts: "No accounts yet", unmanaged: "not managed", suspend: "Suspend", suspended: "suspended", changeLimits: "Change limits",
+  newAccount: "New account", accountNumber: "Number, 12 digits", noAccounts: "No accounts yet", unmanaged: "not managed", suspend: "Suspend", suspended: "suspended", changeLimits: "Change limits",
   limits: { queues: "Queues", messages: "Messages", bytes: "Bytes", in_flight: "In flight", requests_per_second: "Requests/s" },
   accessKeys: "Access keys", accessKey: "Access key", newKey: "New key", scopes: "Scopes", everything: "everything",
   scopesHint: "Such as send:orders* recv:orders. Empty allows everything.", validDays: "Valid for, days", expires: "Expires", expired: "expired",

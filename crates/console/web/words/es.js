@@ -158,7 +158,7 @@ export default {
   matches: { delivered: "lo recibe", filtered: "no, por su filtro", dead_lettered: "va a fallidos", dropped: "descartado", skipped: "omitido" },
 
   // Accounts
-  newAccount: "Nueva cuenta", noAccounts: "Aún no hay cuentas", unmanaged: "sin gestionar", suspend: "Suspender", suspended: "suspendida", changeLimits: "Cambiar límites",
+  newAccount: "Nueva cuenta", accountNumber: "Número, 12 dígitos", noAccounts: "Aún no hay cuentas", unmanaged: "sin gestionar", suspend: "Suspender", suspended: "suspendida", changeLimits: "Cambiar límites",
   limits: { queues: "Colas", messages: "Mensajes", bytes: "Bytes", in_flight: "En curso", requests_per_second: "Peticiones/s" },
   accessKeys: "Claves de acceso", accessKey: "Clave de acceso", newKey: "Nueva clave", scopes: "Permisos", everything: "todos",
   scopesHint: "Como send:orders* recv:orders. Vacío permite todo.", validDays: "Validez, días", expires: "Caduca", expired: "caducada",

@@ -159,7 +159,7 @@ export default {
   matches: { delivered: "получит", filtered: "не пройдёт фильтр", dead_lettered: "в недоставленные", dropped: "отброшено", skipped: "пропущено" },
 
   // Accounts
-  newAccount: "Новый аккаунт", noAccounts: "Аккаунтов пока нет", unmanaged: "без управления", suspend: "Остановить", suspended: "остановлен", changeLimits: "Изменить лимиты",
+  newAccount: "Новый аккаунт", accountNumber: "Номер, 12 цифр", noAccounts: "Аккаунтов пока нет", unmanaged: "без управления", suspend: "Остановить", suspended: "остановлен", changeLimits: "Изменить лимиты",
   limits: { queues: "Очереди", messages: "Сообщения", bytes: "Байты", in_flight: "В работе", requests_per_second: "Запросы/с" },
   accessKeys: "Ключи доступа", accessKey: "Ключ доступа", newKey: "Новый ключ", scopes: "Права", everything: "все",
   scopesHint: "Например, send:orders* recv:orders. Пусто: все права.", validDays: "Срок, дней", expires: "Истекает", expired: "истёк",
