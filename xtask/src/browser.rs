@@ -10,12 +10,18 @@ use crate::clients::Variables;
 use crate::install::{apt_install, apt_unpack, can_apt_install, home, in_path, node, node_packages, once};
 use crate::tools::root;
 
-const PROGRAMS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
+/// The first is Chromium without its windows, and also the name of its package. It opens a page in two thirds of the time.
+const PROGRAMS: [&str; 4] = [
+    "chromium-headless-shell",
+    "chromium",
+    "chromium-browser",
+    "google-chrome",
+];
 const FONTS: [&str; 2] = ["fonts-inter", "fonts-dejavu-core"];
 /// The browser sees only these fonts, so that a text is equally wide on every machine. Both have Cyrillic letters.
 const FONT_CONFIG: &str = r#"<fontconfig>
-  <dir prefix="relative">usr/share/fonts</dir>
-  <cachedir prefix="relative">cache</cachedir>
+  <dir>FOLDER/usr/share/fonts</dir>
+  <cachedir>FOLDER/cache</cachedir>
   <alias><family>sans-serif</family><prefer><family>Inter</family></prefer></alias>
   <alias><family>monospace</family><prefer><family>DejaVu Sans Mono</family></prefer></alias>
   <match><edit name="hintstyle"><const>hintslight</const></edit></match>
@@ -26,7 +32,7 @@ const FONT_CONFIG: &str = r#"<fontconfig>
 pub(crate) fn install() -> Result<Variables> {
     let find = || PROGRAMS.into_iter().find_map(in_path);
     if find().is_none() && can_apt_install() {
-        apt_install(&["chromium"])?;
+        apt_install(&PROGRAMS[..1])?;
     }
     let Some(chromium) = find() else {
         return Ok(Variables::new());
@@ -54,9 +60,10 @@ pub(crate) fn script(name: &str) -> Result<Command> {
 /// Returns the configuration file that names the fonts.
 fn unpack_fonts(folder: &Path) -> Result<PathBuf> {
     let config = folder.join("fonts.conf");
-    once(folder, &format!("{FONTS:?}\n{FONT_CONFIG}"), || {
+    let text = FONT_CONFIG.replace("FOLDER", &folder.to_string_lossy().replace('&', "&amp;"));
+    once(folder, &format!("{FONTS:?}\n{text}"), || {
         FONTS.iter().try_for_each(|package| apt_unpack(package, folder))?;
-        Ok(fs::write(&config, FONT_CONFIG)?)
+        Ok(fs::write(&config, &text)?)
     })?;
     Ok(config)
 }

@@ -43,6 +43,7 @@ pub struct Launch {
     arguments: Vec<String>,
     variables: Vec<(String, String)>,
     with_keys: bool,
+    control_port: u16,
     disk_mebibytes: Option<u32>,
     wrapper: Vec<String>,
     trust: Option<Trust>,
@@ -68,6 +69,7 @@ impl Launch {
             arguments: Vec::new(),
             variables: Vec::new(),
             with_keys: true,
+            control_port: 0,
             disk_mebibytes: None,
             wrapper: Vec::new(),
             trust: None,
@@ -85,6 +87,13 @@ impl Launch {
     #[must_use]
     pub fn variable(mut self, name: &str, value: &str) -> Self {
         self.variables.push((name.to_owned(), value.to_owned()));
+        self
+    }
+
+    /// Fixes the control port, so that it stays the same after a restart.
+    #[must_use]
+    pub fn control_port(mut self, number: u16) -> Self {
+        self.control_port = number;
         self
     }
 
@@ -125,7 +134,8 @@ impl Launch {
     pub fn command(&self, home: &Path) -> Result<Command> {
         let mut command = holdfast()?;
         command
-            .args(["serve", "--port", "0", "--control-port", "0", "--data-dir"])
+            .args(["serve", "--port", "0", "--control-port"])
+            .args([&self.control_port.to_string(), "--data-dir"])
             .arg(data_dir(home));
         if self.with_keys {
             let path = home.join("holdfast.toml");

@@ -16,4 +16,7 @@ const FLAGS = [
 
 const { HOLDFAST_TEST_CHROMIUM: executablePath, HOLDFAST_TEST_FONTS: FONTCONFIG_FILE } = process.env;
 
+// A whole browser would spend two seconds of CPU in every new window on the pop-ups of its address bar.
+if (!executablePath?.endsWith("headless-shell")) FLAGS.push("--disable-features=WebUIOmniboxPopup,WebUIOmniboxAimPopup,PaintHolding");
+
 exports.launch = () => chromium.launch({ executablePath, args: FLAGS, env: { ...process.env, FONTCONFIG_FILE } });

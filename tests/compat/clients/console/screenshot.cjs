@@ -37,7 +37,7 @@ async function shoot(browser, api, screen, options, picture) {
   const page = await browser.newPage({ locale: "en-GB", timezoneId: "UTC", ...options });
   await screen.before?.(page);
   await page.goto(`${api.controlUrl}/console${screen.path}`);
-  await screen.shown(page).waitFor();
+  await page.getByRole("main").getByText(screen.text).filter({ visible: true }).first().waitFor();
   await page.screenshot(picture);
   await page.close();
   console.log(picture.path);
@@ -45,7 +45,7 @@ async function shoot(browser, api, screen, options, picture) {
 
 async function shootAll(browser, api, folder) {
   const refuse = (route) => route.fulfill({ status: 401, json: { error: { code: "unauthorized" } } });
-  const signIn = { path: "/", before: (page) => page.route("**/api/**", refuse), shown: (page) => page.getByLabel("Token") };
+  const signIn = { path: "/", before: (page) => page.route("**/api/**", refuse), text: "Token" };
   for (const [name, screen] of Object.entries({ ...SCREENS, "sign-in": signIn })) {
     for (const colorScheme of ["light", "dark"]) {
       for (const [size, viewport] of Object.entries(SIZES)) {

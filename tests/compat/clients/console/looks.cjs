@@ -1,0 +1,60 @@
+// Checks of how a page looks and is operated, whatever it shows.
+const assert = require("node:assert/strict");
+const axeSource = require("node:fs").readFileSync(require.resolve("axe-core/axe.min.js"), "utf8");
+
+/* global axe, document, getComputedStyle, window */
+
+const WIDE = { width: 1360, height: 900 };
+const NARROW = { width: 360, height: 760 };
+
+/** Runs axe-core with its default rules and those of WCAG 2.2 AA, on the open dialog or else on the whole page. */
+async function assertAccessible(page) {
+  if (await page.evaluate(() => !window.axe)) await page.evaluate(axeSource);
+  const violations = await page.evaluate(async () => {
+    const options = { resultTypes: ["violations"], preload: false, rules: { "target-size": { enabled: true } } };
+    const { violations } = await axe.run(document.querySelector("dialog[open]") ?? document, options);
+    return violations.map(({ id, nodes }) => `${id}, ${nodes.length} times: ${nodes[0].html} ${nodes[0].failureSummary}`);
+  });
+  assert.deepEqual(violations, []);
+}
+
+/** Nothing but the menu may scroll sideways, no label may be cut off, and no template may show through. */
+async function assertFits(page) {
+  const faults = await page.evaluate(() => {
+    const { clientWidth, scrollWidth } = document.documentElement;
+    const shown = [...document.querySelectorAll("body *:not(header nav, header nav *, svg *, .sr, .sr *)")].filter((it) => it.checkVisibility());
+    const isOutside = (it) => it.matches("a, button, input, select, textarea, td, th") && it.getBoundingClientRect().right > clientWidth + 1;
+    // Beside an icon, the label may be hidden on purpose.
+    const isCut = (it) => it.matches("button:not(:has(.icon)), th, h1, h2, label, dialog") && it.clientWidth > 1 && it.scrollWidth > it.clientWidth + 1;
+    return [
+      ...(scrollWidth > clientWidth ? [`the page is ${scrollWidth} px wide`] : []),
+      ...shown.filter((it) => isOutside(it) || isCut(it)).map((it) => `${it.localName} "${it.textContent.trim().slice(0, 60)}" does not fit`),
+      ...(document.body.innerText.match(/.*(undefined|NaN|Invalid Date|\[object |\{\w+[|}]).*/g) ?? []),
+    ].slice(0, 5);
+  });
+  assert.deepEqual(faults, [], `at ${page.viewportSize().width} px: ${faults.join("; ")}`);
+}
+
+/** The Tab key must reach every control, and the focus must show. */
+async function assertReachable(page) {
+  const count = await page.evaluate(() => {
+    const controls = [...document.querySelectorAll("a, button, input, select, textarea")].filter((it) => it.checkVisibility() && !it.disabled);
+    window.missed = new Set(controls);
+    document.addEventListener("focusin", ({ target }) => getComputedStyle(target).outlineStyle !== "none" && window.missed.delete(target));
+    return controls.length + document.querySelectorAll("[tabindex='0']").length;
+  });
+  // Two more stops are the browser's own, between the end of the page and its start.
+  for (let step = 0; step < count + 2; step++) await page.keyboard.press("Tab");
+  assert.deepEqual(await page.evaluate(() => [...window.missed].filter((it) => it.isConnected).map((it) => it.outerHTML)), []);
+}
+
+/** Checks the open dialog, in the narrow window where it has the least room. */
+async function assertGoodDialog(page) {
+  await page.dialog.waitFor();
+  await page.setViewportSize(NARROW);
+  await assertFits(page);
+  await assertAccessible(page);
+  await page.setViewportSize(WIDE);
+}
+
+module.exports = { NARROW, WIDE, assertAccessible, assertFits, assertGoodDialog, assertReachable };

@@ -1,0 +1,122 @@
+// Jobs, topics, accounts and Find, in the demo scene.
+const assert = require("node:assert/strict");
+const { test } = require("node:test");
+const { api, eventually, visit } = require("../harness.cjs");
+const { assertGoodDialog } = require("../looks.cjs");
+const { ACCOUNTS, fill } = require("../scene.cjs");
+
+const shop = api.account(ACCOUNTS.shop);
+const stateOf = async (id) => (await shop.rest("GET", `/jobs/exports/${id}`)).state;
+
+test("the demo scene fills the server", () => fill(api, { minutes: 1, share: 0.02 }));
+
+visit("Find leads to a queue, a job and a message", async (page) => {
+  const { MessageId } = await shop.sqs("SendMessage", { QueueUrl: "invoices", MessageBody: "wanted" });
+  const find = async (text, result) => {
+    await page.role("searchbox", "Find a queue, job or message").fill(text);
+    await page.sees(result, page.dialog);
+  };
+  await page.open("/");
+  await page.push("Find a queue, job or message");
+  await find("nothing like it", "Nothing found.");
+  await find("TRANSCODE", "video-transcode");
+  await assertGoodDialog(page);
+  await page.keyboard.press("Enter");
+  await page.role("heading", "video-transcode").waitFor();
+  await page.keyboard.press("Control+k");
+  await find("letter-", "letter-8");
+  await page.role("link", /^letter-8/, page.dialog).click();
+  await page.role("heading", "letter-8").waitFor();
+  await page.keyboard.press("Control+k");
+  await find(MessageId, MessageId);
+  await page.keyboard.press("ArrowDown");
+  await page.keyboard.press("Enter");
+  await page.sees(MessageId, page.locator("tr.detail"));
+});
+
+visit("a timeline tells a failure, a lost worker and the success in order", async (page) => {
+  await page.open("/jobs");
+  await page.role("searchbox", "Job id").fill("t-42");
+  await eventually(() => page.rows("Jobs").count(), 1);
+  await page.role("link", "export-42").click();
+  await page.sees("attempt 2 saved it, and attempt 3 succeeded with it");
+  const events = ["Created by orders-db", "Sent", "attempt 1 by worker-2", "Failed with storage_timeout", "attempt 2 by worker-7", "Result saved",
+    "worker-7 did not answer", "attempt 3 by worker-3", "Succeeded", "Sent again"];
+  assert.match(await page.role("table", "Timeline").innerText(), new RegExp(events.join(".*"), "s"));
+});
+
+visit("a quarantined job shows its input and error as text, and is replayed alone or with its group", async (page) => {
+  const [input, message] = ['{"id":12345678901234567890123,"to":"<img src=x>"}', "<b id=made>no</b>\u202e"];
+  await shop.sqs("CreateQueue", { QueueName: "odd" });
+  await shop.rest("PUT", "/jobs/odd/__proto__", { kind: "constructor", body: input });
+  const { jobs: [{ lease }] } = await shop.rest("POST", "/claims/odd", { worker: "toString" });
+  await shop.rest("POST", "/jobs/odd/__proto__/fail", { lease, class: "permanent", code: "hasOwnProperty", message });
+  await page.open("/jobs/shop/odd/__proto__");
+  await page.role("heading", "__proto__").waitFor();
+  assert.doesNotMatch(await page.content(), /12345678901234567890123/);
+  await page.push("Show input");
+  for (const text of ['"id": 12345678901234567890123', "<img src=x>", "<b id=made>no</b>‹U+202E›"]) await page.sees(text);
+  assert.equal(await page.locator("#made, img").count(), 0);
+  await page.push("Replay…");
+  await page.submit("Replay __proto__");
+  await page.sees("Replayed", page.role("table", "Timeline"));
+  await page.push("Submit a copy…");
+  await page.field("Job id").fill("<b>copy</b>");
+  await page.push("Submit");
+  await page.sees(/<b>copy<\/b>.*letters, digits/, page.dialog.getByRole("alert"));
+  await assertGoodDialog(page);
+  await page.field("Job id").fill("copy");
+  await page.submit("Submit");
+  await page.role("heading", "copy").waitFor();
+  assert.equal((await api.call("GET", "/jobs/shop/odd/copy?reveal=true")).revealed.input, input);
+
+  await page.go("/jobs");
+  await page.push("Replay…", page.rows("Quarantined, by reason").filter({ hasText: "unknown_report_kind" }));
+  await page.submit("Replay 3 jobs");
+  await eventually(() => Promise.all(["export-51", "export-53", "letter-7"].map(stateOf)), ["queued", "queued", "quarantined"]);
+}, { failing: /400/ });
+
+visit("a message is tried on a topic without being published", async (page) => {
+  const topic = page.role("region", "order-events");
+  const published = async () => (await api.call("GET", "/topics?text=order-events")).topics[0].published_total;
+  await page.open("/topics");
+  await page.push("Subscribe…", topic);
+  await page.field("Queue name or webhook URL").fill("reminders");
+  await page.field("Filter").fill('{"kind":["<b>late</b>"]}');
+  await assertGoodDialog(page);
+  await page.submit("Subscribe");
+  await page.sees("<b>late</b>", topic);
+  await page.push("Try a message", topic);
+  await page.field("Attribute").fill("kind");
+  await page.field("Value").first().fill("refund");
+  await page.push("Try");
+  await page.sees("gets it", page.dialog);
+  const results = await page.dialog.locator("dt").evaluateAll((terms) => terms.map((it) => [it.innerText, /gets it/.test(it.nextElementSibling.innerText)]));
+  assert.deepEqual(Object.fromEntries(results), { orders: false, refunds: true, audit: true, reminders: false });
+  await assertGoodDialog(page);
+  assert.equal(await published(), 0);
+});
+
+visit("an account is made, limited, and given a key that is shown once and revoked", async (page) => {
+  const account = page.role("region", "games");
+  await page.open("/accounts");
+  await page.push("New account");
+  await page.field("Name").fill("games");
+  await page.field("Number, 12 digits").fill("200000000003");
+  await page.submit("Create");
+  await page.choose("Change limits…", account);
+  await page.field("Queues").fill("7");
+  await page.submit("Save");
+  await page.sees("0 of 7", account);
+  await page.choose("New key…", account);
+  await page.field("Scopes").fill("send:scores");
+  await page.push("Create");
+  const [, key, secret] = /ID=(\S+)\s+\w+=(\S+)/.exec(await page.dialog.locator("pre").innerText());
+  await page.submit("Close");
+  await page.sees(key, account);
+  await eventually(async () => (await page.content()).includes(secret), false);
+  await page.push("Revoke…", account);
+  await page.field(`Type ${key} to confirm`).fill(key);
+  await page.submit("Revoke");
+  assert.deepEqual((await api.call("GET", "/tenants/games/keys")).keys, []);
+});

@@ -1,0 +1,195 @@
+// Actions on queues and messages. What the console does is checked with the AWS SDK.
+const assert = require("node:assert/strict");
+const { SQS } = require("@aws-sdk/client-sqs");
+const { api, eventually, visit } = require("../harness.cjs");
+const { NARROW, assertAccessible, assertFits, assertGoodDialog } = require("../looks.cjs");
+
+/* global window */
+
+const account = api.account("000000000000");
+const sdk = new SQS({ endpoint: api.sqsUrl, region: "us-east-1", credentials: { accessKeyId: "test", secretAccessKey: "test" } });
+const url = (name) => ({ QueueUrl: `${api.sqsUrl}/${account.id}/${name}` });
+const open = (page, name) => page.open(`/queues/${account.id}/${name}`);
+const attributes = async (name) => (await sdk.getQueueAttributes({ ...url(name), AttributeNames: ["All"] })).Attributes;
+const visible = async (name) => Number((await attributes(name)).ApproximateNumberOfMessages);
+
+async function send(name, ...bodies) {
+  for (const MessageBody of bodies) await sdk.sendMessage({ ...url(name), MessageBody });
+}
+
+async function receive(name) {
+  const wanted = { MaxNumberOfMessages: 10, VisibilityTimeout: 600, MessageAttributeNames: ["All"], MessageSystemAttributeNames: ["All"] };
+  return (await sdk.receiveMessage({ ...url(name), ...wanted })).Messages ?? [];
+}
+
+const bodies = async (name) => (await receive(name)).map(({ Body }) => Body).sort();
+
+/** Fails on all messages of a queue that allows one receive, which makes them dead letters. */
+async function failAll(name) {
+  for (const { ReceiptHandle } of await receive(name)) await sdk.changeMessageVisibility({ ...url(name), ReceiptHandle, VisibilityTimeout: 0 });
+  assert.deepEqual(await receive(name), []);
+}
+
+async function openMessage(page, at) {
+  await page.rows("Messages").nth(at).getByRole("button").click();
+  return page.locator("tr.detail");
+}
+
+visit("a message is sent, looked at without being received, and then received", async (page) => {
+  const body = '{"order":12345678901234567890123,"total":1.10,"tiny":1e-400,"note":"a, [b]: \\"c\\""}';
+  await page.open("/");
+  await page.push("New queue");
+  await assertGoodDialog(page);
+  await page.field("Name").fill("first");
+  await page.submit("Create");
+  await page.role("heading", "first").waitFor();
+  await page.sees("No messages");
+  await page.push("Send message");
+  await page.field("Body").fill(body);
+  await page.field("Attribute").fill("kind");
+  await page.field("Value").first().fill("new");
+  await assertGoodDialog(page);
+  await page.submit("Send");
+
+  const detail = await openMessage(page, 0);
+  await page.sees("The body is hidden", detail);
+  assert.doesNotMatch(await page.content(), /12345678901234567890123/);
+  await page.push("Show bodies");
+  await page.push("Copy", detail);
+  await eventually(() => page.evaluate(() => navigator.clipboard.readText()), body);
+  const indented = '{\n  "order": 12345678901234567890123,\n  "total": 1.10,\n  "tiny": 1e-400,\n  "note": "a, [b]: \\"c\\""\n}';
+  assert.equal(await detail.locator("pre").innerText(), indented);
+  await assertAccessible(page);
+
+  const [message] = await receive("first");
+  assert.deepEqual([message.Body, message.MessageAttributes.kind.StringValue], [body, "new"]);
+  assert.equal(message.Attributes.ApproximateReceiveCount, "1", "looking counted as a receive");
+  await page.refresh();
+  await page.sees("No messages");
+  await page.push("In flight 1");
+  await page.role("button", message.MessageId.slice(0, 8)).waitFor();
+}, { permissions: ["clipboard-read", "clipboard-write"] });
+
+visit("dead letters go back to their own queues, but not one that came after the dialog opened", async (page) => {
+  await sdk.createQueue({ QueueName: "dead" });
+  const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: account.arn("dead"), maxReceiveCount: 1 });
+  for (const [name, ...sent] of [["orders", "order 1", "order 2"], ["returns", "return 1"]]) {
+    await sdk.createQueue({ QueueName: name, Attributes: { RedrivePolicy } });
+    await send(name, ...sent);
+    await failAll(name);
+  }
+  await page.open("/");
+  await page.role("link", "Look at them", page.role("region", "Needs attention")).click();
+  await page.role("button", "Move back…").first().click();
+  await page.role("dialog", "Move 3 messages back to orders (2), returns (1)").waitFor();
+  await assertGoodDialog(page);
+  await send("orders", "late");
+  await failAll("orders");
+  await page.refresh();
+  await eventually(() => page.rows("Messages").count(), 4);
+  await page.submit("Move 3 messages");
+
+  await page.role("link", "Activity").click();
+  await eventually(async () => (await api.call("GET", "/operations")).operations[0].state, "completed");
+  await page.refresh();
+  await page.sees(/3 of 3\s*done/, page.role("table", "Operations"));
+  assert.deepEqual(await Promise.all(["orders", "returns", "dead"].map(bodies)), [["order 1", "order 2"], ["return 1"], ["late"]]);
+});
+
+visit("only the chosen messages are moved and deleted", async (page) => {
+  for (const QueueName of ["mixed", "aside"]) await sdk.createQueue({ QueueName });
+  await send("mixed", "move", "delete", "spam 1", "keep", "spam 2");
+  const shows = (count) => eventually(() => page.rows("Messages").count(), count);
+  await open(page, "mixed");
+  await page.push("Move…", await openMessage(page, 0));
+  await page.field("To the queue").fill("aside");
+  await page.submit("Move 1 message");
+  await shows(4);
+  await page.push("Delete…", await openMessage(page, 0));
+  await page.submit("Delete 1 message");
+  await shows(3);
+  await page.role("searchbox", "Search in messages").fill("SPAM");
+  await shows(2);
+  await page.push("Delete these…");
+  await send("mixed", "spam 3");
+  await page.field("Type mixed to confirm").fill("mixed");
+  await page.submit("Delete 2 messages");
+  assert.deepEqual([await bodies("mixed"), await bodies("aside")], [["keep", "spam 3"], ["move"]]);
+});
+
+visit("settings change, a refusal stays in its dialog, and a queue is paused, purged and deleted", async (page) => {
+  await sdk.createQueue({ QueueName: "tuned" });
+  await send("tuned", "one", "two");
+  await open(page, "tuned");
+  await page.choose("Change settings");
+  await page.field("Retention, s").fill("7200");
+  await page.field("Visibility timeout, s").fill("99999");
+  await page.push("Save");
+  await page.sees(/VisibilityTimeout/, page.dialog.getByRole("alert"));
+  assert.equal(await page.field("Retention, s").inputValue(), "7200");
+  assert.equal((await attributes("tuned")).MessageRetentionPeriod, "345600");
+  await assertGoodDialog(page);
+  await page.field("Visibility timeout, s").fill("45");
+  await page.submit("Save");
+  await page.sees(/Retention\s*2 h\s*Visibility timeout\s*45 s/, page.role("region", "Settings"));
+  assert.equal((await attributes("tuned")).VisibilityTimeout, "45");
+
+  await page.push("Pause");
+  await page.sees("Delivery is paused.");
+  assert.deepEqual(await receive("tuned"), []);
+  await page.push("Resume");
+  await page.role("button", "Pause").waitFor();
+
+  await page.choose("Purge…");
+  await page.role("dialog", "Purge 2 messages from tuned").waitFor();
+  await page.field("Type tuned to confirm").fill("tune");
+  await page.keyboard.press("Enter");
+  assert.equal(await page.role("button", "Purge").isDisabled(), true);
+  assert.equal(await visible("tuned"), 2);
+  await page.field("Type tuned to confirm").fill("tuned");
+  await page.submit("Purge");
+  assert.equal(await visible("tuned"), 0);
+
+  await page.choose("Delete…");
+  await page.field("Type tuned to confirm").fill("tuned");
+  await page.submit("Delete");
+  await page.role("heading", "Needs attention").waitFor();
+  await assert.rejects(attributes("tuned"), { name: "QueueDoesNotExist" });
+}, { failing: /40[04]/ });
+
+visit("a FIFO queue takes a group, and a copy keeps every byte", async (page) => {
+  const [MessageBody, bytes] = ["line 1\r\nline 2\r\n", Uint8Array.of(0, 255, 10)];
+  await sdk.createQueue({ QueueName: "ledger.fifo", Attributes: { FifoQueue: "true" } });
+  const MessageAttributes = { raw: { DataType: "Binary", BinaryValue: bytes } };
+  await sdk.sendMessage({ ...url("ledger.fifo"), MessageBody, MessageAttributes, MessageGroupId: "a", MessageDeduplicationId: "1" });
+  await open(page, "ledger.fifo");
+  await page.push("Show bodies");
+  await page.push("Send a copy…", await openMessage(page, 0));
+  await page.field("Group").fill("b");
+  await page.field("Deduplication id").fill("2");
+  await page.submit("Send");
+  const received = (await receive("ledger.fifo")).map((it) => [it.Attributes.MessageGroupId, it.Body, it.MessageAttributes.raw.BinaryValue]);
+  assert.deepEqual(received.sort(), [["a", MessageBody, bytes], ["b", MessageBody, bytes]]);
+});
+
+visit("markup and changes of direction in bodies, attributes and tags stay text", async (page) => {
+  const markup = (place) => `<img src=x onerror="window.ran=1"><b id=made>${place}</b>`;
+  const name = "w".repeat(80);
+  await sdk.createQueue({ QueueName: name, tags: { [markup("key")]: markup("tag"), turned: "abc\u202egpj.exe" } });
+  const MessageAttributes = { note: { DataType: "String", StringValue: markup("attribute") } };
+  await sdk.sendMessage({ ...url(name), MessageBody: `${markup("body")} pay\u202e001 ${"x".repeat(5000)} the end`, MessageAttributes });
+  await open(page, name);
+  await page.push("Show bodies");
+  const detail = await openMessage(page, 0);
+  for (const text of [markup("body"), markup("attribute"), "pay‹U+202E›001", "the end"]) await page.sees(text, detail);
+  for (const text of [markup("key"), markup("tag"), "abc‹U+202E›gpj.exe"]) await page.sees(text, page.role("region", "Tags"));
+  assert.equal(await page.locator("#made, img").count(), 0);
+  assert.equal(await page.evaluate(() => window.ran), undefined);
+  assert.doesNotMatch(await page.main.innerText(), /\u202e/);
+  await assertFits(page);
+  await page.setViewportSize(NARROW);
+  await assertFits(page);
+  await page.go("/");
+  await page.sees(name);
+  await assertFits(page);
+});

@@ -1,0 +1,98 @@
+//! The web console in a real browser. Each test starts servers, and runs one file of `clients/console/scenarios` against them.
+//!
+//! The cases and their names are in those files. `HOLDFAST_TEST_CASE=WORDS` runs only the cases whose names match.
+
+use std::env;
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use anyhow::{Context, Result, ensure};
+use compat::{Launch, Port, Redis, Server, skip, tool};
+
+use crate::cluster::Trio;
+use crate::operators::TOKEN;
+
+/// Runs a scenario. It can have the server killed and started again, by printing a line that says so.
+fn run(scenario: &str, server: &mut Server, token: Option<&str>) -> Result<()> {
+    let Some(browser_modules) = tool("HOLDFAST_TEST_NODE_BROWSER") else {
+        return skip("needs Chromium, or the right to install it");
+    };
+    let installed = |variable| tool(variable).context("run the tests with `cargo xtask test`");
+    let modules = env::join_paths([browser_modules, installed("HOLDFAST_TEST_NODE_MODULES")?])?;
+    let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/console/scenarios");
+    let pattern = env::var("HOLDFAST_TEST_CASE").map(|words| format!("--test-name-pattern={words}"));
+    let mut node = Command::new(installed("HOLDFAST_TEST_NODE")?)
+        .arg("--test-reporter=spec")
+        .args(pattern)
+        .arg(scenarios.join(scenario))
+        .args([server.sqs_url(), server.control_url()])
+        .args(token)
+        .env("NODE_PATH", modules)
+        .stdin(Stdio::null())
+        .stdout(Stdio::piped())
+        .spawn()?;
+    let obey = |line: std::io::Result<String>| match line?.as_str() {
+        "kill the server" => server.kill(),
+        "start the server" => server.restart(),
+        line => {
+            eprintln!("{line}");
+            Ok(())
+        }
+    };
+    let output = BufReader::new(node.stdout.take().context("no stdout")?);
+    let obeyed = output.lines().try_for_each(obey);
+    if obeyed.is_err() {
+        node.kill()?;
+    }
+    let status = node.wait()?;
+    obeyed?;
+    ensure!(status.success(), "{scenario} failed; {}", server.log_tail());
+    Ok(())
+}
+
+fn with_token() -> Launch {
+    Launch::with_keys().variable("HOLDFAST_ADMIN_TOKEN", TOKEN)
+}
+
+#[test]
+fn every_screen_is_accessible_in_every_state_size_and_language() -> Result<()> {
+    run("screens.cjs", &mut Server::dev()?, None)
+}
+
+#[test]
+fn messages_are_sent_looked_at_and_moved_back() -> Result<()> {
+    run("messages.cjs", &mut Server::dev()?, None)
+}
+
+#[test]
+fn jobs_topics_and_accounts_are_found_and_changed() -> Result<()> {
+    run("jobs_and_topics.cjs", &mut Server::dev()?, None)
+}
+
+#[test]
+fn operators_sign_in_keep_to_their_roles_and_outlast_a_crash() -> Result<()> {
+    let port = Port::reserve()?;
+    let mut server = Server::start(with_token().control_port(port.number()))?;
+    run("operators.cjs", &mut server, Some(TOKEN))
+}
+
+#[test]
+fn ten_thousand_queues_are_paged_sorted_and_filtered() -> Result<()> {
+    run("many_queues.cjs", &mut Server::dev()?, None)
+}
+
+#[test]
+fn a_follower_shows_its_cluster_and_hands_leadership_over() -> Result<()> {
+    let mut trio = Trio::form_from(&with_token(), |_, launch| launch)?;
+    let follower = (trio.leader()? + 1) % trio.nodes.len();
+    run("cluster.cjs", &mut trio.nodes[follower], Some(TOKEN))
+}
+
+#[test]
+fn an_instance_over_redis_shows_itself_and_the_owner() -> Result<()> {
+    let redis = Redis::start(&[])?;
+    let launch = with_token().variable("HOLDFAST_REDIS_URL", &redis.url());
+    let _owner = Server::start(launch.clone())?;
+    run("redis.cjs", &mut Server::start(launch)?, Some(TOKEN))
+}
