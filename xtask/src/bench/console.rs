@@ -88,8 +88,6 @@ fn cost(bench: &Bench, server: &Server, calls: &[String], report: &mut Report) -
     let send = || Ok::<_, anyhow::Error>(bench.load.run(server, scenario)?.requests_per_second);
     let (mut watched, mut alone, mut lost) = (Vec::new(), Vec::new(), Vec::new());
     for _ in 0..bench.effort.runs * 2 {
-        // The server samples more often for a while after the last viewer has left.
-        thread::sleep(REFRESH * 2);
         let without = send()?;
         let with = beside_viewers(server, calls, send)?;
         alone.push(without);

@@ -51,6 +51,7 @@ exports.pastJobs = async (account, pass) => {
 exports.presentJobs = async (account) => {
   const { submit, claim } = calls(account, "exports");
   for (let number = 55; number < 63; number++) await submit(`export-${number}`);
+  await (await claim("worker-3"))("succeed");
   await (await claim("worker-2"))("fail", { class: "transient", code: "storage_timeout", retry_after_seconds: 900 });
   await claim("worker-2", 3600);
   await claim("worker-3", 3600);
