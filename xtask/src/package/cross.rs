@@ -62,6 +62,8 @@ fn zigbuild(verb: &str, targets: &[Target]) -> Result<Command> {
         "--config",
         "profile.dist.strip=true",
     ]);
+    // For the size limit of the images. Not in the profile, whose `holdfast bench` is the load generator of the benchmarks.
+    command.args(["--config", r#"profile.dist.package.cli.opt-level="z""#]);
     // Without it, the binaries would need the newest macOS that Zig knows.
     command.env("MACOSX_DEPLOYMENT_TARGET", Target::MACOS_MIN);
     let mut path = vec![zig.join("bin")];
