@@ -103,8 +103,8 @@ pub use convert::convert;
 pub use dry_run::dry_run;
 pub use error::BrokerError;
 pub use export::{Export, ExportIndex, ExportedContents};
-pub use forward::{ANSWER_BYTES_MAX, decode_reply, decode_request, encode_reply, encode_request};
 pub use find_message::FoundMessages;
+pub use forward::{ANSWER_BYTES_MAX, decode_reply, decode_request, encode_reply, encode_request};
 pub use frozen::{DamagedContent, Frozen, FrozenContent};
 pub use handle::{Broker, ReceiveOptions, Received};
 pub use import::Import;
@@ -123,9 +123,9 @@ pub use progress::Progress;
 pub use queue_core::{LEVEL, level_max};
 pub use queue_share::has_room_for_queue;
 pub use random::{OsRandom, Random, SeededRandom};
+pub use rate::Rate;
 pub use repair::{Dropped, Repair, repair};
 pub use replay::{Recovered, Restoring, recover, write_snapshot};
-pub use rate::Rate;
 pub use request::{
     Input, Look, Named, QueueDescription, QueuePage, Read, Receive, ReceivedMessage, Reply, Request, Shown,
     Submitted, Taken, WaiterId, Write,

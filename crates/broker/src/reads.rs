@@ -171,7 +171,9 @@ impl<R> Owner<R> {
                 });
                 Reply::Received(there.collect())
             }
-            Look::Slots(slots) => Reply::Received(slots.into_iter().filter_map(|slot| self.show(slot)).collect()),
+            Look::Slots(slots) => {
+                Reply::Received(slots.into_iter().filter_map(|slot| self.show(slot)).collect())
+            }
             Look::Clock => Reply::Clock(self.clock.now(self.monotonic)),
             Look::Jobs => Reply::Picture(
                 self.shown

@@ -7,7 +7,9 @@ use serde::{Deserialize, Serialize};
 use types::{MessageId, QueueId, QueueKey, Timestamp, TopicKey, limits};
 
 use crate::task::TaskId;
-use crate::{AttributeChange, Chosen, Disposal, Handle, JobCall, OperatorChange, Publish, TopicChange, TopicStep};
+use crate::{
+    AttributeChange, Chosen, Disposal, Handle, JobCall, OperatorChange, Publish, TopicChange, TopicStep,
+};
 
 /// What a message takes at most in an entry beside what SQS counts: ids, digests, lengths, the trace header.
 const MESSAGE_EXTRA_BYTES_MAX: usize = 4 << 10;

@@ -154,7 +154,9 @@ impl Track {
         let flow = Flow::between(&before.totals, &now.totals);
         let flows = self.flows.map(|earlier| earlier.plus(flow));
         // A consumer that comes back has its time before it is expected to delete.
-        let was_deletable = before.stock.counters.total() > 0 && !before.is_paused && !was_unread;
+        // Nobody can delete a delayed message or a quarantined job.
+        let deletable = before.stock.counters.visible + before.stock.counters.in_flight;
+        let was_deletable = deletable > 0 && !before.is_paused && !was_unread;
         let [sent, received, ..] = flow.0;
         let is_busy = now.stock.counters.total() > 0 || (sent > 0 && received == 0);
         Self {
