@@ -17,6 +17,9 @@ export const operationTable = (operations) => table(w.operations, operations, [
     ? action(w.stop, () => ask({ title: `${w.stop}: ${queue}`, submit: w.stop, run: () => post(path`/operations/${id}/cancel`) }), "act") : "", "n"],
 ]);
 
+/** @type {(note: Api.AuditNote) => View} */
+const targetOf = ({ target, account, tenant }) => text(tenant ? target.replace(`${account}`, tenant) : target);
+
 /** @type {ScreenOf<{ running: Api.OperationList, audit: Api.AuditLog }>} */
 export const activity = {
   path: "/activity",
@@ -26,8 +29,9 @@ export const activity = {
     ${section(w.operations, operations.length ? operationTable(operations) : html`<p class="soft">${w.noOperations}</p>`)}
     ${section(w.auditLog, notes.length ? table(w.auditLog, notes, [
       [w.time, ({ at }) => time(at), "soft"],
-      [w.who, ({ actor }) => text(actor), "wrap"],
-      [w.where, ({ target, account, tenant }) => text(tenant ? target.replace(`${account}`, tenant) : target), "wrap"],
-      [w.what, ({ action, detail }) => html`${/^s[qn]s$/.test(action) ? "" : word(w.notes, action)} <span class="soft">${text(detail)}</span>`, "wrap"],
+      [w.who, (note) => text(note.actor), "wrap w3"],
+      [w.where, targetOf, "wrap w3"],
+      [w.what, (note) => html`<span class="narrow">${text(note.actor)} · ${targetOf(note)}</span>
+        ${/^s[qn]s$/.test(note.action) ? "" : word(w.notes, note.action)} <span class="soft">${text(note.detail)}</span>`, "wrap"],
     ]) : html`<p class="soft">${w.noNotes}</p>`)}`,
 };

@@ -146,6 +146,15 @@ fn receives_without_deletes_are_told_after_five_minutes_and_two_visibility_timeo
 }
 
 #[test]
+fn time_in_which_all_messages_are_delayed_is_not_undeleted() {
+    let mut queue = Queue::new();
+    queue.receive().reading.stock.counters.delayed = 1;
+    queue.after(10);
+    queue.after(600);
+    assert_eq!(queue.send(1).receive().after(10).0, KeepsUp);
+}
+
+#[test]
 fn a_backlog_grows_for_five_minutes_and_then_drains() {
     let mut queue = Queue::new();
     for _ in 0..5 {

@@ -8,6 +8,7 @@ const { SCREENS } = require("../screens.cjs");
 
 /* global document, getComputedStyle */
 
+// Cases that resize the window press keys: a click waits for animation frames, and Chromium has stopped drawing them after a resize.
 const LINKS = ["Queues", "Jobs", "Topics", "Accounts", "Server", "Activity"];
 const isDark = (page) => page.evaluate(() => getComputedStyle(document.body).color.match(/\d+/)[0] > 128);
 
@@ -21,7 +22,7 @@ visit("an empty server says how to begin", async (page) => {
   await page.setViewportSize(NARROW);
   const texts = { Queues: "holdfast queue create", Jobs: "No jobs yet", Topics: "No topics yet", Accounts: "No accounts yet", Activity: "Nothing is running." };
   for (const [link, text] of Object.entries(texts)) {
-    await page.role("link", link, menu).click();
+    await page.role("link", link, menu).press("Enter");
     await page.sees(text);
     await assertFits(page);
   }
@@ -66,13 +67,13 @@ visit("every screen is accessible: light and wide, dark and narrow, and by the T
       await assertFits(page);
       await assertAccessible(page);
       await assertReachable(page);
-      await page.push("Change theme");
+      await page.role("button", "Change theme").press("Enter");
       await page.setViewportSize(NARROW);
       assert.equal(await isDark(page), true);
       await assertFits(page);
       await assertAccessible(page);
       await page.setViewportSize(WIDE);
-      await page.push("Change theme");
+      await page.role("button", "Change theme").press("Enter");
     });
   }
 });
