@@ -20,7 +20,7 @@ let screen;
 let data;
 /** @type {Failure | undefined} */
 let failure;
-let place = "", turn = 0, failures = 0, timer = 0, opened = 0, answered = 0, waitingSince = 0, nextTry = 0;
+let place = "", owner = "", turn = 0, failures = 0, timer = 0, opened = 0, answered = 0, waitingSince = 0, nextTry = 0;
 
 const route = () => {
   const now = location.pathname.slice(root.length - 1);
@@ -36,6 +36,21 @@ const route = () => {
   setTimeout(draw, 160);
 };
 
+/** A form waits, with what was typed, until its operator has signed in again. Nobody else may see it. */
+const guardDialogs = () => {
+  const { session } = page;
+  const current = session ? JSON.stringify([session.name, session.role, session.reads_bodies, session.accounts]) : owner;
+  for (const dialog of document.querySelectorAll("dialog")) {
+    if (current != owner || !(session || dialog.querySelector("form"))) dialog.remove();
+    else if (!session) dialog.close("later");
+    else if (dialog.returnValue) {
+      dialog.returnValue = "";
+      dialog.showModal();
+    }
+  }
+  owner = current;
+};
+
 /** Loads the screen. After a change, `isFresh` makes the server look again instead of answering from its last sample. */
 const refresh = async (isFresh = false) => {
   const own = ++turn;
@@ -47,7 +62,10 @@ const refresh = async (isFresh = false) => {
     /** @type {Get} */
     const get = (to, query) => call("GET", withQuery(to, query));
     const session = /** @type {Promise<Api.Session>} */ (get("/session"));
-    page.session ??= await session;
+    if (!page.session) {
+      page.session = await session;
+      guardDialogs();
+    }
     const calls = screen?.load(get, page.query, isFresh || !data ? undefined : 2) ?? {};
     const [now, ...answers] = await Promise.all([session, ...Object.values(calls)]);
     if (own != turn) return;
@@ -60,14 +78,7 @@ const refresh = async (isFresh = false) => {
     if (failure.status >= 400 && failure.status < 500 && failure.status != 429) [data, waitingSince] = [undefined, 0];
     if (failure.status == 401) page.session = undefined;
   }
-  // An open dialog waits, with what was typed, until its operator has signed in again.
-  for (const dialog of document.querySelectorAll("dialog")) {
-    if (failure?.status == 401) dialog.close("later");
-    else if (!failure && dialog.returnValue) {
-      dialog.returnValue = "";
-      dialog.showModal();
-    }
-  }
+  guardDialogs();
   nextTry = Date.now() + PAUSES[failures] * 1000;
   if (!page.isPaused && failure?.status != 401) timer = setTimeout(() => document.hidden || refresh(), PAUSES[failures] * 1000);
   draw();

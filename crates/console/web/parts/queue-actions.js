@@ -1,6 +1,6 @@
 // The dialogs that change a queue or its messages.
 import { html } from "../lit/lit-html.js";
-import { go, link, path, post } from "../page.js";
+import { call, go, link, path, post } from "../page.js";
 import { button, copy } from "./controls.js";
 import { area, ask, attributeFields, attributesOf, edited, field } from "./dialog.js";
 import { say, w } from "./words.js";
@@ -30,11 +30,17 @@ export const send = (queue, original) => {
         ${field(w.deduplicationId, "dedup", { required: queue.attributes.ContentBasedDeduplication != "true" })}</div>` : field(w.delaySeconds, "delay", { max: 900 })}
       <p>${command(queue, typed) && button(w.copyCommand, () => copy(command(queue, typed)), "act")}</p>`,
     submit: w.send,
-    run: (typed) => sqs(queue, "SendMessage", {
-      MessageBody: edited(typed.body, original?.body), DelaySeconds: typed.delay ? +typed.delay : undefined, MessageGroupId: typed.group, MessageDeduplicationId: typed.dedup || undefined,
-      MessageAttributes: Object.fromEntries(attributesOf(typed, given).map(({ name, type, value }) =>
-        [name, { DataType: type, [type.startsWith("Binary") ? "BinaryValue" : "StringValue"]: value }])),
-    }).then(({ MessageId }) => say(w.sentAs, { id: MessageId })),
+    run: async (typed) => {
+      const attributes = attributesOf(typed, given);
+      const MessageAttributes = Object.fromEntries(attributes.map(({ name, type, value }) =>
+        [name, { DataType: type, [type.startsWith("Binary") ? "BinaryValue" : "StringValue"]: value }]));
+      if (Object.keys(MessageAttributes).length < attributes.length) throw { message: w.sameAttribute };
+      const { MessageId } = await sqs(queue, "SendMessage", {
+        MessageBody: edited(typed.body, original?.body), MessageAttributes, DelaySeconds: typed.delay ? +typed.delay : undefined,
+        MessageGroupId: typed.group, MessageDeduplicationId: typed.dedup || undefined,
+      });
+      return say(w.sentAs, { id: MessageId });
+    },
   });
 };
 
@@ -45,9 +51,10 @@ export const changeSettings = (queue) => {
   const before = { ...queue.attributes, target: queue.dead_letter_queue ?? "", receives: `${policy.maxReceiveCount ?? 5}` };
   ask({
     title: `${w.changeSettings}: ${queue.name}`,
-    body: () => html`${Object.entries(w.settings).map(([name, label]) =>
+    body: (typed) => html`${Object.entries(w.settings).map(([name, label]) =>
       field(`${label}, ${name == "MaximumMessageSize" ? w.bytes[0] : w.s}`, name, { value: before[name], max: 2 ** 31, required: true }))}
-      <div class="row">${field(w.deadLetterQueue, "target", { value: before.target })}${field(w.maxReceives, "receives", { value: before.receives, min: 1, max: 1000, required: true })}</div>`,
+      <div class="row">${field(w.deadLetterQueue, "target", { value: before.target })}${field(w.maxReceives, "receives", { value: before.receives, min: 1, max: 1000, required: true })}</div>
+      <p class="critical" aria-live="polite">${total(queue) && +typed.MessageRetentionPeriod < queue.retention_seconds ? say(w.shorterRetention, { seconds: +typed.MessageRetentionPeriod }) : ""}</p>`,
     submit: w.save,
     run: async (typed) => {
       const { target, receives, ...Attributes } = Object.fromEntries(Object.entries(typed).filter(([name, value]) => value != before[name]));
@@ -59,15 +66,41 @@ export const changeSettings = (queue) => {
   });
 };
 
-/** @type {(queue: Api.QueueDetails) => [string, () => void][]} */
-export const moreActions = (queue) => {
-  const values = { name: queue.name, n: queue.visible + queue.in_flight + queue.delayed };
-  return [
-    [w.changeSettings, () => changeSettings(queue)],
-    [`${w.purge}…`, () => ask({ title: say(w.purgeQueue, values), body: () => html`<p>${w.purgeHint}</p>`, confirm: queue.name, submit: w.purge, run: () => sqs(queue, "PurgeQueue") })],
-    [`${w.delete}…`, () => ask({ title: say(w.deleteQueue, values), confirm: queue.name, submit: w.delete, run: () => sqs(queue, "DeleteQueue").then(() => go(link("", []))) })],
-  ];
+/** @type {(queue: Api.QueueDetails) => number} */
+const total = (queue) => queue.visible + queue.in_flight + queue.delayed;
+
+/**
+ * Purges or deletes a queue. SQS takes whatever is there, so this looks first: it refuses a queue that was made again,
+ * and asks once more if there are more messages than the dialog said.
+ * @type {(verb: "purge" | "delete", queue: Api.QueueDetails, incarnation: number) => void}
+ */
+const destroy = (verb, queue, incarnation) => {
+  const at = path`/queues/${queue.account}/${queue.name}`;
+  let accepted = total(queue);
+  ask({
+    title: say(w[`${verb}Queue`], { name: queue.name, n: accepted }),
+    body: () => html`<p>${w.purgeHint}</p>`,
+    confirm: queue.name,
+    submit: w[verb],
+    run: async () => {
+      const n = total(await call("GET", at)), list = /** @type {Api.MessageList} */ (await call("GET", `${at}/messages?max=1`));
+      if (list.incarnation != incarnation) throw { code: "queue_replaced" };
+      if (n > accepted) {
+        accepted = Infinity;
+        throw { message: say(w.holdsMore, { n }) };
+      }
+      await sqs(queue, verb == "purge" ? "PurgeQueue" : "DeleteQueue");
+      if (verb == "delete") go(link("", []));
+    },
+  });
 };
+
+/** @type {(queue: Api.QueueDetails, incarnation: number) => [string, () => void][]} */
+export const moreActions = (queue, incarnation) => [
+  [w.changeSettings, () => changeSettings(queue)],
+  [`${w.purge}…`, () => destroy("purge", queue, incarnation)],
+  [`${w.delete}…`, () => destroy("delete", queue, incarnation)],
+];
 
 /**
  * Moves or deletes the `n` messages that were shown: `selection` is fixed before the dialog opens.

@@ -70,7 +70,7 @@ export const sentence = (template, values) => template.split("*").map((part, i) 
 /** The words for a code of the server, or the code itself. @type {(words: Record<string, string>, code?: string | null) => string} */
 export const word = (words, code) => (code && Object.hasOwn(words, code) ? words[code] : (code ?? "–"));
 
-/** @type {(failure: Failure) => string} */
-export const reason = ({ code, role, reads_bodies, message, cause, hint }) => reads_bodies ? w.needsBodies
+/** Why a call failed. The server's hint is left out, as it speaks to programs. @type {(failure: Failure) => string} */
+export const reason = ({ code, role, reads_bodies, message, cause }) => reads_bodies ? w.needsBodies
   : role ? say(w.needsRole, { role: w.roles[role] })
-  : code in w.errors ? word(w.errors, code) : visible([message, cause, hint].filter(Boolean).join(". "));
+  : code in w.errors ? word(w.errors, code) : visible([message, cause].filter(Boolean).join(": ").replace(/^./, (first) => first.toUpperCase()).replace(/\.?$/, "."));

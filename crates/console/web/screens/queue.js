@@ -65,7 +65,7 @@ export const queue = {
     const togglePause = () => post(`${address()}/${isPaused ? "resume" : "pause"}`).then(() => page.refresh(true), (failure) => notify(reason(failure)));
     return html`${heading([[w.tabs[""], link("", [])], [owner, link("", [], { tenant: owner })]], html`<h1>${queue.name}</h1><b>${outlook(queue)}</b>`, html`
         ${sources && moveAllBack(queue, sources)}${action(w.sendMessage, () => send(queue))}${action(isPaused ? w.resume : w.pause, togglePause)}
-        ${may("operator") ? menu("more", w.more, moreActions(queue)) : ""}`)}
+        ${may("operator") ? menu("more", w.more, moreActions(queue, data.list.incarnation)) : ""}`)}
       <p class="story">${sentence(w.stories[queue.outlook.state], { ...queue, ...queue.outlook })}
         ${queue.outlook.state == "unread" && queue.first_expires_in_seconds != null ? html`${sentence(w.expiry, queue)} ${action(w.changeIt, () => changeSettings(queue), "act")}` : ""}</p>
       ${sources?.operation ? html`<section>${operationTable([sources.operation])}</section>` : ""}${sources?.sources.length ? sourceTable(queue, sources) : ""}

@@ -11,7 +11,7 @@ export default {
   old: "These numbers are {seconds} old.", tryingAgain: "Trying again in {seconds}.", tryNow: "Try now", resumeRefreshing: "Resume refreshing",
   failed: "This cannot be shown", forbidden: "You may not see this", notFound: "There is no such page",
   nodeTrouble: { no_leader: "No node leads at the moment. These numbers may be old.", behind: "This node is catching up. These numbers may be old." },
-  errors: { no_answer: "The server does not answer.", oversized: "This is too large.", unauthorized: "You are signed out." },
+  errors: { queue_replaced: "The queue was deleted and made again.", no_answer: "The server does not answer.", oversized: "This is too large.", unauthorized: "You are signed out." },
   needsRole: "This needs the role {role}.",
   maybeDone: "The server does not answer. It may have done this already.",
   signIn: "Sign in", signOut: "Sign out", token: "Token", wrongToken: "This token is wrong.", tokenHint: "Use your operator token, or the server's admin.token.",
@@ -69,7 +69,7 @@ export default {
   stories: {
     paused: "*Delivery is paused.* Sends are accepted, and {visible} {visible|message waits|messages wait}.",
     new_dead_letters: "*{count} {count|message|messages} came within 10 minutes.*",
-    quiet: "No dead letter came within 10 minutes.",
+    quiet: "Nothing new for at least {age_seconds}.",
     unread: "[The last receive was {last_received_seconds} ago. ]{visible} {visible|message waits|messages wait}.",
     undeleted: "*Messages are received, but none is deleted.* Consumers fail, or need longer than the visibility timeout.",
     growing: "*Consumers fall behind.* {visible} {visible|message waits|messages wait}, {per_minute} more each minute.",
@@ -84,6 +84,7 @@ export default {
   settings: { MessageRetentionPeriod: "Retention", VisibilityTimeout: "Visibility timeout", DelaySeconds: "Delay", MaximumMessageSize: "Largest message" },
   deadLetterQueue: "Dead-letter queue", maxReceives: "Most receives", deadLettersOf: "Dead letters of",
   purge: "Purge", purgeQueue: "Purge {n} {n|message|messages} from {name}", purgeHint: "This also deletes messages that arrive before you confirm.",
+  holdsMore: "It holds {n} now. Confirm again to delete them all.", shorterRetention: "Messages older than {seconds} will be deleted.",
   deleteQueue: "Delete {name} with {n} {n|message|messages}",
 
   // Messages
@@ -94,6 +95,7 @@ export default {
   needsBodies: "This needs the right to read bodies.", noMessages: "No messages", newestFirst: "Newest", oldestFirst: "Oldest",
   sendMessage: "Send message", send: "Send", sendTo: "Send a message to {name}", sendCopy: "Send a copy…", sentAs: "Sent as {id}.", copyCommand: "Copy as shell command",
   attribute: "Attribute", group: "Group", deduplicationId: "Deduplication id", delaySeconds: "Delay, s",
+  sameAttribute: "Two attributes have the same name.", bodyCut: "Copy gives the rest.",
   cameFrom: "Came from", sentDirectly: "sent here directly", firstSent: "First sent", lastSent: "Last sent", nReceives: "{receives} {receives|receive|receives}",
   moveBack: "Move back…", moveShown: "Move these…", deleteShown: "Delete these…", toQueue: "To the queue", otherQueue: "Or to another queue",
   moveBackTo: "Move {n} {n|message|messages} back to {sources}", moveFrom: "Move {n} {n|message|messages} from {name}", deleteFrom: "Delete {n} {n|message|messages} from {name}",
@@ -142,7 +144,7 @@ export default {
     duplicate_suppressed: "*Sent again[, {count}×]* and nobody received it",
   },
   outcomes: { running: "running", succeeded: "succeeded", failed: "failed", snoozed: "snoozed", lost: "lost", ended: "ended", unknown: "–" },
-  input: "Input", showInput: "Show input", inputHidden: "Hidden. Reading it is noted under your name.", inputDeleted: "The input was deleted when the job ended.",
+  input: "Input", showInput: "Show input", inputHidden: "Input, error and result are hidden. Reading them is noted under your name.", inputDeleted: "The input was deleted when the job ended.",
   result: "Result", error: "Error", checkpoint: "Checkpoint", runsAt: "Runs at", knownUntil: "Known until",
 
   // Topics
@@ -151,7 +153,7 @@ export default {
   subscription: "Subscription", noSubscriptions: "Nobody gets what is published.", filter: "Filter", raw: "raw",
   subscribe: "Subscribe", subscribeTo: "Subscribe to {name}", unsubscribe: "Unsubscribe {name}",
   queueOrUrl: "Queue name or webhook URL", filterBody: "The filter looks at the body", rawDelivery: "Raw delivery",
-  subscriptionStates: { ok: "active", pending: "not confirmed", queue_missing: "its queue is gone", unsupported: "gets nothing" },
+  subscriptionStates: { ok: "active", pending: "not confirmed", queue_missing: "no such queue", unsupported: "gets nothing" },
   webhookRefused: "{refused} refused[, next try in {next_try_seconds}]", publish: "Publish", publishTo: "Publish to {name}",
   tryMessage: "Try a message", try: "Try", tryHint: "Shows who would get it. Nothing is published.",
   matches: { delivered: "gets it", filtered: "not, by its filter", dead_lettered: "becomes a dead letter", dropped: "dropped", skipped: "skipped" },

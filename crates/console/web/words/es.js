@@ -12,7 +12,7 @@ export default {
   old: "Estos datos son de hace {seconds}.", tryingAgain: "Nuevo intento en {seconds}.", tryNow: "Reintentar", resumeRefreshing: "Seguir actualizando",
   failed: "No se puede mostrar", forbidden: "No tiene acceso", notFound: "No existe esta página",
   nodeTrouble: { no_leader: "No hay líder. Los datos pueden ser antiguos.", behind: "Este nodo va atrasado. Los datos pueden ser antiguos." },
-  errors: { no_answer: "El servidor no responde.", oversized: "Es demasiado grande.", unauthorized: "La sesión ha terminado." },
+  errors: { queue_replaced: "La cola se eliminó y se creó de nuevo.", no_answer: "El servidor no responde.", oversized: "Es demasiado grande.", unauthorized: "La sesión ha terminado." },
   needsRole: "Requiere el rol {role}.",
   maybeDone: "El servidor no responde. Puede que ya lo haya hecho.",
   signIn: "Entrar", signOut: "Salir", token: "Token", wrongToken: "El token no es válido.", tokenHint: "Su token de operador, o el admin.token del servidor.",
@@ -70,7 +70,7 @@ export default {
   stories: {
     paused: "*La entrega está en pausa.* Acepta envíos, y {visible} {visible|mensaje espera|mensajes esperan}.",
     new_dead_letters: "*{count} {count|mensaje llegó|mensajes llegaron} en 10 minutos.*",
-    quiet: "Nada nuevo en 10 minutos.",
+    quiet: "Nada nuevo desde hace al menos {age_seconds}.",
     unread: "[La última recepción fue hace {last_received_seconds}. ]{visible} {visible|mensaje espera|mensajes esperan}.",
     undeleted: "*Los mensajes se reciben, pero no se eliminan.* Los consumidores fallan o superan el tiempo de visibilidad.",
     growing: "*Los consumidores se atrasan.* {visible} {visible|mensaje espera|mensajes esperan}, {per_minute} más por minuto.",
@@ -85,6 +85,7 @@ export default {
   settings: { MessageRetentionPeriod: "Retención", VisibilityTimeout: "Tiempo de visibilidad", DelaySeconds: "Retraso", MaximumMessageSize: "Tamaño máximo" },
   deadLetterQueue: "Cola de fallidos", maxReceives: "Máximo de recepciones", deadLettersOf: "Fallidos de",
   purge: "Vaciar", purgeQueue: "Vaciar {name}: {n} {n|mensaje|mensajes}", purgeHint: "También elimina los que lleguen antes de confirmar.",
+  holdsMore: "Ahora hay {n}. Confirme de nuevo para eliminar todos.", shorterRetention: "Se eliminarán los mensajes de más de {seconds}.",
   deleteQueue: "Eliminar {name} con {n} {n|mensaje|mensajes}",
 
   // Messages
@@ -95,6 +96,7 @@ export default {
   needsBodies: "Requiere el permiso de leer cuerpos.", noMessages: "No hay mensajes", newestFirst: "Más nuevos", oldestFirst: "Más antiguos",
   sendMessage: "Enviar mensaje", send: "Enviar", sendTo: "Enviar un mensaje a {name}", sendCopy: "Enviar una copia…", sentAs: "Enviado como {id}.", copyCommand: "Copiar como comando",
   attribute: "Atributo", group: "Grupo", deduplicationId: "Id de deduplicación", delaySeconds: "Retraso, s",
+  sameAttribute: "Dos atributos tienen el mismo nombre.", bodyCut: "Copiar da el resto.",
   cameFrom: "Origen", sentDirectly: "envío directo", firstSent: "Primero", lastSent: "Último", nReceives: "{receives} {receives|recepción|recepciones}",
   moveBack: "Devolver…", moveShown: "Mover estos…", deleteShown: "Eliminar estos…", toQueue: "A la cola", otherQueue: "O a otra cola",
   moveBackTo: "Devolver {n} {n|mensaje|mensajes} a {sources}", moveFrom: "Mover {n} {n|mensaje|mensajes} de {name}", deleteFrom: "Eliminar {n} {n|mensaje|mensajes} de {name}",
@@ -143,7 +145,7 @@ export default {
     duplicate_suppressed: "*Enviada de nuevo[ ({count})]* y nadie la recibió",
   },
   outcomes: { running: "en curso", succeeded: "completado", failed: "falló", snoozed: "aplazado", lost: "sin respuesta", ended: "terminado", unknown: "–" },
-  input: "Entrada", showInput: "Mostrar entrada", inputHidden: "Oculta. Verla se registra con su nombre.", inputDeleted: "La entrada se eliminó al terminar.",
+  input: "Entrada", showInput: "Mostrar entrada", inputHidden: "Entrada, error y resultado están ocultos. Verlos se registra con su nombre.", inputDeleted: "La entrada se eliminó al terminar.",
   result: "Resultado", error: "Error", checkpoint: "Checkpoint", runsAt: "Empieza", knownUntil: "Se guarda hasta",
 
   // Topics
@@ -152,7 +154,7 @@ export default {
   subscription: "Suscripción", noSubscriptions: "No hay suscripciones.", filter: "Filtro", raw: "sin sobre",
   subscribe: "Suscribir", subscribeTo: "Suscribir a {name}", unsubscribe: "Quitar {name}",
   queueOrUrl: "Nombre de cola o URL de webhook", filterBody: "Filtrar por el cuerpo", rawDelivery: "Entrega sin sobre",
-  subscriptionStates: { ok: "activa", pending: "sin confirmar", queue_missing: "su cola ya no existe", unsupported: "no recibe nada" },
+  subscriptionStates: { ok: "activa", pending: "sin confirmar", queue_missing: "la cola no existe", unsupported: "no recibe nada" },
   webhookRefused: "rechazados: {refused}[, nuevo intento en {next_try_seconds}]", publish: "Publicar", publishTo: "Publicar en {name}",
   tryMessage: "Probar un mensaje", try: "Probar", tryHint: "Muestra quién lo recibiría. No publica nada.",
   matches: { delivered: "lo recibe", filtered: "no, por su filtro", dead_lettered: "va a fallidos", dropped: "descartado", skipped: "omitido" },

@@ -12,7 +12,7 @@ export default {
   old: "Данные получены {seconds} назад.", tryingAgain: "Повтор через {seconds}.", tryNow: "Повторить", resumeRefreshing: "Обновлять",
   failed: "Не удалось показать", forbidden: "Нет доступа", notFound: "Нет такой страницы",
   nodeTrouble: { no_leader: "Нет лидера. Данные могут быть старыми.", behind: "Узел отстаёт. Данные могут быть старыми." },
-  errors: { no_answer: "Сервер не отвечает.", oversized: "Слишком большой размер.", unauthorized: "Нужно войти." },
+  errors: { queue_replaced: "Очередь удалена и создана снова.", no_answer: "Сервер не отвечает.", oversized: "Слишком большой размер.", unauthorized: "Нужно войти." },
   needsRole: "Нужна роль {role}.",
   maybeDone: "Сервер не отвечает. Возможно, он уже это сделал.",
   signIn: "Войти", signOut: "Выйти", token: "Токен", wrongToken: "Неверный токен.", tokenHint: "Ваш токен оператора или admin.token сервера.",
@@ -70,7 +70,7 @@ export default {
   stories: {
     paused: "*Доставка на паузе.* Отправка работает. Сообщений ждёт: {visible}.",
     new_dead_letters: "*За 10 минут пришло сообщений: {count}.*",
-    quiet: "За 10 минут новых нет.",
+    quiet: "Новых нет не меньше {age_seconds}.",
     unread: "[Последнее получение {last_received_seconds} назад. ]Сообщений ждёт: {visible}.",
     undeleted: "*Сообщения получают, но не удаляют.* Получатели падают или не успевают за таймаут видимости.",
     growing: "*Получатели отстают.* Сообщений ждёт: {visible}, +{per_minute} в минуту.",
@@ -85,6 +85,7 @@ export default {
   settings: { MessageRetentionPeriod: "Срок хранения", VisibilityTimeout: "Таймаут видимости", DelaySeconds: "Задержка", MaximumMessageSize: "Макс. размер" },
   deadLetterQueue: "Очередь недоставленных", maxReceives: "Макс. получений", deadLettersOf: "Недоставленные из",
   purge: "Очистить", purgeQueue: "Очистить {name}: {n} {n|сообщение|сообщения|сообщений}", purgeHint: "Будут удалены и те, что придут до подтверждения.",
+  holdsMore: "Сейчас их {n}. Подтвердите ещё раз, чтобы удалить все.", shorterRetention: "Сообщения старше {seconds} будут удалены.",
   deleteQueue: "Удалить {name} и {n} {n|сообщение|сообщения|сообщений}",
 
   // Messages
@@ -95,6 +96,7 @@ export default {
   needsBodies: "Нужно право читать тела.", noMessages: "Нет сообщений", newestFirst: "Новые", oldestFirst: "Старые",
   sendMessage: "Отправить сообщение", send: "Отправить", sendTo: "Отправить сообщение в {name}", sendCopy: "Отправить копию…", sentAs: "Отправлено: {id}.", copyCommand: "Копировать как команду",
   attribute: "Атрибут", group: "Группа", deduplicationId: "Id дедупликации", delaySeconds: "Задержка, с",
+  sameAttribute: "Имена атрибутов повторяются.", bodyCut: "Остальное можно копировать.",
   cameFrom: "Откуда", sentDirectly: "напрямую", firstSent: "Первое", lastSent: "Последнее", nReceives: "получений: {receives}",
   moveBack: "Вернуть…", moveShown: "Перенести эти…", deleteShown: "Удалить эти…", toQueue: "В очередь", otherQueue: "Или в другую очередь",
   moveBackTo: "Вернуть {n} {n|сообщение|сообщения|сообщений} в {sources}", moveFrom: "Перенести {n} {n|сообщение|сообщения|сообщений} из {name}",
@@ -144,7 +146,7 @@ export default {
     duplicate_suppressed: "*Отправлена снова[ ({count})]*, никто не получил",
   },
   outcomes: { running: "в работе", succeeded: "готово", failed: "ошибка", snoozed: "отложена", lost: "нет связи", ended: "завершена", unknown: "–" },
-  input: "Данные", showInput: "Показать данные", inputHidden: "Скрыто. Просмотр попадёт в журнал.", inputDeleted: "Данные удалены после завершения.",
+  input: "Данные", showInput: "Показать данные", inputHidden: "Данные, ошибка и результат скрыты. Просмотр попадёт в журнал.", inputDeleted: "Данные удалены после завершения.",
   result: "Результат", error: "Ошибка", checkpoint: "Чекпойнт", runsAt: "Запуск", knownUntil: "Хранится до",
 
   // Topics
@@ -153,7 +155,7 @@ export default {
   subscription: "Подписка", noSubscriptions: "Подписок нет.", filter: "Фильтр", raw: "без конверта",
   subscribe: "Подписать", subscribeTo: "Подписать на {name}", unsubscribe: "Отписать {name}",
   queueOrUrl: "Имя очереди или URL вебхука", filterBody: "Фильтр по телу", rawDelivery: "Без конверта",
-  subscriptionStates: { ok: "работает", pending: "не подтверждена", queue_missing: "очередь удалена", unsupported: "не получает" },
+  subscriptionStates: { ok: "работает", pending: "не подтверждена", queue_missing: "нет очереди", unsupported: "не получает" },
   webhookRefused: "отказов: {refused}[, повтор через {next_try_seconds}]", publish: "Отправить", publishTo: "Отправить в {name}",
   tryMessage: "Проверить сообщение", try: "Проверить", tryHint: "Покажет, кто его получит, ничего не отправляя.",
   matches: { delivered: "получит", filtered: "не пройдёт фильтр", dead_lettered: "в недоставленные", dropped: "отброшено", skipped: "пропущено" },

@@ -117,12 +117,30 @@ visit("only the chosen messages are moved and deleted", async (page) => {
   assert.deepEqual([await bodies("mixed"), await bodies("aside")], [["keep", "spam 3"], ["move"]]);
 });
 
+visit("deleting a queue asks again if it holds more than was said, and spares one that was made again", async (page) => {
+  await sdk.createQueue({ QueueName: "reborn" });
+  await open(page, "reborn");
+  await page.choose("Delete…");
+  await page.role("dialog", "Delete reborn with 0 messages").waitFor();
+  await page.field("Type reborn to confirm").fill("reborn");
+  await send("reborn", "late");
+  await page.push("Delete", page.dialog);
+  await page.sees("It holds 1 now.", page.dialog);
+  await sdk.deleteQueue(url("reborn"));
+  await sdk.createQueue({ QueueName: "reborn" });
+  await send("reborn", "new");
+  await page.push("Delete", page.dialog);
+  await page.sees("The queue was deleted and made again.", page.dialog);
+  assert.equal(await visible("reborn"), 1);
+}, { failing: /404/ });
+
 visit("settings change, a refusal stays in its dialog, and a queue is paused, purged and deleted", async (page) => {
   await sdk.createQueue({ QueueName: "tuned" });
   await send("tuned", "one", "two");
   await open(page, "tuned");
   await page.choose("Change settings");
   await page.field("Retention, s").fill("7200");
+  await page.sees("Messages older than 2 h will be deleted.", page.dialog);
   await page.field("Visibility timeout, s").fill("99999");
   await page.push("Save");
   await page.sees(/VisibilityTimeout/, page.dialog.getByRole("alert"));

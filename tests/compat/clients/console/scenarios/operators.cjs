@@ -116,6 +116,19 @@ visit("what was typed waits while a session has ended, and a removed operator is
   assert.doesNotMatch(await page.content(), /card 4111/);
 }, { failing });
 
+visit("a dialog does not come back for another operator", async (page) => {
+  await createOperator("leaving", "operator", true);
+  await createOperator("next", "viewer", false);
+  await enter(page, tokens.leaving);
+  await page.push("Send message");
+  await page.field("Body").fill("not for viewers");
+  await api.call("DELETE", "/operators/leaving");
+  await page.refresh();
+  await page.signIn(tokens.next);
+  await page.role("heading", "orders").waitFor();
+  assert.equal(await page.locator("dialog").count(), 0);
+}, { failing });
+
 visit("a page on another port of the same host cannot act for whoever is signed in", async (page) => {
   const pause = `${api.controlUrl}/api/v1${ORDERS}/pause`;
   let cookie;
