@@ -1,7 +1,7 @@
 // The frame around every screen. It alone loads, asks again, and knows loading, old, failed and forbidden.
 import { html, nothing, render } from "./lit/lit-html.js";
 import { call, go, page, root, stored, withQuery } from "./page.js";
-import { button, menu } from "./parts/controls.js";
+import { button, menu, notify } from "./parts/controls.js";
 import { find } from "./parts/find.js";
 import { changeTheme, help, openRow, pause, setTheme } from "./parts/keys.js";
 import { language, languages, reason, say, w, word } from "./parts/words.js";
@@ -109,7 +109,7 @@ const prefer = (key, value) => {
   else draw();
 };
 
-const signOut = () => call("DELETE", "/session").finally(refresh);
+const signOut = () => call("DELETE", "/session").catch((refusal) => notify(reason(refusal))).then(() => refresh());
 
 const draw = () => {
   const { session } = page;

@@ -15,14 +15,13 @@ impl Endpoint for CloseSession {
     const METHOD: Method = Method::DELETE;
     const PATH: &'static str = "/api/v1/session";
     const SUMMARY: &'static str = "Signs out, and deletes the cookie";
-    const ACCESS: Access = Access::Anyone;
+    const ACCESS: Access = Access::Viewer;
     type Path = Nothing;
     type Query = Nothing;
     type Body = Nothing;
     type Reply = WithCookie<SignedOut>;
 
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<Self::Reply, AdminAnswer> {
-        api.check_site(&call.browser)?;
         api.gate.close_session(&call.browser);
         Ok(WithCookie(SignedOut {}, Some(call.browser.set_cookie(None))))
     }

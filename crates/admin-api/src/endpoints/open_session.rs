@@ -12,6 +12,7 @@ pub(crate) struct OpenSession;
 #[serde(deny_unknown_fields)]
 pub(crate) struct SignIn {
     /// admin.token or a personal token
+    #[serde(default)]
     token: String,
 }
 

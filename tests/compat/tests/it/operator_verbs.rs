@@ -258,6 +258,7 @@ fn state(shell: &Shell) -> Result<String> {
         "audit",
         "key list --tenant acme",
         "ops list",
+        "operator list",
         "definitions export",
     ];
     let rest = rest.iter().map(|line| shell.done(&words(line)));
@@ -298,6 +299,7 @@ fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
         "topic create news",
         "group create news old",
         "tenant create acme --account 200000000001 --max-queues 2",
+        "operator create old --role admin",
         &format!("context add prod --endpoint {url}"),
         &format!("context add other --endpoint {url}"),
         &format!("backup create --to {backups} --endpoint {}", server.sqs_url()),
@@ -329,6 +331,10 @@ fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
         "nack orders handle",
         "extend orders handle --by 1m",
         "redrive start dead --to orders",
+        "messages move dead 1 --to orders",
+        "messages delete dead --until 1",
+        "operator create new --role admin",
+        "operator remove old",
         "topic create new",
         "topic publish news m",
         "topic delete news",

@@ -73,7 +73,8 @@ fn least_role(method: &str, path: &str) -> Option<&'static str> {
     let is_below = |roots: &[&str]| roots.iter().any(|root| path.starts_with(root));
     let is_account = matches!(path, "/tenants" | "/tenants/{tenant}" | "/tenants/{tenant}/keys");
     Some(match (method, path) {
-        ("POST" | "DELETE", "/session" | "/api/cluster/join") => return None,
+        ("POST", "/session" | "/api/cluster/join") => return None,
+        ("DELETE", "/session") => "viewer",
         _ if is_below(&[
             "/backup",
             "/config",

@@ -100,9 +100,9 @@ fn a_cookie_counts_only_for_the_own_origin_and_with_its_proof() -> Result<()> {
         Connection::open(server.control_address())?.request("GET", &peek, &[OWN, ("cookie", &bound)], b"")?;
     ensure!(reply.status == 401, "bodies without the proof: {}", reply.text());
 
-    for method in ["POST", "DELETE"] {
-        let reply = ask(&server, method, &[other_port], &ana)?;
-        ensure!(reply.status == 403 && reply.header("set-cookie").is_none());
+    for (method, status) in [("POST", 403), ("DELETE", 401)] {
+        let reply = ask(&server, method, &[other_port, ("cookie", &plain)], &ana)?;
+        ensure!(reply.status == status && reply.header("set-cookie").is_none());
     }
     let reply = ask(&server, "DELETE", &[OWN, ("cookie", &plain)], "")?;
     ensure!(

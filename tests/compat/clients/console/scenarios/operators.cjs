@@ -92,7 +92,7 @@ visit("a look at bodies is in Activity, under the operator's name", async (page)
   await page.push("Show bodies");
   await page.sees("card 4111");
   await page.role("link", "Activity").click();
-  await page.sees(/on-call\s*shop\/orders\s*looked at bodies\s*1 message\s*$/, page.role("table", "Audit log"));
+  await page.role("row", /on-call shop\/orders looked at bodies 1 message$/, page.role("table", "Audit log")).first().waitFor();
 }, { failing });
 
 visit("what was typed waits while a session has ended, and a removed operator is signed out", async (page) => {
