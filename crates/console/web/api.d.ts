@@ -1159,7 +1159,7 @@ export type Setting = {
 
 export type SignIn = {
   /** admin.token or a personal token */
-  token: string;
+  token?: string;
 };
 
 export type SignedOut = { [key: string]: unknown };

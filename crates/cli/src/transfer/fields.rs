@@ -140,6 +140,8 @@ impl Fields {
                     self.read(system, notes)?;
                 }
                 "messageid" | "receipthandle" => self.was_received = true,
+                "bodycut" if value == true => return Err("its body is cut short".to_owned()),
+                "bodycut" => {}
                 other if OF_THE_PAST.contains(&other) => {}
                 _ => notes.ignore(&name),
             }

@@ -244,6 +244,8 @@ fn state(shell: &Shell) -> Result<String> {
         fields.retain(|name, _| !passes_with_time(name));
         queue["oldest_age_seconds"] = Value::Null;
         queue["last_received_seconds"] = Value::Null;
+        // It is converted from the state clock, and may round to either second. `received_total` shows a receive.
+        queue["last_received"] = Value::Null;
     }
     // They have ages, and follow from the queues and accounts.
     status["findings"] = Value::Null;
@@ -394,9 +396,12 @@ fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
         ];
         let is_refused = refused.iter().any(|verb| line.starts_with(verb));
         ensure!(!said.is_empty() && (code != 0) == is_refused, "{line}: {said}");
+        let after = (state(&shell)?, files(home.path())?);
         ensure!(
-            state(&shell)? == before.0 && files(home.path())? == before.1,
-            "{line} changed something: {said}"
+            after == before,
+            "{line} changed something: {said}\nbefore: {}\nafter: {}",
+            before.0,
+            after.0
         );
     }
 
