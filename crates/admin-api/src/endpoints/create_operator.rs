@@ -116,7 +116,7 @@ fn check_name(name: &str) -> Result<(), AdminAnswer> {
             "a name has 1 to {NAME_BYTES_MAX} letters, digits and . _ - @, begins with a letter or digit, and is not {ADMIN}, {DEV} or \
              an account number"
         ),
-        "choose another name, such as ana",
+        "choose another name, such as on-call",
     ))
 }
 
