@@ -19,6 +19,8 @@ const EVERY: Duration = Duration::from_secs(10);
 const STARTING_EVERY: Duration = Duration::from_millis(100);
 /// Most queues and topics that are worked through on the thread that also answers `/health`.
 const INLINE_MAX: usize = 500;
+/// A sample is shared for at least this long for each queue in it, so that polling takes under 1 % of a core for sampling.
+const SHARED_PER_QUEUE: Duration = Duration::from_micros(500);
 
 type Sampled = Result<Arc<Sample>, BrokerError>;
 
@@ -89,20 +91,32 @@ impl Sampler {
         self.sample(Duration::MAX).await.map(drop)
     }
 
-    /// Returns a sample that is younger than `max_age`; for zero, one that has everything that was answered before the call.
+    /// Returns a sample that is younger than `max_age`, or older if it has many queues; for zero, one that has everything that was
+    /// answered before the call.
     pub(crate) async fn sample(&self, max_age: Duration) -> Sampled {
-        if let Some(sample) = self.last_within(max_age) {
-            return Ok(sample);
+        let last = lock(&self.last).clone();
+        if let Some(last) = last {
+            let shared_for = shared_for(last.queues().len());
+            match reuse(self.age(&last), max_age, shared_for) {
+                Reuse::Yes => return Ok(last),
+                Reuse::WhileRefreshing => {
+                    drop(self.ask(shared_for));
+                    return Ok(last);
+                }
+                Reuse::No => {}
+            }
         }
+        self.ask(max_age).await.unwrap_or(Err(BrokerError::Stopping))
+    }
+
+    fn ask(&self, max_age: Duration) -> oneshot::Receiver<Sampled> {
         let (reply, replied) = oneshot::channel();
-        {
-            let mut askers = lock(&self.askers);
-            // While the disk hangs, those who have given up would pile up.
-            askers.retain(|asker| !asker.reply.is_closed());
-            askers.push(Asker { max_age, reply });
-        }
+        let mut askers = lock(&self.askers);
+        // While the disk hangs, those who have given up would pile up.
+        askers.retain(|asker| !asker.reply.is_closed());
+        askers.push(Asker { max_age, reply });
         self.asked.notify_one();
-        replied.await.unwrap_or(Err(BrokerError::Stopping))
+        replied
     }
 
     /// Returns the history of a queue up to a sample.
@@ -186,6 +200,56 @@ impl Asker {
     }
 }
 
+/// Whether the last sample answers a caller.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Reuse {
+    Yes,
+    /// It does, and the next one is taken in the background.
+    WhileRefreshing,
+    No,
+}
+
+fn shared_for(queues: usize) -> Duration {
+    (SHARED_PER_QUEUE * u32::try_from(queues).unwrap_or(u32::MAX)).min(EVERY)
+}
+
+/// A caller who polls every `max_age` never waits for a sample of many queues: one of its calls falls into the time of the refresh.
+fn reuse(age: Duration, max_age: Duration, shared_for: Duration) -> Reuse {
+    let is_costly = !max_age.is_zero() && shared_for > max_age;
+    if age < max_age || (is_costly && age < shared_for) {
+        Reuse::Yes
+    } else if is_costly && age < shared_for + 2 * max_age {
+        Reuse::WhileRefreshing
+    } else {
+        Reuse::No
+    }
+}
+
 pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_sample_of_many_queues_is_shared_beyond_max_age() {
+        let check = |queues, max_age, age| {
+            let seconds = Duration::from_secs;
+            reuse(seconds(age), seconds(max_age), shared_for(queues))
+        };
+        assert_eq!([1, 2].map(|age| check(4_000, 2, age)), [Reuse::Yes, Reuse::No]);
+        assert_eq!(
+            [4, 5, 8, 9].map(|age| check(10_000, 2, age)),
+            [
+                Reuse::Yes,
+                Reuse::WhileRefreshing,
+                Reuse::WhileRefreshing,
+                Reuse::No
+            ]
+        );
+        assert_eq!(check(10_000, 0, 0), Reuse::No, "a fresh answer stays fresh");
+        assert_eq!(check(1_000_000, 2, 14), Reuse::No);
+    }
 }
