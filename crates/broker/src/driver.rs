@@ -150,7 +150,8 @@ impl Shared {
         *self.driven() = Some(Driven {
             committer,
             armed: self.options.clock.monotonic() + sleep,
-            is_overdue: false,
+            // Free disk space has not been measured yet, so a reactor would admit any number of sends.
+            is_overdue: true,
             average_sync: Duration::ZERO,
         });
         sleep
