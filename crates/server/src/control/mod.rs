@@ -1,0 +1,13 @@
+//! The control port: probes, metrics, the admin API and the console, on a runtime of its own.
+
+pub(crate) mod console_pages;
+mod own_node;
+mod pages;
+mod plane;
+mod port;
+mod read_allowance;
+mod watched_reader;
+
+pub(crate) use own_node::watch;
+pub(crate) use plane::{ControlPlane, Kinds};
+pub(crate) use port::{ControlPort, runtime};

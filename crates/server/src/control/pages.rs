@@ -1,0 +1,249 @@
+//! Pages of metrics. One is made at a time, for all who have asked by then: however many ask, the rest of the port is served.
+
+use std::collections::HashMap;
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, MutexGuard, PoisonError, Weak};
+use std::time::Instant;
+
+use axum::body::{Body, Bytes};
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use futures_util::stream::unfold;
+use telemetry::Metrics;
+use tokio::sync::Mutex;
+use tokio::task::yield_now;
+
+use crate::net::counted_as;
+
+/// Most bytes of pages of one kind that clients have not read, on a machine with much memory; one more may begin.
+const UNREAD_BYTES_MAX: usize = 128 << 20;
+
+/// Answers that one address may leave unread; it gets no further ones.
+const UNREAD_MAX: usize = 8;
+
+/// Most bytes of pages that are written before the rest of the port is served.
+const PIECE_BYTES: usize = 256 << 10;
+
+/// Where a request for a page came from.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Asker(pub(crate) IpAddr);
+
+/// The pages of one kind.
+#[derive(Debug, Default)]
+pub(crate) struct Pages {
+    last: Mutex<Option<Made>>,
+    /// Held by the client whose piece goes out next, and never while a client is slow to read.
+    sending: Mutex<()>,
+    unread: AtomicUsize,
+    unread_max: usize,
+    /// By address: answers that it has not read.
+    readers: std::sync::Mutex<HashMap<IpAddr, usize>>,
+}
+
+#[derive(Debug)]
+struct Made {
+    began: Instant,
+    /// Which page of its kind it is.
+    of: usize,
+    page: Weak<Page>,
+}
+
+/// A page that counts until its clients have read it, or have gone.
+#[derive(Debug)]
+struct Page {
+    text: String,
+    pages: Arc<Pages>,
+}
+
+/// An address that waits for a page or reads it.
+struct Asked {
+    pages: Arc<Pages>,
+    address: IpAddr,
+}
+
+/// An answer that its client is reading.
+struct Reader {
+    page: Arc<Page>,
+    _asked: Asked,
+}
+
+impl Pages {
+    pub(crate) fn new(memory_bytes: u64) -> Arc<Self> {
+        let part = usize::try_from(memory_bytes / 32).unwrap_or(usize::MAX);
+        Arc::new(Self {
+            unread_max: part.min(UNREAD_BYTES_MAX),
+            ..Self::default()
+        })
+    }
+
+    /// Answers with a page that is made now, or by somebody who has asked later than this one.
+    pub(crate) async fn answer(
+        self: &Arc<Self>,
+        Asker(address): Asker,
+        of: usize,
+        make: impl Future<Output = String>,
+    ) -> Response {
+        let asked = Instant::now();
+        let Some(_asked) = self.ask(counted_as(address)) else {
+            let text = "You have not read the last pages yet. Try again.\n";
+            return (StatusCode::SERVICE_UNAVAILABLE, text).into_response();
+        };
+        let mut last = self.last.lock().await;
+        let is_it = |made: &&Made| made.of == of && made.began >= asked;
+        let known = last.as_ref().filter(is_it).and_then(|made| made.page.upgrade());
+        let page = match known {
+            Some(page) => page,
+            None if self.unread.load(Ordering::Relaxed) > self.unread_max => {
+                let text = "Too many clients have not read this page yet. Try again.\n";
+                return (StatusCode::SERVICE_UNAVAILABLE, text).into_response();
+            }
+            None => {
+                let began = Instant::now();
+                let text = make.await;
+                self.unread.fetch_add(text.len(), Ordering::Relaxed);
+                let pages = Arc::clone(self);
+                let page = Arc::new(Page { text, pages });
+                let made = Arc::downgrade(&page);
+                *last = Some(Made {
+                    began,
+                    of,
+                    page: made,
+                });
+                page
+            }
+        };
+        drop(last);
+        let kind = [(header::CONTENT_TYPE, Metrics::CONTENT_TYPE)];
+        let length = [(header::CONTENT_LENGTH, page.text.len())];
+        (
+            kind,
+            length,
+            self.in_pieces(Bytes::from_owner(Reader { page, _asked })),
+        )
+            .into_response()
+    }
+
+    /// Returns a body that goes out piece by piece, in turn with those of other clients.
+    fn in_pieces(self: &Arc<Self>, page: Bytes) -> Body {
+        let next = async |(pages, mut rest): (Arc<Self>, Bytes)| {
+            if rest.is_empty() {
+                return None;
+            }
+            let turn = pages.sending.lock().await;
+            // Returns when the other ready tasks have run and the sockets were polled.
+            yield_now().await;
+            drop(turn);
+            let piece = rest.split_to(rest.len().min(PIECE_BYTES));
+            Some((Ok::<_, Infallible>(piece), (pages, rest)))
+        };
+        Body::from_stream(unfold((Arc::clone(self), page), next))
+    }
+
+    /// Counts a page of an address; none if it has too many.
+    fn ask(self: &Arc<Self>, address: IpAddr) -> Option<Asked> {
+        let mut readers = self.readers();
+        let unread = readers.entry(address).or_default();
+        if *unread >= UNREAD_MAX {
+            return None;
+        }
+        *unread += 1;
+        let pages = Arc::clone(self);
+        Some(Asked { pages, address })
+    }
+
+    fn readers(&self) -> MutexGuard<'_, HashMap<IpAddr, usize>> {
+        // Every change is whole.
+        self.readers.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Asked {
+    fn drop(&mut self) {
+        let mut readers = self.pages.readers();
+        if let Some(unread) = readers.get_mut(&self.address) {
+            *unread -= 1;
+            if *unread == 0 {
+                readers.remove(&self.address);
+            }
+        }
+    }
+}
+
+impl AsRef<[u8]> for Reader {
+    fn as_ref(&self) -> &[u8] {
+        self.page.text.as_bytes()
+    }
+}
+
+impl Drop for Page {
+    fn drop(&mut self) {
+        self.pages.unread.fetch_sub(self.text.len(), Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+    use std::net::Ipv4Addr;
+
+    use super::*;
+
+    const ONE: Asker = Asker(IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1)));
+    const OTHER: Asker = Asker(IpAddr::V4(Ipv4Addr::new(10, 0, 0, 2)));
+
+    #[tokio::test]
+    async fn whoever_reads_nothing_gets_no_more_and_the_others_do() {
+        let pages = Pages::new(u64::MAX);
+        let ask = async |asker| pages.answer(asker, 1, ready("page".to_owned())).await;
+        let mut unread = Vec::new();
+        for _ in 0..UNREAD_MAX {
+            unread.push(ask(ONE).await);
+        }
+        assert_eq!(ask(ONE).await.status(), StatusCode::SERVICE_UNAVAILABLE);
+        assert_eq!(ask(OTHER).await.status(), StatusCode::OK);
+        drop(unread);
+        assert_eq!(ask(ONE).await.status(), StatusCode::OK);
+    }
+
+    #[tokio::test]
+    async fn hundreds_of_long_pages_let_other_tasks_run_after_each_piece() {
+        let (pages, text) = (Pages::new(u64::MAX), "x".repeat(PIECE_BYTES + 1));
+        let mut readers = tokio::task::JoinSet::new();
+        for last in 0..200 {
+            let answer = pages.answer(Asker([10, 0, 1, last].into()), 1, ready(text.clone()));
+            readers.spawn(axum::body::to_bytes(answer.await.into_body(), usize::MAX));
+        }
+        for _ in 0..100 {
+            yield_now().await;
+        }
+        assert!(readers.try_join_next().is_none());
+        for read in readers.join_all().await {
+            assert!(read.unwrap() == text);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_page_is_made_once_for_all_who_wait_and_counts_until_it_is_read() {
+        let pages = Pages::new(u64::MAX);
+        let held = pages.last.lock().await;
+        let made = AtomicUsize::new(0);
+        let ask = || {
+            pages.answer(ONE, 1, async {
+                made.fetch_add(1, Ordering::Relaxed);
+                "x".repeat(UNREAD_BYTES_MAX + 1)
+            })
+        };
+        let release = async { drop(held) };
+        let (first, second, third, ()) = tokio::join!(ask(), ask(), ask(), release);
+        assert_eq!(made.load(Ordering::Relaxed), 1);
+        let refused = pages.answer(ONE, 1, ready(String::new())).await;
+        assert_eq!(refused.status(), StatusCode::SERVICE_UNAVAILABLE);
+        drop((first, second, third));
+        assert_eq!(
+            pages.answer(ONE, 1, ready(String::new())).await.status(),
+            StatusCode::OK
+        );
+    }
+}

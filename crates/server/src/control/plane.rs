@@ -1,0 +1,358 @@
+//! The control plane: health, metrics, and with `--dev` a clock to turn and a reset. It has a runtime of its own.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use admin_api::{AdminApi, answer, authorization, json};
+use axum::extract::{Query, Request, State};
+use axum::handler::Handler;
+use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
+use axum::middleware::{from_fn, map_response};
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodRouter, any, get, options, post};
+use axum::{Extension, Router};
+use broker::KnownTopic;
+use queue_core::{QueueView, WEBHOOK_QUEUE_PREFIX};
+use serde::Deserialize;
+use telemetry::{Metrics, QueueSample, TopicSample};
+use tokio::sync::Mutex;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
+
+use super::pages::{Asker, Pages};
+use crate::node::{Health, METHODS, Port, Reset, drain, reset, web_pages};
+
+/// How long the metrics wait for those of queues.
+const QUEUES_WITHIN: Duration = Duration::from_millis(500);
+/// Longest query of the metrics. It is parsed for strangers too, on the thread that answers probes.
+const QUERY_BYTES_MAX: usize = 256;
+/// How many characters of a subscription's id are in metrics: 48 of its 122 random bits.
+const ID_SHOWN: usize = 13;
+
+#[derive(Debug, Clone)]
+pub(crate) struct ControlPlane {
+    pub(crate) health: Health,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) admin_api: AdminApi,
+    pub(crate) region: String,
+    pub(crate) is_dev: bool,
+    pub(crate) reset: Option<Reset>,
+    pub(crate) samples: Arc<Samples>,
+    pub(crate) open_pages: Arc<Kinds>,
+    /// For requests with the operator token, so that strangers cannot keep the metrics from operators.
+    pub(crate) operator_pages: Arc<Kinds>,
+}
+
+/// The pages of metrics. Each kind has its own room, so that nobody misses the metrics for the others, which can be much longer.
+#[derive(Debug)]
+pub(crate) struct Kinds {
+    metrics: Arc<Pages>,
+    /// Metrics with another number of queues than the default.
+    sized: Arc<Pages>,
+    cloudwatch: Arc<Pages>,
+}
+
+impl Kinds {
+    pub(crate) fn new(memory_bytes: u64) -> Arc<Self> {
+        Arc::new(Self {
+            metrics: Pages::new(memory_bytes),
+            sized: Pages::new(memory_bytes),
+            cloudwatch: Pages::new(memory_bytes),
+        })
+    }
+}
+
+/// What was known of queues when somebody asked last. One asks at a time, and whoever waited for that has the same answer: however
+/// many ask for metrics, the rest of the port is served.
+#[derive(Debug, Default)]
+pub(crate) struct Samples(Mutex<Option<(Instant, Arc<Vec<QueueSample>>)>>);
+
+impl ControlPlane {
+    fn pages(&self, headers: &HeaderMap) -> &Kinds {
+        match self.health.gate.check(authorization(headers)) {
+            Ok(()) => &self.operator_pages,
+            Err(_) => &self.open_pages,
+        }
+    }
+
+    /// Returns the page of `/metrics` without a query.
+    pub(crate) async fn usual_metrics(&self) -> String {
+        metrics_page(self, queues_max()).await
+    }
+
+    pub(crate) fn router(self) -> Router {
+        let mut router = Router::new()
+            .route("/health", probe(health))
+            .route("/healthz", probe(health))
+            .route("/ready", probe(ready))
+            .route("/api/cluster/status", probe(cluster_status))
+            .route("/leader", probe(leader))
+            .route(
+                drain::PATH,
+                any(Health::drain_route).with_state(self.health.clone()),
+            )
+            .route("/metrics", get(metrics))
+            .route("/metrics/cloudwatch", get(cloudwatch));
+        if self.is_dev {
+            router = router.route("/_holdfast/clock/advance", post(advance));
+        }
+        if let Some(state) = self.reset.clone() {
+            router = router.route(reset::PATH, any(reset).with_state(state));
+        }
+        let is_dev = self.is_dev;
+        let admin_api = admin_api::router(self.admin_api.clone());
+        let router = router.with_state(self).merge(admin_api);
+        if is_dev {
+            router.layer(from_fn(web_pages::keep_away))
+        } else {
+            router
+        }
+    }
+}
+
+/// Serves a page that health checks ask for.
+fn probe<T: 'static>(page: impl Handler<T, ControlPlane>) -> MethodRouter<ControlPlane> {
+    let allow = |response: Response| async { ([(header::ALLOW, METHODS)], response) };
+    options(page.clone()).route_layer(map_response(allow)).get(page)
+}
+
+async fn health(State(plane): State<ControlPlane>, request: Request) -> Response {
+    let named = request.uri().authority().map(|authority| authority.as_str());
+    let host = named.or_else(|| request.headers().get(header::HOST)?.to_str().ok());
+    let origin = request.extensions().get();
+    json(
+        plane
+            .health
+            .health(Port::Control, host.unwrap_or_default(), origin),
+    )
+}
+
+async fn ready(State(plane): State<ControlPlane>) -> Response {
+    json(plane.health.ready())
+}
+
+async fn cluster_status(State(plane): State<ControlPlane>) -> Response {
+    json(plane.health.cluster_status())
+}
+
+async fn leader(State(plane): State<ControlPlane>) -> Response {
+    json(plane.health.leader())
+}
+
+#[derive(Debug, Deserialize)]
+struct Wanted {
+    /// How many queues, and how many topics, have series of their own.
+    #[serde(default = "queues_max")]
+    queues: usize,
+}
+
+fn wanted(uri: &Uri) -> Result<Wanted, (StatusCode, String)> {
+    if uri.query().is_some_and(|query| query.len() > QUERY_BYTES_MAX) {
+        let text =
+            format!("the query is longer than {QUERY_BYTES_MAX} bytes: the only parameter is queues=N\n");
+        return Err((StatusCode::URI_TOO_LONG, text));
+    }
+    let Query(wanted) = Query::try_from_uri(uri).map_err(|error| (error.status(), error.body_text()))?;
+    Ok(wanted)
+}
+
+const fn queues_max() -> usize {
+    telemetry::QUEUES_MAX
+}
+
+/// Returns what is known of queues; nothing if the commit thread does not answer at once: a disk that hangs must not hide the rest.
+async fn queue_samples(plane: &ControlPlane) -> Vec<QueueSample> {
+    let Ok(Ok(queues)) = timeout(QUEUES_WITHIN, plane.admin_api.broker.queues()).await else {
+        return Vec::new();
+    };
+    let sample = |queue: &QueueView| QueueSample {
+        tenant: queue.key().tenant.to_string(),
+        queue: label_of(queue.key().name.as_str()),
+        visible: queue.counters.visible,
+        in_flight: queue.counters.in_flight,
+        delayed: queue.counters.delayed,
+        bytes: queue.bytes,
+        oldest_age_seconds: queue.oldest.unwrap_or_default().as_secs_f64(),
+        sent: queue.totals.sent,
+        received: queue.totals.received,
+        deleted: queue.totals.deleted,
+        dead_lettered: queue.totals.dead_lettered,
+        expired: queue.totals.expired,
+        deduplicated: queue.totals.deduplicated,
+        jobs: queue.jobs().collect(),
+    };
+    let mut samples: Vec<_> = queues.iter().map(sample).collect();
+    // An account can make queues with one label, and Prometheus refuses a page that repeats a series.
+    samples.dedup_by(|one, other| (&one.tenant, &one.queue) == (&other.tenant, &other.queue));
+    samples
+}
+
+/// Shortens the name of a webhook's queue. Metrics need no token, and the whole name is enough to unsubscribe.
+fn label_of(queue: &str) -> String {
+    match queue.strip_prefix(WEBHOOK_QUEUE_PREFIX) {
+        Some(id) if id.len() > ID_SHOWN => format!("{WEBHOOK_QUEUE_PREFIX}{}*", &id[..ID_SHOWN]),
+        Some(_) | None => queue.to_owned(),
+    }
+}
+
+fn topic_sample(topic: &KnownTopic) -> TopicSample {
+    let counts = &topic.counts;
+    TopicSample {
+        tenant: topic.key.tenant.to_string(),
+        topic: topic.key.name.to_string(),
+        published: counts.published.load(Relaxed),
+        deliveries: [
+            ("delivered", counts.delivered.load(Relaxed)),
+            ("filtered", counts.filtered.load(Relaxed)),
+            ("dead_lettered", counts.dead_lettered.load(Relaxed)),
+            ("dropped", counts.dropped.load(Relaxed)),
+        ],
+    }
+}
+
+/// Makes a page of what is known of queues.
+async fn queue_page(
+    plane: &ControlPlane,
+    render: impl FnOnce(&[QueueSample]) -> String + Send + 'static,
+) -> String {
+    let asked = Instant::now();
+    let mut last = plane.samples.0.lock().await;
+    let samples = match &*last {
+        Some((began, samples)) if *began >= asked => Arc::clone(samples),
+        Some(_) | None => {
+            let began = Instant::now();
+            let samples = Arc::new(queue_samples(plane).await);
+            *last = Some((began, Arc::clone(&samples)));
+            samples
+        }
+    };
+    // Long pages take their time, which is not that of this thread.
+    let page = spawn_blocking(move || render(&samples)).await;
+    drop(last);
+    page.unwrap_or_default()
+}
+
+async fn cloudwatch(
+    State(plane): State<ControlPlane>,
+    Extension(asker): Extension<Asker>,
+    headers: HeaderMap,
+) -> Response {
+    let region = plane.region.clone();
+    let page = queue_page(&plane, move |samples| {
+        telemetry::render_cloudwatch(samples, &region)
+    });
+    plane.pages(&headers).cloudwatch.answer(asker, 0, page).await
+}
+
+async fn metrics(
+    State(plane): State<ControlPlane>,
+    Extension(asker): Extension<Asker>,
+    uri: Uri,
+    headers: HeaderMap,
+) -> Response {
+    let wanted = match wanted(&uri) {
+        Ok(wanted) => wanted,
+        Err(refusal) => return refusal.into_response(),
+    };
+    let page = metrics_page(&plane, wanted.queues);
+    let pages = match wanted.queues == queues_max() {
+        true => &plane.pages(&headers).metrics,
+        false => &plane.pages(&headers).sized,
+    };
+    pages.answer(asker, wanted.queues, page).await
+}
+
+/// Makes the page of metrics, on which so many queues and topics have series of their own.
+async fn metrics_page(plane: &ControlPlane, queues: usize) -> String {
+    let waiting = plane.health.broker.waiting();
+    plane
+        .metrics
+        .inbox_commands
+        .set(i64::try_from(waiting).unwrap_or(i64::MAX));
+    plane.health.deployment.measure(&plane.metrics);
+    let broker = plane.health.broker.clone();
+    let queues = queue_page(plane, move |samples| {
+        let topics = Vec::from_iter(broker.topics().all().iter().map(|topic| topic_sample(topic)));
+        telemetry::render_queues(samples, queues) + &telemetry::render_topics(&topics, queues)
+    });
+    let queues = queues.await;
+    plane.metrics.render() + &queues
+}
+
+async fn reset(State(reset): State<Reset>, method: Method, uri: Uri, headers: HeaderMap) -> Response {
+    let has = |name: &str| headers.contains_key(name);
+    answer(reset.answer(method.as_str(), uri.query(), has).await)
+}
+
+#[derive(Debug, Deserialize)]
+struct Advance {
+    by: String,
+}
+
+async fn advance(State(plane): State<ControlPlane>, Query(advance): Query<Advance>) -> Response {
+    let Some(by) = duration(&advance.by) else {
+        let text = format!(
+            "by={:?} is not a duration of up to 100 years: try 30s, 500ms, 10m or 2h\n",
+            advance.by
+        );
+        return (StatusCode::BAD_REQUEST, text).into_response();
+    };
+    let advanced = async {
+        // Outlooks count only the time since the first sample, which a test that has just started the server must not overtake.
+        plane.admin_api.sampler.begin().await?;
+        plane.health.broker.advance_clock(by).await
+    };
+    match advanced.await {
+        Ok(()) => {
+            let body = format!(r#"{{"advanced_millis":{}}}"#, by.as_millis());
+            json((StatusCode::OK, body))
+        }
+        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")).into_response(),
+    }
+}
+
+/// The longest step of the clock, for tests of time: longer than anything lasts, and far from the end of time.
+const ADVANCE_MAX: Duration = Duration::from_secs(100 * 365 * 86_400);
+
+fn duration(text: &str) -> Option<Duration> {
+    let duration = input::duration(text).ok();
+    duration.filter(|duration| *duration <= ADVANCE_MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_query_is_not_parsed() {
+        let with = |pairs| {
+            wanted(
+                &format!("/metrics?queues=5{}", "&a".repeat(pairs))
+                    .parse()
+                    .unwrap(),
+            )
+        };
+        assert_eq!(with(124).unwrap().queues, 5);
+        assert_eq!(with(125).unwrap_err().0, StatusCode::URI_TOO_LONG);
+    }
+
+    #[test]
+    fn the_clock_advances_by_at_most_100_years() {
+        for (text, millis) in [
+            ("30s", Some(30_000)),
+            ("500ms", Some(500)),
+            ("2h", Some(7_200_000)),
+            ("1d", Some(86_400_000)),
+            ("30", Some(30_000)),
+            ("s", None),
+            ("-1s", None),
+            ("1.5s", Some(1_500)),
+            ("99999999999999999999s", None),
+            ("9999999999999999999d", None),
+            ("18446744073709551615ms", None),
+        ] {
+            assert_eq!(duration(text), millis.map(Duration::from_millis), "{text:?}");
+        }
+    }
+}

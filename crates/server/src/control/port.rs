@@ -1,0 +1,405 @@
+//! The connections of the control port: few, and taken out of the files that are kept back from clients, so that operators
+//! get in when clients have used up all others.
+//!
+//! Whoever comes gets one. If there are as many as there may be, another ends for it (`visits.rs`).
+
+use std::convert::Infallible;
+use std::future::poll_fn;
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use admin_api::{Gate, OwnAddress};
+use auth::{Header, Headers};
+use axum::Router;
+use axum::response::{IntoResponse, Response};
+use http::{HeaderValue, StatusCode, Version, header};
+use hyper::Request;
+use hyper::body::Incoming;
+use hyper::server::conn::http1;
+use hyper::service::{Service, service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use linger::Lingering;
+use tokio::io::{AsyncRead, AsyncWrite, join, split};
+use tokio::net::TcpStream;
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::Semaphore;
+use tokio::task::yield_now;
+use tokio::time::{interval, timeout};
+use tokio_io_timeout::TimeoutStream;
+use tracing::debug;
+
+use super::pages::Asker;
+use super::read_allowance::{ReadAllowance, ReadTurns};
+use super::watched_reader::WatchedReader;
+use crate::net::http1::{date, head};
+use crate::net::{Addresses, ByRank, Listener, Origin, Refused, Tls, Visit, Visits};
+
+/// Longest head of a request, and most bytes that are read at a time. One thread reads those of all connections.
+const HEAD_BYTES_MAX: usize = 16 * 1024;
+/// Longest that a client may take to read some of an answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the accept loop rests when the process cannot open another file.
+const ACCEPT_REST: Duration = Duration::from_millis(500);
+/// How many connections are accepted between two polls of the sockets. Each step of a handshake or a request waits for that many.
+const ACCEPTS_PER_POLL: u64 = 16;
+/// How many repeated requests without the operator token are served between two polls of the sockets, for each rank.
+const REPEATS_PER_POLL: usize = 8;
+/// Threads for handshakes, metrics, a backup and operators' lists. Without a limit, the steps of strangers' handshakes start hundreds on
+/// a busy machine, and the allocator keeps memory for each.
+const ASIDE_THREADS_MAX: usize = 7;
+
+/// Returns the threads of the control port.
+pub(crate) fn runtime() -> io::Result<Runtime> {
+    Builder::new_multi_thread()
+        .worker_threads(1)
+        .max_blocking_threads(ASIDE_THREADS_MAX)
+        .thread_name("control")
+        .enable_all()
+        .build()
+}
+
+/// How connections of the control port are served.
+#[derive(Debug)]
+pub(crate) struct ControlPort {
+    router: Router,
+    /// The certificates; none if the port speaks plain HTTP.
+    tls: Option<Tls>,
+    gate: Gate,
+    refused: Refused,
+    addresses: Addresses,
+    repeats: ByRank<Semaphore>,
+    long_reads: ByRank<ReadTurns>,
+    /// Longest that the head of a request may take to come, the time without a request before it included.
+    idle_timeout: Duration,
+}
+
+impl ControlPort {
+    pub(crate) fn new(
+        gate: Gate,
+        router: Router,
+        tls: Option<Tls>,
+        addresses: Addresses,
+        idle_timeout: Duration,
+    ) -> Self {
+        Self {
+            idle_timeout,
+            router,
+            addresses,
+            tls,
+            gate,
+            refused: Refused::new(),
+            repeats: ByRank::new(|| Semaphore::new(REPEATS_PER_POLL)),
+            long_reads: ByRank::new(ReadTurns::new),
+        }
+    }
+
+    /// Accepts connections for ever.
+    pub(crate) async fn run(self, mut listener: Listener, connections_max: usize) {
+        let visits = Arc::new(Visits::new(connections_max));
+        // Those that have ended for others are still there for a moment.
+        let open = Arc::new(Semaphore::new(2 * connections_max));
+        let port = Arc::new(self);
+        for accepts in 1_u64.. {
+            if accepts.is_multiple_of(ACCEPTS_PER_POLL) {
+                yield_now().await;
+            }
+            let place = Arc::clone(&open)
+                .acquire_owned()
+                .await
+                .expect("it is never closed");
+            let (tcp, client) = match listener.accept(&port.addresses).await {
+                Ok(accepted) => accepted,
+                Err(error) => {
+                    debug!(%error, "cannot accept connections to the control port");
+                    let mut rest = interval(ACCEPT_REST);
+                    rest.tick().await;
+                    rest.tick().await;
+                    continue;
+                }
+            };
+            let port = port.clone();
+            port.addresses.connected(client.ip(), Instant::now());
+            let (visit, ends) = visits.begin(client.ip(), port.addresses.rank(client.ip()));
+            tokio::spawn(async move {
+                let _place = place;
+                tokio::select! {
+                    served = port.open(tcp, client.ip(), &visit) => if let Err(error) = served {
+                        debug!(%error, "a connection to the control port ended");
+                    },
+                    _ = ends => {}
+                }
+            });
+        }
+    }
+
+    async fn open(&self, tcp: TcpStream, client: IpAddr, visit: &Visit) -> io::Result<()> {
+        let mut socket = Lingering::new(tcp);
+        let tcp = &mut socket.tcp;
+        tcp.set_nodelay(true)?;
+        let served = match &self.tls {
+            None => self.serve(tcp, client, visit).await,
+            Some(tls) => match tls.accept(tcp, &self.addresses).await {
+                Ok(stream) => self.serve(stream, client, visit).await,
+                Err(error) => Err(error),
+            },
+        };
+        // It keeps its place until its client has the last answer.
+        timeout(ANSWER_TIMEOUT, socket.delivered()).await?;
+        served
+    }
+
+    async fn serve(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Unpin,
+        peer: IpAddr,
+        visit: &Visit,
+    ) -> io::Result<()> {
+        let router = TowerToHyperService::new(self.router.clone());
+        // Whoever waits may end for others, so that the first page of each connection comes at once.
+        let has_asked = AtomicBool::new(false);
+        // Other requests are answered although their client has finished sending.
+        let ends_with_client = &AtomicBool::new(false);
+        let allowance = ReadAllowance::new();
+        let service = service_fn(|mut request: Request<Incoming>| {
+            let (own, origin) = self.screen(&request, peer, visit);
+            let client = origin.as_ref().map_or(peer, Origin::limited_as);
+            // A proxy's new connection does not show that its client is new.
+            let is_first = !has_asked.swap(true, Ordering::Relaxed) && origin.is_none();
+            self.add_addresses(&mut request, client, origin);
+            let caller = self.gate.identify(request.headers(), request.extensions());
+            let is_operator = caller.is_ok();
+            if is_operator {
+                self.addresses.add_proved(client);
+                self.addresses.add_proved(peer);
+            }
+            visit.asks(is_operator);
+            allowance.renew(is_operator);
+            ends_with_client.store(takes_messages(request.uri().path()), Ordering::Relaxed);
+            let answer = own.ok_or_else(|| router.call(request));
+            async move {
+                if !is_first && !is_operator {
+                    self.wait_to_repeat(client).await;
+                }
+                let mut answer = match answer {
+                    Ok(own) => own,
+                    Err(routed) => routed.await?,
+                };
+                let kind = answer.headers().get(header::CONTENT_TYPE);
+                let is_stream = kind.is_some_and(|kind| kind == "text/event-stream");
+                ends_with_client.store(is_stream, Ordering::Relaxed);
+                visit.answered();
+                self.addresses.answered(client, Instant::now());
+                // Without it the library would go on with the latest date that it knew, although the clock was put back.
+                let date = HeaderValue::from_bytes(&date()).expect("a date is text");
+                answer.headers_mut().insert(header::DATE, date);
+                Ok::<_, Infallible>(answer)
+            }
+        });
+        let (reader, writer) = split(stream);
+        let reader = WatchedReader::new(reader);
+        let turns = self.long_reads.of(self.addresses.rank(peer));
+        let mut stream = TimeoutStream::new(allowance.limit(join(&reader, writer), turns));
+        stream.set_write_timeout(Some(ANSWER_TIMEOUT));
+        let served = http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(self.idle_timeout)
+            .max_buf_size(HEAD_BYTES_MAX)
+            .half_close(true)
+            .serve_connection(TokioIo::new(Box::pin(stream)), service);
+        let left = poll_fn(|context| match ends_with_client.load(Ordering::Relaxed) {
+            true => reader.poll_end(context),
+            false => Poll::Pending,
+        });
+        tokio::select! {
+            biased;
+            served = served => served.map_err(io::Error::other),
+            () = left => Ok(()),
+        }
+    }
+
+    /// Tells the routes who the client is, where it has reached this port, and what a trusted proxy says about it.
+    fn add_addresses(&self, request: &mut Request<Incoming>, client: IpAddr, origin: Option<Origin>) {
+        let forwarded = origin.as_ref().and_then(|origin| origin.host.as_deref());
+        let host = forwarded
+            .or_else(|| Some(request.uri().authority()?.as_str()))
+            .or_else(|| request.headers().get(header::HOST)?.to_str().ok());
+        let is_https = origin.as_ref().and_then(|origin| origin.is_https);
+        let own = OwnAddress {
+            host: host.unwrap_or_default().to_owned(),
+            is_https: is_https.unwrap_or(self.tls.is_some()),
+        };
+        request.extensions_mut().insert(own);
+        request.extensions_mut().insert(Asker(client));
+        if let Some(origin) = origin {
+            request.extensions_mut().insert(origin);
+        }
+    }
+
+    /// Reads a head as the data port does. Returns the answer if no route is to see it, and what a trusted proxy says about it.
+    fn screen(
+        &self,
+        request: &Request<Incoming>,
+        peer: IpAddr,
+        visit: &Visit,
+    ) -> (Option<Response>, Option<Origin>) {
+        let headers = Vec::from_iter(request.headers().iter().map(|(name, value)| Header {
+            name: name.as_str(),
+            value: value.as_bytes(),
+        }));
+        let (headers, path) = (Headers(&headers), request.uri().path());
+        let is_http_10 = request.version() == Version::HTTP_10;
+        let scheme = request.uri().scheme_str();
+        let is_http = request.uri().authority().is_none() || matches!(scheme, Some("http" | "https"));
+        let own = match head::check(request.method().as_str(), path, is_http_10, headers) {
+            Ok(_) if is_http => (path == "*").then(|| StatusCode::NO_CONTENT.into_response()),
+            Ok(_) | Err(_) => {
+                Some((StatusCode::BAD_REQUEST, [(header::CONNECTION, "close")]).into_response())
+            }
+        };
+        let proxies = &self.addresses.proxies;
+        if !proxies.trusts(peer) {
+            proxies.note_untrusted(peer, headers);
+            return (own, None);
+        }
+        let origin = proxies.origin(headers);
+        let client = origin.as_ref().map_or(peer, Origin::limited_as);
+        visit.move_to(client, self.addresses.rank(client));
+        (own, origin)
+    }
+
+    /// Lets new connections and operators go first. The pace of each address is not enough: hundreds of addresses would fill the thread.
+    async fn wait_to_repeat(&self, client: IpAddr) {
+        self.refused.wait_for_page(Some(client)).await;
+        let repeats = self.repeats.of(self.addresses.rank(client));
+        let _turn = repeats.acquire().await.expect("it is never closed");
+        yield_now().await;
+    }
+}
+
+/// Whether an operator receives messages or claims jobs at this path. Such a call can wait, and must take nothing for a client that has left.
+fn takes_messages(path: &str) -> bool {
+    let call = path.strip_prefix("/api/v1/tenants/");
+    let call = call.and_then(|rest| rest.split_once('/')?.1.split_once('/'));
+    call.is_some_and(|(root, rest)| {
+        (root, rest) == ("sqs", "ReceiveMessage") || (root == "claims" && !rest.contains('/'))
+    })
+}
+
+// Other systems have only one loopback address.
+#[cfg(target_os = "linux")]
+#[cfg(test)]
+mod tests {
+    use std::collections::HashSet;
+    use std::io::{Read, Write};
+    use std::thread;
+
+    use http::Uri;
+    use tokio::sync::mpsc::unbounded_channel;
+
+    use super::*;
+    use crate::net::listener_tests::{bind, host, send};
+
+    const PRIORITY: u8 = 250;
+
+    fn port(router: Router) -> ControlPort {
+        let addresses = Addresses::new(vec![host(PRIORITY).into()]);
+        ControlPort::new(
+            Gate::new(None, false),
+            router,
+            None,
+            addresses,
+            Duration::from_secs(60),
+        )
+    }
+
+    fn get(path: &str, padding: usize) -> String {
+        format!(
+            "GET {path} HTTP/1.1\r\nhost: h\r\nx: {}\r\n\r\n",
+            "x".repeat(padding)
+        )
+    }
+
+    #[tokio::test]
+    async fn priority_and_shorter_headers_overtake_the_long_headers_of_strangers() {
+        for (host, padding) in [(PRIORITY, 15_000), (100, 2_000)] {
+            let (listener, address) = bind(&[]);
+            let _flood = Vec::from_iter((0..100).map(|host| send(address, host, &get("/ready", 15_000))));
+            let _probe = send(address, host, &get("/health", padding));
+            let (serve, mut served) = unbounded_channel();
+            let router = Router::new().fallback(move |uri: Uri| async move { drop(serve.send(uri)) });
+            tokio::spawn(port(router).run(listener, 512));
+            let mut place = 0;
+            while served.recv().await.unwrap() != "/health" {
+                place += 1;
+            }
+            assert!(place < 50, "{host}: {place}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_silent_connection_with_priority_outlasts_a_flood_from_many_addresses() {
+        let (listener, address) = bind(&[]);
+        let mut probe = send(address, PRIORITY, "");
+        let flood = Vec::from_iter((0..100).map(|host| send(address, host, "")));
+        tokio::spawn(port(Router::new()).run(listener, 8));
+        let answered = tokio::task::spawn_blocking(move || {
+            assert!(matches!((&flood[50]).read(&mut [0]), Ok(0) | Err(_)));
+            probe.write_all(get("/", 0).as_bytes())?;
+            probe.read(&mut [0])
+        });
+        assert_eq!(answered.await.unwrap().unwrap(), 1);
+    }
+
+    #[test]
+    fn steps_that_overlap_share_a_few_threads() {
+        let runtime = runtime().unwrap();
+        let step = || {
+            // As if the system had run another thread meanwhile.
+            thread::park_timeout(Duration::from_millis(10));
+            thread::current().id()
+        };
+        let steps = Vec::from_iter((0..100).map(|_| runtime.spawn(async move { turns::aside(step) })));
+        let threads: HashSet<_> = steps
+            .into_iter()
+            .map(|step| runtime.block_on(step).unwrap())
+            .collect();
+        assert!(threads.len() <= 1 + ASIDE_THREADS_MAX, "{}", threads.len());
+    }
+
+    #[tokio::test]
+    async fn a_request_is_read_before_the_connections_behind_it_replace_it() {
+        let (listener, address) = bind(&[]);
+        let connect = || std::net::TcpStream::connect(address).unwrap();
+        let mut probe = connect();
+        probe.write_all(b"GET / HTTP/1.1\r\nhost: h\r\n\r\n").unwrap();
+        let _flood = Vec::from_iter((0..100).map(|_| connect()));
+        tokio::spawn(port(Router::new()).run(listener, 64));
+        let answered = tokio::task::spawn_blocking(move || probe.peek(&mut [0]));
+        assert_eq!(answered.await.unwrap().unwrap(), 1);
+    }
+
+    #[tokio::test]
+    async fn a_probe_overtakes_the_pipelined_requests_of_many_addresses() {
+        const ADDRESSES: u8 = 100;
+        const PIPELINED: usize = 15;
+        let (listener, address) = bind(&[]);
+        let ask = |host, path: &str, times| send(address, host, &get(path, 0).repeat(times));
+        let flood = Vec::from_iter((0..ADDRESSES).map(|host| ask(host, "/ready", PIPELINED)));
+        let _probe = ask(ADDRESSES, "/health", 1);
+
+        let (serve, mut served) = unbounded_channel();
+        let router = Router::new().fallback(move |uri: Uri| async move { serve.send(uri).unwrap() });
+        tokio::spawn(port(router).run(listener, 512));
+        let mut order = Vec::new();
+        while order.len() <= flood.len() * PIPELINED {
+            order.push(served.recv().await.unwrap());
+        }
+        let place = order.iter().position(|uri| uri == "/health").unwrap();
+        assert!(place < 3 * flood.len(), "{place}");
+    }
+}

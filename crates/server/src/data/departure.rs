@@ -1,0 +1,57 @@
+//! Decides when a call on the data port ends because its client has left.
+//!
+//! A client that has closed its socket looks like one that has only finished sending and still wants its answer (RFC 9112, section 9.6).
+//! So the end of its stream stops only a long poll, which would otherwise take messages for nobody.
+
+use std::future::{pending, poll_fn};
+use std::pin::Pin;
+use std::sync::OnceLock;
+use std::task::{Context, Poll, ready};
+
+use broker::Broker;
+use sqs_api::LongPoll;
+use tokio::task::yield_now;
+use types::QueueKey;
+
+use crate::net::http1::{Socket, Stream};
+
+/// Watches the client of one call.
+#[derive(Default)]
+pub(crate) struct Departure(Option<Pin<Box<dyn Future<Output = ()> + Send>>>);
+
+impl Departure {
+    /// Is ready when the call is to be dropped. To be polled after the call, which sets `poll` and wakes the task when it advances.
+    pub(crate) fn poll(
+        &mut self,
+        context: &mut Context<'_>,
+        socket: &mut Socket<impl Stream>,
+        poll: Option<&LongPoll>,
+        broker: &Broker,
+    ) -> Poll<()> {
+        ready!(socket.poll_gone(context));
+        match poll {
+            _ if !socket.has_ended() => Poll::Ready(()),
+            Some(LongPoll::Requested) => Poll::Ready(()),
+            Some(LongPoll::QueueDefault(key)) => {
+                let ask = || Box::pin(if_queue_waits(broker.clone(), key.clone())) as _;
+                self.0.get_or_insert_with(ask).as_mut().poll(context)
+            }
+            None => Poll::Pending,
+        }
+    }
+}
+
+/// Never ends for a queue whose receives do not wait by default.
+async fn if_queue_waits(broker: Broker, key: QueueKey) {
+    let described = broker.describe_queue(key).await;
+    if described.is_ok_and(|queue| queue.attributes.receive_wait_seconds == 0) {
+        pending::<()>().await;
+    }
+}
+
+/// Whether a client has left that was waiting: the system may know it, and this thread hear of it only now.
+pub(crate) async fn has_left(socket: &mut Socket<impl Stream>, poll: &OnceLock<LongPoll>) -> bool {
+    yield_now().await;
+    let is_gone = poll_fn(|context| Poll::Ready(socket.poll_gone(context).is_ready())).await;
+    is_gone && (!socket.has_ended() || poll.get() == Some(&LongPoll::Requested))
+}

@@ -1,0 +1,45 @@
+//! Answers that go on for as long as their client listens.
+
+use std::future::poll_fn;
+use std::io;
+use std::pin::pin;
+use std::task::Poll;
+
+use sqs_api::{Answer, Api, EventStream};
+use tokio::task::yield_now;
+
+use crate::net::http1::{Asked, Next, Socket, Stream, encode_part, encode_stream_head};
+use crate::net::{Connection, Order};
+
+/// Writes an answer and then the events of its stream, until that ends, the client hangs up or the server stops. `keep_unread`
+/// takes room for the bytes of an event that the client does not read at once.
+pub(crate) async fn write<Room>(
+    api: &Api,
+    socket: &mut Socket<impl Stream>,
+    asked: Asked,
+    answer: &Answer,
+    events: &EventStream,
+    keep_unread: impl Fn(usize, &Connection) -> Room,
+) -> io::Result<Next> {
+    socket
+        .write(&encode_stream_head(asked, answer.status, answer.headers()))
+        .await?;
+    socket.write(&encode_part(asked, &answer.body)).await?;
+    loop {
+        // The watchdog times a client only while it does not read.
+        socket.connection().begin_work();
+        let mut next = pin!(api.next_event(events));
+        let event = poll_fn(|context| {
+            match socket.connection().order() > Order::Serve || socket.poll_gone(context).is_ready() {
+                true => Poll::Ready(None),
+                false => next.as_mut().poll(context),
+            }
+        });
+        let Some(part) = event.await.map(|event| encode_part(asked, event.as_bytes())) else {
+            return socket.write(&encode_part(asked, &[])).await.map(|()| Next::Close);
+        };
+        let keep = |connection: &Connection| keep_unread(part.start.len(), connection);
+        socket.write_holding(&part, keep).await?;
+        yield_now().await;
+    }
+}

@@ -1,0 +1,121 @@
+//! What is known before a server starts: its options, and the refusals that the files they name foretell.
+//!
+//! Nothing here writes, locks or listens, so it is safe beside the running server that the new one is to replace.
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
+use std::sync::Arc;
+
+use config::{ConfigError, Flags, Options};
+use journal::{Disk, JournalError, Layout, LocalJournal, OsDisk, Overlay};
+use journal_redis::Marker;
+use socket2::{Domain, Socket, Type};
+
+use super::writable::{check_files, check_writable};
+use crate::net::Tls;
+use crate::node::declared_topics::check_filters;
+use crate::node::{ServeError, cluster, redis};
+
+/// Returns the options that a server started by this process would have.
+pub fn load_options(flags: &Flags) -> Result<Options, ConfigError> {
+    // In a directory that an instance has used too, REDIS_ADDR is no stray variable.
+    let is_local = |disk: OsDisk| has_journal(&disk).unwrap_or(false) && !has_marker(&disk);
+    config::load_from_process(flags, &|path| existing(path).is_some_and(is_local)).and_then(check_filters)
+}
+
+/// Returns the error with which [`serve`](crate::serve) would refuse the certificates, the addresses or the data directory.
+pub fn check_start(options: &Options) -> Result<(), ServeError> {
+    options.server.tls.as_ref().map(Tls::open).transpose()?;
+    let of_node = options.cluster.as_ref().map(|node| &node.security);
+    let of_instance = options
+        .redis
+        .as_ref()
+        .and_then(|redis| redis.links.security.as_ref());
+    of_node.or(of_instance).map(cluster::security).transpose()?;
+    options.redis.as_ref().map(redis::endpoint).transpose()?;
+    check_addresses(options)?;
+    check_data_dir(options)
+}
+
+/// Refuses an address that is not of this machine. The port is not tried: a running server may have it.
+fn check_addresses(options: &Options) -> Result<(), ServeError> {
+    let of_node = options.cluster.as_ref().map(|node| &node.listen);
+    let of_instance = options
+        .redis
+        .as_ref()
+        .and_then(|redis| redis.links.listen.as_ref());
+    let links = of_node.or(of_instance);
+    let links = links.and_then(|listen| Some((listen.host.parse::<IpAddr>().ok()?, listen.port)));
+    for address in [(options.server.bind, options.server.port)]
+        .into_iter()
+        .chain(links)
+    {
+        let address = SocketAddr::from(address);
+        Socket::new(Domain::for_address(address), Type::STREAM, None)
+            .and_then(|socket| socket.bind(&SocketAddr::new(address.ip(), 0).into()))
+            .map_err(|source| ServeError::Bind { address, source })?;
+    }
+    Ok(())
+}
+
+fn check_data_dir(options: &Options) -> Result<(), ServeError> {
+    let path = &options.store.data_dir;
+    let is_needed = options.redis.as_ref().is_none_or(|redis| redis.needs_data_dir);
+    if is_needed {
+        let usable = check_writable(path).and_then(|()| check_files(path));
+        usable.map_err(|source| ServeError::DataDirectory {
+            path: path.display().to_string(),
+            source,
+        })?;
+    }
+    let Some(disk) = existing(path) else {
+        return Ok(());
+    };
+    let disk = Arc::new(disk);
+    if is_needed {
+        // The lock of an overlay is only in memory, and finds an interrupted restore as the real one does.
+        LocalJournal::lock(&Overlay::new(disk.clone()))?;
+    }
+    check_directory(options, &*disk)?;
+    if options.redis.is_some() {
+        let marker = Marker::read(&*disk).map_err(|error| ServeError::Redis(error.to_string()));
+        return marker.map(drop);
+    }
+    let directory = disk.describe("");
+    let layout = match Layout::of(&*disk) {
+        Err(error @ JournalError::Unsupported { .. }) => return Err(error.into()),
+        // A running server may remove a segment while it is read, so another error proves nothing.
+        layout => layout.ok().flatten(),
+    };
+    match (layout, &options.cluster) {
+        (Some(Layout::Replicated), None) => Err(JournalError::IsReplicated { directory }.into()),
+        (Some(Layout::Local), Some(_)) => Err(JournalError::IsLocal { directory }.into()),
+        (Some(Layout::Replicated), Some(_)) | (Some(Layout::Local), None) | (None, _) => Ok(()),
+    }
+}
+
+/// Refuses to hide stored messages behind an empty store of the other kind: a journal behind Redis, or Redis behind a new journal.
+pub(crate) fn check_directory(options: &Options, disk: &dyn Disk) -> Result<(), ServeError> {
+    let directory = disk.describe("");
+    match &options.redis {
+        Some(redis) if !redis.is_explicit && has_journal(disk)? => Err(ServeError::Redis(format!(
+            "{directory} holds a journal, whose messages would not be served: set store.kind to wal to serve them, or to redis to ignore them"
+        ))),
+        None if has_marker(disk) && !has_journal(disk)? => Err(ServeError::IsInstance { directory }),
+        Some(_) | None => Ok(()),
+    }
+}
+
+fn has_journal(disk: &dyn Disk) -> io::Result<bool> {
+    Ok(disk.list()?.iter().any(|name| journal::is_segment(name)))
+}
+
+fn has_marker(disk: &dyn Disk) -> bool {
+    matches!(Marker::read(disk), Ok(Some(_)))
+}
+
+/// Opens a data directory without creating it.
+fn existing(path: &Path) -> Option<OsDisk> {
+    path.is_dir().then(|| OsDisk::open(path).ok()).flatten()
+}

@@ -1,0 +1,56 @@
+//! What the sender of webhooks, and the publisher that it shares with the APIs, get from the server.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use auth::Verifier;
+use config::{Limits, Options, SigningCertUrl};
+use topics::{CertificateBase, TopicOptions, Vault};
+use webhooks::{Guard, SenderOptions, Transport};
+
+use crate::data::DataPlane;
+use crate::net::OpenFiles;
+use crate::node::emulation;
+
+/// Returns how topics are treated.
+pub(crate) fn topic_options(options: &Options, vault: Arc<dyn Vault>) -> TopicOptions {
+    TopicOptions {
+        signs_all: options.delivery.signs_all,
+        vault,
+        certificate_base: match &options.delivery.signing_cert_url {
+            SigningCertUrl::Server => CertificateBase::Server,
+            SigningCertUrl::Base(url) => CertificateBase::Url(url.clone()),
+            SigningCertUrl::Omitted => CertificateBase::Omitted,
+        },
+        is_dev: options.auth.dev,
+        regions: emulation::regions(options),
+    }
+}
+
+/// Returns the task that starts the sender when there is a webhook. The sender stops with the drain.
+pub(crate) fn task(
+    options: &Options,
+    plane: &DataPlane,
+    verifier: Arc<Verifier>,
+    open_files: OpenFiles,
+) -> impl Future<Output = ()> + use<> {
+    let guard = Guard {
+        allowed: options.delivery.webhook_allow.clone(),
+        allows_private: options.auth.dev,
+    };
+    let options = SenderOptions {
+        broker: plane.health.broker.for_operators(),
+        publisher: plane.api.publisher().for_operators(),
+        vault: plane.api.options().topics.vault.clone(),
+        verifier,
+        metrics: plane.metrics.clone(),
+        region: options.server.region.clone(),
+        transport: Transport::new(guard, webhooks::system_resolver()),
+        requests_max: open_files.for_webhooks(),
+        retry_delay: match options.server.limits {
+            Limits::Strict => Duration::from_secs(20),
+            Limits::Relaxed => Duration::from_millis(200),
+        },
+    };
+    webhooks::run(options, plane.health.drain.webhooks_stop())
+}

@@ -1,0 +1,394 @@
+//! Shares the reactors' time among accounts, whatever their requests spend it on.
+//!
+//! A reactor runs ready connections in order, so thousands of one account's connections would delay everybody behind them. Here
+//! each poll of a connection is timed and charged to its payer. A payer that has used up its slice lets the reactor serve the
+//! others first, and its connections wait in its own line meanwhile, where addresses take turns. Nobody waits while a reactor is idle.
+
+use std::collections::HashMap;
+use std::future::poll_fn;
+use std::net::IpAddr;
+use std::num::NonZero;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::ready;
+use std::thread::available_parallelism;
+use std::time::{Duration, Instant};
+
+use sqs_api::Trust;
+use tokio::sync::{Notify, Semaphore};
+use tokio::task::yield_now;
+use tokio::time::timeout;
+use turns::TurnsHeld;
+
+use super::addresses::Rank;
+
+/// How long a payer runs before the others get a turn.
+const SLICE: Duration = Duration::from_millis(5);
+/// How many connections of a line may be ready to run at once, for each processor.
+const RUNNABLE_PER_PROCESSOR: usize = 4;
+/// The polls that a connection needs to read its first request: one finds the socket not ready yet.
+const FIRST_POLLS: u8 = 2;
+
+/// How often a reactor has run out of work.
+static IDLE_TIMES: AtomicU64 = AtomicU64::new(0);
+static IDLE: Notify = Notify::const_new();
+
+/// Hears that a reactor has nothing to do. Nobody waits for one then, so all slices begin anew.
+pub(crate) fn note_idle() {
+    IDLE_TIMES.fetch_add(1, Ordering::Relaxed);
+    IDLE.notify_waiters();
+}
+
+/// Waits until a reactor has nothing to do, or the time is over.
+pub(crate) async fn wait_for_idle(at_most: Duration) {
+    timeout(at_most, IDLE.notified()).await.unwrap_or_default();
+}
+
+/// Who is charged for the time of a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Payer {
+    /// It has sent nothing yet, or only probes.
+    Newcomer(Rank),
+    /// It has sent a request.
+    Client(Trust),
+}
+
+/// The shares of all payers that have a connection.
+#[derive(Debug)]
+pub(crate) struct CpuShares {
+    shares: Mutex<HashMap<Payer, Arc<Share>>>,
+    runnable_max: usize,
+}
+
+#[derive(Debug)]
+struct Share {
+    payer: Payer,
+    spent_nanos: AtomicU64,
+    /// [`IDLE_TIMES`] when it was last charged.
+    idle_times: AtomicU64,
+    line: Semaphore,
+    /// Held by the one connection that waits for the next slice. If several did, each would get one.
+    renewing: Semaphore,
+    /// Only a few connections of each address are in the line. The others wait here.
+    lanes: Mutex<HashMap<Option<IpAddr>, Arc<Semaphore>>>,
+    runnable_max: usize,
+}
+
+/// Charges the time of one connection.
+#[derive(Debug)]
+pub(crate) struct Meter {
+    shares: Mutex<Charged>,
+    is_hurried: AtomicBool,
+}
+
+#[derive(Debug, Default)]
+struct Charged {
+    /// Whose lane it waits in.
+    address: Option<IpAddr>,
+    current: Option<Arc<Share>>,
+    /// The share that let the running poll begin, if an account has taken over since. It pays too, or it would never be spent.
+    admitted_by: Option<Arc<Share>>,
+    /// How many more polls go ahead of the current payer's line.
+    polls_ahead: u8,
+}
+
+impl CpuShares {
+    pub(crate) fn new() -> Self {
+        Self {
+            shares: Mutex::default(),
+            runnable_max: RUNNABLE_PER_PROCESSOR * available_parallelism().map_or(1, NonZero::get),
+        }
+    }
+
+    /// Charges a connection to a payer from now on.
+    pub(crate) fn assign(&self, meter: &Meter, payer: Payer) {
+        let mut charged = lock(&meter.shares);
+        if charged.current.as_ref().is_none_or(|share| share.payer != payer) {
+            let new = || {
+                Arc::new(Share {
+                    payer,
+                    spent_nanos: AtomicU64::new(0),
+                    idle_times: AtomicU64::new(0),
+                    line: Semaphore::new(self.runnable_max),
+                    renewing: Semaphore::new(1),
+                    lanes: Mutex::default(),
+                    runnable_max: self.runnable_max,
+                })
+            };
+            let share = lock(&self.shares).entry(payer).or_insert_with(new).clone();
+            let previous = charged.current.replace(share);
+            charged.polls_ahead = 0;
+            if matches!(payer, Payer::Client(Trust::Proved(_))) {
+                charged.admitted_by = previous;
+            }
+        }
+    }
+
+    /// Forgets the payers without a connection.
+    pub(crate) fn prune(&self) {
+        lock(&self.shares).retain(|_, share| {
+            lock(&share.lanes).retain(|_, lane| Arc::strong_count(lane) > 1);
+            Arc::strong_count(share) > 1
+        });
+    }
+}
+
+impl Share {
+    fn is_spent(&self) -> bool {
+        Duration::from_nanos(self.spent_nanos.load(Ordering::Relaxed)) >= SLICE
+    }
+
+    async fn wait(self: Arc<Self>, address: Option<IpAddr>) {
+        // Twice as many as may run, so that the line stays full while any wait.
+        let new = || Arc::new(Semaphore::new(2 * self.runnable_max));
+        let lane = lock(&self.lanes).entry(address).or_insert_with(new).clone();
+        let _in_line = lane.acquire().await.expect("it is never closed");
+        let _runnable = self.line.acquire().await.expect("it is never closed");
+        if !self.is_spent() {
+            return;
+        }
+        let _renewing = self.renewing.acquire().await.expect("it is never closed");
+        if self.is_spent() {
+            // Returns when the other ready tasks have run and the sockets were polled.
+            yield_now().await;
+            self.spent_nanos.store(0, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Meter {
+    pub(crate) fn new(address: Option<IpAddr>) -> Self {
+        Self {
+            shares: Mutex::new(Charged {
+                address,
+                ..Charged::default()
+            }),
+            is_hurried: AtomicBool::new(false),
+        }
+    }
+
+    /// Makes the connection wait in the lane of another address.
+    pub(crate) fn move_to(&self, address: Option<IpAddr>) {
+        lock(&self.shares).address = address;
+    }
+
+    /// Lets the next poll go ahead of the payer's line. It is charged like any other.
+    pub(crate) fn hurry(&self) {
+        self.is_hurried.store(true, Ordering::Relaxed);
+    }
+
+    /// Lets a new connection say whose it is without waiting. In line behind a flood, it would be replaced before it was read.
+    pub(crate) fn read_first(&self) {
+        lock(&self.shares).polls_ahead = FIRST_POLLS;
+    }
+
+    /// Returns what the connection has to wait for before it goes on, if anything. Boxed, as it is rare.
+    fn delay(&self) -> Option<Pin<Box<impl Future<Output = ()> + use<>>>> {
+        let charged = lock(&self.shares);
+        let share = charged.current.as_ref().filter(|_| charged.polls_ahead == 0)?;
+        (share.is_spent() || share.line.available_permits() == 0)
+            .then(|| Box::pin(share.clone().wait(charged.address)))
+    }
+
+    /// Returns what the connection has shown of its sender.
+    pub(crate) fn trust(&self) -> Trust {
+        match lock(&self.shares).current.as_ref().map(|share| share.payer) {
+            Some(Payer::Client(trust)) => trust,
+            Some(Payer::Newcomer(_)) | None => Trust::None,
+        }
+    }
+
+    /// Whether the connection has to wait before its next poll.
+    pub(crate) fn is_delayed(&self) -> bool {
+        self.delay().is_some()
+    }
+
+    fn charge(&self, time: Duration) {
+        let mut charged = lock(&self.shares);
+        charged.polls_ahead = charged.polls_ahead.saturating_sub(1);
+        for share in charged.admitted_by.take().iter().chain(&charged.current) {
+            let idle_times = IDLE_TIMES.load(Ordering::Relaxed);
+            if share.idle_times.load(Ordering::Relaxed) != idle_times {
+                share.idle_times.store(idle_times, Ordering::Relaxed);
+                share.spent_nanos.store(0, Ordering::Relaxed);
+            }
+            let nanos = time.min(SLICE).subsec_nanos();
+            share.spent_nanos.fetch_add(nanos.into(), Ordering::Relaxed);
+        }
+    }
+
+    /// Runs the work of the connection within its payer's share.
+    pub(crate) fn run<T>(&self, mut work: Pin<&mut impl Future<Output = T>>) -> impl Future<Output = T> {
+        let (mut delay, mut turns) = (None, TurnsHeld::default());
+        poll_fn(move |context| {
+            // To delay a connection that holds a turn would delay the other accounts that wait for one.
+            if delay.is_none() && turns.is_empty() {
+                delay = self.delay();
+            }
+            if self.is_hurried.load(Ordering::Relaxed) {
+                self.is_hurried.store(false, Ordering::Relaxed);
+            } else if let Some(delay) = &mut delay {
+                ready!(delay.as_mut().poll(context));
+            }
+            delay = None;
+            let started = Instant::now();
+            let polled = turns.track(|| work.as_mut().poll(context));
+            self.charge(started.elapsed());
+            polled
+        })
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // Every change is whole.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use tokio::task::JoinSet;
+    use turns::Turns;
+    use types::TenantId;
+
+    use super::*;
+
+    const FLOOD: usize = 5_000;
+    const STRANGER: Payer = Payer::Client(Trust::None);
+    const ACCOUNT: Payer = Payer::Client(Trust::Proved(TenantId::DEV));
+
+    /// Connections that each use up a slice, and the order in which they finish.
+    struct Reactor {
+        shares: CpuShares,
+        tasks: JoinSet<&'static str>,
+    }
+
+    impl Reactor {
+        fn new() -> Self {
+            Self {
+                shares: CpuShares {
+                    runnable_max: 4,
+                    ..CpuShares::new()
+                },
+                tasks: JoinSet::new(),
+            }
+        }
+
+        fn spawn(
+            &mut self,
+            payer: Payer,
+            name: &'static str,
+            work: impl Future<Output = ()> + Send + 'static,
+        ) {
+            let meter = Meter::new(Some([10, 0, 0, u8::from(name == "neighbour")].into()));
+            self.shares.assign(&meter, payer);
+            self.tasks.spawn(async move {
+                meter.run(pin!(work)).await;
+                meter.charge(SLICE);
+                name
+            });
+        }
+
+        fn flood(&mut self) {
+            (0..FLOOD).for_each(|_| self.spawn(STRANGER, "flood", async {}));
+        }
+
+        async fn place_of_neighbour(self) -> usize {
+            let order = self.tasks.join_all().await;
+            self.shares.prune();
+            assert!(lock(&self.shares.shares).is_empty());
+            order.iter().position(|name| *name == "neighbour").unwrap()
+        }
+    }
+
+    #[tokio::test]
+    async fn a_neighbour_overtakes_thousands_of_expensive_requests() {
+        let mut reactor = Reactor::new();
+        reactor.flood();
+        reactor.spawn(ACCOUNT, "neighbour", async {});
+        assert!(reactor.place_of_neighbour().await < 50);
+    }
+
+    #[tokio::test]
+    async fn a_payer_gets_one_slice_for_each_step_of_a_neighbour() {
+        let mut reactor = Reactor::new();
+        reactor.flood();
+        reactor.spawn(ACCOUNT, "neighbour", async {
+            for _ in 0..100 {
+                yield_now().await;
+            }
+        });
+        let place = reactor.place_of_neighbour().await;
+        assert!(place < 150, "{place}");
+    }
+
+    #[test]
+    fn a_new_connection_is_read_at_once_but_then_waits_like_any_other() {
+        let (shares, newcomer) = (CpuShares::new(), Payer::Newcomer(Rank::Unknown));
+        let [probe, forger, flood] = [newcomer, newcomer, STRANGER].map(|payer| {
+            let meter = Meter::new(None);
+            shares.assign(&meter, payer);
+            meter.charge(SLICE);
+            meter
+        });
+        probe.read_first();
+        for is_delayed in [false, false, true] {
+            shares.assign(&probe, newcomer);
+            assert_eq!(probe.is_delayed(), is_delayed);
+            probe.charge(SLICE);
+        }
+        forger.read_first();
+        shares.assign(&forger, STRANGER);
+        assert!(forger.is_delayed() && flood.is_delayed());
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_is_hurried_does_not_wait_in_its_line() {
+        let (mut reactor, meter) = (Reactor::new(), Meter::new(Some([10, 0, 0, 0].into())));
+        reactor.flood();
+        reactor.shares.assign(&meter, STRANGER);
+        meter.hurry();
+        reactor
+            .tasks
+            .spawn(async move { meter.run(pin!(async { "neighbour" })).await });
+        assert!(reactor.place_of_neighbour().await < 50);
+    }
+
+    #[test]
+    fn the_first_request_of_a_connection_delays_the_next_new_connection() {
+        let (shares, account) = (CpuShares::new(), TenantId::DEV);
+        let [first, next, probe] = [None; 3].map(Meter::new);
+        for meter in [&first, &next, &probe] {
+            shares.assign(meter, Payer::Newcomer(Rank::Proved));
+        }
+        for meter in [&first, &next] {
+            shares.assign(meter, Payer::Client(Trust::KnownAddress(account)));
+        }
+        shares.assign(&first, ACCOUNT);
+        first.charge(SLICE);
+        assert!(first.is_delayed() && next.is_delayed() && !probe.is_delayed());
+    }
+
+    #[tokio::test]
+    async fn another_address_of_the_same_payer_overtakes_them_too() {
+        let mut reactor = Reactor::new();
+        reactor.flood();
+        reactor.spawn(STRANGER, "neighbour", async {});
+        assert!(reactor.place_of_neighbour().await < 50);
+    }
+
+    #[tokio::test]
+    async fn a_connection_that_holds_a_turn_does_not_wait_in_its_line() {
+        let (mut reactor, turns) = (Reactor::new(), Arc::new(Turns::new(1)));
+        let same = turns.clone();
+        reactor.spawn(STRANGER, "holder", async move {
+            let _turn = same.next(1).await;
+            yield_now().await;
+        });
+        reactor.flood();
+        reactor.spawn(ACCOUNT, "neighbour", async move { drop(turns.next(2).await) });
+        assert!(reactor.place_of_neighbour().await < 50);
+    }
+}

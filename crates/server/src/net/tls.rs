@@ -1,0 +1,338 @@
+//! TLS of both ports: which certificate is served, what takes its place, and how a client begins.
+//!
+//! A certificate belongs to the connections that began with it: when another takes its place, they go on as they are.
+
+use std::future::poll_fn;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io;
+use std::path::{Path, PathBuf};
+use std::pin::Pin;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, PoisonError, RwLock};
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use certificates::{CertificateError, unusable};
+use config::TlsOptions;
+use http::StatusCode;
+use telemetry::Metrics;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::rustls::sign::SingleCertAndKey;
+use tokio_rustls::rustls::{ServerConfig, version};
+use tokio_rustls::server::TlsStream;
+use tracing::{info, warn};
+use turns::{Turns, aside};
+
+use super::addresses::{Addresses, ByRank, Rank};
+use super::admission::counted_as;
+use super::http1::{Asked, Next, encode};
+use super::record_pace::{HANDSHAKE, RecordPace};
+
+/// Longest file of certificates or of a key.
+pub(crate) const PEM_BYTES_MAX: u64 = 16 << 20;
+/// Longest that a client may take until it has begun.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Most bytes of a handshake without a client certificate. A post-quantum hello has 2 KiB, and one of 64 KiB is costly to parse.
+const HANDSHAKE_BYTES_MAX: usize = 8 << 10;
+/// A handshake that has waited so long for a turn makes way for newer ones.
+const OVERDUE_AFTER: Duration = Duration::from_millis(500);
+/// How often the files are looked at.
+const LOOK: Duration = Duration::from_secs(2);
+/// The first bytes of whoever speaks TLS: a record of a handshake, and a version that begins with 3.
+const HANDSHAKE_RECORD: [u8; 2] = [HANDSHAKE, 3];
+/// The only protocol on top of TLS. A client that wants HTTP/2 and nothing else is told so before it asks anything.
+const ALPN: &[u8] = b"http/1.1";
+/// What a client reads that speaks plain HTTP.
+const SPEAKS_HTTPS: &[u8] = b"This port speaks HTTPS: begin the URL with https://\n";
+
+/// Why certificates cannot be served.
+#[derive(Debug, thiserror::Error)]
+pub enum TlsError {
+    /// A file cannot be read.
+    #[error("cannot read {path}: {source}")]
+    Read {
+        /// The file.
+        path: PathBuf,
+        /// Why not.
+        source: input::TextError,
+    },
+    /// What the files hold cannot be used.
+    #[error("{0} ({1})")]
+    Certificates(CertificateError, String),
+}
+
+/// The certificates of both ports. Clones are the same.
+#[derive(Debug, Clone)]
+pub(crate) struct Tls {
+    state: Arc<State>,
+    /// Clients of a port begin one after the other, those of each address in a line of their own: it takes much longer than a
+    /// request, and nobody has shown a key yet.
+    beginning: Arc<ByRank<Turns>>,
+}
+
+#[derive(Debug)]
+struct State {
+    files: TlsOptions,
+    serving: RwLock<Arc<ServerConfig>>,
+    /// The [fingerprint](Texts::fingerprint) of what the files held when they were last looked at.
+    seen: AtomicU64,
+    /// The validity of the certificate that was served at the start.
+    first_validity: Option<[u64; 2]>,
+}
+
+impl Tls {
+    /// Reads the certificates.
+    pub(crate) fn open(files: &TlsOptions) -> Result<Self, TlsError> {
+        let texts = Texts::read(files)?;
+        let state = State {
+            serving: RwLock::new(Arc::new(texts.config(files)?)),
+            seen: AtomicU64::new(texts.fingerprint()),
+            files: files.clone(),
+            first_validity: certificates::validity(&texts.cert),
+        };
+        Ok(Self::for_port(Arc::new(state)))
+    }
+
+    /// Returns the same certificates for another port, whose clients do not wait for those of this one.
+    pub(crate) fn for_other_port(&self) -> Self {
+        Self::for_port(Arc::clone(&self.state))
+    }
+
+    fn for_port(state: Arc<State>) -> Self {
+        Self {
+            state,
+            beginning: Arc::new(ByRank::new(|| Turns::new(1))),
+        }
+    }
+
+    /// Begins TLS with a client. All addresses of an account share one line.
+    pub(crate) async fn accept<'a>(
+        &self,
+        tcp: &'a mut TcpStream,
+        addresses: &Addresses,
+    ) -> io::Result<Box<TlsStream<RecordPace<&'a mut TcpStream>>>> {
+        let begin = async {
+            if !is_tls(tcp).await? {
+                turn_away(tcp).await?;
+                return Err(io::Error::other("it uses plain HTTP or an unknown protocol"));
+            }
+            let serving = self
+                .state
+                .serving
+                .read()
+                .unwrap_or_else(PoisonError::into_inner)
+                .clone();
+            let client = tcp.peer_addr()?.ip();
+            let (address, account) = (counted_as(client), addresses.accounts.account_at(client));
+            let rank = addresses
+                .rank(client)
+                .max(account.map_or(Rank::Flooding, |_| Rank::Proved));
+            let bytes_max = match self.state.files.client_ca {
+                None => HANDSHAKE_BYTES_MAX,
+                Some(_) => usize::MAX,
+            };
+            let mut accepting = Box::pin(TlsAcceptor::from(serving).accept(RecordPace::new(tcp, bytes_max)));
+            let lines = account.map_or([hash(&address), 0], |account| [hash(&account), !hash(&account)]);
+            let stream = in_turns(self.beginning.of(rank), lines, accepting.as_mut()).await?;
+            if rank < Rank::Proved {
+                addresses.answered(client, Instant::now());
+            }
+            Ok(Box::new(stream))
+        };
+        let begun = timeout(HANDSHAKE_TIMEOUT, begin).await;
+        begun.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+    }
+
+    /// Looks at the files now and then, and when the process gets a SIGHUP, and serves what is new in them.
+    pub(crate) async fn follow_files(self, metrics: Arc<Metrics>) -> io::Result<()> {
+        report_served(&metrics, self.state.first_validity);
+        let mut asked = signal(SignalKind::hangup())?;
+        let mut looks = interval(LOOK);
+        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            let is_asked = tokio::select! {
+                _ = asked.recv() => true,
+                _ = looks.tick() => false,
+            };
+            let (tls, metrics) = (self.clone(), metrics.clone());
+            tokio::task::spawn_blocking(move || tls.look(is_asked, &metrics)).await?;
+        }
+    }
+
+    /// Serves what the files hold, if that is new or somebody asked for it. What cannot be used changes nothing.
+    fn look(&self, is_asked: bool, metrics: &Metrics) {
+        let state = &*self.state;
+        let texts = Texts::read(&state.files);
+        let found = texts.as_ref().map_or(0, Texts::fingerprint);
+        if state.seen.swap(found, Ordering::Relaxed) == found && !is_asked {
+            return;
+        }
+        match texts.and_then(|texts| Ok((texts.config(&state.files)?, texts))) {
+            Ok((config, texts)) => {
+                *state.serving.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(config);
+                report_served(metrics, certificates::validity(&texts.cert));
+                info!(certificate = %state.files.cert.display(), "new connections use the certificate from the files");
+            }
+            Err(error) => {
+                metrics.tls_stale.set(1);
+                warn!(%error, "cannot use the certificate files; still serving the old certificate");
+            }
+        }
+    }
+}
+
+/// Sets the metrics of a certificate that has just begun to be served.
+fn report_served(metrics: &Metrics, validity: Option<[u64; 2]>) {
+    if let Some([not_before, not_after]) = validity {
+        metrics.tls_not_before.set(not_before);
+        metrics.tls_not_after.set(not_after);
+    }
+    metrics.tls_stale.set(0);
+}
+
+/// What the files hold. The key is among it, so it has no `Debug`.
+struct Texts {
+    cert: Vec<u8>,
+    key: Vec<u8>,
+    client_ca: Option<Vec<u8>>,
+}
+
+impl Texts {
+    fn read(files: &TlsOptions) -> Result<Self, TlsError> {
+        let read = |path: &Path| {
+            input::read_bytes(path, PEM_BYTES_MAX).map_err(|source| TlsError::Read {
+                path: path.to_owned(),
+                source,
+            })
+        };
+        Ok(Self {
+            cert: read(&files.cert)?,
+            key: read(&files.key)?,
+            client_ca: files.client_ca.as_deref().map(read).transpose()?,
+        })
+    }
+
+    /// Returns a number that is another one when the texts are others, and never 0.
+    fn fingerprint(&self) -> u64 {
+        hash(&(&self.cert, &self.key, &self.client_ca)).max(1)
+    }
+
+    fn config(&self, files: &TlsOptions) -> Result<ServerConfig, TlsError> {
+        let about = |paths: &[&PathBuf]| {
+            let names: Vec<String> = paths.iter().map(|path| path.display().to_string()).collect();
+            move |error| TlsError::Certificates(error, names.join(", "))
+        };
+        let pair = [&files.cert, &files.key];
+        let provider = certificates::provider();
+        let chain = certificates::chain("certificate", &self.cert).map_err(about(&[&files.cert]))?;
+        let key = certificates::private_key(&self.key).map_err(about(&[&files.key]))?;
+        let identity = certificates::identity(chain, key, &provider).map_err(about(&pair))?;
+        let builder = ServerConfig::builder_with_provider(provider.clone())
+            .with_protocol_versions(&[&version::TLS13, &version::TLS12])
+            .map_err(unusable)
+            .map_err(about(&pair))?;
+        let builder = match self.client_ca.as_ref().zip(files.client_ca.as_ref()) {
+            None => builder.with_no_client_auth(),
+            Some((text, path)) => {
+                let verifier = certificates::roots(text)
+                    .and_then(|roots| certificates::client_verifier(Arc::new(roots), provider));
+                builder.with_client_cert_verifier(verifier.map_err(about(&[path]))?)
+            }
+        };
+        let mut config = builder.with_cert_resolver(Arc::new(SingleCertAndKey::from(identity)));
+        config.alpn_protocols = vec![ALPN.to_vec()];
+        Ok(config)
+    }
+}
+
+fn hash(of: &impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    of.hash(&mut hasher);
+    hasher.finish()
+}
+
+/// Does some work in steps, each in a turn of its own: from where it can go on to where it waits again.
+async fn in_turns<T>(turns: &Turns, lines: [u64; 2], mut work: Pin<&mut impl Future<Output = T>>) -> T {
+    loop {
+        let turn = next_turn(turns, lines).await;
+        let done = poll_fn(|context| Poll::Ready(aside(|| work.as_mut().poll(context)))).await;
+        drop(turn);
+        if let Poll::Ready(done) = done {
+            return done;
+        }
+        let mut is_woken = false;
+        poll_fn(|_| match std::mem::replace(&mut is_woken, true) {
+            true => Poll::Ready(()),
+            // The work wakes this task.
+            false => Poll::Pending,
+        })
+        .await;
+    }
+}
+
+/// Waits for a turn in the first line, and after a while in the second. So a burst of handshakes does not delay those that come later.
+async fn next_turn(turns: &Turns, [fresh, overdue]: [u64; 2]) -> impl Drop + use<'_> {
+    match timeout(OVERDUE_AFTER, turns.next(fresh)).await {
+        Ok(turn) => turn,
+        Err(_) => turns.next(overdue).await,
+    }
+}
+
+/// Whether these are the first bytes of a client that speaks TLS.
+pub(crate) fn is_begun_by(bytes: &[u8]) -> bool {
+    bytes.starts_with(&HANDSHAKE_RECORD)
+}
+
+/// Waits for the first byte of a client, and leaves it where it is.
+async fn is_tls(tcp: &TcpStream) -> io::Result<bool> {
+    let mut first = [0];
+    match tcp.peek(&mut first).await? {
+        0 => Err(io::ErrorKind::UnexpectedEof.into()),
+        _ => Ok(first[0] == HANDSHAKE_RECORD[0]),
+    }
+}
+
+/// Answers a client that speaks plain HTTP, so that it learns more than that the connection was closed.
+async fn turn_away(tcp: &mut TcpStream) -> io::Result<()> {
+    let asked = Asked {
+        is_http_10: false,
+        is_head: false,
+    };
+    let headers = [("content-type", "text/plain")].into_iter();
+    let answer = encode(asked, StatusCode::BAD_REQUEST, headers, SPEAKS_HTTPS, Next::Close);
+    tcp.write_all(&answer.start).await?;
+    tcp.shutdown().await?;
+    // To close before all of the request has come would reset the connection, and the answer could be lost.
+    let mut rest = vec![0; 4_096];
+    while tcp.read(&mut rest).await? > 0 {}
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::{Instant, sleep_until};
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_burst_of_handshakes_does_not_delay_a_later_one() {
+        let turns = Arc::new(Turns::new(1));
+        for address in 1..3_000 {
+            let turns = turns.clone();
+            tokio::spawn(async move {
+                let _turn = next_turn(&turns, [address, 0]).await;
+                sleep_until(Instant::now() + Duration::from_millis(5)).await;
+            });
+        }
+        sleep_until(Instant::now() + OVERDUE_AFTER / 2).await;
+        assert!(
+            timeout(OVERDUE_AFTER, next_turn(&turns, [3_000, 0]))
+                .await
+                .is_ok()
+        );
+    }
+}

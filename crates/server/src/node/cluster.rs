@@ -1,0 +1,196 @@
+//! A server as a node of a cluster: what its options say, what it says of itself, and how it leaves.
+
+mod metrics;
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ::cluster::{Cluster, ENTRIES_KEPT, ElectionSilence, OpenError, Role, Settings, World};
+use admin_api::id_text;
+use broker::{Clock, OsProcess, OsRandom, Recovered, Restoring};
+use config::{ClusterOptions, ClusterSecurity};
+use http::StatusCode;
+use journal::{Disk, Journal, JournalError, LocalOptions, Lock, RecoveryReport};
+use link::{Secret, Security, Tcp, Tls};
+use serde::Serialize;
+use tokio::runtime::{Builder, Runtime};
+
+use super::error::ServeError;
+
+pub(crate) use metrics::measure;
+
+/// Longest that requests of other nodes may take to be answered once the server stops.
+const LINKS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The threads of Raft and of the links: they go on while a disk holds up everything else.
+pub(crate) fn runtime() -> io::Result<Runtime> {
+    Builder::new_multi_thread()
+        .worker_threads(2)
+        .thread_name("cluster")
+        .enable_all()
+        .build()
+}
+
+/// Prepares a node. It starts when its journal is opened.
+pub(crate) fn prepare(
+    options: &ClusterOptions,
+    is_dev: bool,
+    clock: Arc<dyn Clock>,
+    runtime: &Runtime,
+) -> Result<Cluster, ServeError> {
+    let settings = Settings {
+        name: options.name.clone(),
+        listen: options.listen.to_string(),
+        advertise: options.advertise.to_string(),
+        seeds: options.seeds.iter().map(ToString::to_string).collect(),
+        security: security(&options.security)?,
+        election_silence: ElectionSilence {
+            low: options.election_silence.low,
+            high: options.election_silence.high,
+        },
+        replicate_timeout: options.replicate_timeout,
+        entries_kept: ENTRIES_KEPT,
+        may_move_clock: is_dev,
+        prefers_to_lead: options.preferred_leader,
+    };
+    let world = World {
+        network: Arc::new(Tcp),
+        random: Arc::new(OsRandom),
+        clock,
+        process: Arc::new(OsProcess),
+        runtime: runtime.handle().clone(),
+    };
+    Ok(Cluster::new(settings, world))
+}
+
+pub(crate) fn security(options: &ClusterSecurity) -> Result<Security, ServeError> {
+    let secret = |secret: &config::ClusterSecret| {
+        let made = Secret::new(secret.expose());
+        made.ok_or_else(|| ServeError::Cluster("the shared secret is empty".to_owned()))
+    };
+    Ok(match options {
+        ClusterSecurity::Tls { ca, cert, key } => {
+            let tls = Tls::from_pem(&read(ca)?, &read(cert)?, &read(key)?, None);
+            Security::Tls(tls.map_err(|error| ServeError::Cluster(error.to_string()))?)
+        }
+        ClusterSecurity::Secret { current, previous } => Security::Secret {
+            current: secret(current)?,
+            previous: previous.as_ref().map(secret).transpose()?,
+        },
+        ClusterSecurity::Insecure => Security::Insecure,
+    })
+}
+
+fn read(path: &Path) -> Result<Vec<u8>, ServeError> {
+    input::read_bytes(path, crate::net::tls::PEM_BYTES_MAX)
+        .map_err(|error| ServeError::Cluster(format!("cannot read {}: {error}", path.display())))
+}
+
+/// Opens the journal of a node: reads what it has, starts Raft, and looks for the cluster.
+pub(crate) fn open(
+    cluster: &Cluster,
+    disk: Arc<dyn Disk>,
+    lock: Box<dyn Lock>,
+    options: LocalOptions,
+    recovered: &mut Recovered,
+) -> Result<(Box<dyn Journal>, RecoveryReport), JournalError> {
+    match cluster.open(disk, lock, options, &mut Restoring(recovered)) {
+        Ok((journal, report)) => Ok((Box::new(journal), report)),
+        Err(OpenError::Journal(error)) => Err(error),
+        Err(error @ (OpenError::Node(_) | OpenError::Listen { .. })) => Err(JournalError::Io {
+            operation: "start",
+            file: "the node of the cluster".to_owned(),
+            source: io::Error::other(error),
+        }),
+    }
+}
+
+/// Ends links and Raft.
+pub(crate) async fn end(cluster: &Cluster) {
+    cluster.shutdown(LINKS_TIMEOUT).await;
+}
+
+#[derive(Serialize)]
+struct Status<'a> {
+    id: String,
+    address: &'a str,
+    role: &'static str,
+    term: u64,
+    leader: Option<String>,
+    has_quorum: bool,
+    peers: Vec<PeerStatus<'a>>,
+}
+
+#[derive(Serialize)]
+struct PeerStatus<'a> {
+    id: String,
+    address: &'a str,
+    role: &'static str,
+    reachable: bool,
+}
+
+/// `GET /api/cluster/status`: this node's own view, and whether a leader answers it.
+pub(crate) fn status(cluster: &Cluster, has_leader: bool) -> (StatusCode, String) {
+    let Some(node) = cluster.started() else {
+        let body = r#"{"status":"recovering"}"#.to_owned();
+        return (StatusCode::SERVICE_UNAVAILABLE, body);
+    };
+    let view = node.view();
+    let leader = view.leader.filter(|_| has_leader);
+    let role_of = |id: u64, has_vote: bool| match (leader == Some(id), has_vote) {
+        (true, _) => "leader",
+        (false, true) => "follower",
+        (false, false) => "learner",
+    };
+    let others = view.members.iter().filter(|(id, _)| **id != view.id);
+    let peers = others.map(|(id, (address, has_vote))| PeerStatus {
+        id: id_text(*id),
+        address,
+        role: role_of(*id, *has_vote),
+        reachable: cluster.reaches(*id),
+    });
+    let status = Status {
+        id: id_text(view.id),
+        address: cluster.address(),
+        role: match view.role {
+            Role::Leader if view.has_quorum => "leader",
+            Role::Leader | Role::Candidate => "candidate",
+            Role::Follower => "follower",
+            Role::Learner => "learner",
+        },
+        term: view.term,
+        leader: leader.map(id_text),
+        has_quorum: has_leader,
+        peers: peers.collect(),
+    };
+    (StatusCode::OK, admin_api::encode(&status))
+}
+
+#[derive(Serialize)]
+struct Leader<'a> {
+    id: String,
+    address: &'a str,
+    term: u64,
+    since: u64,
+}
+
+/// `GET /leader`: who leads, if a leader answers this node.
+pub(crate) fn leader(cluster: &Cluster, has_leader: bool) -> (StatusCode, String) {
+    let started = cluster.started().filter(|_| has_leader);
+    let view = started.map(::cluster::Node::view);
+    let found = view.as_ref().and_then(|view| {
+        let leader = view.leader?;
+        Some(Leader {
+            id: id_text(leader),
+            address: &view.members.get(&leader)?.0,
+            term: view.term,
+            since: view.leader_since_millis,
+        })
+    });
+    match found {
+        Some(leader) => (StatusCode::OK, admin_api::encode(&leader)),
+        None => (StatusCode::SERVICE_UNAVAILABLE, r#"{"leader":null}"#.to_owned()),
+    }
+}

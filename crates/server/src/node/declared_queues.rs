@@ -1,0 +1,159 @@
+//! The queues of the configuration file: made at the start if they are missing, and never changed. Its topics follow them.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use broker::{Broker, BrokerError};
+use config::{DeclaredTopic, Options, QueueOptions};
+use queue_core::{AttributeChange, QueueError, RedrivePolicy};
+use sqs_api::{Api, Declaration, DeclaredQueue};
+use tokio::time::{MissedTickBehavior, interval};
+use tracing::{error, info, warn};
+use types::QueueKey;
+
+use super::declared_topics;
+
+/// How long lies between two tries at what could not be done.
+const TRY_AGAIN: Duration = Duration::from_secs(1);
+
+/// Whether the server has tried to make them. Clones are the same.
+#[derive(Debug, Clone)]
+pub(crate) struct AreTried(Arc<AtomicBool>);
+
+impl AreTried {
+    pub(crate) fn new(queues: &[QueueOptions], topics: &[DeclaredTopic]) -> Self {
+        let has_none = queues.is_empty() && topics.is_empty();
+        Self(Arc::new(AtomicBool::new(has_none)))
+    }
+
+    pub(crate) fn get(&self) -> bool {
+        self.0.load(Ordering::Acquire)
+    }
+}
+
+/// Makes those that are missing. It returns when all are there, or when one has to wait, for a leader perhaps: what is left is
+/// done beside everything else, so that no server waits for another one to be ready.
+pub(crate) async fn make(api: &Api, broker: &Broker, options: &Options, are_tried: &AreTried) {
+    let mut left = Left {
+        api: api.clone(),
+        broker: broker.clone(),
+        queues: options.queues.iter().map(declared).collect(),
+        topics: options.declared_topics.clone().into(),
+    };
+    if let Some(reason) = left.make().await {
+        warn!(
+            reason,
+            left = left.queues.len() + left.topics.len(),
+            "cannot create the queues and topics of the configuration file yet"
+        );
+        tokio::spawn(make_later(left));
+    }
+    are_tried.0.store(true, Ordering::Release);
+}
+
+/// What has not been created yet.
+struct Left {
+    api: Api,
+    broker: Broker,
+    queues: VecDeque<DeclaredQueue>,
+    topics: VecDeque<DeclaredTopic>,
+}
+
+impl Left {
+    /// Creates what it can, and returns why the rest has to wait. Topics come last: they would drop messages for a missing queue.
+    async fn make(&mut self) -> Option<String> {
+        if let Some(reason) = make_some(&self.api, &mut self.queues).await {
+            return Some(reason);
+        }
+        while let Some(topic) = self.topics.pop_front() {
+            match declared_topics::declare(&self.api, &self.broker, &topic).await {
+                Ok(()) => {}
+                Err(BrokerError::Queue(reason)) if reason != QueueError::LevelTooLow => {
+                    error!(topic = %topic.key, %reason, "cannot create a topic of the configuration file");
+                }
+                Err(reason) => {
+                    self.topics.push_back(topic);
+                    return Some(reason.to_string());
+                }
+            }
+        }
+        None
+    }
+}
+
+async fn make_later(mut left: Left) {
+    let mut try_again = interval(TRY_AGAIN);
+    try_again.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    loop {
+        try_again.tick().await;
+        if left.make().await.is_none() {
+            info!("all queues and topics of the configuration file exist");
+            return;
+        }
+    }
+}
+
+/// Makes one after the other until one has to wait, and returns why; that one is the last then, since others may not have to.
+async fn make_some(api: &Api, left: &mut VecDeque<DeclaredQueue>) -> Option<String> {
+    while let Some(queue) = left.pop_front() {
+        let key = &queue.key;
+        match api.declare_queue(&queue).await {
+            Ok(Declaration::Created) => info!(queue = %key, "created a queue from the configuration file"),
+            Ok(Declaration::Found(differences)) => {
+                for difference in differences {
+                    warn!(
+                        queue = %key,
+                        attribute = difference.name,
+                        stored = difference.stored,
+                        file = difference.declared,
+                        "a queue differs from the configuration file and stays as it is: change one of the two"
+                    );
+                }
+            }
+            Err(refused) if refused.is_retryable => {
+                left.push_back(queue);
+                return Some(refused.reason);
+            }
+            Err(refused) => {
+                error!(queue = %key, reason = refused.reason, "cannot create a queue of the configuration file");
+            }
+        }
+    }
+    None
+}
+
+pub(crate) fn declared(queue: &QueueOptions) -> DeclaredQueue {
+    let tenant = queue.key.tenant;
+    let policy = queue.dead_letters.clone().map(|(name, max_receive_count)| {
+        let dead_letter_queue = QueueKey { tenant, name };
+        AttributeChange::RedrivePolicy(Some(RedrivePolicy {
+            dead_letter_queue,
+            max_receive_count,
+        }))
+    });
+    let attributes = [
+        queue.visibility_seconds.map(AttributeChange::VisibilityTimeout),
+        queue.delay_seconds.map(AttributeChange::DelaySeconds),
+        queue
+            .retention_seconds
+            .map(AttributeChange::MessageRetentionPeriod),
+        queue.message_bytes_max.map(AttributeChange::MaximumMessageSize),
+        queue
+            .wait_seconds
+            .map(AttributeChange::ReceiveMessageWaitTimeSeconds),
+        queue
+            .content_based_deduplication
+            .map(AttributeChange::ContentBasedDeduplication),
+        policy,
+    ];
+    let tags = queue.tags.iter();
+    DeclaredQueue {
+        key: queue.key.clone(),
+        attributes: attributes.into_iter().flatten().collect(),
+        tags: tags
+            .map(|(key, value)| (key.as_str().into(), value.as_str().into()))
+            .collect(),
+    }
+}

@@ -1,0 +1,246 @@
+//! Health and readiness, the same on both ports.
+
+use std::sync::LazyLock;
+
+use admin_api::{AdminAnswer, Following, Gate, NodeFreshness, Role, answer, encode};
+use axum::extract::State;
+use axum::response::Response;
+use broker::{Broker, OsRandom, Random, Status, Writable};
+use http::StatusCode;
+use http::request::Parts;
+use serde::Serialize;
+
+use super::declared_queues::AreTried;
+use super::deployment::Deployment;
+use super::drain::Drain;
+use super::endpoints::{Endpoints, Port};
+use super::init_scripts::InitScripts;
+use super::leadership::Leadership;
+use super::redis::Readiness;
+use crate::net::Origin;
+
+/// What both ports say about the process.
+#[derive(Debug, Clone)]
+pub(crate) struct Health {
+    pub(crate) broker: Broker,
+    pub(crate) endpoints: Endpoints,
+    pub(crate) durability: &'static str,
+    pub(crate) deployment: Deployment,
+    /// Whether a leader answers; nobody asks a server that is alone.
+    pub(crate) leadership: Leadership,
+    pub(crate) drain: Drain,
+    pub(crate) gate: Gate,
+    /// Whether the queues of the configuration file were tried.
+    pub(crate) queues: AreTried,
+    pub(crate) scripts: InitScripts,
+}
+
+/// The methods of the pages here. All give the same status, because HAProxy checks with `OPTIONS` by default.
+pub(crate) const METHODS: &str = "GET, HEAD, OPTIONS";
+
+/// What a server answers about a cluster that it has none of.
+const ALONE: &str = r#"{"error":"this server is not a node of a cluster"}"#;
+
+/// Random, because the operating system's process id is the same in every container.
+pub(crate) static PROCESS_ID: LazyLock<String> = LazyLock::new(|| {
+    let mut bytes = [0; 16];
+    OsRandom.fill(&mut bytes);
+    format!("{:032x}", u128::from_be_bytes(bytes))
+});
+
+#[derive(Serialize)]
+struct Alive<'a> {
+    status: &'static str,
+    sqs: &'a str,
+    control: &'a str,
+    /// Which of the two answers. A client may reach it by another address than the server knows.
+    port: Port,
+    /// The same on both ports, so that a client can check that two addresses lead to one server.
+    process_id: &'a str,
+}
+
+#[derive(Serialize)]
+struct Ready<'a> {
+    status: &'static str,
+    durability: &'static str,
+    #[serde(flatten)]
+    redis: Option<&'a Readiness>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    recovery: Option<Recovery>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<&'a str>,
+}
+
+/// How far a start has come.
+#[derive(Serialize)]
+struct Recovery {
+    log_bytes: u64,
+    of_log_bytes: u64,
+}
+
+impl Following for Health {
+    fn freshness(&self) -> NodeFreshness {
+        match self.broker.status() {
+            Status::Recovering => NodeFreshness::Behind,
+            _ if !self.has_leader() => NodeFreshness::NoLeader,
+            _ if self.is_behind() => NodeFreshness::Behind,
+            Status::Serving | Status::Stopping | Status::Stopped => NodeFreshness::Ok,
+        }
+    }
+}
+
+impl Health {
+    /// `GET /health`: the process lives. `host` is where the client reached the port that it asked.
+    pub(crate) fn health(&self, port: Port, host: &str, origin: Option<&Origin>) -> (StatusCode, String) {
+        let Endpoints { sqs, control, .. } = &match origin {
+            Some(Origin {
+                host: Some(host),
+                is_https,
+                ..
+            }) => {
+                let seen = self.endpoints.seen_from(port, host);
+                seen.through_proxy(port, host, *is_https)
+            }
+            Some(_) | None => self.endpoints.seen_from(port, host),
+        };
+        let alive = Alive {
+            status: "ok",
+            sqs,
+            control,
+            port,
+            process_id: &PROCESS_ID,
+        };
+        (StatusCode::OK, encode(&alive))
+    }
+
+    fn storage_trouble(&self) -> Option<&'static str> {
+        match self.broker.writable() {
+            _ if self.is_stalled() => Some("a write has not finished for 3 s or more: check the disk"),
+            Writable::All => None,
+            Writable::NotByLargest => {
+                Some("storage is running short: the sends of an account are refused, and the log names it")
+            }
+            Writable::NoSends if self.deployment.redis().is_some() => Some(
+                "Redis is almost full: sends are refused, everything else works; consume messages, or raise maxmemory",
+            ),
+            Writable::NoSends if self.deployment.cluster().is_some() => {
+                Some("too few nodes have disk space: sends are refused, everything else works")
+            }
+            Writable::NoSends => Some("the disk is almost full: sends are refused, everything else works"),
+            Writable::Nothing => Some("the disk is full: nothing can be written"),
+        }
+    }
+
+    /// In a cluster or over Redis, a stall shows as a leader that does not answer.
+    fn is_stalled(&self) -> bool {
+        matches!(self.deployment, Deployment::Alone) && self.broker.is_stalled()
+    }
+
+    fn has_leader(&self) -> bool {
+        matches!(self.deployment, Deployment::Alone) || self.leadership.is_there()
+    }
+
+    fn is_behind(&self) -> bool {
+        !matches!(self.deployment, Deployment::Alone) && !self.leadership.is_followed()
+    }
+
+    /// Answers on the data port what is the same on both ports; none for any other path.
+    pub(crate) fn answer(
+        &self,
+        path: &str,
+        host: &str,
+        origin: Option<&Origin>,
+    ) -> Option<(StatusCode, String)> {
+        match path {
+            "/health" | "/healthz" => Some(self.health(Port::Sqs, host, origin)),
+            "/ready" => Some(self.ready()),
+            "/api/cluster/status" => Some(self.cluster_status()),
+            _ => None,
+        }
+    }
+
+    /// `POST /api/drain`, by its method and its header `Authorization`.
+    pub(crate) async fn drain(&self, method: &str, authorization: Option<&str>) -> AdminAnswer {
+        self.drain_if(method, self.gate.check(authorization)).await
+    }
+
+    /// Does the same on the control port, where a session counts too.
+    pub(crate) async fn drain_route(State(health): State<Self>, head: Parts) -> Response {
+        let caller = health.gate.identify_slowly(&head.headers, &head.extensions).await;
+        let admitted = caller.and_then(|caller| caller.require(Role::Admin));
+        answer(health.drain_if(head.method.as_str(), admitted).await)
+    }
+
+    async fn drain_if(&self, method: &str, admitted: Result<(), AdminAnswer>) -> AdminAnswer {
+        match admitted {
+            _ if method != "POST" => AdminAnswer::method_not_allowed("POST"),
+            Ok(()) => self.drain.begin(&self.broker, &self.deployment).await,
+            Err(refused) => refused,
+        }
+    }
+
+    /// `GET /api/cluster/status`: the node's own view of its cluster.
+    pub(crate) fn cluster_status(&self) -> (StatusCode, String) {
+        match self.deployment.cluster() {
+            Some(cluster) => super::cluster::status(cluster, self.has_leader()),
+            None => (StatusCode::NOT_FOUND, ALONE.to_owned()),
+        }
+    }
+
+    /// `GET /leader`: who leads.
+    pub(crate) fn leader(&self) -> (StatusCode, String) {
+        match &self.deployment {
+            Deployment::Cluster(cluster) => super::cluster::leader(cluster, self.has_leader()),
+            Deployment::Redis(redis) => redis.leader(self.has_leader()),
+            Deployment::Alone => (StatusCode::NOT_FOUND, ALONE.to_owned()),
+        }
+    }
+
+    /// `GET /ready`: it can serve.
+    pub(crate) fn ready(&self) -> (StatusCode, String) {
+        let is_answered = (self.broker.status() != Status::Recovering).then(|| self.has_leader());
+        let redis = self.deployment.redis().map(|redis| redis.readiness(is_answered));
+        let (halted, refusal) = (
+            self.deployment.halted(),
+            redis.as_ref().and_then(|redis| redis.refusal.as_ref()),
+        );
+        let (code, status) = match self.broker.status() {
+            Status::Serving if halted.is_some() => (StatusCode::SERVICE_UNAVAILABLE, "halted"),
+            Status::Serving | Status::Stopping if self.drain.is_begun() => {
+                (StatusCode::SERVICE_UNAVAILABLE, "draining")
+            }
+            Status::Recovering | Status::Serving if let Some((status, _)) = refusal => {
+                (StatusCode::SERVICE_UNAVAILABLE, *status)
+            }
+            Status::Recovering => (StatusCode::SERVICE_UNAVAILABLE, "recovering"),
+            Status::Serving if !self.has_leader() => (StatusCode::SERVICE_UNAVAILABLE, "no leader"),
+            Status::Serving if self.is_stalled() => (StatusCode::SERVICE_UNAVAILABLE, "stalled"),
+            Status::Serving if self.is_behind() => (StatusCode::SERVICE_UNAVAILABLE, "catching up"),
+            Status::Serving if !self.queues.get() => (StatusCode::SERVICE_UNAVAILABLE, "making queues"),
+            Status::Serving if self.broker.writable() == Writable::Nothing => {
+                (StatusCode::SERVICE_UNAVAILABLE, "disk full")
+            }
+            Status::Serving => (StatusCode::OK, "ready"),
+            Status::Stopping | Status::Stopped => (StatusCode::SERVICE_UNAVAILABLE, "stopping"),
+        };
+        let recovery = (self.broker.status() == Status::Recovering).then(|| {
+            let (log_bytes, of_log_bytes) = self.broker.progress().log_bytes();
+            Recovery {
+                log_bytes,
+                of_log_bytes,
+            }
+        });
+        (
+            code,
+            encode(&Ready {
+                status,
+                durability: self.durability,
+                recovery,
+                redis: redis.as_ref(),
+                reason: halted
+                    .or(refusal.map(|(_, reason)| &**reason))
+                    .or_else(|| self.storage_trouble()),
+            }),
+        )
+    }
+}

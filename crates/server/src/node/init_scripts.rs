@@ -1,0 +1,239 @@
+//! What a preset does once the server is ready: it runs LocalStack's init scripts, and prints the line that tools wait for.
+//!
+//! Scripts run one after the other on a thread of their own. One that fails is logged, and the next one runs.
+
+mod script;
+
+use std::io::{self, Write};
+use std::os::unix::fs::symlink;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::{ExitStatus, Stdio};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+use std::{env, thread};
+
+use config::{Options, Preset};
+use rustix::process::{Pid, Signal, kill_process_group};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+use tracing::{error, info, warn};
+
+use super::endpoints::Endpoints;
+
+/// The stages in their order. The scripts of each are in a directory of its name, such as `ready.d`.
+const STAGES: [&str; 4] = ["BOOT", "START", "READY", "SHUTDOWN"];
+const SHUTDOWN: usize = 3;
+/// Longest that the scripts of the last stage delay the stop.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// The scripts and how far they are. Clones are the same.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct InitScripts(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    preset: Option<Preset>,
+    found_at: Option<Instant>,
+    /// The URL of the data port, as it is bound.
+    url: String,
+    region: String,
+    scripts: Vec<(usize, PathBuf)>,
+    progress: Mutex<Progress>,
+}
+
+#[derive(Debug, Default)]
+struct Progress {
+    /// The state of each script, as LocalStack names it.
+    states: Vec<&'static str>,
+    completed: [bool; STAGES.len()],
+    /// The process group of the script that runs.
+    running: Option<Pid>,
+    /// The stages before this one start no further script.
+    first_stage: usize,
+}
+
+impl InitScripts {
+    pub(crate) fn find(options: &Options, endpoints: &Endpoints) -> Self {
+        let mut scripts = Vec::new();
+        if let Some(root) = &options.compat.init_dir {
+            for (stage, name) in STAGES.iter().enumerate() {
+                let found = script::find(&root.join(format!("{}.d", name.to_lowercase())));
+                scripts.extend(found.into_iter().map(|path| (stage, path)));
+            }
+        }
+        Self(Arc::new(Shared {
+            preset: options.compat.preset,
+            found_at: Some(Instant::now()),
+            url: endpoints.sqs.clone(),
+            region: options.server.region.to_string(),
+            progress: Mutex::new(Progress {
+                states: vec!["UNKNOWN"; scripts.len()],
+                ..Progress::default()
+            }),
+            scripts,
+        }))
+    }
+
+    /// Returns the body of `/_localstack/init`, or of one stage below it; `None` if there is no such stage.
+    pub(crate) fn document(&self, stage: Option<&str>) -> Option<Value> {
+        let wanted = match stage {
+            Some(name) => Some(STAGES.iter().position(|known| known.eq_ignore_ascii_case(name))?),
+            None => None,
+        };
+        let progress = self.0.progress();
+        let scripts: Vec<Value> = (self.0.scripts.iter().zip(&progress.states))
+            .filter(|((stage, _), _)| wanted.is_none_or(|wanted| wanted == *stage))
+            .map(|((stage, path), state)| {
+                let name = path.file_name().unwrap_or_default().to_string_lossy();
+                json!({ "stage": STAGES[*stage], "name": name, "state": state })
+            })
+            .collect();
+        let completed = match wanted {
+            Some(stage) => json!(progress.completed[stage]),
+            None => STAGES.into_iter().zip(progress.completed).collect(),
+        };
+        Some(json!({ "completed": completed, "scripts": scripts }))
+    }
+
+    /// Runs the scripts of the start without waiting for them, and then prints the preset's line.
+    pub(crate) fn start(&self) {
+        match self.0.preset {
+            Some(Preset::LocalStack) => self.spawn(|shared| {
+                if (0..SHUTDOWN).all(|stage| shared.run_stage(stage)) {
+                    print("Ready.");
+                }
+            }),
+            Some(Preset::ElasticMq) => {
+                let address = self.0.url.rsplit('/').next().unwrap_or_default();
+                let millis = self.0.found_at.map_or(0, |at| at.elapsed().as_millis());
+                let version = env!("CARGO_PKG_VERSION");
+                print(&format!(
+                    "Started SQS rest server, bind address {address}\n\
+                     === ElasticMQ server (holdfast {version}) started in {millis} ms ==="
+                ));
+            }
+            Some(Preset::TinyMq | Preset::SharedSqs) | None => {}
+        }
+    }
+
+    /// Ends a script of the start that still runs, and runs those of the shutdown.
+    pub(crate) async fn stop(&self) {
+        self.0.skip_to(SHUTDOWN);
+        if !self.0.scripts.iter().any(|(stage, _)| *stage == SHUTDOWN) {
+            return;
+        }
+        let (running, ended) = oneshot::channel::<()>();
+        self.spawn(move |shared| {
+            shared.run_stage(SHUTDOWN);
+            drop(running);
+        });
+        if timeout(SHUTDOWN_TIMEOUT, ended).await.is_err() {
+            warn!(timeout = ?SHUTDOWN_TIMEOUT, "the scripts of shutdown.d took too long and were ended");
+            self.0.skip_to(STAGES.len());
+        }
+    }
+
+    fn spawn(&self, work: impl FnOnce(&Shared) + Send + 'static) {
+        let shared = self.0.clone();
+        let thread = thread::Builder::new().name("init-scripts".to_owned());
+        if let Err(error) = thread.spawn(move || work(&shared)) {
+            error!(%error, "cannot run the init scripts");
+        }
+    }
+}
+
+impl Shared {
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn skip_to(&self, stage: usize) {
+        let mut progress = self.progress();
+        progress.first_stage = stage;
+        if let Some(group) = progress.running.take() {
+            // It fails only if the script has just ended.
+            let _ = kill_process_group(group, Signal::KILL);
+        }
+    }
+
+    /// Returns whether the stage was completed, and not cut short by the stop of the server.
+    fn run_stage(&self, stage: usize) -> bool {
+        let scripts = self.scripts.iter().enumerate();
+        for (index, (_, path)) in scripts.filter(|(_, (of, _))| *of == stage) {
+            let script = path.display();
+            info!(%script, "running an init script");
+            self.progress().states[index] = "RUNNING";
+            let ended = self.run(stage, path);
+            let mut progress = self.progress();
+            if stage < progress.first_stage {
+                progress.states[index] = "ERROR";
+                return false;
+            }
+            progress.states[index] = match ended {
+                Ok(status) if status.success() => "SUCCESSFUL",
+                Ok(status) => {
+                    error!(%script, reason = %status, "an init script failed");
+                    "ERROR"
+                }
+                Err(reason) => {
+                    error!(%script, %reason, "cannot run an init script");
+                    "ERROR"
+                }
+            };
+        }
+        self.progress().completed[stage] = true;
+        true
+    }
+
+    fn run(&self, stage: usize, path: &Path) -> io::Result<ExitStatus> {
+        let mut command = script::command(path)?;
+        // A script must reach this server, whichever endpoint the user's own shell names.
+        let url = (self.url.replace("//0.0.0.0:", "//127.0.0.1:")).replace("//[::]:", "//[::1]:");
+        for variable in ["", "_SQS", "_SNS", "_STS"] {
+            command.env(format!("AWS_ENDPOINT_URL{variable}"), &url);
+        }
+        let defaults = [
+            ("AWS_ACCESS_KEY_ID", "test"),
+            ("AWS_SECRET_ACCESS_KEY", "test"),
+            ("AWS_DEFAULT_REGION", self.region.as_str()),
+        ];
+        let is_unset = |name: &str| env::var_os(name).is_none_or(|value| value.is_empty());
+        command.envs(defaults.into_iter().filter(|(name, _)| is_unset(name)));
+        let clients = clients().inspect_err(|error| warn!(%error, "cannot add awslocal to PATH"));
+        if let Ok(clients) = &clients {
+            let path = script::search_path().into_iter();
+            let path = env::join_paths(path.chain([clients.path().to_owned()]));
+            command.env("PATH", path.map_err(io::Error::other)?);
+        }
+        // Under the lock, so that a stop finds the script either running or not to be started.
+        let mut progress = self.progress();
+        if stage < progress.first_stage {
+            return Err(io::ErrorKind::Interrupted.into());
+        }
+        let mut child = command.stdin(Stdio::null()).process_group(0).spawn()?;
+        let group = Pid::from_child(&child);
+        progress.running = Some(group);
+        drop(progress);
+        let status = child.wait();
+        self.progress().running.take_if(|running| *running == group);
+        status
+    }
+}
+
+/// Makes a directory in which this binary has the names of the AWS CLI, for a machine without them.
+fn clients() -> io::Result<TempDir> {
+    let directory = TempDir::with_prefix("holdfast-bin-")?;
+    let binary = env::current_exe()?;
+    for name in ["awslocal", "aws"] {
+        symlink(&binary, directory.path().join(name))?;
+    }
+    Ok(directory)
+}
+
+fn print(line: &str) {
+    // A closed standard output is no reason to stop serving.
+    let _ = writeln!(io::stdout(), "{line}");
+}

@@ -1,0 +1,29 @@
+//! What both ports know of this process: how it is deployed, its health, whether it drains, and what its configuration declares.
+
+pub(crate) mod cluster;
+pub(crate) mod declared_queues;
+pub(crate) mod declared_topics;
+mod deployment;
+pub(crate) mod drain;
+pub(crate) mod emulation;
+mod endpoints;
+mod error;
+pub(crate) mod health;
+mod init_scripts;
+mod leadership;
+mod process;
+pub(crate) mod redis;
+pub(crate) mod reset;
+pub(crate) mod web_pages;
+
+pub(crate) use declared_queues::AreTried;
+pub(crate) use deployment::Deployment;
+pub(crate) use drain::Drain;
+pub(crate) use endpoints::{Endpoints, Port};
+pub use error::ServeError;
+pub(crate) use health::{Health, METHODS, PROCESS_ID};
+pub(crate) use init_scripts::InitScripts;
+pub(crate) use leadership::Leadership;
+pub(crate) use process::MeasuredProcess;
+pub use process::resident_bytes;
+pub(crate) use reset::Reset;

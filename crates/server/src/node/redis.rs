@@ -1,0 +1,213 @@
+//! A server as an instance over Redis: what its options say, and what it says of itself.
+
+use std::sync::Arc;
+
+use broker::Clock;
+use certificates::Verify;
+use client::ClientTls;
+use config::{Options, PasswordFile, RedisOptions};
+use http::StatusCode;
+use instances::{Instance, PARTITION, Settings};
+use journal::Disk;
+use journal_redis::{Caveat, Connector, Endpoint, Marker, Password, Problem, Replicas, Status, TLS_SETTINGS};
+use serde::Serialize;
+use serde_json::json;
+use telemetry::Metrics;
+use tokio::runtime::Runtime;
+
+use super::cluster;
+use super::error::ServeError;
+
+/// The durability mode in `/ready` and in the metrics.
+pub(crate) const DURABILITY: &str = "redis";
+
+#[derive(Debug, Clone)]
+pub(crate) struct OverRedis {
+    pub(crate) instance: Instance,
+    is_only_owner_ready: bool,
+}
+
+/// What `/ready` adds.
+#[derive(Serialize)]
+pub(crate) struct Readiness {
+    role: &'static str,
+    owner: Option<String>,
+    redis: Option<Server>,
+    promise: Option<String>,
+    /// The status and the reason, if the instance is not ready.
+    #[serde(skip)]
+    pub(crate) refusal: Option<(&'static str, String)>,
+}
+
+#[derive(Serialize)]
+struct Server {
+    version: String,
+    appendfsync: &'static str,
+    replicas: u32,
+    waits_for: u32,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<&'static str>,
+}
+
+impl OverRedis {
+    /// Prepares an instance. It starts when its journal is opened.
+    pub(crate) fn prepare(
+        options: &Options,
+        redis: &RedisOptions,
+        (clock, disk): (Arc<dyn Clock>, Option<Arc<dyn Disk>>),
+        runtime: &Runtime,
+    ) -> Result<Self, ServeError> {
+        let host = rustix::system::uname()
+            .nodename()
+            .to_string_lossy()
+            .replace(' ', "-");
+        let usual = journal_redis::Options::new(connector(redis)?, &format!("{host}-{}", std::process::id()));
+        let marker = disk.as_deref().map(Marker::read).transpose();
+        let log = journal_redis::Options {
+            ttl: redis.leader_ttl,
+            interval: redis.leader_interval,
+            timeout: redis.timeout,
+            replicas: redis.replicas.map_or(Replicas::Auto, Replicas::Exactly),
+            segment_bytes: options.store.segment_bytes.min(usual.segment_bytes.into()) as u32,
+            marker: marker
+                .map_err(|error| ServeError::Redis(error.to_string()))?
+                .flatten(),
+            spill_bytes_max: redis.spill_bytes_max,
+            disk: disk.clone(),
+            ..usual
+        };
+        let settings = Settings {
+            listen: redis.links.listen.as_ref().map(ToString::to_string),
+            advertise: redis.links.advertise.as_ref().map(ToString::to_string),
+            security: redis.links.security.as_ref().map(cluster::security).transpose()?,
+            is_dev: options.auth.dev,
+            disk,
+            clock,
+            runtime: runtime.handle().clone(),
+        };
+        Ok(Self {
+            instance: Instance::new(log, settings),
+            is_only_owner_ready: redis.is_only_owner_ready,
+        })
+    }
+
+    /// `is_answered` says whether an owner has answered this instance lately; none while it starts.
+    pub(crate) fn readiness(&self, is_answered: Option<bool>) -> Readiness {
+        let status = self.instance.log().status();
+        Readiness {
+            refusal: self.refusal(&status, is_answered),
+            role: if status.is_owner { "owner" } else { "follower" },
+            owner: status.holder.map(|holder| holder.name),
+            promise: status
+                .server
+                .as_ref()
+                .map(|server| server.promise(status.waits_for)),
+            redis: status.server.map(|server| Server {
+                warnings: server.warnings(),
+                version: server.version,
+                appendfsync: server.persistence.name(),
+                replicas: server.replicas,
+                waits_for: status.waits_for,
+            }),
+        }
+    }
+
+    fn refusal(&self, status: &Status, is_answered: Option<bool>) -> Option<(&'static str, String)> {
+        let serves = status.is_up && is_answered == Some(true);
+        let (word, reason) = match (&status.problem, &status.holder) {
+            (Some(Problem::Lost(reason)), _) => ("log lost", &**reason),
+            (_, _) if serves && (status.is_owner || !self.is_only_owner_ready) => return None,
+            (Some(Problem::Waiting(reason)), _) => ("waiting for redis", &**reason),
+            (None, _) if is_answered.is_none() => return None,
+            (None, _) if serves => (
+                "standby",
+                "redis.ready is owner, and this instance is not the owner; it serves requests all the same",
+            ),
+            (None, _) if !status.is_up => (
+                "waiting for redis",
+                "Redis does not answer: check it, and the network",
+            ),
+            (None, Some(holder)) if holder.instance != self.instance.log().instance() => {
+                let reason = format!(
+                    "the owner {} does not answer at {}: if it is running, check the firewall, or set its cluster.listen and \
+                     cluster.advertise",
+                    holder.name, holder.address
+                );
+                return Some(("no leader", reason));
+            }
+            (None, _) => ("no leader", "an instance is about to take over"),
+        };
+        Some((word, reason.to_owned()))
+    }
+
+    /// `GET /leader`: who owns the log, if the owner answers this instance.
+    pub(crate) fn leader(&self, is_answered: bool) -> (StatusCode, String) {
+        let status = self.instance.log().status();
+        let Some(holder) = status.holder.filter(|_| is_answered && status.is_up) else {
+            return (StatusCode::SERVICE_UNAVAILABLE, r#"{"leader":null}"#.to_owned());
+        };
+        let leader = json!({ "id": holder.name, "address": holder.address, "term": status.term.0, "since": holder.since_millis });
+        (StatusCode::OK, leader.to_string())
+    }
+
+    pub(crate) fn measure(&self, metrics: &Metrics) {
+        let status = self.instance.log().status();
+        metrics.redis_up.set(status.is_up.into());
+        metrics.redis_is_owner.set(status.is_owner.into());
+        metrics.redis_terms.set(status.terms);
+        metrics.redis_lag.set(status.lag_entries);
+        metrics.redis_written_again.set(status.entries_written_again);
+        metrics
+            .redis_log_lost
+            .set(matches!(status.problem, Some(Problem::Lost(_))).into());
+        metrics.redis_bytes.set_all(&[
+            (&["log"], status.log_bytes),
+            (&["snapshot"], status.snapshot_bytes),
+        ]);
+        if let Some(server) = status.server {
+            if !server.has(Caveat::ReplicasUnknown) {
+                metrics.redis_replicas.set(server.replicas.into());
+            }
+            metrics
+                .durability
+                .set_all(&[(&[DURABILITY, server.promise(status.waits_for).as_str()], 1)]);
+        }
+    }
+}
+
+/// Returns the way to the Redis that the options name.
+pub fn connector(redis: &RedisOptions) -> Result<Arc<Connector>, ServeError> {
+    Ok(Connector::start(endpoint(redis)?)?)
+}
+
+pub(crate) fn endpoint(redis: &RedisOptions) -> Result<Endpoint, ServeError> {
+    let url = redis.url.clone();
+    let tls = ClientTls {
+        ca_file: redis.tls_ca.clone(),
+        also_system: false,
+        verify: Verify::Host,
+        identity: redis.tls_identity.clone(),
+        settings: TLS_SETTINGS,
+    };
+    let tls = url.is_tls.then(|| tls.config());
+    let reread = |file: Option<PasswordFile>| move || file.as_ref()?.read();
+    Ok(Endpoint {
+        hosts: url.hosts.iter().map(ToString::to_string).collect(),
+        sentinel: url.sentinel,
+        sentinel_user: url.sentinel_user,
+        sentinel_password: url
+            .sentinel_password
+            .map(|first| Password::new(first, reread(url.sentinel_password_file))),
+        user: url.user,
+        password: url
+            .password
+            .map(|first| Password::new(first, reread(url.password_file))),
+        database: url.database,
+        tls: tls.transpose().map_err(ServeError::Redis)?,
+        tls_server_name: redis.tls_server_name.clone(),
+        maxmemory_bytes: redis.maxmemory_bytes,
+        prefix: redis.prefix.clone(),
+        partition: PARTITION,
+        timeout: redis.timeout,
+    })
+}

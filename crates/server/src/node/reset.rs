@@ -1,0 +1,151 @@
+//! `POST /_holdfast/reset`: a development server as it was after its start, for test suites that have fixed keys.
+
+use std::sync::Arc;
+
+use admin_api::{AdminAnswer, AdminError};
+use broker::BrokerError;
+use config::{DeclaredTopic, Options};
+use futures_util::future::join_all;
+use http::StatusCode;
+use queue_core::{QueueError, TopicError, TopicStep};
+use serde::Serialize;
+use sqs_api::{Api, DeclaredQueue};
+use types::TenantId;
+
+use super::{declared_queues, declared_topics};
+
+/// Its path, on both ports.
+pub(crate) const PATH: &str = "/_holdfast/reset";
+/// How many deletions share a commit.
+const BATCH: usize = 64;
+
+/// Resets one server.
+#[derive(Debug, Clone)]
+pub(crate) struct Reset {
+    api: Api,
+    queues: Arc<[DeclaredQueue]>,
+    topics: Arc<[DeclaredTopic]>,
+}
+
+#[derive(Serialize)]
+struct Deleted {
+    deleted_queues: usize,
+    deleted_topics: usize,
+}
+
+impl Reset {
+    /// Returns `None` without `--dev`.
+    pub(crate) fn new(options: &Options, api: &Api) -> Option<Self> {
+        options.auth.dev.then(|| Self {
+            api: api.for_operators(),
+            queues: options.queues.iter().map(declared_queues::declared).collect(),
+            topics: options.declared_topics.iter().cloned().collect(),
+        })
+    }
+
+    /// Answers a request by its method, its query, and whether it has a header.
+    pub(crate) async fn answer(
+        &self,
+        method: &str,
+        query: Option<&str>,
+        has: impl Fn(&str) -> bool,
+    ) -> AdminAnswer {
+        if method != "POST" {
+            return AdminAnswer::method_not_allowed("POST");
+        }
+        if has("origin") || has("sec-fetch-site") {
+            let cause = "the request has a header Origin or Sec-Fetch-Site, as those of web pages have";
+            return refusal(
+                StatusCode::FORBIDDEN,
+                cause,
+                "call it from the test process, or with curl",
+            );
+        }
+        // A misspelt parameter must not reset all accounts.
+        let account = query.filter(|query| !query.is_empty());
+        let account =
+            match account.map(|query| query.strip_prefix("account=").and_then(TenantId::from_digits)) {
+                Some(None) => {
+                    let cause = "the only parameter is account, with 12 digits";
+                    return refusal(
+                        StatusCode::BAD_REQUEST,
+                        cause,
+                        "?account=123456789012, or no query for all",
+                    );
+                }
+                account => account.flatten(),
+            };
+        let is_meant = |tenant| account.is_none_or(|account| account == tenant);
+        let reset = async {
+            let deleted = self.delete(&is_meant).await.map_err(|error| error.to_string())?;
+            self.declare(&is_meant).await.map(|()| deleted)
+        };
+        match reset.await {
+            Ok(deleted) => AdminAnswer::ok(&deleted),
+            Err(cause) => refusal(StatusCode::SERVICE_UNAVAILABLE, &cause, "call it again"),
+        }
+    }
+
+    /// Topics go first, and take the queues of their webhooks with them.
+    async fn delete(&self, is_meant: &impl Fn(TenantId) -> bool) -> Result<Deleted, BrokerError> {
+        let broker = self.api.broker();
+        let mut topics = broker.current_topics().await?.all();
+        topics.retain(|topic| is_meant(topic.key.tenant));
+        for batch in topics.chunks(BATCH) {
+            let deletions = Vec::from_iter(
+                batch
+                    .iter()
+                    .map(|topic| broker.change_topic(&topic.key, TopicStep::Delete)),
+            );
+            all_gone(join_all(deletions).await, &TopicError::NoSuchTopic.into())?;
+        }
+        let mut queues = Vec::from_iter(broker.queues().await?.iter().map(|queue| queue.key().clone()));
+        queues.retain(|key| is_meant(key.tenant));
+        for batch in queues.chunks(BATCH) {
+            let deletions = Vec::from_iter(batch.iter().map(|key| broker.delete_queue(key.clone())));
+            all_gone(join_all(deletions).await, &QueueError::NoSuchQueue.into())?;
+        }
+        Ok(Deleted {
+            deleted_queues: queues.len(),
+            deleted_topics: topics.len(),
+        })
+    }
+
+    async fn declare(&self, is_meant: &impl Fn(TenantId) -> bool) -> Result<(), String> {
+        for queue in self.queues.iter() {
+            if is_meant(queue.key.tenant) {
+                let declared = self.api.declare_queue(queue).await;
+                declared
+                    .map_err(|error| format!("cannot create the queue {}: {}", queue.key, error.reason))?;
+            }
+        }
+        for topic in self.topics.iter() {
+            if is_meant(topic.key.tenant) {
+                let declared = declared_topics::declare(&self.api, self.api.broker(), topic).await;
+                declared.map_err(|error| format!("cannot create the topic {}: {error}", topic.key))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the first error but that somebody else was quicker.
+fn all_gone(results: Vec<Result<(), BrokerError>>, missing: &BrokerError) -> Result<(), BrokerError> {
+    let mut errors = results.into_iter().filter_map(Result::err);
+    errors.find(|error| error != missing).map_or(Ok(()), Err)
+}
+
+fn refusal(status: StatusCode, cause: &str, hint: &str) -> AdminAnswer {
+    let error = AdminError {
+        code: match status {
+            StatusCode::FORBIDDEN => "forbidden",
+            StatusCode::BAD_REQUEST => "invalid",
+            _ => "unavailable",
+        },
+        message: "cannot reset the server".to_owned(),
+        cause: cause.to_owned(),
+        hint: hint.to_owned(),
+        retryable: status.is_server_error(),
+    };
+    AdminAnswer::refused(status, &error)
+}

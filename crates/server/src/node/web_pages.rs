@@ -1,0 +1,122 @@
+//! Keeps strange web pages away from a server that asks for no credentials.
+//!
+//! Any page that a developer opens can have the browser send requests to this machine, and reach it under a name of its own
+//! that leads here. Browsers say which page asks, and under which name.
+
+use std::net::IpAddr;
+
+use admin_api::{AdminAnswer, AdminError, answer};
+use axum::extract::Request;
+use axum::http::header::{HOST, ORIGIN};
+use axum::http::{HeaderMap, HeaderName, StatusCode};
+use axum::middleware::Next;
+use axum::response::Response;
+
+use crate::net::Origin;
+
+/// Domains that nobody can have on the Internet.
+const PRIVATE: [&str; 5] = [".localhost", ".local", ".internal", ".test", ".home.arpa"];
+
+/// Whether a page may ask: one of this machine or of a private network, by its header `Origin`.
+pub(crate) fn is_near(origin: &str) -> bool {
+    origin.split_once("://").is_some_and(|(_, host)| is_private(host))
+}
+
+/// Whether a page from elsewhere asks for something that needs no header `Origin`, as a picture does, or has this server reached under a
+/// name of its own. Programs that are no browsers may use any name.
+pub(crate) fn is_other<'a>(header: impl Fn(&str) -> Option<&'a str>) -> bool {
+    let is_browser = header("user-agent").is_some_and(|agent| agent.starts_with("Mozilla/"));
+    header("origin").is_some_and(|page| !is_near(page))
+        || header("sec-fetch-site").is_some_and(|site| site == "cross-site")
+        || is_browser && header("host").is_some_and(|host| !is_private(host))
+}
+
+/// Whether a host, perhaps with a port, has a name that no stranger can own.
+fn is_private(host: &str) -> bool {
+    let name = match host.strip_prefix('[') {
+        Some(rest) => rest.split(']').next().unwrap_or_default(),
+        None => host.split(':').next().unwrap_or_default(),
+    };
+    let name = name.trim_end_matches('.').to_ascii_lowercase();
+    name.parse::<IpAddr>().is_ok() || !name.contains('.') || PRIVATE.iter().any(|end| name.ends_with(end))
+}
+
+fn comes_from_near(headers: &HeaderMap) -> bool {
+    let text = |name: HeaderName| headers.get(name).map(|value| value.to_str().unwrap_or("?."));
+    text(ORIGIN).is_none_or(is_near) && text(HOST).is_none_or(is_private)
+}
+
+/// Refuses what strange pages ask of the control port.
+pub(crate) async fn keep_away(request: Request, next: Next) -> Response {
+    // Both hosts count: a page can send forwarded headers too.
+    let forwarded = request.extensions().get::<Origin>();
+    let forwarded = forwarded.and_then(|origin| origin.host.as_deref());
+    let is_near = comes_from_near(request.headers()) && forwarded.is_none_or(is_private);
+    if is_near {
+        return next.run(request).await;
+    }
+    let error = AdminError {
+        code: "forbidden",
+        message: "web pages of other sites cannot use this server".to_owned(),
+        cause:
+            "with --dev, the server checks no credentials, so it only serves pages of this machine or network"
+                .to_owned(),
+        hint: "use http://127.0.0.1, or start the server with admin.token instead of --dev".to_owned(),
+        retryable: false,
+    };
+    answer(AdminAnswer::refused(StatusCode::FORBIDDEN, &error))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_that_a_stranger_can_own_are_told_from_private_ones() {
+        for host in [
+            "localhost:4101",
+            "127.0.0.1:4101",
+            "[::1]:4101",
+            "holdfast",
+            "host.docker.internal:4101",
+            "a.LOCALHOST.",
+            "10.0.0.7",
+        ] {
+            assert!(is_private(host), "{host}");
+        }
+        for host in [
+            "evil.example:4101",
+            "127.0.0.1.evil.example",
+            "localhost.evil.example",
+            "[x.example]",
+            "evil.example.",
+        ] {
+            assert!(!is_private(host), "{host}");
+        }
+        let asks = |headers: &[(&str, &'static str)]| {
+            is_other(|name| {
+                headers
+                    .iter()
+                    .find(|(known, _)| *known == name)
+                    .map(|(_, text)| *text)
+            })
+        };
+        let browser = ("user-agent", "Mozilla/5.0 (X11; Linux x86_64)");
+        assert!(asks(&[
+            browser,
+            ("host", "127.0.0.1:4100"),
+            ("sec-fetch-site", "cross-site")
+        ]));
+        assert!(asks(&[browser, ("host", "evil.example:4100")]));
+        assert!(!asks(&[
+            browser,
+            ("host", "127.0.0.1:4100"),
+            ("sec-fetch-site", "none")
+        ]));
+        assert!(!asks(&[
+            ("user-agent", "aws-sdk-rust/1"),
+            ("host", "sqs.corp.example")
+        ]));
+        assert!(is_near("http://localhost:3000") && !is_near("https://evil.example") && !is_near("null"));
+    }
+}
