@@ -1,25 +1,22 @@
-//! How many requests an account makes in a second: a bucket that refills steadily and holds those of one second.
+//! An account's limit of requests a second. It can save up those of one second.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
+use admission::RateLimit;
 use types::WallTime;
 
-const SECOND: u64 = 1_000_000_000;
+const SECOND_NANOS: u64 = 1_000_000_000;
 
-/// A bucket. It stores when it will be full again, so that taking from it is one atomic change.
 #[derive(Debug)]
 pub(crate) struct Rate {
     per_second: u64,
-    /// In nanoseconds since 1970.
-    full_at: AtomicU64,
+    limit: RateLimit,
 }
 
 impl Rate {
     pub(crate) const fn new(per_second: u64) -> Self {
-        Self {
-            per_second,
-            full_at: AtomicU64::new(0),
-        }
+        let limit = RateLimit::per(Duration::from_nanos(SECOND_NANOS));
+        Self { per_second, limit }
     }
 
     pub(crate) const fn per_second(&self) -> u64 {
@@ -28,22 +25,10 @@ impl Rate {
 
     /// Takes one request; refuses it if there were enough within the last second.
     pub(crate) fn take(&self, now: WallTime) -> bool {
-        let Some(cost) = SECOND.checked_div(self.per_second) else {
-            return false;
-        };
-        let now = now.as_millis().saturating_mul(1_000_000);
-        let next = |full_at: u64| {
-            // A clock that was set back must not lock an account out.
-            let full_at = if full_at > now + 2 * SECOND {
-                now
-            } else {
-                full_at.max(now)
-            };
-            (full_at + cost <= now + SECOND).then_some(full_at + cost)
-        };
-        self.full_at
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, next)
-            .is_ok()
+        let cost = SECOND_NANOS
+            .checked_div(self.per_second)
+            .map(Duration::from_nanos);
+        cost.is_some_and(|cost| self.limit.try_take(Duration::from_millis(now.as_millis()), cost))
     }
 }
 

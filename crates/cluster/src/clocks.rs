@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use admission::RateLimit;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use link::Request;
 use tokio::time::{Instant, sleep_until};
@@ -22,16 +23,15 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 const CUT_OFF_AFTER: Duration = Duration::from_secs(5);
 const WARN_EVERY: Duration = Duration::from_secs(60);
 
-fn warn_if_cut_off(cluster: &Cluster, view: &View, warn_at: &mut Instant, now: Instant) {
+fn warn_if_cut_off(cluster: &Cluster, view: &View, warnings: &mut RateLimit, now: Duration) {
     let voters = view.members.iter().filter(|(_, (_, has_vote))| *has_vote);
     let reached = voters
         .clone()
         .filter(|(id, _)| **id == view.id || cluster.reaches(**id));
     let (reached, voters) = (reached.count(), voters.count());
     if voters == 0 || reached > voters / 2 {
-        *warn_at = now + CUT_OFF_AFTER;
-    } else if now >= *warn_at {
-        *warn_at = now + WARN_EVERY;
+        *warnings = delayed_warnings(now);
+    } else if warnings.is_due(now) {
         warn!(
             reached,
             voters,
@@ -40,17 +40,23 @@ fn warn_if_cut_off(cluster: &Cluster, view: &View, warn_at: &mut Instant, now: I
     }
 }
 
+fn delayed_warnings(now: Duration) -> RateLimit {
+    let warnings = RateLimit::per(WARN_EVERY);
+    warnings.charge(now, CUT_OFF_AFTER);
+    warnings
+}
+
 /// Tells the other members what the clock shows while this node leads.
 pub(crate) async fn run(cluster: Cluster) {
     let mut told: Option<(u64, Instant)> = None;
-    let mut warn_at = Instant::now() + CUT_OFF_AFTER;
+    let (started, mut warnings) = (Instant::now(), delayed_warnings(Duration::ZERO));
     loop {
         sleep_until(Instant::now() + LOOK_EVERY).await;
         room::leave_damaged(&cluster);
         room::leave_unheard(&cluster);
         room::leave_hung(&cluster);
         let (view, now) = (cluster.node().view(), Instant::now());
-        warn_if_cut_off(&cluster, &view, &mut warn_at, now);
+        warn_if_cut_off(&cluster, &view, &mut warnings, now - started);
         // One that has served in its term, and hears too little of the others to go on, may hand over: its clock counts.
         let has_served = told.is_some_and(|(term, _)| term == view.term) && view.role == Role::Leader;
         let Some(reading) = reading(&cluster, has_served) else {

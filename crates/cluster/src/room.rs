@@ -4,6 +4,7 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use admission::RateLimits;
 use broker::{Fullness, Margin};
 use bytes::Bytes;
 use journal::Space;
@@ -19,27 +20,22 @@ use crate::raft::codec::CodecError;
 
 /// The entries that are kept behind a snapshot take at most one part in so many of the free space.
 const KEPT_PARTS: u64 = 16;
-/// How often a leader with damaged contents tries to hand over.
-const LEAVE_DAMAGED_EVERY: Duration = Duration::from_secs(60);
-
 /// How long a leader serves nobody before it lets another node lead.
 const UNHEARD_MAX: Duration = Duration::from_secs(2);
 /// How long it does not ask to lead again after that, even if it is preferred.
 const UNHEARD_COUNTS_FOR: Duration = Duration::from_secs(600);
 /// How long one write to its log may take before a leader lets another node lead.
 const WRITE_MAX: Duration = Duration::from_secs(3);
-/// How often the log repeats why leadership is handed over.
-const LOG_EVERY: Duration = Duration::from_secs(60);
+/// How often the log repeats why leadership is handed over, and how often a leader with damaged contents tries it.
+const REPEAT_EVERY: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Default)]
 struct State {
     disks: Disks,
     used_percent: Option<u8>,
     is_handing_over: bool,
-    /// The last reason for that which was logged, and when.
-    logged: Option<(&'static str, Instant)>,
-    /// When this node last gave up leading for damage of its own.
-    left_damaged_at: Option<Instant>,
+    /// Limits what is repeated, in the time since its first use.
+    repeats: Option<(Instant, RateLimits<&'static str>)>,
     /// Since when it leads and serves nobody, or when it gave up for that.
     unheard_since: Option<Instant>,
     left_unheard_at: Option<Instant>,
@@ -54,13 +50,7 @@ pub(crate) struct Rooms(Mutex<State>);
 impl State {
     /// Whether a leader with damaged contents hands over now: not again soon, as it may be the only one who can lead.
     fn may_leave_damaged(&mut self, now: Instant) -> bool {
-        let may_leave = self
-            .left_damaged_at
-            .is_none_or(|left| now - left >= LEAVE_DAMAGED_EVERY);
-        if may_leave {
-            self.left_damaged_at = Some(now);
-        }
-        may_leave
+        self.is_due("leave for damage", now)
     }
 
     /// Whether a leader gives up now that a quorum does not answer in time.
@@ -78,15 +68,10 @@ impl State {
         must_leave
     }
 
-    /// Whether a reason to hand leadership over is worth a line in the log. A node tries again and again while nobody takes it.
-    fn is_news(&mut self, reason: &'static str, now: Instant) -> bool {
-        let is_known = self
-            .logged
-            .is_some_and(|(last, at)| last == reason && now - at < LOG_EVERY);
-        if !is_known {
-            self.logged = Some((reason, now));
-        }
-        !is_known
+    /// Whether something may be repeated, such as a line in the log. A node tries to hand over again and again while nobody takes over.
+    fn is_due(&mut self, what: &'static str, now: Instant) -> bool {
+        let (since, limits) = self.repeats.get_or_insert((now, RateLimits::per(REPEAT_EVERY)));
+        limits.is_due(what, now - *since)
     }
 
     /// Whether the same write has been under way for too long. It says so again after as long.
@@ -218,7 +203,7 @@ fn hand_over(cluster: &Cluster, reason: &'static str, is_wanted: impl Fn(u64) ->
     }
     let cluster = cluster.clone();
     cluster.runtime().clone().spawn(async move {
-        if cluster.rooms().state().is_news(reason, Instant::now()) {
+        if cluster.rooms().state().is_due(reason, Instant::now()) {
             warn!("{reason}");
         }
         // If nobody takes it, there is an election: this node sends no more heartbeats.
@@ -287,15 +272,15 @@ mod tests {
     fn a_leader_with_damage_hands_over_now_and_then() {
         let (mut state, now) = (State::default(), Instant::now());
         assert!(state.may_leave_damaged(now));
-        assert!(!state.may_leave_damaged(now + LEAVE_DAMAGED_EVERY / 2));
-        assert!(state.may_leave_damaged(now + LEAVE_DAMAGED_EVERY));
+        assert!(!state.may_leave_damaged(now + REPEAT_EVERY / 2));
+        assert!(state.may_leave_damaged(now + REPEAT_EVERY));
     }
 
     #[test]
     fn a_reason_is_logged_once_a_minute() {
         let (mut state, start) = (State::default(), Instant::now());
         let logged = [("a", 0), ("a", 59), ("a", 60), ("b", 61)]
-            .map(|(reason, seconds)| state.is_news(reason, start + Duration::from_secs(seconds)));
+            .map(|(reason, seconds)| state.is_due(reason, start + Duration::from_secs(seconds)));
         assert_eq!(logged, [true, false, true, true]);
     }
 }

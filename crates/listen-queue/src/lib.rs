@@ -17,6 +17,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::{Duration, Instant};
 
+use admission::RateLimit;
 use tracing::warn;
 
 pub use crate::kernel::split;
@@ -29,7 +30,7 @@ const SAMPLE: usize = 2_048;
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Guards the queue of one listener.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct ListenQueue {
     port: &'static str,
     latest: VecDeque<Source>,
@@ -39,7 +40,8 @@ pub struct ListenQueue {
     /// How many connections were accepted since the filter was set.
     filter_age: usize,
     has_filtered: bool,
-    warned: Option<Instant>,
+    started: Instant,
+    warnings: RateLimit,
 }
 
 impl ListenQueue {
@@ -47,7 +49,13 @@ impl ListenQueue {
     pub fn new(port: &'static str) -> Self {
         Self {
             port,
-            ..Self::default()
+            latest: VecDeque::new(),
+            entry: Entry::default(),
+            expected_twice: 0,
+            filter_age: 0,
+            has_filtered: false,
+            started: Instant::now(),
+            warnings: RateLimit::per(WARNING_INTERVAL),
         }
     }
 
@@ -104,14 +112,8 @@ impl ListenQueue {
         kernel::filter(listener, (entry != Entry::Everybody).then(rule))
     }
 
-    fn may_warn(&mut self) -> bool {
-        let is_due = self
-            .warned
-            .is_none_or(|warned| warned.elapsed() >= WARNING_INTERVAL);
-        if is_due {
-            self.warned = Some(Instant::now());
-        }
-        is_due
+    fn may_warn(&self) -> bool {
+        self.warnings.is_due(self.started.elapsed())
     }
 
     fn report(&mut self) {

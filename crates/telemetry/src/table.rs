@@ -1,5 +1,7 @@
 //! The table of metrics: a new one is an entry here, and the place that counts it.
 
+use admission::Meters;
+
 use crate::accounts::Accounts;
 use crate::declared::{Declared, Kind, Page};
 use crate::histogram::{BACKGROUND_NANOS, COMMANDS, FSYNC_NANOS, Histogram, WAIT_MILLIS};
@@ -91,6 +93,8 @@ macro_rules! metrics {
             pub accounts: Accounts,
             /// Which webhooks fail.
             pub failing_webhooks: FailingWebhooks,
+            /// What is used of each shared resource.
+            pub resources: Meters,
             $(#[doc = $meaning] pub $field: $handle,)+
         }
 
@@ -101,6 +105,7 @@ macro_rules! metrics {
                     requests: Requests::new(actions),
                     accounts: Accounts::default(),
                     failing_webhooks: FailingWebhooks::default(),
+                    resources: Meters::default(),
                     $($field: $handle::new(
                         const { &Declared { labels: &[$($label),*], ..metric($name, Kind::$kind, $unit, $meaning) } }
                         $(, $buckets)?

@@ -1,183 +1,151 @@
 //! Whose turn it is to do what takes long, and where it is done.
 
 use std::cell::Cell;
-use std::collections::HashMap;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use admission::{FairQueue, RateLimits};
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::Notify;
 use tokio::task::{JoinHandle, block_in_place, spawn_blocking};
 use tokio::time::{Instant, sleep_until};
 
-/// After a turn of at least this length, those who wait in other lines get as much time.
+/// A key pauses after a turn of at least this length, if it has made another key wait.
 const LONG_TURN: Duration = Duration::from_millis(10);
-/// How long a line's long turns count against it, even if nobody waits in it meanwhile.
-const DEBT_FOR: Duration = Duration::from_secs(2);
+/// The longest pause.
+const PAUSE_MAX: Duration = Duration::from_secs(5);
+/// How long after its pause a key still counts as one with long turns.
+const REMEMBERED: Duration = Duration::from_secs(2);
 
-/// Lets a few work at a time. Whoever comes again and again waits behind itself, and the others get their turn in between.
+/// Lets a few tasks work at a time. Each key has its own queue, and keys are served round robin.
 #[derive(Debug)]
-pub struct Turns {
-    turns: Semaphore,
-    /// A line for everyone who waits, of which the first waits for the turn.
-    lines: Lines,
-    debts: Option<Debts>,
-}
-
-/// Deficit round robin: a line skips one round for each [`LONG_TURN`] that its turn took.
-#[derive(Debug, Default)]
-struct Debts(Mutex<HashMap<u64, Debt>>);
+pub struct Turns(Arc<Shared>);
 
 #[derive(Debug)]
-struct Debt {
-    time: Duration,
-    until: Instant,
+struct Shared {
+    state: Mutex<State>,
+    slots: u32,
+    is_by_time: bool,
+    started: Instant,
 }
-
-impl Debts {
-    fn add(&self, who: u64, took: Duration) {
-        let (mut debts, now) = (
-            self.0.lock().unwrap_or_else(PoisonError::into_inner),
-            Instant::now(),
-        );
-        debts.retain(|_, debt| now < debt.until);
-        let time = debts.get(&who).map_or(took, |debt| debt.time + took);
-        debts.insert(
-            who,
-            Debt {
-                time,
-                until: now + DEBT_FOR,
-            },
-        );
-    }
-
-    /// Pays for one round. Returns false if the line owes none.
-    fn skip_round(&self, who: u64) -> bool {
-        let mut debts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let debt = debts
-            .get_mut(&who)
-            .filter(|debt| debt.time >= LONG_TURN && Instant::now() < debt.until);
-        debt.map(|debt| debt.time -= LONG_TURN).is_some()
-    }
-}
-
-#[derive(Debug, Default)]
-struct Lines(Mutex<HashMap<u64, Line>>);
 
 #[derive(Debug)]
-struct Line {
-    first: Arc<Semaphore>,
-    yields_until: Option<Instant>,
+struct State {
+    free_slots: u32,
+    waiting: FairQueue<u64, Arc<Notify>>,
+    pauses: RateLimits<u64>,
 }
 
+/// A place in the queue, and then a slot.
 struct Turn<'a> {
-    place: Place<'a>,
-    debts: Option<&'a Debts>,
-    began: Instant,
-    _permit: SemaphorePermit<'a>,
+    shared: &'a Arc<Shared>,
+    key: u64,
+    granted: Arc<Notify>,
+    began: Option<Duration>,
     _held: Held,
 }
 
-/// A place in a line, which is gone with the last in it.
-struct Place<'a> {
-    lines: &'a Lines,
-    who: u64,
-    line: Arc<Semaphore>,
-}
-
-impl Lines {
-    fn lock(&self) -> MutexGuard<'_, HashMap<u64, Line>> {
-        // Every change is whole.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+impl Turns {
+    /// Lets so many work at a time. A key with long turns gets at most half of the time while others wait.
+    pub fn new(slots: usize) -> Self {
+        Self::with(slots, false)
     }
 
-    fn place(&self, who: u64) -> Place<'_> {
-        let mut lines = self.lock();
-        let line = lines.entry(who).or_insert_with(|| Line {
-            first: Arc::new(Semaphore::new(1)),
-            yields_until: None,
+    /// Divides the time among all keys with long turns and one more, for work whose length a client chooses.
+    pub(crate) fn by_time(slots: usize) -> Self {
+        Self::with(slots, true)
+    }
+
+    fn with(slots: usize, is_by_time: bool) -> Self {
+        let slots = u32::try_from(slots).unwrap_or(u32::MAX);
+        let state = Mutex::new(State {
+            free_slots: slots,
+            waiting: FairQueue::new(1),
+            pauses: RateLimits::new(Duration::ZERO, PAUSE_MAX),
         });
-        let line = Arc::clone(&line.first);
-        Place {
-            lines: self,
-            who,
-            line,
+        Self(Arc::new(Shared {
+            state,
+            slots,
+            is_by_time,
+            started: Instant::now(),
+        }))
+    }
+
+    /// Waits for a turn, which lasts until what is returned is dropped.
+    pub async fn next(&self, key: u64) -> impl Drop + use<'_> {
+        let mut turn = Turn {
+            shared: &self.0,
+            key,
+            granted: Arc::default(),
+            began: None,
+            _held: Held::new(),
+        };
+        self.0.lock().waiting.push(key, Arc::clone(&turn.granted));
+        self.0.grant();
+        turn.granted.notified().await;
+        turn.began = Some(self.0.started.elapsed());
+        turn
+    }
+}
+
+impl Shared {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        // No change can panic halfway, so the state is right after a panic elsewhere.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Gives the free slots to keys that are not paused.
+    fn grant(&self) {
+        let (state, now) = (&mut *self.lock(), self.started.elapsed());
+        while state.free_slots > 0
+            && let Some((key, granted)) = state.waiting.pop(|key, _| state.pauses.paused_until(key) <= now)
+        {
+            state.waiting.charge(key, 1);
+            state.free_slots -= 1;
+            granted.notify_one();
+        }
+    }
+
+    /// Pauses a key whose turn was long and has made another wait. A pause, unlike a skipped round, also leaves time to a client
+    /// that is between two steps of a request.
+    fn charge(self: &Arc<Self>, State { waiting, pauses, .. }: &mut State, key: u64, began: Duration) {
+        let now = self.started.elapsed();
+        let took = now.saturating_sub(began);
+        if took < LONG_TURN
+            || !waiting.any_front(|other, _| other != key && pauses.paused_until(other) <= now)
+        {
+            return;
+        }
+        let lately = now.saturating_sub(REMEMBERED);
+        pauses.expire(lately);
+        let rivals = pauses
+            .paused(lately)
+            .filter(|(other, _)| self.is_by_time && *other != key);
+        let parts = rivals.fold(2, |parts: u32, _| parts + 1);
+        pauses.charge(key, began, now, took * parts / self.slots);
+        // There is no runtime if the turn is dropped with it.
+        if let Ok(runtime) = Handle::try_current() {
+            let (shared, end) = (Arc::clone(self), self.started + pauses.paused_until(key));
+            runtime.spawn(async move {
+                sleep_until(end).await;
+                shared.grant();
+            });
         }
     }
 }
 
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
-        let (took, mut lines) = (self.began.elapsed(), self.place.lines.lock());
-        if took >= LONG_TURN
-            && lines.len() > 1
-            && let Some(line) = lines.get_mut(&self.place.who)
-        {
-            line.yields_until = Some(Instant::now() + took);
-            if let Some(debts) = self.debts {
-                debts.add(self.place.who, took);
-            }
+        let mut state = self.shared.lock();
+        let is_this = |granted: &Arc<Notify>| Arc::ptr_eq(granted, &self.granted);
+        match self.began {
+            Some(began) => self.shared.charge(&mut state, self.key, began),
+            None if state.waiting.remove(self.key, is_this).is_some() => return,
+            None => {}
         }
-    }
-}
-
-impl Drop for Place<'_> {
-    fn drop(&mut self) {
-        let mut lines = self.lines.lock();
-        // Only under the lock do others get it: this one and that of the table are the last.
-        if Arc::strong_count(&self.line) == 2 {
-            lines.remove(&self.who);
-        }
-    }
-}
-
-impl Turns {
-    /// Lets so many work at a time.
-    pub fn new(at_a_time: usize) -> Self {
-        Self {
-            turns: Semaphore::new(at_a_time),
-            lines: Lines::default(),
-            debts: None,
-        }
-    }
-
-    /// Gives the lines equal time instead of equally many turns, for work whose length a client chooses.
-    pub(crate) fn by_time(at_a_time: usize) -> Self {
-        Self {
-            debts: Some(Debts::default()),
-            ..Self::new(at_a_time)
-        }
-    }
-
-    /// Waits for a turn, which lasts until what is returned is dropped. All who come with the same number share a line.
-    pub async fn next(&self, who: u64) -> impl Drop + use<'_> {
-        let place = self.lines.place(who);
-        let first = place.line.acquire().await;
-        let held = Held::new();
-        let permit = loop {
-            let permit = self.turns.acquire().await.expect("it is never closed");
-            if self.debts.as_ref().is_some_and(|debts| debts.skip_round(who)) {
-                continue;
-            }
-            let yields_until = self
-                .lines
-                .lock()
-                .get_mut(&who)
-                .and_then(|line| line.yields_until.take());
-            let Some(until) = yields_until.filter(|until| *until > Instant::now()) else {
-                break permit;
-            };
-            drop(permit);
-            Box::pin(sleep_until(until)).await;
-        };
-        drop(first);
-        Turn {
-            place,
-            debts: self.debts.as_ref(),
-            began: Instant::now(),
-            _permit: permit,
-            _held: held,
-        }
+        state.free_slots += 1;
+        drop(state);
+        self.shared.grant();
     }
 }
 
@@ -186,7 +154,7 @@ thread_local! {
     static HELD: Cell<u8> = const { Cell::new(0) };
 }
 
-/// Counts the turns that a task holds or is next in line for. Others wait for such a task, so a scheduler must not delay it.
+/// Counts the turns that a task holds or waits for. It can be given one at any time, and then others wait for it, so a scheduler must not delay it.
 #[derive(Debug, Default)]
 pub struct TurnsHeld(u8);
 
@@ -254,6 +222,7 @@ mod tests {
     use std::sync::{Arc, Mutex};
 
     use tokio::task::yield_now;
+    use tokio::time::timeout;
 
     use super::*;
 
@@ -275,7 +244,7 @@ mod tests {
         for task in tasks {
             task.await.unwrap();
         }
-        assert!(turns.lines.lock().is_empty());
+        assert!(turns.0.lock().waiting.is_empty());
         order.lock().unwrap().clone()
     }
 
@@ -313,5 +282,16 @@ mod tests {
             // Plain rounds would take 40 s.
             assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_task_that_gives_up_frees_its_place_or_its_slot() {
+        let turns = Turns::new(1);
+        let first = turns.next(1).await;
+        let [mut waiting, mut granted] = [2, 3].map(|key| Box::pin(turns.next(key)));
+        assert!(timeout(Duration::ZERO, &mut waiting).await.is_err());
+        assert!(timeout(Duration::ZERO, &mut granted).await.is_err());
+        drop((waiting, first, granted));
+        assert!(timeout(Duration::ZERO, turns.next(4)).await.is_ok());
     }
 }

@@ -16,7 +16,7 @@ mod hook;
 mod sender;
 mod transport;
 
-pub use account::{Account, SLOTS_MAX, Slot};
+pub use account::{Account, SLOTS_MAX, Slot, slots};
 pub use context::SenderOptions;
 pub use delivery_policy::DeliveryPolicy;
 pub use guard::Guard;

@@ -5,15 +5,16 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{io, thread};
 
+use admission::Pool;
 use queue_core::Topic;
 use tokio::runtime::Builder;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until, timeout};
 use topics::Cancellation;
 use types::{QueueName, TenantId, TopicKey};
 
-use crate::account::Account;
+use crate::account::{Account, slots};
 use crate::confirmation::wait_for_confirmation;
 use crate::consumer::Consumer;
 use crate::context::{Context, SenderOptions};
@@ -24,6 +25,8 @@ use crate::hook::Hook;
 const LEADER_CHECK: Duration = Duration::from_millis(200);
 /// How long requests in flight may go on when the server stops. The others are repeated after their lease.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// How often the sender checks whether they have ended.
+const STOP_CHECK: Duration = Duration::from_millis(10);
 /// The wait after the system has refused a thread or a file.
 const START_RETRY: Duration = Duration::from_secs(5);
 
@@ -102,7 +105,7 @@ fn webhooks(topic: &Topic) -> impl Iterator<Item = (u32, u64, &QueueName)> {
 
 struct Sender {
     context: Arc<Context>,
-    pool: Arc<Semaphore>,
+    slots: Pool,
     /// An account stays, so that it cannot get a new share by subscribing again.
     accounts: HashMap<TenantId, Arc<Account>>,
     /// The last revision seen of each topic, and its tasks.
@@ -133,7 +136,10 @@ impl Drop for Task {
 impl Sender {
     fn new(context: Arc<Context>) -> Self {
         Self {
-            pool: Arc::new(Semaphore::new(context.options.requests_max.into())),
+            slots: slots(
+                context.options.requests_max.into(),
+                &context.options.metrics.resources,
+            ),
             context,
             accounts: HashMap::new(),
             topics: HashMap::new(),
@@ -146,8 +152,12 @@ impl Sender {
             _ = stop.wait_for(|stop| *stop) => {}
         }
         self.topics.clear();
-        let all_slots = self.pool.acquire_many(self.context.options.requests_max.into());
-        if timeout(STOP_TIMEOUT, all_slots).await.is_err() {
+        let ended = async {
+            while self.slots.used() > 0 {
+                sleep_until(Instant::now() + STOP_CHECK).await;
+            }
+        };
+        if timeout(STOP_TIMEOUT, ended).await.is_err() {
             tracing::info!("webhook requests were still in flight at the stop; they will be repeated");
         }
     }
@@ -210,7 +220,7 @@ impl Sender {
         let account = self
             .accounts
             .entry(topic.key.tenant)
-            .or_insert_with(|| Arc::new(Account::new(self.pool.clone())));
+            .or_insert_with(|| Arc::new(Account::new(topic.key.tenant, self.slots.clone())));
         let hook = Arc::new(Hook {
             context: self.context.clone(),
             account: account.clone(),

@@ -3,14 +3,21 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use tokio::sync::Semaphore;
+use admission::{Meters, Pool};
 use tokio::task::{JoinSet, yield_now};
-use webhooks::Account;
+use webhooks::{Account, slots};
+
+fn account(number: u64, pool: &Pool) -> Arc<Account> {
+    Arc::new(Account::new(
+        format!("{number:012}").parse().unwrap(),
+        pool.clone(),
+    ))
+}
 
 #[tokio::test]
 async fn greedy_accounts_leave_slots_for_the_next() {
-    let pool = Arc::new(Semaphore::new(256));
-    let accounts = [(); 6].map(|()| Arc::new(Account::new(pool.clone())));
+    let pool = slots(256, &Meters::default());
+    let accounts = [1, 2, 3, 4, 5, 6].map(|number| account(number, &pool));
     let mut held = accounts
         .each_ref()
         .map(|account| Vec::from_iter(std::iter::from_fn(|| account.try_slot())));
@@ -19,7 +26,7 @@ async fn greedy_accounts_leave_slots_for_the_next() {
     let waiting = tokio::spawn(async move { last.slot().await });
     yield_now().await;
     assert!(!waiting.is_finished());
-    assert!(Account::new(pool).try_slot().is_some());
+    assert!(account(7, &pool).try_slot().is_some());
     held[0].clear();
     tokio::time::timeout(Duration::from_secs(30), waiting)
         .await
@@ -29,7 +36,7 @@ async fn greedy_accounts_leave_slots_for_the_next() {
 
 #[tokio::test]
 async fn a_task_overtakes_the_costly_tasks_of_another_account() {
-    let [busy, quiet] = [(); 2].map(|()| Arc::new(Account::new(Arc::new(Semaphore::new(1)))));
+    let [busy, quiet] = [1, 2].map(|number| account(number, &slots(1, &Meters::default())));
     let (order, mut tasks) = (Arc::new(Mutex::new(Vec::new())), JoinSet::new());
     for (name, account) in [("busy", &busy); 20].into_iter().chain([("quiet", &quiet)]) {
         let order = order.clone();

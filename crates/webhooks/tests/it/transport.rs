@@ -5,10 +5,16 @@ use std::net::{IpAddr, TcpListener};
 use std::sync::{Arc, Barrier, Mutex};
 use std::thread::{self, JoinHandle};
 
-use tokio::sync::{Notify, Semaphore};
-use webhooks::{Account, Failure, Guard, Post, Transport, system_resolver};
+use admission::Meters;
+use tokio::sync::Notify;
+use types::TenantId;
+use webhooks::{Account, Failure, Guard, Post, Transport, slots, system_resolver};
 
 const OK: &str = "HTTP/1.1 204 No Content\r\n\r\n";
+
+fn lone_account() -> Account {
+    Account::new(TenantId::DEV, slots(1, &Meters::default()))
+}
 
 /// Answers one request with `start`, and then with `endless` again and again. Returns its port, and later the head of the request.
 fn endpoint(start: &'static str, endless: &'static str) -> (u16, JoinHandle<Vec<String>>) {
@@ -49,7 +55,7 @@ fn transport(allowed: &str, answers: &'static [&str]) -> Transport {
 }
 
 async fn post(transport: &Transport, url: &str) -> Result<(), Failure> {
-    let slot = Account::new(Arc::new(Semaphore::new(1))).slot().await;
+    let slot = lone_account().slot().await;
     transport.post(url, Post::default(), &Arc::new(slot)).await
 }
 
@@ -141,7 +147,7 @@ async fn a_lookup_that_hangs_keeps_its_slot_after_the_request_is_over() {
     };
     let (transport, account) = (
         Transport::new(Guard::default(), Arc::new(resolve)),
-        Account::new(Arc::new(Semaphore::new(1))),
+        lone_account(),
     );
     let slot = Arc::new(account.slot().await);
     tokio::select! {
@@ -166,7 +172,7 @@ async fn a_body_that_is_not_read_does_not_stay_in_the_kernel() {
         stream.write_all(b"HTTP/1.1 500 Broken\r\n\r\n").unwrap();
         stream
     });
-    let slot = Arc::new(Account::new(Arc::new(Semaphore::new(1))).slot().await);
+    let slot = Arc::new(lone_account().slot().await);
     let post = Post {
         body: vec![0; 16 << 20].into(),
         ..Post::default()

@@ -1,0 +1,28 @@
+//! How accounts share the server.
+//!
+//! Space is shared by a [`Rule`], which a [`Pool`] applies to what is in transit. Time is shared by a [`FairQueue`] and a
+//! [`RateLimit`]. Each shared [`Resource`] is a row in `resources.rs`, and [`Meters`] report on all of them.
+//!
+//! Callers measure, and this crate decides. It has no IO, runtime or clock, and knows accounts and addresses, not queues or HTTP.
+
+#![forbid(unsafe_code)]
+
+mod fair_queue;
+mod meters;
+mod pool;
+mod rate_limit;
+#[cfg(test)]
+mod reference_tests;
+mod resources;
+mod rule;
+#[cfg(test)]
+mod table_tests;
+mod usage;
+
+pub use fair_queue::FairQueue;
+pub use meters::{Meters, Reading};
+pub use pool::{Permit, Pool, Share};
+pub use rate_limit::{HashedRateLimits, RateLimit, RateLimits};
+pub use resources::{Resource, Row, WhenFull};
+pub use rule::{Rule, Shortage};
+pub use usage::Usage;

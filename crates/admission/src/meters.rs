@@ -1,0 +1,80 @@
+//! How much of each resource is used, and how often it was refused. Each server has its own meters.
+
+use std::fmt::Debug;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use crate::resources::Resource;
+
+/// A meter for each resource. Clones share them.
+#[derive(Debug, Clone, Default)]
+pub struct Meters(Arc<[Meter; Resource::COUNT]>);
+
+#[derive(Debug, Default)]
+struct Meter {
+    used: AtomicU64,
+    capacity: AtomicU64,
+    refusals: AtomicU64,
+    /// Asked when the meter is read, so that a request pays nothing for the gauges.
+    pools: Mutex<Vec<Weak<dyn Measured>>>,
+}
+
+/// A pool, whatever its keys are.
+pub(crate) trait Measured: Debug + Send + Sync {
+    fn used_and_capacity(&self) -> (u64, u64);
+}
+
+/// What the meter of a resource shows, in the unit of its row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Reading {
+    /// What all accounts hold.
+    pub used: u64,
+    /// What they may hold together; `None` if there is no such limit, or it has not been measured.
+    pub capacity: Option<u64>,
+    /// How many requests were refused or evicted.
+    pub refusals: u64,
+}
+
+impl Meters {
+    /// Sets the gauges of a resource that has no [`crate::Pool`].
+    #[inline]
+    pub fn record(&self, resource: Resource, used: u64, capacity: u64) {
+        let meter = &self.0[resource as usize];
+        meter.used.store(used, Ordering::Relaxed);
+        meter.capacity.store(capacity, Ordering::Relaxed);
+    }
+
+    /// Counts a refusal or an eviction. A [`crate::Pool`] whose row refuses counts its own.
+    pub fn count_refusal(&self, resource: Resource) {
+        self.0[resource as usize].refusals.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns what the meter of a resource shows. Several pools of one resource add up.
+    pub fn read(&self, resource: Resource) -> Reading {
+        let meter = &self.0[resource as usize];
+        let [mut used, mut capacity, refusals] =
+            [&meter.used, &meter.capacity, &meter.refusals].map(|value| value.load(Ordering::Relaxed));
+        for pool in meter.pools().iter().filter_map(Weak::upgrade) {
+            let (pool_used, pool_capacity) = pool.used_and_capacity();
+            (used, capacity) = (used + pool_used, capacity.saturating_add(pool_capacity));
+        }
+        let capacity = (1..u64::MAX).contains(&capacity).then_some(capacity);
+        Reading {
+            used,
+            capacity,
+            refusals,
+        }
+    }
+
+    pub(crate) fn watch(&self, resource: Resource, pool: Weak<impl Measured + 'static>) {
+        let mut pools = self.0[resource as usize].pools();
+        pools.retain(|pool| pool.strong_count() > 0);
+        pools.push(pool);
+    }
+}
+
+impl Meter {
+    fn pools(&self) -> MutexGuard<'_, Vec<Weak<dyn Measured>>> {
+        self.pools.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,370 @@
+//! A resource that is held while something is in transit: a permit counts until it is dropped.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::future::poll_fn;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, Waker};
+
+use types::TenantId;
+
+use crate::fair_queue::FairQueue;
+use crate::meters::{Measured, Meters};
+use crate::resources::{Resource, WhenFull};
+use crate::rule::{Rule, Shortage};
+use crate::usage::Usage;
+
+/// Hands out permits by a [`Rule`], to accounts or to other keys. Clones share one pool.
+#[derive(Debug, Clone)]
+pub struct Pool<K = TenantId>(Arc<Shared<K>>);
+
+#[derive(Debug)]
+struct Shared<K> {
+    state: Mutex<State<K>>,
+    resource: Resource,
+    meters: Meters,
+}
+
+#[derive(Debug)]
+struct State<K> {
+    rule: Rule,
+    usage: Usage<K>,
+    /// What keys hold beyond half of the capacity. One request can be that large, and must not take the shares of the others with it.
+    excess: u64,
+    /// The sum of the permits that do not wait for a client.
+    active: u64,
+    /// The ticket and the amount of each request that waits.
+    waiting: FairQueue<K, (u64, u64)>,
+    /// By ticket. A request has its permit when its ticket is gone from here.
+    wakers: BTreeMap<u64, Waker>,
+    last_ticket: u64,
+}
+
+/// An amount that counts for its key until this is dropped.
+#[derive(Debug)]
+pub struct Permit<K: Ord + Copy = TenantId> {
+    pool: Pool<K>,
+    key: K,
+    amount: u64,
+    /// How much of it does not wait for a client.
+    active: u64,
+}
+
+/// What a key holds of a pool, and what it can hold.
+#[derive(Debug, Clone, Copy)]
+pub struct Share {
+    /// What it holds.
+    pub own: u64,
+    /// What it can hold beside all that the others hold.
+    pub max: u64,
+    /// What it could hold if nothing of theirs waited for a client.
+    pub max_without_unread: u64,
+    /// What it gets in any case.
+    pub small_request: u64,
+}
+
+/// A request in the queue, with the permit that it will get.
+struct Waiting<K: Ord + Copy> {
+    ticket: u64,
+    permit: Permit<K>,
+}
+
+impl<K: Ord + Copy + Debug + Send + 'static> Pool<K> {
+    /// Makes an empty pool, which reports to the meters of its resource.
+    pub fn new(resource: Resource, rule: Rule, meters: &Meters) -> Self {
+        let state = Mutex::new(State {
+            rule,
+            usage: Usage::default(),
+            excess: 0,
+            active: 0,
+            waiting: FairQueue::new(1),
+            wakers: BTreeMap::new(),
+            last_ticket: 0,
+        });
+        let shared = Arc::new(Shared {
+            state,
+            resource,
+            meters: meters.clone(),
+        });
+        meters.watch(resource, Arc::<Shared<K>>::downgrade(&shared));
+        Self(shared)
+    }
+}
+
+impl<K: Ord + Copy> Pool<K> {
+    /// Returns a permit for nothing, which can be resized.
+    pub fn empty_permit(&self, key: K) -> Permit<K> {
+        self.permit(key, 0)
+    }
+
+    /// Returns a permit, or refuses.
+    pub fn try_acquire(&self, key: K, amount: u64) -> Result<Permit<K>, Shortage> {
+        let mut permit = self.empty_permit(key);
+        permit.resize(amount)?;
+        Ok(permit)
+    }
+
+    /// Waits for a permit. The requests of one key get theirs in order, and keys are served round robin.
+    pub async fn acquire(&self, key: K, amount: u64) -> Permit<K> {
+        if let Ok(permit) = self.try_acquire(key, amount) {
+            return permit;
+        }
+        let (ticket, permit) = (self.enqueue(key, amount), self.permit(key, amount));
+        let mut waiting = Waiting { ticket, permit };
+        poll_fn(|context| match self.0.lock().wakers.get_mut(&ticket) {
+            Some(waker) => {
+                waker.clone_from(context.waker());
+                Poll::Pending
+            }
+            None => Poll::Ready(()),
+        })
+        .await;
+        waiting.permit.take()
+    }
+
+    /// Returns what all keys hold together.
+    pub fn used(&self) -> u64 {
+        self.0.lock().usage.all()
+    }
+
+    /// Returns the share of a key, for a caller that can ask for less.
+    pub fn share(&self, key: K) -> Share {
+        let state = self.0.lock();
+        let own = state.usage.of(key);
+        let others = state.others(own);
+        Share {
+            own,
+            max: state.rule.share(others),
+            max_without_unread: state.rule.share(others.min(state.active)),
+            small_request: state.rule.small_request.unwrap_or(0),
+        }
+    }
+
+    fn permit(&self, key: K, amount: u64) -> Permit<K> {
+        Permit {
+            pool: self.clone(),
+            key,
+            amount,
+            active: amount,
+        }
+    }
+
+    fn enqueue(&self, key: K, amount: u64) -> u64 {
+        let mut state = self.0.lock();
+        state.last_ticket += 1;
+        let ticket = state.last_ticket;
+        state.waiting.push(key, (ticket, amount));
+        state.wakers.insert(ticket, Waker::noop().clone());
+        // A permit may have been dropped since the request was refused.
+        grant(state);
+        ticket
+    }
+}
+
+impl<K> Shared<K> {
+    fn lock(&self) -> MutexGuard<'_, State<K>> {
+        // No change can panic halfway, so the counts are right after a panic elsewhere.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl<K: Ord + Copy + Debug + Send> Measured for Shared<K> {
+    fn used_and_capacity(&self) -> (u64, u64) {
+        let state = self.lock();
+        (state.usage.all(), state.rule.capacity())
+    }
+}
+
+impl<K: Ord + Copy> State<K> {
+    /// Decides on `amount` for a key, in place of a permit of which `active` does not wait for a client.
+    fn admit(&self, key: K, amount: u64, replaced: u64, active: u64) -> Result<(), Shortage> {
+        let held = self.usage.of(key);
+        let (others, own) = (self.others(held), held - replaced);
+        let active = others.min(self.active - active);
+        self.rule.admit_beside(others - active, active + own, own, amount)
+    }
+
+    /// Returns what counts of the others, for a key that holds `own`.
+    fn others(&self, own: u64) -> u64 {
+        self.usage.all() - own - (self.excess - self.excess_of(own))
+    }
+
+    fn excess_of(&self, own: u64) -> u64 {
+        match self.rule.has_shares {
+            true => own.saturating_sub(self.rule.capacity().div_ceil(2)),
+            false => 0,
+        }
+    }
+
+    fn add(&mut self, key: K, amount: u64) {
+        let own = self.usage.add(key, amount);
+        self.excess += self.excess_of(own) - self.excess_of(own - amount);
+        self.active += amount;
+    }
+
+    fn subtract(&mut self, key: K, amount: u64, active: u64) {
+        if amount > 0 {
+            let own = self.usage.subtract(key, amount);
+            self.excess -= self.excess_of(own + amount) - self.excess_of(own);
+            self.active -= active;
+        }
+    }
+}
+
+/// Gives permits to the waiting requests that fit now, and wakes them outside the lock.
+fn grant<K: Ord + Copy>(mut state: MutexGuard<'_, State<K>>) {
+    if state.waiting.is_empty() {
+        return;
+    }
+    let (mut waiting, mut woken) = (
+        std::mem::replace(&mut state.waiting, FairQueue::new(1)),
+        Vec::new(),
+    );
+    while let Some((key, (ticket, amount))) =
+        waiting.pop(|key, (_, amount)| state.admit(key, *amount, 0, 0).is_ok())
+    {
+        waiting.charge(key, 1);
+        state.add(key, amount);
+        woken.extend(state.wakers.remove(&ticket));
+    }
+    state.waiting = waiting;
+    drop(state);
+    woken.into_iter().for_each(Waker::wake);
+}
+
+impl<K: Ord + Copy> Permit<K> {
+    /// Returns whose it is.
+    pub const fn key(&self) -> K {
+        self.key
+    }
+
+    /// Returns how much it counts as.
+    pub const fn amount(&self) -> u64 {
+        self.amount
+    }
+
+    /// Counts as `amount` from now on, unless the rule refuses that. It does not overtake requests of its key that wait.
+    pub fn resize(&mut self, amount: u64) -> Result<(), Shortage> {
+        let shared = &self.pool.0;
+        let mut state = shared.lock();
+        let verdict = match state.waiting.front(self.key) {
+            Some(_) if amount > self.amount => Err(Shortage::Own),
+            Some(_) | None => state.admit(self.key, amount, self.amount, self.active),
+        };
+        if verdict.is_err() && matches!(shared.resource.row().when_full, WhenFull::Refuse(_)) {
+            shared.meters.count_refusal(shared.resource);
+        }
+        verdict?;
+        state.subtract(self.key, self.amount, self.active);
+        state.add(self.key, amount);
+        (self.amount, self.active) = (amount, amount);
+        grant(state);
+        Ok(())
+    }
+
+    /// Moves all of it to a new permit.
+    pub fn take(&mut self) -> Self {
+        std::mem::replace(self, self.pool.empty_permit(self.key))
+    }
+
+    /// Records that it waits for a client to read from now on. Then it limits only its own key, and large ones.
+    pub fn wait_for_client(&mut self) {
+        self.pool.0.lock().active -= std::mem::take(&mut self.active);
+    }
+}
+
+impl<K: Ord + Copy> Drop for Permit<K> {
+    fn drop(&mut self) {
+        if self.amount > 0 {
+            let mut state = self.pool.0.lock();
+            state.subtract(self.key, self.amount, self.active);
+            grant(state);
+        }
+    }
+}
+
+impl<K: Ord + Copy> Drop for Waiting<K> {
+    fn drop(&mut self) {
+        let mut state = self.permit.pool.0.lock();
+        if state.wakers.remove(&self.ticket).is_some() {
+            self.permit.amount = 0;
+            state
+                .waiting
+                .remove(self.permit.key, |(ticket, _)| *ticket == self.ticket);
+            grant(state);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::Pin;
+    use std::task::Context;
+
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    fn pool(resource: Resource, limit: u64) -> Pool<char> {
+        Pool::new(resource, resource.rule(limit), &Meters::default())
+    }
+
+    fn poll<T>(future: &mut Pin<Box<impl Future<Output = T>>>) -> Poll<T> {
+        future.as_mut().poll(&mut Context::from_waker(Waker::noop()))
+    }
+
+    #[test]
+    fn requests_of_a_key_wait_in_order_and_hold_up_no_other_key() {
+        let pool = pool(Resource::LinkWindows, 10);
+        let held = pool.try_acquire('a', 6).unwrap();
+        let [mut long, mut short] = [8, 3].map(|amount| Box::pin(pool.acquire('a', amount)));
+        assert!(poll(&mut long).is_pending() && poll(&mut short).is_pending());
+        assert!(pool.try_acquire('a', 1).is_err() && pool.try_acquire('b', 10).is_ok());
+        drop(held);
+        assert!(poll(&mut short).is_pending());
+        assert!(poll(&mut long).is_ready() && poll(&mut short).is_ready());
+        assert_eq!(pool.used(), 0);
+    }
+
+    #[test]
+    fn a_request_that_gives_up_leaves_nothing_behind() {
+        let pool = pool(Resource::LinkWindows, 10);
+        let held = pool.try_acquire('a', 6).unwrap();
+        let [mut long, mut short] = [8, 3].map(|amount| Box::pin(pool.acquire('a', amount)));
+        assert!(poll(&mut long).is_pending() && poll(&mut short).is_pending());
+        drop(long);
+        assert_eq!(pool.used(), 9, "the next one has its permit");
+        drop((short, held));
+        assert_eq!(pool.used(), 0);
+    }
+
+    #[test]
+    fn a_refused_resize_changes_nothing() {
+        let pool = pool(Resource::InboxBytes, 100);
+        let [_first, mut second] = [20, 20].map(|amount| pool.try_acquire('a', amount).unwrap());
+        assert_eq!((second.resize(31), pool.used()), (Err(Shortage::Own), 40));
+        assert_eq!((second.resize(30), pool.used()), (Ok(()), 50));
+        drop(second.take());
+        assert_eq!((second.amount(), pool.used()), (0, 20));
+    }
+
+    #[test]
+    fn one_request_beyond_the_capacity_leaves_the_others_their_half() {
+        let pool = pool(Resource::Contents, 256 * MIB);
+        let _long = pool.try_acquire('a', 1_000 * MIB).unwrap();
+        assert_eq!(pool.share('b').max, 64 * MIB);
+        assert!(pool.try_acquire('b', 64 * MIB).is_ok() && pool.try_acquire('b', 65 * MIB).is_err());
+    }
+
+    #[test]
+    fn what_waits_for_a_client_limits_only_large_accounts() {
+        let pool = pool(Resource::Contents, 32 * MIB);
+        let _unread = ['a', 'b', 'c'].map(|key| {
+            let mut permit = pool.try_acquire(key, 16 * MIB).unwrap();
+            permit.wait_for_client();
+            permit
+        });
+        let _small = [MIB; 3].map(|amount| pool.try_acquire('d', amount).unwrap());
+        assert_eq!(pool.try_acquire('d', MIB).err(), Some(Shortage::Own));
+    }
+}

@@ -1,0 +1,49 @@
+//! Makes the table of `docs/reference/resources.md`. The rules below it are written by hand.
+
+use std::fmt::Write;
+
+use crate::{Resource, WhenFull};
+
+const HEAD: &str = "\
+# Shared resources
+
+<!-- Down to \"Shares\", made from the table in `crates/admission/src/resources.rs`. To change it: UPDATE_REFERENCE=1 cargo xtask test --only 'package(admission)' -->
+
+All accounts use these together. The first column is the label `resource` of the [metrics](metrics.md) `holdfast_resource_used`,
+`holdfast_resource_capacity` and `holdfast_resource_refusals_total`.
+
+| resource | what | limit for all accounts | unit | option | at the limit |
+|---|---|---|---|---|---|
+";
+
+const FIRST_HEADING: &str = "\n## Shares\n";
+
+fn table() -> String {
+    let mut page = HEAD.to_owned();
+    for row in Resource::all().map(Resource::row) {
+        let option = row.option.map(|option| format!("`{option}`")).unwrap_or_default();
+        let when_full = match row.when_full {
+            WhenFull::Refuse(error) => format!("refuses: {error}"),
+            WhenFull::Queue => "further ones wait".to_owned(),
+            WhenFull::Evict(error) => format!("evicts: {error}"),
+        };
+        let cells = [row.noun, row.limit, row.unit, &option, &when_full].join(" | ");
+        writeln!(page, "| `{}` | {cells} |", row.name).unwrap();
+    }
+    page
+}
+
+#[test]
+fn the_reference_page_is_up_to_date() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/resources.md");
+    let stored = std::fs::read_to_string(path).unwrap();
+    let page = table() + &stored[stored.find(FIRST_HEADING).unwrap()..];
+    if std::env::var_os("UPDATE_REFERENCE").is_some() {
+        std::fs::write(path, page).unwrap();
+    } else {
+        assert!(
+            stored == page,
+            "docs/reference/resources.md is out of date; run with UPDATE_REFERENCE=1"
+        );
+    }
+}
