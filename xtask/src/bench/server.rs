@@ -45,7 +45,7 @@ impl Settings {
         let variables = vec![
             ("HOLDFAST_FSYNC", "always".to_owned()),
             // For [`DRIVER_CHANGED`].
-            ("HOLDFAST_LOG", "info,broker::driver=debug".to_owned()),
+            ("HOLDFAST_LOG", "info,broker::partition::driver=debug".to_owned()),
         ];
         Self {
             is_dev,

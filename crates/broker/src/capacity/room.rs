@@ -1,0 +1,664 @@
+//! Room on the disk: below a reserve no message is taken any more, so that receiving and deleting can go on.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use journal::Space;
+use tracing::{info, warn};
+use types::TenantId;
+
+use crate::capacity::backup_room::BackupRoom;
+use crate::capacity::peaks::Peaks;
+
+/// The reserve is at most this, if nobody chose another.
+const RESERVE_BYTES_MAX: u64 = 2 << 30;
+/// And at most this part of the file system, in percent.
+const RESERVE_PERCENT: u64 = 15;
+/// A segment is at most one part in so many of the reserve, so that what is reserved suffices for many.
+const SEGMENTS_IN_RESERVE: u64 = 16;
+/// The disk is tight at most so many bytes before the first account is refused: what is written until space has been freed.
+const TIGHT_BYTES_MAX: u64 = 512 << 20;
+/// An account that takes no more than this can go on however full the disk is, until all sends are refused.
+pub(crate) const SMALL_ACCOUNT_BYTES: u64 = 1 << 20;
+/// An account that takes no more than one part in so many of the reserve goes on for longer than larger ones.
+const MODEST_PARTS: u64 = 16;
+/// How often the log says that an account is refused.
+const WARN_EVERY: Duration = Duration::from_secs(60);
+/// How often the room is looked at.
+pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// Returns how many bytes are kept free on a file system of this size, unless somebody chose another number.
+pub fn reserve_bytes(chosen: Option<u64>, total: u64) -> u64 {
+    chosen.unwrap_or_else(|| RESERVE_BYTES_MAX.min(total / 100 * RESERVE_PERCENT))
+}
+
+/// Returns how long a segment may be beside this reserve.
+pub fn segment_bytes_max(reserve_bytes: u64) -> u64 {
+    reserve_bytes / SEGMENTS_IN_RESERVE
+}
+
+/// What can be written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Writable {
+    /// Everything.
+    All,
+    /// Everything but the new messages of an account that holds more than is left.
+    NotByLargest,
+    /// Everything but new messages: less is free than the reserve.
+    NoSends,
+    /// Nothing: the reserve is used up as well.
+    Nothing,
+}
+
+/// Whose sends are refused for lack of space.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Refused {
+    /// Nobody's, as far as this node knows.
+    Nobody,
+    /// Those of an account that holds more than is left. Only the leader knows.
+    Account,
+    /// Everybody's.
+    All,
+}
+
+/// What a tight disk has left, in bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Margin {
+    /// The free space above the reserve.
+    pub left: u64,
+    /// The reserve.
+    pub reserve: u64,
+}
+
+/// How full a disk is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fullness {
+    /// Nobody is close to being refused.
+    Roomy,
+    /// The largest account is refused after so many more bytes. What is only kept for convenience has to fit into them.
+    Tight { spare_bytes: u64, margin: Margin },
+    /// Less is free than the reserve.
+    Short,
+}
+
+/// How long a journal counts as full after it refused an entry. Nobody may ask for another one meanwhile.
+const FULL_FOR: Duration = Duration::from_secs(5);
+
+/// What the commit thread found, for whoever asks how the server is.
+#[derive(Debug, Default)]
+pub(crate) struct Found {
+    refuses_sends: AtomicBool,
+    refuses_account: AtomicBool,
+    /// Until when the journal counts as full, in monotonic milliseconds; 0 if it is not.
+    full_until: AtomicU64,
+}
+
+impl Found {
+    pub(crate) fn refuse(&self, refused: Refused) {
+        self.refuses_sends
+            .store(refused == Refused::All, Ordering::Relaxed);
+        self.refuses_account
+            .store(refused == Refused::Account, Ordering::Relaxed);
+    }
+
+    /// Hears whether the journal had room for an entry.
+    pub(crate) fn wrote(&self, has_room: bool, now: Duration) {
+        let until = if has_room { 0 } else { millis(now + FULL_FOR) };
+        if self.full_until.load(Ordering::Relaxed) != until {
+            self.full_until.store(until, Ordering::Relaxed);
+        }
+    }
+
+    pub(crate) fn writable(&self, now: Duration) -> Writable {
+        if millis(now) < self.full_until.load(Ordering::Relaxed) {
+            Writable::Nothing
+        } else if self.refuses_sends.load(Ordering::Relaxed) {
+            Writable::NoSends
+        } else if self.refuses_account.load(Ordering::Relaxed) {
+            Writable::NotByLargest
+        } else {
+            Writable::All
+        }
+    }
+}
+
+fn millis(time: Duration) -> u64 {
+    u64::try_from(time.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// How much room there was when somebody looked last.
+#[derive(Debug)]
+pub(crate) struct Room {
+    chosen: Option<u64>,
+    next_look: Duration,
+    /// How much requests had taken when somebody looked, and how much of that since the look before.
+    taken_bytes: u64,
+    newly_taken_bytes: u64,
+    is_short: bool,
+    pub(crate) refused: Refused,
+    headroom: Headroom,
+}
+
+/// The free space above the reserve. By default there is no reserve, so it is never short.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Headroom {
+    left: u64,
+    reserve: u64,
+    /// What is kept free for the next snapshot besides.
+    snapshot: u64,
+}
+
+impl Headroom {
+    /// Returns what is left, if there is a reserve.
+    pub(crate) fn left(self) -> Option<u64> {
+        (self.reserve > 0).then_some(self.left)
+    }
+
+    /// Returns what is left, once that is less than what is kept free: then no account's state may be larger.
+    pub(crate) fn last_bytes(self) -> Option<u64> {
+        (self.left < self.reserve.saturating_add(self.snapshot)).then_some(self.left)
+    }
+
+    /// Whether less than half of the reserve is left. The largest account is refused long before, so it cannot cause this alone.
+    pub(crate) const fn is_running_out(self) -> bool {
+        self.left < self.reserve / 2
+    }
+
+    /// Returns what is left, once a burst could take that before deleted messages are freed.
+    pub(crate) fn few_bytes(self) -> Option<u64> {
+        (self.left / 4 < self.reserve).then_some(self.left)
+    }
+
+    /// Returns the headroom of another node, if that has less.
+    pub(crate) fn at_most(self, other: Option<Margin>) -> Self {
+        match other {
+            Some(Margin { left, reserve }) if self.left().is_none_or(|own| left < own) => Self {
+                left,
+                reserve,
+                ..self
+            },
+            Some(_) | None => self,
+        }
+    }
+
+    /// Returns how many more bytes can be written before an account is refused, once that is near.
+    fn spare_bytes(self) -> Option<u64> {
+        Some(self.left.saturating_sub(self.reserve))
+            .filter(|spare| *spare < self.reserve.min(TIGHT_BYTES_MAX))
+    }
+
+    /// Whether the rest is kept from an account that holds more than is left. The largest account is refused first. Smaller ones go on for
+    /// longer, so that the log's garbage does not get them refused with it.
+    pub(crate) fn is_short_for(self, own: u64, others: u64) -> bool {
+        let percent = (own.saturating_mul(100) / others.max(1)).clamp(25, 100);
+        let left = self.left_for(own);
+        own > left && left < (self.reserve - self.kept_from(own)) / 100 * percent
+    }
+
+    /// Returns what is left for an account of this size.
+    pub(crate) const fn left_for(self, own: u64) -> u64 {
+        self.left.saturating_sub(self.kept_from(own))
+    }
+
+    /// The last bytes are for small accounts, and for what cannot be refused. Many larger accounts would halve them again and again.
+    /// Half of them are open to an account with a few large messages under way, whose deleted ones take space until the next snapshot.
+    const fn kept_from(self, own: u64) -> u64 {
+        if own <= SMALL_ACCOUNT_BYTES {
+            0
+        } else if own <= self.reserve / MODEST_PARTS {
+            self.reserve / 8
+        } else {
+            self.reserve / 4
+        }
+    }
+
+    /// Returns how long the log can be without a snapshot becoming due.
+    pub(crate) fn log_bytes_min(self) -> u64 {
+        2 * segment_bytes_max(self.reserve)
+    }
+
+    /// Returns what it would be if so many bytes were freed.
+    pub(crate) const fn with_freed(self, bytes: u64) -> Self {
+        Self {
+            left: self.left.saturating_add(bytes),
+            ..self
+        }
+    }
+
+    /// Returns what it will be after so many more bytes.
+    pub(crate) const fn after(self, bytes: u64) -> Self {
+        Self {
+            left: self.left.saturating_sub(bytes),
+            ..self
+        }
+    }
+}
+
+/// What snapshots take of the disk.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct SnapshotRoom {
+    /// What the next one still takes. Without it nothing is given back.
+    pub(crate) next_bytes: u64,
+    /// The length of a replaced one, whose file may still be there.
+    pub(crate) leaving_bytes: u64,
+    pub(crate) is_running: bool,
+}
+
+/// What `footprint.rs` has measured lately of what each account takes of the disk.
+#[derive(Debug, Default)]
+pub(crate) struct Footprints {
+    /// The bytes that each account counts more than once, by the last pass over all slots.
+    pub(crate) shared: BTreeMap<TenantId, u64>,
+    /// The same of the pass that is under way, and its next slot.
+    pub(crate) counted: BTreeMap<TenantId, u64>,
+    pub(crate) next_slot: usize,
+    /// What each account with jobs took when the disk became short for it.
+    pub(crate) marks: RefCell<BTreeMap<TenantId, u64>>,
+    /// What each account has written to the log while the last bytes were near. Only a snapshot frees it, even if it is deleted.
+    pub(crate) written: RefCell<BTreeMap<TenantId, u64>>,
+    /// The part of it that the snapshot under way frees.
+    pub(crate) freeing: BTreeMap<TenantId, u64>,
+    pub(crate) peaks: Peaks,
+    pub(crate) backup: RefCell<BackupRoom>,
+    /// The account that was refused last, for as long as it would be again.
+    pub(crate) refused: Cell<Option<TenantId>>,
+    /// When the log named each account, for those that it has named lately.
+    warned: BTreeMap<TenantId, Duration>,
+}
+
+impl Footprints {
+    /// Whether the log should say that an account is refused.
+    pub(crate) fn is_news(&mut self, account: TenantId, now: Duration) -> bool {
+        self.warned.retain(|_, at| now < *at + WARN_EVERY);
+        let is_news = !self.warned.contains_key(&account);
+        self.warned.entry(account).or_insert(now);
+        is_news
+    }
+
+    pub(crate) fn begin_snapshot(&mut self) {
+        self.freeing.clone_from(self.written.get_mut());
+    }
+
+    pub(crate) fn complete_snapshot(&mut self) {
+        let freed = std::mem::take(&mut self.freeing);
+        self.written.get_mut().retain(|tenant, bytes| {
+            *bytes = bytes.saturating_sub(freed.get(tenant).copied().unwrap_or(0));
+            *bytes > 0
+        });
+    }
+}
+
+impl Room {
+    pub(crate) fn new(reserve_bytes: Option<u64>) -> Self {
+        Self {
+            chosen: reserve_bytes,
+            next_look: Duration::ZERO,
+            taken_bytes: 0,
+            newly_taken_bytes: 0,
+            is_short: false,
+            refused: Refused::Nobody,
+            headroom: Headroom::default(),
+        }
+    }
+
+    pub(crate) fn headroom(&self) -> Headroom {
+        self.headroom
+    }
+
+    /// Whether it is time to look: some time has passed, or requests have taken a good part of a segment.
+    pub(crate) fn is_due(&mut self, now: Duration, taken_bytes: u64, segment_bytes: u64) -> bool {
+        let is_due = now >= self.next_look || self.is_far(taken_bytes, segment_bytes);
+        if is_due {
+            // Also if the look fails: it is not tried again with every turn.
+            self.next_look = now + LOOK_EVERY;
+            self.newly_taken_bytes = taken_bytes.saturating_sub(self.taken_bytes);
+            self.taken_bytes = taken_bytes;
+        }
+        is_due
+    }
+
+    /// Whether sends are refused.
+    pub(crate) fn is_short(&self) -> bool {
+        self.is_short
+    }
+
+    pub(crate) fn fullness(&self) -> Fullness {
+        let Headroom { left, reserve, .. } = self.headroom;
+        let margin = Margin { left, reserve };
+        match self.headroom.spare_bytes() {
+            _ if self.is_short => Fullness::Short,
+            Some(spare_bytes) => Fullness::Tight { spare_bytes, margin },
+            None => Fullness::Roomy,
+        }
+    }
+
+    /// Returns when somebody has to look, in monotonic time: at once when much was taken, and now and then although nothing happens
+    /// while room is short, as it can come back by itself.
+    pub(crate) fn next_look(&self, taken_bytes: u64, segment_bytes: u64) -> Option<Duration> {
+        match self.is_far(taken_bytes, segment_bytes) {
+            true => Some(Duration::ZERO),
+            false => (self.headroom.last_bytes().is_some() || self.refused != Refused::Nobody)
+                .then_some(self.next_look),
+        }
+    }
+
+    /// Whether a good part of a segment was taken since somebody looked.
+    fn is_far(&self, taken_bytes: u64, segment_bytes: u64) -> bool {
+        taken_bytes.saturating_sub(self.taken_bytes) >= segment_bytes / 4
+    }
+
+    /// Takes a look into account.
+    pub(crate) fn look(&mut self, mut space: Space, snapshots: SnapshotRoom) {
+        if self.chosen == Some(0) {
+            return;
+        }
+        let kept_free = reserve_bytes(self.chosen, space.total);
+        let reserve = kept_free.saturating_add(snapshots.next_bytes);
+        let expected = reserve.saturating_add(self.headroom.after(self.newly_taken_bytes).left);
+        if !self.is_short {
+            // If the file has gone already, it must not count twice: it only keeps the room from shrinking.
+            space.available += snapshots
+                .leaving_bytes
+                .min(expected.saturating_sub(space.available));
+        }
+        if snapshots.is_running && self.headroom.left().is_some() {
+            // It frees nothing before its end, even if it looks so: a store may compress it, or report its memory late.
+            space.available = space.available.min(expected);
+        }
+        // A little more than the reserve to begin again, so that it does not go to and fro with every segment.
+        let needed = if self.is_short {
+            reserve.saturating_add(2 * segment_bytes_max(kept_free))
+        } else {
+            reserve
+        };
+        let is_short = space.available < needed;
+        let left = space.available.saturating_sub(reserve);
+        self.headroom = Headroom {
+            left,
+            reserve: kept_free,
+            snapshot: snapshots.next_bytes,
+        };
+        if is_short && !self.is_short {
+            warn!(
+                available_bytes = space.available,
+                reserve_bytes = reserve,
+                "storage is almost full: sends are refused until there is space again, here or on most nodes of a cluster"
+            );
+        } else if !is_short && self.is_short {
+            info!(
+                available_bytes = space.available,
+                "there is space again: sends are accepted"
+            );
+        }
+        self.is_short = is_short;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    const GIB: u64 = 1 << 30;
+
+    fn next(next_bytes: u64) -> SnapshotRoom {
+        SnapshotRoom {
+            next_bytes,
+            ..SnapshotRoom::default()
+        }
+    }
+
+    /// Sizes of every magnitude, from bytes to gigabytes.
+    fn size() -> impl Strategy<Value = u64> {
+        (0..34_u32).prop_flat_map(|bits| 0..=1_u64 << bits)
+    }
+
+    /// Returns how much is left when an account is first refused, and checks that it is refused with any less.
+    fn refused_below(reserve: u64, own: u64, others: u64, probe: u64) -> u64 {
+        let is_short = |left| {
+            let snapshot = 0;
+            Headroom {
+                left,
+                reserve,
+                snapshot,
+            }
+            .is_short_for(own, others)
+        };
+        let (mut low, mut high) = (0, 2 * reserve);
+        while low < high {
+            let middle = low.midpoint(high);
+            (low, high) = if is_short(middle) {
+                (middle + 1, high)
+            } else {
+                (low, middle)
+            };
+        }
+        assert_eq!(is_short(probe), probe < low);
+        low
+    }
+
+    proptest! {
+        #[test]
+        fn accounts_are_refused_in_the_order_of_their_sizes(
+            megabytes in 8..2_000_u64, one in size(), other in size(), rest in size(), probe in size(),
+        ) {
+            let (reserve, small, large) = (megabytes * 1_000_000, one.min(other), one.max(other));
+            let small_below = refused_below(reserve, small, large + rest, probe);
+            let large_below = refused_below(reserve, large, small + rest, probe);
+            prop_assert!(small_below <= large_below);
+            prop_assert!(large_below <= reserve, "nobody is refused while more than the reserve is left");
+            if small <= SMALL_ACCOUNT_BYTES {
+                prop_assert!(small_below <= small, "a small account goes on while it could double");
+            }
+            if large > SMALL_ACCOUNT_BYTES {
+                prop_assert!(large_below > reserve / 8, "the last eighth is for small accounts");
+            }
+            if large > SMALL_ACCOUNT_BYTES.max(reserve / MODEST_PARTS) {
+                prop_assert!(large_below > reserve / 4, "and the eighth before it for modest ones");
+            }
+        }
+    }
+
+    #[test]
+    fn the_largest_account_is_refused_first() {
+        let refused = |left| {
+            [3_000, 1_500, 200].map(|own| {
+                Headroom {
+                    left,
+                    reserve: 1_000,
+                    snapshot: 0,
+                }
+                .is_short_for(own, 4_700 - own)
+            })
+        };
+        assert_eq!(refused(1_000), [false; 3]);
+        assert_eq!(refused(500), [true, false, false]);
+        assert_eq!(refused(200), [true, true, false]);
+        assert_eq!(refused(199), [true; 3]);
+    }
+
+    /// Returns what is left after so many accounts have taken all that they may, one after another.
+    fn filled_by(accounts: u32, reserve: u64) -> Headroom {
+        let step = 64 << 10;
+        let mut headroom = Headroom {
+            left: 5 * reserve,
+            reserve,
+            snapshot: 0,
+        };
+        for _ in 0..accounts {
+            let (mut own, others) = (0, 5 * reserve - headroom.left);
+            while !headroom.is_short_for(own, others) {
+                (own, headroom) = (own + step, headroom.after(step));
+            }
+        }
+        headroom
+    }
+
+    #[test]
+    fn many_accounts_that_fill_the_disk_leave_the_last_bytes_to_small_ones() {
+        for (accounts, reserve) in [(16, 80 << 20), (200, 2 * GIB)] {
+            let headroom = filled_by(accounts, reserve);
+            assert!(
+                !headroom.is_short_for(SMALL_ACCOUNT_BYTES, 5 * reserve),
+                "{headroom:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn two_accounts_that_fill_the_disk_leave_room_to_send_and_delete_large_messages() {
+        let reserve = 80 << 20;
+        let headroom = filled_by(2, reserve).after(3 * segment_bytes_max(reserve));
+        assert!(!headroom.is_short_for(3 << 20, 5 * reserve), "{headroom:?}");
+    }
+
+    #[test]
+    fn the_log_names_each_refused_account_once_a_minute() {
+        let mut footprints = Footprints::default();
+        let (one, other) = (TenantId::DEV, "000000000001".parse().unwrap());
+        let named = [(one, 0), (other, 1), (one, 59), (one, 60), (other, 60)]
+            .map(|(account, seconds)| footprints.is_news(account, Duration::from_secs(seconds)));
+        assert_eq!(named, [true, true, false, true, false]);
+    }
+
+    #[test]
+    fn a_disk_is_tight_shortly_before_anybody_is_refused() {
+        let tight = |spare_bytes, left, reserve| Fullness::Tight {
+            spare_bytes,
+            margin: Margin { left, reserve },
+        };
+        for (reserve, available, expected) in [
+            (1_000, 3_000, Fullness::Roomy),
+            (1_000, 2_999, tight(999, 1_999, 1_000)),
+            (1_000, 1_000, tight(0, 0, 1_000)),
+            (1_000, 999, Fullness::Short),
+            (2 * GIB, 4 * GIB + GIB / 2, Fullness::Roomy),
+            (
+                2 * GIB,
+                4 * GIB + GIB / 4,
+                tight(GIB / 4, 2 * GIB + GIB / 4, 2 * GIB),
+            ),
+            (0, 0, Fullness::Roomy),
+        ] {
+            let (mut room, total) = (Room::new(Some(reserve)), 100 * GIB);
+            room.look(Space { total, available }, next(0));
+            assert_eq!(room.fullness(), expected, "{available} beside {reserve}");
+        }
+    }
+
+    #[test]
+    fn the_reserve_is_a_part_of_a_small_disk_and_bounded_on_a_large_one() {
+        assert_eq!(reserve_bytes(None, 1_000 * GIB), 2 * GIB);
+        assert_eq!(reserve_bytes(None, 100 << 20), 15 << 20);
+        assert_eq!(reserve_bytes(Some(7), 100 * GIB), 7);
+    }
+
+    #[test]
+    fn sends_stop_below_the_reserve_and_begin_again_above_it() {
+        let mut room = Room::new(Some(160));
+        let mut look = |available, state_bytes| {
+            let space = Space {
+                total: 1_000,
+                available,
+            };
+            room.look(space, next(state_bytes));
+            room.is_short()
+        };
+        assert!(!look(160, 0));
+        assert!(look(159, 0));
+        assert!(look(179, 0), "it does not begin again at once");
+        assert!(!look(180, 0));
+        assert!(look(180, 100), "the next snapshot needs room too");
+        assert!(
+            !look(1_180, 1_000),
+            "a large state does not delay the new beginning"
+        );
+
+        let mut room = Room::new(Some(0));
+        let space = Space {
+            total: 1_000,
+            available: 0,
+        };
+        room.look(space, next(100));
+        assert!(!room.is_short(), "without a reserve the disk is used up");
+    }
+
+    #[test]
+    fn a_snapshot_neither_takes_nor_gives_room_before_it_has_replaced_the_last() {
+        let mut room = Room::new(Some(100));
+        let mut left = |available, next_bytes, leaving_bytes, is_running| {
+            let (total, snapshots) = (
+                1_000,
+                SnapshotRoom {
+                    next_bytes,
+                    leaving_bytes,
+                    is_running,
+                },
+            );
+            room.look(Space { total, available }, snapshots);
+            room.headroom().left
+        };
+        assert_eq!(left(450, 300, 0, false), 50);
+        assert_eq!(left(440, 200, 0, true), 50, "it takes less than was written");
+        assert_eq!(left(250, 300, 200, false), 50, "the last one is still there");
+        assert_eq!(left(240, 300, 200, false), 40, "and more was written");
+        assert_eq!(left(440, 300, 200, false), 40, "it has gone");
+        assert_eq!(left(470, 300, 200, false), 70, "and so has the log");
+    }
+
+    #[test]
+    fn a_snapshot_does_not_hide_what_requests_take_meanwhile() {
+        let mut room = Room::new(Some(100));
+        let mut left = |taken_bytes, available, snapshots| {
+            assert!(room.is_due(Duration::ZERO, taken_bytes, 4));
+            let total = 1_000;
+            room.look(Space { total, available }, snapshots);
+            room.headroom().left
+        };
+        let (is_running, leaving_bytes) = (true, 200);
+        assert_eq!(left(0, 450, next(300)), 50);
+        assert_eq!(
+            left(
+                20,
+                420,
+                SnapshotRoom {
+                    is_running,
+                    ..next(200)
+                }
+            ),
+            30
+        );
+        assert_eq!(
+            left(
+                30,
+                220,
+                SnapshotRoom {
+                    leaving_bytes,
+                    ..next(300)
+                }
+            ),
+            20
+        );
+    }
+
+    #[test]
+    fn somebody_looks_again_while_room_is_short() {
+        let mut room = Room::new(Some(160));
+        let now = Duration::from_secs(1);
+        assert!(room.is_due(now, 0, 100));
+        assert!(!room.is_due(now, 24, 100), "it was due just now");
+        assert_eq!(room.next_look(24, 100), None);
+        assert_eq!(room.next_look(25, 100), Some(Duration::ZERO));
+        let space = Space {
+            total: 1_000,
+            available: 0,
+        };
+        room.look(space, next(0));
+        assert!(!room.is_due(now, 24, 100));
+        assert!(room.is_due(now, 25, 100) && !room.is_due(now, 26, 100));
+        assert_eq!(room.next_look(25, 100), Some(now + LOOK_EVERY));
+    }
+}

@@ -1,0 +1,185 @@
+//! What was taken for clients of other nodes whose answers may still be on their way.
+//!
+//! Only the node that asked knows whether an answer came. If it did not, that node says so, and what was taken goes back. It
+//! may say so before the receive is done here. If it did, the node says that too, and the receive counts.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use queue_core::Handle;
+
+use crate::protocol::request::WaiterId;
+
+/// How long a receive is remembered: as long as a node says that it has no answer.
+const KEPT_FOR: Duration = Duration::from_secs(60);
+/// Most receives that are remembered at once, of which nobody has said how they ended. Beyond that the leases of the oldest run
+/// their time, should their answers be lost.
+const KEPT_MAX: usize = 32_768;
+
+/// Receives of other nodes, by the names that those gave them.
+#[derive(Debug, Default)]
+pub(crate) struct ForwardedReceives(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    receives: HashMap<WaiterId, Known>,
+    /// In the order in which they became known, each with its time. Those that have ended stay for a while.
+    order: VecDeque<(Duration, WaiterId)>,
+}
+
+#[derive(Debug)]
+enum Known {
+    /// These messages were taken for it, and its answer was sent.
+    Answered(Vec<Handle>),
+    /// Its node waits for no answer any more.
+    Undelivered,
+}
+
+impl ForwardedReceives {
+    /// Remembers what was taken for a receive whose answer is about to be sent. Returns it if nobody waits for that answer any
+    /// more.
+    pub(crate) fn answered(&self, waiter: WaiterId, handles: Vec<Handle>, now: Duration) -> Vec<Handle> {
+        let mut state = self.lock();
+        match state.receives.remove(&waiter) {
+            Some(Known::Undelivered) => handles,
+            Some(Known::Answered(_)) | None => {
+                state.remember(waiter, Known::Answered(handles), now);
+                Vec::new()
+            }
+        }
+    }
+
+    /// Hears that the answer of a receive did not come, or will not be waited for. Returns what was taken for it.
+    pub(crate) fn undelivered(&self, waiter: WaiterId, now: Duration) -> Vec<Handle> {
+        let mut state = self.lock();
+        match state.receives.remove(&waiter) {
+            Some(Known::Answered(handles)) => handles,
+            Some(Known::Undelivered) | None => {
+                state.remember(waiter, Known::Undelivered, now);
+                Vec::new()
+            }
+        }
+    }
+
+    /// Hears that the answers of receives have reached their clients. Returns what was taken for them.
+    pub(crate) fn delivered(&self, waiters: &[WaiterId]) -> Vec<Handle> {
+        let mut state = self.lock();
+        let mut delivered = Vec::new();
+        for waiter in waiters {
+            if let Some(Known::Answered(handles)) = state.receives.remove(waiter) {
+                delivered.extend(handles);
+            }
+        }
+        delivered
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        // Every change is whole.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Receives that were sent on and whose answers have reached their clients: the node that leads is told of some at a time.
+#[derive(Debug, Default)]
+pub(crate) struct Arrived(Mutex<Vec<WaiterId>>);
+
+impl Arrived {
+    /// Adds a receive. Returns whether it is the first since the last ones were taken.
+    pub(crate) fn add(&self, waiter: WaiterId) -> bool {
+        let mut waiters = self.lock();
+        waiters.push(waiter);
+        waiters.len() == 1
+    }
+
+    pub(crate) fn take(&self) -> Vec<WaiterId> {
+        std::mem::take(&mut *self.lock())
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<WaiterId>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn remember(&mut self, waiter: WaiterId, known: Known, now: Duration) {
+        let is_over = |(since, _): &mut (Duration, WaiterId)| now.saturating_sub(*since) >= KEPT_FOR;
+        while let Some((_, oldest)) = self.order.pop_front_if(is_over) {
+            self.receives.remove(&oldest);
+        }
+        if self.order.len() >= 2 * KEPT_MAX {
+            self.order
+                .retain(|(_, waiter)| self.receives.contains_key(waiter));
+        }
+        while self.receives.len() >= KEPT_MAX
+            && let Some((_, oldest)) = self.order.pop_front()
+        {
+            self.receives.remove(&oldest);
+        }
+        self.receives.insert(waiter, known);
+        self.order.push_back((now, waiter));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use types::{LeaseToken, QueueId, Sequence, Slot};
+
+    use super::*;
+
+    fn handle(token: u64) -> Handle {
+        Handle {
+            queue: QueueId(1),
+            slot: Slot(0),
+            sequence: Sequence(1),
+            token: LeaseToken(token),
+        }
+    }
+
+    #[test]
+    fn what_an_undelivered_answer_had_is_returned_once_whichever_comes_first() {
+        let receives = ForwardedReceives::default();
+        let (early, late, now) = (WaiterId(1), WaiterId(2), Duration::ZERO);
+        assert_eq!(receives.answered(early, vec![handle(1)], now), []);
+        assert_eq!(receives.undelivered(early, now), [handle(1)]);
+        assert_eq!(receives.undelivered(early, now), []);
+        assert_eq!(receives.undelivered(late, now), []);
+        assert_eq!(receives.answered(late, vec![handle(2)], now), [handle(2)]);
+    }
+
+    #[test]
+    fn what_was_delivered_is_never_given_back() {
+        let receives = ForwardedReceives::default();
+        let (first, second, now) = (WaiterId(1), WaiterId(2), Duration::ZERO);
+        receives.answered(first, vec![handle(1)], now);
+        receives.answered(second, vec![handle(2), handle(3)], now);
+        let delivered = receives.delivered(&[second, WaiterId(9), first]);
+        assert_eq!(delivered, [handle(2), handle(3), handle(1)]);
+        assert_eq!(receives.undelivered(first, now), []);
+    }
+
+    #[test]
+    fn those_that_have_ended_push_nobody_out() {
+        let (receives, now) = (ForwardedReceives::default(), Duration::ZERO);
+        receives.answered(WaiterId(0), vec![handle(0)], now);
+        for waiter in 1..=3 * KEPT_MAX as u64 {
+            receives.answered(WaiterId(waiter), vec![handle(waiter)], now);
+            assert_eq!(receives.delivered(&[WaiterId(waiter)]), [handle(waiter)]);
+        }
+        assert!(receives.lock().order.len() <= 2 * KEPT_MAX);
+        assert_eq!(receives.undelivered(WaiterId(0), now), [handle(0)]);
+    }
+
+    #[test]
+    fn receives_are_forgotten_after_a_while_and_when_there_are_many() {
+        let receives = ForwardedReceives::default();
+        for waiter in 0..=KEPT_MAX as u64 {
+            receives.answered(WaiterId(waiter), vec![handle(waiter)], Duration::ZERO);
+        }
+        assert_eq!(receives.undelivered(WaiterId(1), Duration::ZERO), [handle(1)]);
+        assert_eq!(receives.undelivered(WaiterId(0), Duration::ZERO), []);
+        receives.answered(WaiterId(1 << 40), vec![handle(5)], KEPT_FOR);
+        assert_eq!(receives.undelivered(WaiterId(2), KEPT_FOR), []);
+        assert_eq!(receives.lock().receives.len(), 2);
+    }
+}

@@ -1,0 +1,142 @@
+//! Reads contents from the disk for an answer, on the side of the client: a slow disk holds up no commit.
+//!
+//! What the system has in memory is read at once. Everything else is read on a thread that may wait.
+
+use std::sync::Arc;
+
+use queue_core::content::Content as Decoded;
+use tokio::runtime::Handle;
+use tracing::error;
+use turns::spawn_waiting;
+
+use crate::partition::budget::Reserved;
+use crate::protocol::error::BrokerError;
+use crate::protocol::request::{ReceivedMessage, Taken};
+use crate::store::contents::{Held, Stored, Unread};
+
+/// What became of the messages of one receive.
+#[derive(Debug, Default)]
+pub(crate) struct Fetched {
+    pub(crate) messages: Vec<ReceivedMessage>,
+    /// Those whose content is not what was stored, or cannot be read.
+    pub(crate) damaged: Vec<queue_core::Handle>,
+    /// Those of a group that stand behind one that is damaged: they may not pass it.
+    pub(crate) blocked: Vec<queue_core::Handle>,
+}
+
+/// Brings the contents of taken messages into memory. An error if their storage is away. `reserved` is held until the reading
+/// ends, even if the future is dropped before.
+pub(crate) async fn fetch(
+    taken: Vec<Taken>,
+    mut reserved: Option<&mut Reserved>,
+) -> Result<Fetched, BrokerError> {
+    let mut contents: Vec<_> = taken.iter().map(read_now).collect();
+    let slow = contents.iter().zip(&taken).enumerate();
+    let slow = slow.filter_map(|(at, (content, taken))| match content {
+        Content::MayWait(stored) => Some((at, *stored, taken.clone())),
+        Content::Good(_) | Content::Damaged => None,
+    });
+    let slow = Vec::from_iter(slow);
+    if !slow.is_empty() {
+        let held = reserved.as_deref_mut().map(Reserved::take);
+        let read = move || (read_slowly(&slow), held);
+        let (read, held) = match Handle::try_current() {
+            Ok(runtime) => {
+                let reading = async move { spawn_waiting(read).await };
+                let read = match &reserved {
+                    // A task of its own, so that nobody waits for the turn of a caller that is paused.
+                    Some(reserved) => runtime.spawn(reserved.in_turn(reading)).await.flatten(),
+                    None => reading.await,
+                };
+                // A thread that panicked has read nothing: those messages are left out of the answer.
+                read.unwrap_or((Ok(Vec::new()), None))
+            }
+            Err(_) => read(),
+        };
+        if let (Some(reserved), Some(held)) = (reserved, held) {
+            *reserved = held;
+        }
+        for (at, content) in read? {
+            contents[at] = content;
+        }
+    }
+    let mut fetched = Fetched::default();
+    for (Taken { delivery, .. }, content) in taken.into_iter().zip(contents) {
+        match content {
+            Content::Good(content) if !fetched.damaged.is_empty() && has_group(&content) => {
+                fetched.blocked.push(delivery.handle);
+            }
+            Content::Good(content) => fetched.messages.push(ReceivedMessage { delivery, content }),
+            Content::Damaged | Content::MayWait(_) => fetched.damaged.push(delivery.handle),
+        }
+    }
+    Ok(fetched)
+}
+
+fn has_group(content: &[u8]) -> bool {
+    Decoded::decode(content).is_ok_and(|content| content.group.is_some())
+}
+
+enum Content {
+    Good(Arc<[u8]>),
+    Damaged,
+    /// It is not in memory.
+    MayWait(Stored),
+}
+
+fn read_now(taken: &Taken) -> Content {
+    match &taken.content {
+        Held::Memory(content) => Content::Good(content.clone()),
+        Held::Disk(stored) => read_cached(taken, *stored),
+        Held::Nowhere => {
+            error!(payload = ?taken.delivery.payload, "a message has no body: it is left out of the answer");
+            Content::Damaged
+        }
+    }
+}
+
+/// Reads contents, those of one segment together. Each comes with its position in the answer.
+fn read_slowly(slow: &[(usize, Stored, Taken)]) -> Result<Vec<(usize, Content)>, BrokerError> {
+    let mut contents = Vec::new();
+    for run in slow.chunk_by(|one, next| one.1.place.segment == next.1.place.segment) {
+        let Some(file) = &run[0].2.file else { continue };
+        let read = Stored::read_all(&**file, &Vec::from_iter(run.iter().map(|(_, stored, _)| *stored)));
+        for ((at, stored, taken), read) in run.iter().zip(read) {
+            let content = match read {
+                Ok(content) => Content::Good(content.into()),
+                Err(Unread::Damaged(reason)) => damaged(taken, *stored, &reason),
+                Err(Unread::Away) => return Err(BrokerError::Overloaded),
+            };
+            contents.push((*at, content));
+        }
+    }
+    Ok(contents)
+}
+
+fn read_cached(taken: &Taken, stored: Stored) -> Content {
+    let Some(file) = &taken.file else {
+        return damaged(taken, stored, "the segment is not there");
+    };
+    let mut content: Arc<[u8]> = std::iter::repeat_n(0, stored.bytes as usize).collect();
+    let buffer = Arc::get_mut(&mut content).expect("nobody else has seen it yet");
+    match file.read_cached_at(buffer, u64::from(stored.place.offset)) {
+        Ok(Some(_)) if stored.fits(&content) => Content::Good(content),
+        Ok(Some(read)) if read == content.len() => {
+            damaged(taken, stored, "the bytes there are not those that were stored")
+        }
+        // A seccomp profile can refuse the quick read. Only the ordinary one tells whether the disk fails.
+        Ok(_) | Err(_) => Content::MayWait(stored),
+    }
+}
+
+fn damaged(taken: &Taken, stored: Stored, reason: &str) -> Content {
+    error!(
+        segment = stored.place.segment,
+        offset = stored.place.offset,
+        bytes = stored.bytes,
+        payload = ?taken.delivery.payload,
+        reason,
+        "a message body is damaged: the message is left out of the answer and not counted as received"
+    );
+    Content::Damaged
+}

@@ -1,0 +1,120 @@
+//! Finds a message by its id. Ids are stored with the contents and have no index, so a search reads the beginning of each content, and
+//! has a time limit.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use queue_core::{Content, Located, Via};
+use tokio::time::Instant;
+use turns::{aside, spawn_waiting};
+use types::{MessageId, QueueKey, Sequence, Slot};
+
+use crate::handle::broker::Broker;
+use crate::protocol::error::BrokerError;
+use crate::protocol::request::{Look, Taken};
+use crate::store::contents::Held;
+
+/// Messages that the commit thread looks up in one step.
+const BATCH: usize = 512;
+/// The id of a content is within these bytes, also behind the signature of a published message.
+const HEAD_BYTES: usize = 2_048;
+
+/// What a search for a message id came to.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct FoundMessages {
+    /// The queue, the sequence number and the id of each. A published message has another id in each queue.
+    pub messages: Vec<(QueueKey, Sequence, MessageId)>,
+    /// Where to go on, if the time ran out.
+    pub next: Option<Slot>,
+}
+
+impl Broker {
+    /// Finds the message with this id in the wanted queues, or the copies of the message that was published with it. It begins at the
+    /// slot `first`, and stops when it has found `max` or used its time.
+    pub async fn find_message(
+        &self,
+        id: MessageId,
+        is_wanted: &(dyn Fn(&QueueKey) -> bool + Sync),
+        first: Slot,
+        (max, time): (usize, Duration),
+    ) -> Result<FoundMessages, BrokerError> {
+        let state = self.state().await?;
+        let until = Instant::now() + time;
+        let mut rest = state.locate_messages(first, is_wanted).peekable();
+        let mut found = FoundMessages::default();
+        loop {
+            let batch: Vec<Located<'_>> = aside(|| rest.by_ref().take(BATCH).collect());
+            let slots = batch.iter().map(|message| message.slot).collect();
+            let taken: Vec<Taken> = self.look(Look::Slots(slots)).await?;
+            let payloads = taken
+                .iter()
+                .map(|one| (one.delivery.handle.slot, one.delivery.payload));
+            let payloads = BTreeMap::from_iter(payloads);
+            let stored = spawn_waiting(move || stored_ids(&taken)).await;
+            let stored = stored.map_err(|_| BrokerError::Stopping)??;
+            // Another message may have taken a slot meanwhile.
+            for message in batch
+                .iter()
+                .filter(|one| payloads.get(&one.slot) == Some(&one.payload))
+            {
+                let Some(&(sent, via)) = stored.get(&message.slot) else {
+                    continue;
+                };
+                let shown = message.message_id.unwrap_or_else(|| match via {
+                    Via::DIRECT => sent,
+                    via => via.message_id(sent),
+                });
+                if shown == id || sent == id {
+                    found
+                        .messages
+                        .push((message.queue.clone(), message.sequence, shown));
+                }
+                if shown == id || found.messages.len() == max {
+                    return Ok(found);
+                }
+            }
+            found.next = rest.peek().map(|message| message.slot);
+            if found.next.is_none() || Instant::now() >= until {
+                return Ok(found);
+            }
+            found.next = None;
+        }
+    }
+}
+
+/// Reads the ids in the contents of messages. One that is damaged is left out.
+fn stored_ids(taken: &[Taken]) -> Result<BTreeMap<Slot, (MessageId, Via)>, BrokerError> {
+    let mut ids = BTreeMap::new();
+    let mut add = |Taken { delivery, .. }: &Taken, head: &[u8]| {
+        ids.extend(Content::id_in(head).map(|id| (delivery.handle.slot, (id, delivery.via))));
+    };
+    let mut segments: BTreeMap<u32, Vec<_>> = BTreeMap::new();
+    for one in taken {
+        match &one.content {
+            Held::Memory(content) => add(one, content),
+            Held::Disk(stored) => {
+                let part = (stored.place.offset.into(), HEAD_BYTES.min(stored.bytes as usize));
+                segments
+                    .entry(stored.place.segment)
+                    .or_default()
+                    .push((one, part));
+            }
+            Held::Nowhere => {}
+        }
+    }
+    for messages in segments.values() {
+        let (first, _): (&Taken, (u64, usize)) = messages[0];
+        let Some(file) = &first.file else { continue };
+        let parts = Vec::from_iter(messages.iter().map(|(_, part)| *part));
+        for ((one, _), head) in messages.iter().zip(file.read_many_at(&parts)) {
+            match head {
+                Ok(head) => add(one, &head),
+                Err(error) if error.kind() == std::io::ErrorKind::NotConnected => {
+                    return Err(BrokerError::Overloaded);
+                }
+                Err(_) => {}
+            }
+        }
+    }
+    Ok(ids)
+}

@@ -1,0 +1,204 @@
+//! The state of one moment with the contents of its messages, for a backup. It shares memory with the owner, and holds on to
+//! the segments that it reads.
+
+use std::collections::{BTreeMap, HashSet};
+use std::io::{self, Write};
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+
+use journal::{File, Place};
+use queue_core::{PartitionSnapshot, PayloadId};
+use tokio::time::{Instant, timeout};
+use types::{LogIndex, Slot, WallTime};
+
+use crate::capacity::backup_room::Hold;
+use crate::handle::broker::Broker;
+use crate::partition::shared::{Shared, Status};
+use crate::protocol::error::BrokerError;
+use crate::protocol::request::{Read, Request};
+use crate::store::contents::{ContentsSnapshot, Held, Stored};
+use crate::store::replay::write_state;
+
+/// How long a node may take to come to what the one that leads has applied.
+const CATCH_UP: Duration = Duration::from_secs(10);
+/// How often it is looked at.
+const LOOK_EVERY: Duration = Duration::from_millis(10);
+
+/// A content that cannot be read as it was stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the content of slot {slot} is damaged or unreadable in segment {}, at offset {}", place.segment, place.offset)]
+pub struct DamagedContent {
+    /// Whose it is.
+    pub slot: u32,
+    /// Where it lies.
+    pub place: Place,
+}
+
+impl DamagedContent {
+    /// Of a message that has none.
+    pub(crate) fn nowhere(slot: Slot) -> Self {
+        let (segment, offset) = (0, 0);
+        Self {
+            slot: slot.0,
+            place: Place { segment, offset },
+        }
+    }
+}
+
+/// The state of one moment. As long as it lives, no segment of it is used for anything else.
+#[derive(Debug)]
+pub struct Frozen {
+    index: LogIndex,
+    wall: WallTime,
+    state: PartitionSnapshot,
+    contents: ContentsSnapshot,
+    segments: BTreeMap<u32, Arc<dyn File>>,
+    _hold: Hold,
+}
+
+/// A content of a frozen state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct FrozenContent {
+    /// Its message.
+    pub slot: Slot,
+    /// Its name.
+    pub id: PayloadId,
+    /// Its length.
+    pub bytes: u32,
+    /// CRC-32C of it.
+    pub crc: u32,
+}
+
+impl Broker {
+    /// Takes the state of this moment: whatever was answered before the call, by any node, is in it.
+    pub async fn freeze(&self) -> Result<Frozen, BrokerError> {
+        let index = match self.shared.options.leader {
+            None => LogIndex(0),
+            Some(_) => self.ask(Request::Read(Read::LastEntry)).await?,
+        };
+        let until = Instant::now() + CATCH_UP;
+        loop {
+            let shared = self.shared.clone();
+            let frozen = tokio::task::spawn_blocking(move || shared.freeze(index)).await;
+            if let Some(frozen) = frozen.map_err(|_| BrokerError::Unknown)? {
+                return Ok(frozen);
+            }
+            if self.shared.status() == Status::Recovering || Instant::now() >= until {
+                return Err(BrokerError::Recovering);
+            }
+            // Sooner if this node begins to lead, or ceases to.
+            timeout(LOOK_EVERY, self.shared.roles.notified())
+                .await
+                .unwrap_or_default();
+        }
+    }
+}
+
+impl Shared {
+    /// Takes the state between two commit turns; none if this entry is not applied yet.
+    fn freeze(&self, index: LogIndex) -> Option<Frozen> {
+        let guard = self.drivers.committer().lock();
+        let guard = guard.unwrap_or_else(PoisonError::into_inner);
+        let frozen = guard.as_ref().and_then(|driven| {
+            let (owner, journal) = driven.parts();
+            let is_there = owner.index() >= index && owner.index().0 > 0;
+            is_there.then(|| {
+                let (state, contents) = owner.snapshot();
+                let segments = owner.contents.segments().into_iter();
+                Frozen {
+                    index: owner.index(),
+                    wall: owner.last_wall(),
+                    state,
+                    contents,
+                    segments: segments
+                        .filter_map(|id| Some((id, journal.segment(id)?)))
+                        .collect(),
+                    _hold: owner.footprints.backup.borrow_mut().begin(&owner.contents),
+                }
+            })
+        });
+        drop(guard);
+        // A reactor that wanted a turn meanwhile has left it to the commit thread.
+        self.inbox.nudge();
+        frozen
+    }
+}
+
+impl Frozen {
+    /// Returns the last entry in it.
+    pub fn index(&self) -> LogIndex {
+        self.index
+    }
+
+    /// Returns the wall time of that entry.
+    pub fn wall(&self) -> WallTime {
+        self.wall
+    }
+
+    /// Writes the state without the contents: a snapshot up to its places, as in `docs/formats/state.md`.
+    pub fn write_state(&self, out: &mut dyn Write) -> io::Result<()> {
+        write_state(self.wall, &self.state, out)
+    }
+
+    /// Returns all contents, each once, in the order of their slots. Those of purged messages are among them while they are not
+    /// reclaimed.
+    pub fn contents(&self) -> impl Iterator<Item = Result<FrozenContent, DamagedContent>> {
+        let slots = (0..u32::try_from(self.state.slots()).unwrap_or(u32::MAX)).map(Slot);
+        let mut listed = HashSet::new();
+        slots.filter_map(move |slot| {
+            let (id, bytes) = self.state.content(slot)?;
+            if self.state.may_share_contents() && !listed.insert(id) {
+                return None;
+            }
+            let crc = match self.contents.get(slot, bytes) {
+                Held::Memory(content) => crc32c::crc32c(&content),
+                Held::Disk(stored) => stored.crc,
+                Held::Nowhere => return Some(Err(DamagedContent::nowhere(slot))),
+            };
+            Some(Ok(FrozenContent { slot, id, bytes, crc }))
+        })
+    }
+
+    /// Reads contents in their order, those that lie in one segment together.
+    pub fn read_all(&self, contents: &[FrozenContent]) -> Result<Vec<Arc<[u8]>>, DamagedContent> {
+        let stored = |content: &FrozenContent| match self.contents.get(content.slot, content.bytes) {
+            Held::Disk(stored) => Some(stored),
+            Held::Memory(_) | Held::Nowhere => None,
+        };
+        let segment = |content: &FrozenContent| stored(content).map(|stored| stored.place.segment);
+        let mut all = Vec::with_capacity(contents.len());
+        for run in contents.chunk_by(|one, next| segment(one) == segment(next)) {
+            let file = segment(&run[0]).and_then(|segment| self.segments.get(&segment));
+            let read =
+                file.map(|file| Stored::read_all(&**file, &Vec::from_iter(run.iter().filter_map(stored))));
+            let mut read = read.into_iter().flatten();
+            for content in run {
+                all.push(match read.next() {
+                    Some(Ok(bytes)) => bytes.into(),
+                    Some(Err(_)) | None => self.read(content)?,
+                });
+            }
+        }
+        Ok(all)
+    }
+
+    /// Reads a content.
+    pub fn read(&self, content: &FrozenContent) -> Result<Arc<[u8]>, DamagedContent> {
+        match self.contents.get(content.slot, content.bytes) {
+            Held::Memory(content) => Ok(content),
+            Held::Disk(stored) => read_stored(&self.segments, stored).ok_or(DamagedContent {
+                slot: content.slot.0,
+                place: stored.place,
+            }),
+            Held::Nowhere => Err(DamagedContent::nowhere(content.slot)),
+        }
+    }
+}
+
+/// Reads a content from the segments that are held; none if it is not what was stored.
+pub(crate) fn read_stored(segments: &BTreeMap<u32, Arc<dyn File>>, stored: Stored) -> Option<Arc<[u8]>> {
+    let file = segments.get(&stored.place.segment)?;
+    let mut content = vec![0; stored.bytes as usize];
+    let read = file.read_at(&mut content, u64::from(stored.place.offset)).ok()?;
+    (read == content.len() && stored.fits(&content)).then(|| content.into())
+}

@@ -1,0 +1,94 @@
+//! What the APIs ask about jobs. One job is read at the leader; lists and payloads are read on this node, once it has caught up.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use job_core::{JobId, Picture, ReplayPlan};
+use queue_core::{Command, EnqueueEntry, JobAnswer, JobCall, JobSummary};
+use tokio::time::timeout;
+use types::{LogIndex, QueueKey};
+
+use crate::handle::broker::Broker;
+use crate::handle::fetch::fetch;
+use crate::partition::budget::Reserved;
+use crate::protocol::error::{BrokerError, refusal_of_contents};
+use crate::protocol::request::{Look, Read, Request, Shown, Submitted, Taken};
+
+/// How long a read waits for this node to apply what the leader has applied.
+const CATCH_UP: Duration = Duration::from_secs(2);
+
+/// The stored content of a job's message. It counts as in flight until it is dropped.
+#[derive(Debug)]
+pub struct JobContent {
+    /// See [`queue_core::Content`].
+    pub bytes: Arc<[u8]>,
+    _reserved: Reserved,
+}
+
+impl Broker {
+    /// Submits jobs of which each [is a job call](EnqueueEntry::is_job_call), and returns what became of them.
+    pub async fn submit_jobs(
+        &self,
+        key: QueueKey,
+        entries: Vec<EnqueueEntry>,
+    ) -> Result<Vec<Submitted>, BrokerError> {
+        self.write(key, |queue| Command::Enqueue { queue, entries }).await
+    }
+
+    /// Tells the owner what is to become of one job.
+    pub async fn tell_job(&self, key: QueueKey, call: JobCall) -> Result<JobAnswer, BrokerError> {
+        let call = Box::new(call);
+        let answer: Box<_> = self.write(key, |queue| Command::Job { queue, call }).await?;
+        Ok(*answer)
+    }
+
+    /// Returns a job as it stands.
+    pub async fn job(&self, key: QueueKey, id: JobId) -> Result<JobAnswer, BrokerError> {
+        let answer: Box<_> = self.ask(Request::Read(Read::Job { key, id })).await?;
+        Ok(*answer)
+    }
+
+    /// Starts a bulk replay of a queue's quarantined jobs; without a plan, cancels it.
+    pub async fn replay_jobs(&self, key: QueueKey, plan: Option<ReplayPlan>) -> Result<(), BrokerError> {
+        let plan = plan.map(Box::new);
+        self.write(key, |queue| Command::ReplayJobs { queue, plan }).await
+    }
+
+    /// Sums up the jobs of a queue.
+    pub async fn job_summary(&self, key: QueueKey) -> Result<JobSummary, BrokerError> {
+        let answer: Box<(LogIndex, JobSummary)> = self.ask(Request::Read(Read::Jobs { key })).await?;
+        let (entry, summary) = *answer;
+        if self.shared.options.leader.is_some() {
+            let applied = timeout(CATCH_UP, self.applied(entry)).await;
+            applied.map_err(|_| BrokerError::NoLeader)?;
+        }
+        Ok(summary)
+    }
+
+    /// Returns all jobs as this node knows them. It costs the owner a copy of the ledger's chunk table, so callers share it.
+    pub async fn job_picture(&self) -> Result<Arc<Picture>, BrokerError> {
+        let Shown(picture) = self.look(Look::Jobs).await?;
+        Ok(picture)
+    }
+
+    /// Returns the stored content of a job's message; none once the job has ended, or if the content is damaged.
+    pub async fn job_content(&self, key: QueueKey, id: JobId) -> Result<Option<JobContent>, BrokerError> {
+        let tenant = key.tenant;
+        self.job_summary(key.clone()).await?;
+        let found: Vec<Taken> = self.look(Look::JobContent(key, id)).await?;
+        let bytes = found.first().map_or(0, |found| found.delivery.content_bytes);
+        let mut reserved = self
+            .shared
+            .budget
+            .reserve(tenant, bytes.into())
+            .map_err(refusal_of_contents)?;
+        Ok(fetch(found, Some(&mut reserved))
+            .await?
+            .messages
+            .pop()
+            .map(|message| JobContent {
+                bytes: message.content,
+                _reserved: reserved,
+            }))
+    }
+}

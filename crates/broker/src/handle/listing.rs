@@ -1,0 +1,58 @@
+//! Answers that describe many queues. An account makes one at a time: thousands at once would fill the memory and the link.
+
+use futures_util::future::join_all;
+use queue_core::QueueError;
+use tokio::sync::OwnedSemaphorePermit;
+use types::{QueueKey, QueueName, TenantId};
+
+use crate::handle::broker::Broker;
+use crate::protocol::error::BrokerError;
+use crate::protocol::request::QueueDescription;
+
+/// How many queues are asked for together.
+const DESCRIBED_AT_ONCE: usize = 100;
+
+/// An account's turn to describe many queues.
+#[derive(Debug)]
+pub struct Listing<'a> {
+    broker: &'a Broker,
+    tenant: TenantId,
+    _alone: Option<OwnedSemaphorePermit>,
+}
+
+impl Broker {
+    /// Waits for the account's turn. Collect the names afterwards, so that waiting takes no memory.
+    pub async fn listing(&self, tenant: TenantId) -> Listing<'_> {
+        Listing {
+            broker: self,
+            tenant,
+            _alone: self.shared.listings.enter_alone(tenant).await,
+        }
+    }
+}
+
+impl Listing<'_> {
+    /// Describes queues in order, and passes over those that are gone.
+    pub async fn describe(
+        self,
+        names: &[QueueName],
+        mut each: impl FnMut(&QueueName, QueueDescription),
+    ) -> Result<(), BrokerError> {
+        let Self {
+            broker,
+            tenant,
+            _alone,
+        } = self;
+        for names in names.chunks(DESCRIBED_AT_ONCE) {
+            let keys = names.iter().cloned().map(|name| QueueKey { tenant, name });
+            let calls = Vec::from_iter(keys.map(|key| broker.describe_queue(key)));
+            for (found, name) in join_all(calls).await.into_iter().zip(names) {
+                match found {
+                    Err(BrokerError::Queue(QueueError::NoSuchQueue)) => {}
+                    found => each(name, found?),
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,186 @@
+//! What operators ask: changes of accounts and queues, and looks at the state of this node that change nothing.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use queue_core::{MessageView, OperatorChange, PartitionSnapshot, PeekOptions, QueueError, QueueView};
+use tokio::time::timeout;
+use turns::aside;
+use types::{QueueId, QueueKey, QueueName, Sequence, TenantId};
+
+use crate::handle::broker::Broker;
+use crate::handle::fetch::{Fetched, fetch};
+use crate::partition::budget::Reserved;
+use crate::protocol::error::{BrokerError, refusal, refusal_of_contents};
+use crate::protocol::request::{Answer, Look, Named, QueuePage, Read, Request, Shown};
+
+/// An operator's peek ends with the message at which the contents reach this length.
+pub const PEEK_BYTES_MAX: u64 = 10 << 20;
+
+/// How long a look waits for a follower to have what the leader has.
+const CATCH_UP: Duration = Duration::from_millis(250);
+
+/// A message that was looked at.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Peeked {
+    /// What the state says of it.
+    pub message: MessageView,
+    /// What its sender sent, in its stored form; `None` if the message has gone meanwhile, or its content is damaged.
+    pub content: Option<Arc<[u8]>>,
+}
+
+impl Broker {
+    /// Returns a handle whose requests do not count on a reactor to start the commit.
+    #[must_use]
+    pub fn for_operators(&self) -> Self {
+        let mut broker = self.clone();
+        broker.kicks = true;
+        broker
+    }
+
+    /// Makes a change of an operator.
+    pub async fn operate(&self, change: OperatorChange) -> Result<(), BrokerError> {
+        self.ask(Request::operate(change)).await
+    }
+
+    /// Fails on a node that has never caught up since it started: it has only its last snapshot, or nothing.
+    pub async fn has_state(&self) -> Result<(), BrokerError> {
+        if self.knows_keys().is_err() {
+            self.current_topics().await?;
+        }
+        Ok(())
+    }
+
+    /// Returns all queues as this node knows them, in the order of tenant and name.
+    pub async fn queues(&self) -> Result<Arc<Vec<QueueView>>, BrokerError> {
+        self.settle().await;
+        let Shown(queues) = self.look(Look::Queues).await?;
+        Ok(queues)
+    }
+
+    /// Returns the whole state as this node knows it.
+    pub async fn state(&self) -> Result<Arc<PartitionSnapshot>, BrokerError> {
+        self.settle().await;
+        let Shown(state) = self.look(Look::State).await?;
+        Ok(state)
+    }
+
+    /// Returns messages of a queue in the order in which they were sent. Nothing is counted, hidden or moved. The page ends early at
+    /// [`PEEK_BYTES_MAX`].
+    pub async fn peek(&self, key: QueueKey, options: PeekOptions) -> Result<Vec<Peeked>, BrokerError> {
+        let (queue, mut messages) = self.find_messages(key, options).await?;
+        shorten(&mut messages, options.page, PEEK_BYTES_MAX);
+        self.with_contents(queue, messages, None).await
+    }
+
+    /// Does the same for a client: it stops behind the message with which the contents reach `bytes_max`, and they count as in flight
+    /// until the guard is dropped.
+    pub async fn peek_within(
+        &self,
+        key: QueueKey,
+        options: PeekOptions,
+        bytes_max: u64,
+    ) -> Result<(Vec<Peeked>, impl Send + use<>), BrokerError> {
+        let tenant = key.tenant;
+        let (queue, mut messages) = self.find_messages(key, options).await?;
+        let bytes = shorten(&mut messages, options.page, bytes_max);
+        let mut reserved = self
+            .shared
+            .budget
+            .reserve(tenant, bytes)
+            .map_err(refusal_of_contents)?;
+        Ok((
+            self.with_contents(queue, messages, Some(&mut reserved)).await?,
+            reserved,
+        ))
+    }
+
+    /// Returns the name of one of an account's queues, if this node knows it.
+    pub async fn queue_name(&self, tenant: TenantId, id: QueueId) -> Result<Option<QueueName>, BrokerError> {
+        let QueuePage { mut names, .. } = self.look(Look::QueueName(tenant, id)).await?;
+        Ok(names.pop())
+    }
+
+    async fn find_messages(
+        &self,
+        key: QueueKey,
+        options: PeekOptions,
+    ) -> Result<(QueueId, Vec<MessageView>), BrokerError> {
+        let queue = Named::Key(key);
+        self.settle().await;
+        match self.look(Look::Messages(queue.clone(), options)).await? {
+            Some(found) => Ok(found),
+            None => self.scan(&queue, options).await,
+        }
+    }
+
+    pub(crate) async fn with_contents(
+        &self,
+        queue: QueueId,
+        messages: Vec<MessageView>,
+        reserved: Option<&mut Reserved>,
+    ) -> Result<Vec<Peeked>, BrokerError> {
+        let asked = messages.iter().map(|message| (queue, message.clone())).collect();
+        let Fetched { messages: found, .. } =
+            fetch(self.look(Look::Contents(asked)).await?, reserved).await?;
+        let mut contents: HashMap<Sequence, Arc<[u8]>> = found
+            .into_iter()
+            .map(|message| (message.delivery.handle.sequence, message.content))
+            .collect();
+        let with_content = |message: MessageView| Peeked {
+            content: contents.remove(&message.sequence),
+            message,
+        };
+        Ok(messages.into_iter().map(with_content).collect())
+    }
+
+    /// Goes through all messages of the server beside other requests. That may take a while, so one scan runs at a time, accounts
+    /// in turn.
+    pub(crate) async fn scan(
+        &self,
+        queue: &Named,
+        options: PeekOptions,
+    ) -> Result<(QueueId, Vec<MessageView>), BrokerError> {
+        let _turn = self.shared.scans.next(queue.tenant().as_u64()).await;
+        let Shown(state): Shown<PartitionSnapshot> = self.look(Look::State).await?;
+        let id = queue
+            .id(|key| state.queue_id(key))
+            .ok_or(QueueError::NoSuchQueue)?;
+        Ok((id, aside(move || state.messages(id, options))))
+    }
+
+    /// Shows something of the state of this node.
+    pub(crate) async fn look<A: Answer>(&self, look: Look) -> Result<A, BrokerError> {
+        A::of(self.ask_own(Request::Look(look)).await?).map_err(refusal)
+    }
+
+    /// Has due timers applied by whoever leads, so that what is shown is as it is now. Without anybody who leads it is
+    /// shown as it was.
+    pub(crate) async fn settle(&self) {
+        if let Err(reason) = self.ask::<()>(Request::Read(Read::Settle)).await {
+            tracing::debug!(%reason, "timers were not applied before a look");
+        } else if self.shared.options.leader.is_some()
+            && timeout(CATCH_UP, self.has_caught_up()).await != Ok(Ok(()))
+        {
+            tracing::debug!("this node has not caught up before a look");
+        }
+    }
+}
+
+/// Ends a page with the message at which its contents reach `bytes_max`, and returns their length. A page of the newest keeps its end.
+pub(crate) fn shorten(messages: &mut Vec<MessageView>, page: queue_core::Page, bytes_max: u64) -> u64 {
+    let mut bytes = 0;
+    let has_room = |message: &&MessageView| {
+        let has_room = bytes < bytes_max;
+        bytes += u64::from(has_room) * u64::from(message.content_bytes);
+        has_room
+    };
+    if page == queue_core::Page::Newest {
+        let kept = messages.iter().rev().take_while(has_room).count();
+        messages.drain(..messages.len() - kept);
+    } else {
+        messages.truncate(messages.iter().take_while(has_room).count());
+    }
+    bytes
+}

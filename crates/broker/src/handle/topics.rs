@@ -1,0 +1,137 @@
+//! What the APIs ask about topics. Filters and envelopes are not known here, but in the crate `topics`.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use queue_core::{
+    Command, PeekOptions, Publish, Published, QueueError, TOPICS_LEVEL, TopicChange, TopicError, TopicStep,
+};
+use tokio::time::timeout;
+use types::{TopicKey, limits};
+
+use crate::handle::broker::Broker;
+use crate::partition::taps::Tap;
+use crate::partition::topic_table::{KnownTopic, TopicTable};
+use crate::protocol::error::{BrokerError, refusal, refusal_of_contents};
+use crate::protocol::request::{Answer, Look, Named, Reply, Request, Write};
+use crate::protocol::share::Pool;
+
+/// How long a follower may take to apply what the leader has.
+const CATCH_UP: Duration = Duration::from_secs(5);
+/// Messages of a backfill that one scan finds.
+const BACKFILL_SCAN: usize = 100_000;
+
+impl Broker {
+    /// Returns the topics as this node has applied them.
+    pub fn topics(&self) -> &TopicTable {
+        &self.shared.topics
+    }
+
+    /// Returns the topics with every change that any node has answered before this call.
+    pub async fn current_topics(&self) -> Result<&TopicTable, BrokerError> {
+        timeout(CATCH_UP, self.has_caught_up())
+            .await
+            .map_err(|_| BrokerError::NoLeader)??;
+        Ok(self.topics())
+    }
+
+    /// Returns one of those.
+    pub async fn current_topic(&self, key: &TopicKey) -> Result<Arc<KnownTopic>, BrokerError> {
+        Ok(self
+            .current_topics()
+            .await?
+            .get(key)
+            .ok_or(TopicError::NoSuchTopic)?)
+    }
+
+    /// Returns the feature level that this node has applied.
+    pub fn feature_level(&self) -> u32 {
+        self.shared.level.load(Ordering::Relaxed)
+    }
+
+    /// Refuses what needs a feature level that the cluster has not reached.
+    pub fn require_level(&self, level: u32) -> Result<(), BrokerError> {
+        match self.feature_level() >= level {
+            true => Ok(()),
+            false => Err(QueueError::LevelTooLow.into()),
+        }
+    }
+
+    /// Whether any queue has an access policy.
+    pub fn has_policies(&self) -> bool {
+        self.shared.policies.has_any()
+    }
+
+    /// Changes a topic.
+    pub async fn change_topic(&self, key: &TopicKey, step: TopicStep) -> Result<(), BrokerError> {
+        self.ask_about_topic(Command::Topic(Box::new(TopicChange {
+            key: key.clone(),
+            step,
+        })))
+        .await
+    }
+
+    /// Adds messages to the queues of the subscriptions that were chosen for them.
+    pub async fn publish(&self, publish: Publish) -> Result<Vec<Published>, BrokerError> {
+        self.ask_about_topic(Command::Publish(Box::new(publish))).await
+    }
+
+    /// Gives a subscription the older messages that it has still to get. A repeated call goes on where the last one ended.
+    pub async fn backfill(&self, key: &TopicKey, number: u32) -> Result<(), BrokerError> {
+        loop {
+            let topic = self.current_topic(key).await?;
+            let subscription = topic
+                .subscriptions
+                .get(&number)
+                .ok_or(TopicError::NoSuchSubscription)?;
+            let Some(backfill) = subscription.backfill else {
+                return Ok(());
+            };
+            let source = Named::Id(key.tenant, backfill.source);
+            let mut options = PeekOptions::after(backfill.after, limits::SUBSCRIPTIONS_MAX);
+            let (_, found) = match self.look(Look::Messages(source.clone(), options)).await? {
+                Some(found) => found,
+                None => {
+                    options.max = BACKFILL_SCAN;
+                    self.scan(&source, options).await?
+                }
+            };
+            let older = found
+                .into_iter()
+                .filter(|message| message.sequence < backfill.before);
+            let older: Vec<_> = older.map(|message| (message.sequence, message.slot)).collect();
+            let _in_flight = self
+                .shared
+                .budget
+                .reserve(key.tenant, size_of_val(&*older) as u64)
+                .map_err(refusal_of_contents)?;
+            let end = (older.len() < options.max).then_some(&[][..]);
+            for messages in older.chunks(limits::SUBSCRIPTIONS_MAX).chain(end) {
+                let messages = messages.to_vec();
+                self.change_topic(key, TopicStep::Backfill { number, messages })
+                    .await?;
+            }
+        }
+    }
+
+    /// Begins to watch what the subscriptions of a topic get, unless its account has `own_max` taps.
+    pub fn tap(&self, key: TopicKey, own_max: Option<u32>) -> Result<Arc<Tap>, BrokerError> {
+        self.shared
+            .taps
+            .open(key, own_max)
+            .map_err(|shortage| refusal(Reply::of_shortage(shortage, Pool::Polls)))
+    }
+
+    async fn ask_about_topic<A: Answer>(&self, command: Command) -> Result<A, BrokerError> {
+        // A leader of an earlier version could not read it.
+        let is_too_low = || !self.leads() && self.feature_level() < TOPICS_LEVEL;
+        if self.shared.options.leader.is_some() && is_too_low() {
+            self.current_topics().await?;
+            if is_too_low() {
+                return Err(QueueError::LevelTooLow.into());
+            }
+        }
+        self.ask(Request::Write(Write { key: None, command })).await
+    }
+}

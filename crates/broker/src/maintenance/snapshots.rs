@@ -1,0 +1,275 @@
+//! Snapshots of the state: when one is due, and how it is written.
+
+use std::io::{self, Write};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use journal::{Journal, JournalError, SnapshotReceipt, SnapshotSink};
+use queue_core::Command;
+use tracing::{info, warn};
+use types::{LogIndex, WallTime};
+
+use crate::capacity::room::SnapshotRoom;
+use crate::maintenance::runner::{Finished, Site, Threads};
+use crate::owner::state::Owner;
+use crate::protocol::request::{Input, Request};
+use crate::store::contents::ContentsSnapshot;
+use crate::store::replay::write_snapshot;
+
+/// A start applies the log since the last snapshot again. It is to take no longer than this, or than a few snapshots if those take long.
+const APPLYING_MAX: Duration = Duration::from_secs(5);
+const SNAPSHOTS_IN_APPLYING: u32 = 4;
+
+#[derive(Default)]
+pub(crate) struct Snapshots {
+    is_running: bool,
+    /// How much the one that runs has written.
+    written: Arc<AtomicU64>,
+    /// How long the last one took, and how long entries since it was begun took to apply.
+    took: Duration,
+    applying: Duration,
+    /// How long the last one is, as the journal said when none was under way.
+    bytes: u64,
+    /// How long it was expected to be, if this process wrote it.
+    expected_bytes: Option<u64>,
+    /// How long the one before is, until its file has been removed.
+    pub(crate) leaving_bytes: u64,
+    /// What the last one was begun with: the entry, and how many contents had been copied. Another one of the same would free
+    /// nothing.
+    of: Option<(LogIndex, u64)>,
+}
+
+impl Snapshots {
+    /// Asks how long the stored snapshot is. It may be from before a restart, from another node or from another instance.
+    pub(crate) fn follow(&mut self, journal: &dyn Journal) {
+        if !self.is_running && self.bytes != journal.snapshot_bytes() {
+            (self.bytes, self.expected_bytes) = (journal.snapshot_bytes(), None);
+            // A failover of Redis can bring an older one back, and then the same state is worth writing again.
+            self.of = None;
+        }
+    }
+
+    /// Hears how long it took to apply entries.
+    pub(crate) fn applied(&mut self, took: Duration) {
+        self.applying += took;
+    }
+
+    pub(crate) fn begin_anew(&mut self) {
+        self.of = None;
+    }
+
+    pub(crate) fn room<R>(&self, owner: &Owner<R>) -> SnapshotRoom {
+        let next = owner.state_bytes();
+        // It is written while the last one is still there, which may give back less than the one after it takes.
+        let both = next + next.saturating_sub(self.bytes);
+        SnapshotRoom {
+            next_bytes: both.saturating_sub(self.written.load(Ordering::Relaxed)),
+            leaving_bytes: self.leaving_bytes,
+            is_running: self.is_running,
+        }
+    }
+
+    /// Whether a start would take long: much of the log was written, or little that is much work.
+    pub(crate) fn is_due(&self, site: &Site<'_>) -> bool {
+        let applying_max = APPLYING_MAX.max(SNAPSHOTS_IN_APPLYING * self.took);
+        site.journal.log_bytes_since_snapshot() >= self.log_bytes_max(site) || self.applying >= applying_max
+    }
+
+    fn log_bytes_max(&self, site: &Site<'_>) -> u64 {
+        let latest = site.journal.snapshot_after_bytes().unwrap_or(u64::MAX);
+        site.shared.options.snapshot_log_bytes.min(latest).max(self.bytes)
+    }
+
+    /// Whether a snapshot would free enough: of the log, of segments that were emptied since the last one, and of that one itself.
+    pub(crate) fn is_worthwhile(&self, site: &Site<'_>, is_short: bool) -> bool {
+        let log_bytes = site.journal.log_bytes_since_snapshot();
+        let kept = site.journal.kept().into_iter();
+        let empty_bytes: u64 = kept
+            .filter(|kept| site.owner.contents.live(kept.segment).contents == 0)
+            .map(|kept| kept.bytes)
+            .sum();
+        let worthwhile = if is_short {
+            2 * site.journal.segment_bytes()
+        } else {
+            // In time, before the log takes the last room for messages.
+            let headroom = site.owner.headroom;
+            let beside_jobs = headroom
+                .after(site.owner.job_growth())
+                .last_bytes()
+                .filter(|left| *left > 0);
+            let last_room = beside_jobs
+                .or(headroom.last_bytes())
+                .map_or(u64::MAX, |left| (left / 2).max(2 * site.journal.segment_bytes()));
+            // On a small disk that is too late for the largest account, which is refused from then on.
+            // Once it is refused, garbage must stay small, or it gets the second largest refused too.
+            let parts = if headroom.last_bytes().is_some() { 8 } else { 4 };
+            let early = headroom.left().map_or(u64::MAX, |left| left / parts);
+            let early = early.max(self.bytes).max(2 * site.journal.segment_bytes());
+            self.log_bytes_max(site).min(last_room).min(early)
+        };
+        let shrunk_bytes = self
+            .bytes
+            .min(self.expected_bytes.unwrap_or(u64::MAX))
+            .saturating_sub(site.owner.state_bytes());
+        log_bytes > 0 && log_bytes + empty_bytes + shrunk_bytes >= worthwhile
+    }
+
+    /// Begins a snapshot, unless it would free nothing. `copied` counts contents that were copied forward. Returns false if it cannot
+    /// begin now.
+    pub(crate) fn begin(
+        &mut self,
+        site: &mut Site<'_>,
+        copied: u64,
+        threads: &mut Threads,
+    ) -> Result<bool, JournalError> {
+        let of = Some((site.owner.index(), copied));
+        let is_elsewhere = site.journal.snapshot_after_bytes().is_none();
+        if self.is_running || is_elsewhere || site.owner.index().0 == 0 || self.of == of {
+            return Ok(true);
+        }
+        let clock = Arc::clone(&site.shared.options.clock);
+        let began = clock.monotonic();
+        let begun = site
+            .journal
+            .begin_snapshot(site.owner.index(), &site.owner.contents.segments());
+        let mut sink = match begun {
+            Ok(sink) => Box::new(Counted(sink, self.written.clone())),
+            Err(JournalError::Full { file }) => {
+                warn!(file, "no disk space for a snapshot; the log is kept");
+                return Ok(false);
+            }
+            Err(failure @ JournalError::SyncFailed { .. }) => return Err(failure),
+            Err(failure) => {
+                warn!(error = %failure, "cannot start a snapshot; the log is kept until the next one");
+                return Ok(false);
+            }
+        };
+        let (wall, (state, contents)) = (site.owner.last_wall(), site.owner.snapshot());
+        let held = clock.monotonic().saturating_sub(began);
+        site.shared.options.observer.snapshot_begun(held);
+        self.is_running = threads.spawn(site.shared, "journal-snapshot", move || {
+            let started = clock.monotonic();
+            let result = store_snapshot(&mut *sink, wall, &state, &contents).and_then(|()| sink.finish());
+            Finished::Snapshot {
+                result,
+                seconds: clock.monotonic().saturating_sub(started).as_secs_f64(),
+            }
+        });
+        self.of = of.filter(|_| self.is_running);
+        self.applying = Duration::ZERO;
+        self.expected_bytes = Some(site.owner.state_bytes());
+        site.owner.footprints.begin_snapshot();
+        // Once in a while is enough, and a snapshot stands for so much work anyway.
+        if site.shared.options.leader.is_some() && site.owner.leads {
+            let request = Request::Internal(Command::Compare);
+            site.owner.backlog.push(None, Input { request, reply: None });
+        }
+        Ok(true)
+    }
+
+    /// Lets the log before a snapshot go. Returns false if the snapshot has failed.
+    pub(crate) fn complete(
+        &mut self,
+        result: Result<SnapshotReceipt, JournalError>,
+        seconds: f64,
+        site: &mut Site<'_>,
+    ) -> Result<bool, JournalError> {
+        self.is_running = false;
+        self.written.store(0, Ordering::Relaxed);
+        match result {
+            Ok(receipt) => {
+                self.leaving_bytes = self.bytes;
+                site.owner.footprints.complete_snapshot();
+                (self.bytes, self.took) = (receipt.bytes(), Duration::from_secs_f64(seconds));
+                site.shared.options.observer.snapshot(receipt.bytes(), seconds);
+                info!(index = %receipt.index(), bytes = receipt.bytes(), seconds, "snapshot");
+                site.journal.complete_snapshot(receipt)?;
+                Ok(true)
+            }
+            Err(JournalError::SyncFailed { file, source }) => Err(JournalError::SyncFailed { file, source }),
+            Err(failure) => {
+                warn!(error = %failure, "a snapshot failed; the log is kept until the next one");
+                self.of = None;
+                Ok(false)
+            }
+        }
+    }
+}
+
+/// Counts what a sink has taken.
+#[derive(Debug)]
+struct Counted(Box<dyn SnapshotSink>, Arc<AtomicU64>);
+
+impl SnapshotSink for Counted {
+    fn write(&mut self, bytes: &[u8]) -> Result<(), JournalError> {
+        self.1.fetch_add(bytes.len() as u64, Ordering::Relaxed);
+        self.0.write(bytes)
+    }
+
+    fn finish(self: Box<Self>) -> Result<SnapshotReceipt, JournalError> {
+        self.0.finish()
+    }
+}
+
+pub(crate) fn store_snapshot(
+    sink: &mut dyn SnapshotSink,
+    wall: WallTime,
+    state: &queue_core::PartitionSnapshot,
+    contents: &ContentsSnapshot,
+) -> Result<(), JournalError> {
+    store(sink, |out| write_snapshot(wall, state, contents, out))
+}
+
+/// Lets a snapshot be written to a sink.
+pub(crate) fn store(
+    sink: &mut dyn SnapshotSink,
+    write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+) -> Result<(), JournalError> {
+    let mut out = SinkWriter {
+        sink,
+        failure: None,
+        // What comes at a time is shorter than that.
+        buffer: Vec::with_capacity(2 * SinkWriter::BYTES),
+    };
+    let written = write(&mut out).and_then(|()| out.flush());
+    match (written, out.failure) {
+        (Ok(()), _) => Ok(()),
+        (Err(_), Some(failure)) => Err(failure),
+        (Err(source), None) => Err(JournalError::Io {
+            operation: "encode",
+            file: "snapshot".to_owned(),
+            source,
+        }),
+    }
+}
+
+/// Lets the writers of state and contents write to a sink, and keeps the sink's own error.
+struct SinkWriter<'a> {
+    sink: &'a mut dyn SnapshotSink,
+    failure: Option<JournalError>,
+    buffer: Vec<u8>,
+}
+
+impl SinkWriter<'_> {
+    const BYTES: usize = 64 * 1024;
+}
+
+impl Write for SinkWriter<'_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.buffer.extend_from_slice(bytes);
+        if self.buffer.len() >= Self::BYTES {
+            self.flush()?;
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        let written = self.sink.write(&self.buffer);
+        self.buffer.clear();
+        written.map_err(|failure| {
+            self.failure = Some(failure);
+            io::Error::other("the snapshot could not be written")
+        })
+    }
+}

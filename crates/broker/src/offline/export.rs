@@ -1,0 +1,191 @@
+//! A stored snapshot as another node can take it: the state, then the contents of its messages in the order of their slots.
+//! Where a content lies is a node's own affair. Drawn in `docs/formats/sync.md`.
+
+use std::collections::{BTreeMap, HashMap};
+use std::io::{self, Read, Write};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use journal::{File, Replay, ReplayError};
+use queue_core::PayloadId;
+use types::{LogIndex, Slot};
+
+use crate::handle::frozen::{DamagedContent, read_stored};
+use crate::store::contents::{Contents, Held};
+use crate::store::copies;
+use crate::store::replay::{recover, write_state};
+
+/// A state that is sent to other nodes, with what its contents are read from. As long as it lives, no segment of it is used
+/// for anything else.
+#[derive(Debug)]
+pub struct Export {
+    state: Bytes,
+    /// The messages with contents, by slot.
+    messages: Vec<Message>,
+    contents: Contents,
+    segments: BTreeMap<u32, Arc<dyn File>>,
+}
+
+#[derive(Debug)]
+struct Message {
+    slot: Slot,
+    id: PayloadId,
+    bytes: u32,
+    /// The first slot with the same content.
+    first: Slot,
+}
+
+/// Some contents, in their order.
+#[derive(Debug)]
+pub struct ExportedContents {
+    /// In the stored form of copies.
+    pub copies: Vec<u8>,
+    /// The slot to go on with.
+    pub next: u64,
+}
+
+/// An export that lacks its state. That takes a second read of the snapshot, so that it is never in memory both decoded and as bytes.
+#[derive(Debug)]
+pub struct ExportIndex {
+    export: Export,
+    state_bytes: usize,
+    state_crc: u32,
+}
+
+/// Takes the length and the checksum of what is written.
+#[derive(Default)]
+struct Measure {
+    bytes: usize,
+    crc: u32,
+}
+
+impl Write for Measure {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.bytes += bytes.len();
+        self.crc = crc32c::crc32c_append(self.crc, bytes);
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl ExportIndex {
+    /// Reads a snapshot of this node and takes hold of the segments that it names. An error if one has gone.
+    pub fn read(
+        content: &mut dyn Read,
+        segment: &dyn Fn(u32) -> Option<Arc<dyn File>>,
+    ) -> Result<Self, ReplayError> {
+        let mut recovered = recover();
+        recovered.snapshot(LogIndex(0), content)?;
+        let (partition, contents) = (recovered.partition, recovered.contents);
+        let hold = |id: u32| {
+            let file = segment(id).ok_or("a segment that the snapshot names has gone")?;
+            Ok::<_, ReplayError>((id, file))
+        };
+        let segments = contents
+            .segments()
+            .into_iter()
+            .map(hold)
+            .collect::<Result<_, _>>()?;
+        let snapshot = partition.snapshot();
+        let mut state = Measure::default();
+        write_state(recovered.last_wall, &snapshot, &mut state)?;
+        let slots = (0..u32::try_from(snapshot.slots())?).map(Slot);
+        let mut firsts = HashMap::new();
+        let with_content = slots.filter_map(|slot| {
+            let (id, bytes) = snapshot.content(slot)?;
+            let is_there = contents.get(slot, bytes) != Held::Nowhere;
+            is_there.then(|| {
+                let first = if snapshot.may_share_contents() {
+                    *firsts.entry(id).or_insert(slot)
+                } else {
+                    slot
+                };
+                Message {
+                    slot,
+                    id,
+                    bytes,
+                    first,
+                }
+            })
+        });
+        let export = Export {
+            state: Bytes::new(),
+            messages: with_content.collect(),
+            contents,
+            segments,
+        };
+        Ok(Self {
+            export,
+            state_bytes: state.bytes,
+            state_crc: state.crc,
+        })
+    }
+
+    /// Reads the same snapshot again, for its state.
+    pub fn with_state(self, content: &mut dyn Read) -> Result<Export, ReplayError> {
+        let mut state = Vec::with_capacity(self.state_bytes);
+        content.take(self.state_bytes as u64).read_to_end(&mut state)?;
+        if crc32c::crc32c(&state) != self.state_crc {
+            // An earlier version has written it.
+            let mut recovered = recover();
+            recovered.snapshot(LogIndex(0), &mut state.as_slice().chain(&mut *content))?;
+            state.clear();
+            write_state(recovered.last_wall, &recovered.partition.snapshot(), &mut state)?;
+        }
+        io::copy(content, &mut io::sink())?;
+        Ok(Export {
+            state: state.into(),
+            ..self.export
+        })
+    }
+}
+
+impl Export {
+    /// Returns the state, without contents.
+    pub fn state(&self) -> &Bytes {
+        &self.state
+    }
+
+    /// Returns how many contents there are.
+    pub fn count(&self) -> u64 {
+        self.messages.len() as u64
+    }
+
+    /// Reads contents from a slot on: at least one, and not many more bytes than asked for. None behind the last.
+    pub fn contents(&self, from: u64, bytes_max: usize) -> Result<Option<ExportedContents>, DamagedContent> {
+        let first = self
+            .messages
+            .partition_point(|message| u64::from(message.slot.0) < from);
+        let mut next = None;
+        let mut copies = Vec::new();
+        copies::begin(&mut copies);
+        for message in &self.messages[first..] {
+            if copies.len() >= bytes_max {
+                break;
+            }
+            if message.first == message.slot {
+                copies::push(&mut copies, message.slot, message.id, &self.content(message)?);
+            } else {
+                copies::push_reference(&mut copies, message.slot, message.id, message.first);
+            }
+            next = Some(u64::from(message.slot.0) + 1);
+        }
+        Ok(next.map(|next| ExportedContents { copies, next }))
+    }
+
+    fn content(&self, message: &Message) -> Result<Arc<[u8]>, DamagedContent> {
+        let stored = match self.contents.get(message.slot, message.bytes) {
+            Held::Memory(content) => return Ok(content),
+            Held::Disk(stored) => stored,
+            Held::Nowhere => unreachable!("only messages with contents are listed"),
+        };
+        let damaged = || DamagedContent {
+            slot: message.slot.0,
+            place: stored.place,
+        };
+        read_stored(&self.segments, stored).ok_or_else(damaged)
+    }
+}

@@ -1,0 +1,204 @@
+//! A state that comes from another node, until it is whole: see [`Export`](crate::Export).
+
+use std::io;
+use std::sync::Arc;
+
+use journal::{File, JournalError, Place, Replay, ReplayError, SnapshotReceipt, SnapshotSink};
+use queue_core::PayloadId;
+use types::{LogIndex, Slot};
+
+use crate::maintenance::snapshots::store;
+use crate::store::contents::{Contents, Stored};
+use crate::store::copies::{self, Copies};
+use crate::store::replay::recover;
+
+/// What was received so far. The state is kept in memory until it takes the place of this node's own; contents lie where
+/// they were written as they came.
+#[derive(Debug, Default)]
+pub struct Import {
+    state: Vec<u8>,
+    contents: Contents,
+    count: u64,
+    next: u64,
+    /// The contents of this node's own snapshot, sorted by id: a content can come to another slot.
+    own: Vec<(PayloadId, Stored)>,
+}
+
+impl Import {
+    /// Begins beside a snapshot of this node, whose segments must stay until the import has ended. Contents that both have are
+    /// not stored again: a backlog that takes more than half of the disk would not fit twice.
+    pub fn beside(snapshot: &mut dyn io::Read) -> Result<Self, ReplayError> {
+        let mut recovered = recover();
+        recovered.snapshot(LogIndex(0), snapshot)?;
+        let own = |slot| {
+            let payload = recovered.partition.payload(slot)?;
+            Some((
+                payload.id,
+                recovered.contents.stored(slot, payload.content_bytes)?,
+            ))
+        };
+        let slots = (0..u32::try_from(recovered.partition.slots())?).map(Slot);
+        let mut own = Vec::from_iter(slots.filter_map(own));
+        own.sort_unstable_by_key(|(id, _)| *id);
+        Ok(Self {
+            own,
+            ..Self::default()
+        })
+    }
+
+    /// Takes the next bytes of the state.
+    pub fn state(&mut self, bytes: &[u8]) {
+        self.state.extend_from_slice(bytes);
+    }
+
+    /// Hears how long the state is. To grow step by step would take twice the memory.
+    pub fn expect_state(&mut self, bytes: u64) -> io::Result<()> {
+        let bytes = usize::try_from(bytes).map_err(io::Error::other)?;
+        self.state.try_reserve_exact(bytes).map_err(io::Error::other)
+    }
+
+    /// Returns what came of the state.
+    pub fn received_state(&self) -> &[u8] {
+        &self.state
+    }
+
+    /// Returns the slot from which on contents have not come yet.
+    pub fn next(&self) -> u64 {
+        self.next
+    }
+
+    /// Returns how many contents have come.
+    pub fn count(&self) -> u64 {
+        self.count
+    }
+
+    /// Takes contents in the stored form of copies; those behind them begin at the slot `next`. Those that this node has in a
+    /// `segment` already stay there, and `write` stores the others. An error if they are not the next ones.
+    pub fn contents(
+        &mut self,
+        copies: &[u8],
+        next: u64,
+        segment: &dyn Fn(u32) -> Option<Arc<dyn File>>,
+        write: impl FnOnce(&[u8]) -> io::Result<Place>,
+    ) -> io::Result<()> {
+        let copies = Copies::decode(copies).map_err(io::Error::other)?;
+        let slots = copies.slots().map(|slot| u64::from(slot.0));
+        if slots.clone().any(|slot| slot < self.next || slot >= next) || !slots.clone().is_sorted() {
+            return Err(io::Error::other("contents out of order"));
+        }
+        let (lacking, found) = copies.split(|id, content| self.find(id, content, segment));
+        let written = (!copies::is_empty(&lacking))
+            .then(|| write(&lacking))
+            .transpose()?;
+        for (slot, content, place) in found {
+            self.contents.relocate(slot, content, place);
+        }
+        if let Some(place) = written {
+            let lacking = Copies::decode(&lacking).expect("copies are read as they were written");
+            lacking.put(&mut self.contents, place);
+        }
+        self.count += slots.count() as u64;
+        self.next = next;
+        Ok(())
+    }
+
+    /// Returns where this node has a content already. The bytes there are compared, so a damaged copy is replaced.
+    fn find(
+        &self,
+        id: PayloadId,
+        content: &[u8],
+        segment: &dyn Fn(u32) -> Option<Arc<dyn File>>,
+    ) -> Option<Place> {
+        let (_, stored) = self.own[self.own.binary_search_by_key(&id, |(id, _)| *id).ok()?];
+        let file = segment(stored.place.segment)?;
+        let read = Stored::read_all(&*file, &[stored]).pop()?.ok()?;
+        (read == content).then_some(stored.place)
+    }
+
+    /// Returns the segments of this node that hold contents of it.
+    pub fn segments(&self) -> Vec<u32> {
+        self.contents.segments()
+    }
+
+    /// Stores it as a snapshot of this node, which names [`Import::segments`].
+    pub fn store(&self, mut sink: Box<dyn SnapshotSink>) -> Result<SnapshotReceipt, JournalError> {
+        store(&mut *sink, |out| {
+            out.write_all(&self.state)?;
+            self.contents.snapshot().write(out)
+        })?;
+        sink.finish()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use journal::Disk;
+    use queue_core::PayloadId;
+    use simulator::SimDisk;
+    use types::{LogIndex, Slot};
+
+    use super::*;
+
+    fn contents_of(slots: &[u32]) -> Vec<u8> {
+        let mut bytes = Vec::new();
+        copies::begin(&mut bytes);
+        for slot in slots {
+            let id = PayloadId {
+                index: LogIndex(1),
+                ordinal: *slot,
+            };
+            copies::push(&mut bytes, Slot(*slot), id, b"content");
+        }
+        bytes
+    }
+
+    #[test]
+    fn a_content_that_the_node_has_is_reused_in_any_slot_unless_it_is_damaged() {
+        let file = SimDisk::new(1).create("segment").unwrap();
+        file.write_at(b"contentcontenT", 0).unwrap();
+        let own = [(1, 0), (4, 7)].map(|(ordinal, offset)| {
+            let (index, place) = (LogIndex(1), Place { segment: 2, offset });
+            let crc = crc32c::crc32c(b"content");
+            (PayloadId { index, ordinal }, Stored { place, bytes: 7, crc })
+        });
+        let mut import = Import {
+            own: own.into(),
+            ..Import::default()
+        };
+        let mut copies = Vec::new();
+        copies::begin(&mut copies);
+        for (slot, (id, _)) in [Slot(8), Slot(9)].into_iter().zip(own) {
+            copies::push(&mut copies, slot, id, b"content");
+        }
+        let write = |_: &[u8]| {
+            Ok(Place {
+                segment: 3,
+                offset: 0,
+            })
+        };
+        import
+            .contents(&copies, 10, &|_| Some(Arc::clone(&file)), write)
+            .unwrap();
+        let segment = |slot| import.contents.stored(Slot(slot), 7).unwrap().place.segment;
+        assert_eq!([8, 9].map(segment), [2, 3]);
+    }
+
+    #[test]
+    fn contents_come_in_the_order_of_their_slots_and_once() {
+        let mut import = Import::default();
+        let take = |import: &mut Import, slots: &[u32], offset, next| {
+            import.contents(&contents_of(slots), next, &|_| None, |_| {
+                Ok(Place { segment: 3, offset })
+            })
+        };
+        take(&mut import, &[1, 4], 64, 5).unwrap();
+        for (slots, next) in [(&[4][..], 6), (&[7, 6], 8), (&[6], 6), (&[1, 4], 5)] {
+            let refused = take(&mut import, slots, 512, next);
+            assert!(refused.is_err(), "{slots:?}");
+            assert_eq!((import.next(), import.count()), (5, 2));
+        }
+        take(&mut import, &[5, 9], 512, 10).unwrap();
+        assert_eq!((import.next(), import.count()), (10, 4));
+        assert_eq!(import.segments(), [3]);
+    }
+}

@@ -1,0 +1,238 @@
+//! Makes a data directory of a state and contents that were stored elsewhere, in a backup. `docs/formats/backup.md` says how.
+
+use std::collections::BTreeMap;
+use std::io::Read;
+use std::sync::Arc;
+
+use journal::{Corruption, Disk, Journal, JournalError, LocalJournal, LocalOptions, Lock, Place, Replay};
+use queue_core::PayloadId;
+use types::{LogIndex, QueueKey, Slot};
+
+use crate::maintenance::snapshots::store_snapshot;
+use crate::offline::inspect::{StateInspection, contradiction, messages, slots};
+use crate::store::copies::{self, Copies};
+use crate::store::replay::{Recovered, recover, write_snapshot};
+
+/// Bytes of contents that one record holds.
+const COPIES_BYTES: usize = 256 << 10;
+/// What is written before it is made durable: without a limit one sync at the end would stop the machine for a while.
+const SYNC_BYTES: u64 = 32 << 20;
+/// Segments are no longer than the contents need, within these bounds.
+const SEGMENT_BYTES: std::ops::RangeInclusive<u64> = 1 << 20..=32 << 20;
+/// What stands behind a state that lies on no disk: no places, no contents.
+const NO_CONTENTS: [u8; 8] = [0; 8];
+
+/// A state whose contents are found one by one.
+#[derive(Debug)]
+pub struct Incomplete {
+    recovered: Recovered,
+    /// The messages, in the order of their contents.
+    messages: Vec<Message>,
+    content_bytes: u64,
+    found: u64,
+}
+
+#[derive(Debug)]
+struct Message {
+    id: PayloadId,
+    slot: Slot,
+    bytes: u32,
+    is_found: bool,
+}
+
+impl Incomplete {
+    /// Reads a state, as [`Frozen::write_state`](crate::Frozen::write_state) wrote it.
+    pub fn read(index: LogIndex, state: impl Read) -> Result<Self, JournalError> {
+        let mut recovered = recover();
+        recovered
+            .snapshot(index, &mut state.chain(&NO_CONTENTS[..]))
+            .map_err(|source| JournalError::Replay { index, source })?;
+        let message = |slot| {
+            let payload = recovered.partition.payload(slot)?;
+            Some(Message {
+                id: payload.id,
+                slot,
+                bytes: payload.content_bytes,
+                is_found: false,
+            })
+        };
+        let mut messages: Vec<_> = slots(&recovered).filter_map(message).collect();
+        messages.sort_unstable_by_key(|message| (message.id.index, message.id.ordinal));
+        Ok(Self {
+            recovered,
+            messages,
+            content_bytes: 0,
+            found: 0,
+        })
+    }
+
+    /// Takes note of a content of this length, and returns the slots of the messages that it belongs to.
+    pub fn content(&mut self, id: PayloadId, bytes: u32) -> Vec<Slot> {
+        let (first, mut slots) = (
+            self.messages.partition_point(|message| message.id < id),
+            Vec::new(),
+        );
+        for message in self.messages[first..]
+            .iter_mut()
+            .take_while(|message| message.id == id)
+        {
+            if !message.is_found && message.bytes == bytes {
+                message.is_found = true;
+                slots.push(message.slot);
+            }
+        }
+        if !slots.is_empty() {
+            self.found += 1;
+            self.content_bytes += u64::from(bytes);
+        }
+        slots
+    }
+
+    /// Notes where the content of some slots lies in other storage than a data directory.
+    pub fn place(&mut self, slots: Vec<Slot>, content: &[u8], place: Place) {
+        self.recovered.contents.relocate_all(slots, content, place);
+    }
+
+    /// Returns the snapshot with those places, and the segments that it needs.
+    pub fn snapshot(&self) -> std::io::Result<(Vec<u8>, Vec<u32>)> {
+        let (
+            Recovered {
+                partition,
+                contents,
+                last_wall,
+                ..
+            },
+            mut bytes,
+        ) = (&self.recovered, Vec::new());
+        write_snapshot(
+            *last_wall,
+            &partition.snapshot(),
+            &contents.snapshot(),
+            &mut bytes,
+        )?;
+        Ok((bytes, contents.segments()))
+    }
+
+    /// Says what the state holds, and what of it has no content. `place` is where that should have been.
+    pub fn inspect(&self, place: &str) -> StateInspection {
+        let mut lost: BTreeMap<QueueKey, Vec<Corruption>> = BTreeMap::new();
+        for message in self.messages.iter().filter(|message| !message.is_found) {
+            let payload = self.recovered.partition.payload(message.slot);
+            let queue = payload.and_then(|payload| self.recovered.partition.queue(payload.queue));
+            let reason = format!(
+                "no pack has content {} of entry {}",
+                message.id.ordinal, message.id.index
+            );
+            if let Some(queue) = queue {
+                lost.entry(queue.key().clone()).or_default().push(Corruption {
+                    file: place.to_owned(),
+                    offset: 0,
+                    reason,
+                });
+            }
+        }
+        StateInspection {
+            queues: self.recovered.partition.queue_count() as u64,
+            messages: messages(&self.recovered),
+            contents: self.found,
+            content_bytes: self.content_bytes,
+            lost,
+            contradiction: contradiction(&self.recovered),
+        }
+    }
+}
+
+/// A data directory that is being made of a backup. Until [`Restoration::finish`] no server starts there.
+#[derive(Debug)]
+pub struct Restoration {
+    state: Incomplete,
+    journal: LocalJournal,
+    copies: Vec<u8>,
+    unsynced: u64,
+}
+
+impl Restoration {
+    /// Begins with a state, in a directory in which nothing was ever written and whose lock the caller holds.
+    pub fn begin(
+        disk: Arc<dyn Disk>,
+        lock: Box<dyn Lock>,
+        state: Incomplete,
+        content_bytes: u64,
+    ) -> Result<Self, JournalError> {
+        let options = LocalOptions {
+            segment_bytes: content_bytes.clamp(*SEGMENT_BYTES.start(), *SEGMENT_BYTES.end()),
+            ..LocalOptions::default()
+        };
+        let (mut journal, _) = LocalJournal::open_locked(disk, lock, options, &mut recover())?;
+        journal.begin_restoration(state.recovered.index)?;
+        let mut copies = Vec::new();
+        copies::begin(&mut copies);
+        Ok(Self {
+            state,
+            journal,
+            copies,
+            unsynced: 0,
+        })
+    }
+
+    /// Takes a content; one that nobody needs is passed over.
+    pub fn content(&mut self, id: PayloadId, content: &[u8]) -> Result<(), JournalError> {
+        let bytes = u32::try_from(content.len()).unwrap_or(u32::MAX);
+        for slots in self.state.content(id, bytes).chunks(copies::SHARERS_MAX) {
+            copies::push_shared(&mut self.copies, slots.iter().copied(), id, content);
+            if self.copies.len() >= COPIES_BYTES {
+                self.write()?;
+            }
+        }
+        Ok(())
+    }
+
+    fn write(&mut self) -> Result<(), JournalError> {
+        if copies::is_empty(&self.copies) {
+            return Ok(());
+        }
+        let recovered = &mut self.state.recovered;
+        let index = recovered.index;
+        if let Some(place) = self.journal.copy_forward(&self.copies)? {
+            Copies::decode(&self.copies)
+                .map_err(|source| JournalError::Replay { index, source })?
+                .take(&recovered.partition, &mut recovered.contents, place);
+        }
+        self.unsynced += self.copies.len() as u64;
+        copies::begin(&mut self.copies);
+        if self.unsynced >= SYNC_BYTES {
+            self.unsynced = 0;
+            self.journal.wait(&mut Vec::new())?;
+        }
+        Ok(())
+    }
+
+    /// Lets the directory count, if every message has its content. Says what is in it.
+    pub fn finish(mut self, place: &str) -> Result<StateInspection, JournalError> {
+        self.write()?;
+        let inspection = self.state.inspect(place);
+        let Recovered {
+            partition,
+            contents,
+            index,
+            last_wall,
+            progress: _,
+        } = &self.state.recovered;
+        if !inspection.lost.is_empty() || inspection.contradiction.is_some() {
+            let source = "the state and its contents do not fit together".into();
+            return Err(JournalError::Replay {
+                index: *index,
+                source,
+            });
+        }
+        let mut sink = self.journal.restoring_snapshot(*index, &contents.segments())?;
+        store_snapshot(
+            &mut *sink,
+            *last_wall,
+            &partition.snapshot(),
+            &contents.snapshot(),
+        )?;
+        self.journal.restore(&sink.finish()?)?;
+        Ok(inspection)
+    }
+}

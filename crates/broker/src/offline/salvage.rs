@@ -1,0 +1,148 @@
+//! What is left when shared storage has lost its log: the state in memory, with every message whose content can still be read.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::{Arc, PoisonError};
+
+use journal::{Journal, Replay};
+use queue_core::{Command, EntryEncoder, Handle};
+use types::{LeaseToken, LogIndex, QueueId, QueueKey, Slot};
+
+use crate::handle::broker::Broker;
+use crate::offline::inspect::{messages, slots};
+use crate::offline::repair::DISCARD_MAX;
+use crate::store::contents::{Contents, Held, Stored};
+use crate::store::replay::{Recovered, recover, write_snapshot};
+
+/// A state that needs nothing of what was lost.
+#[derive(Debug)]
+pub struct Salvage {
+    /// Its last entry.
+    pub index: LogIndex,
+    /// The stored segments that it needs. Contents that were only in memory are in the snapshot itself.
+    pub segments: Vec<u32>,
+    /// Its snapshot.
+    pub snapshot: Vec<u8>,
+    /// The messages that it keeps.
+    pub kept: u64,
+    /// The messages that it drops, by queue.
+    pub dropped: BTreeMap<QueueKey, u64>,
+}
+
+impl Broker {
+    /// Makes such a state, and leaves its own as it is. `read` returns what is stored of a segment. It holds up all commit turns.
+    pub fn salvage(&self, read: &mut dyn FnMut(u32) -> io::Result<Vec<u8>>) -> io::Result<Salvage> {
+        let guard = self
+            .shared
+            .drivers
+            .committer()
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        let (owner, journal) = guard
+            .as_ref()
+            .ok_or_else(|| io::Error::other("no state is loaded"))?
+            .parts();
+        let ((state, contents), mut snapshot, mut copy) = (owner.snapshot(), Vec::new(), recover());
+        write_snapshot(owner.last_wall(), &state, &contents, &mut snapshot)?;
+        copy.snapshot(owner.index(), &mut &*snapshot)
+            .map_err(io::Error::other)?;
+        let mut lost = BTreeMap::<QueueId, Vec<Handle>>::new();
+        for (segment, contents) in by_segment(&copy) {
+            let bytes = read(segment)?;
+            for (slot, stored) in contents {
+                let found = bytes
+                    .get(stored.place.offset as usize..)
+                    .and_then(|rest| rest.get(..stored.bytes as usize));
+                if found.is_some_and(|found| stored.fits(found)) {
+                    continue;
+                }
+                copy.contents.clear(slot, stored.bytes);
+                let Some(payload) = copy.partition.payload(slot) else {
+                    continue;
+                };
+                let (queue, sequence, token) = (payload.queue, payload.sequence, LeaseToken(0));
+                match in_memory(&owner.contents, journal, slot, stored) {
+                    Some(content) => copy.contents.set(slot, content, None),
+                    None => lost.entry(queue).or_default().push(Handle {
+                        queue,
+                        slot,
+                        sequence,
+                        token,
+                    }),
+                }
+            }
+        }
+        drop(guard);
+        self.shared.inbox.nudge();
+        let dropped = discard(&mut copy, &lost)?;
+        snapshot.clear();
+        write_snapshot(
+            copy.last_wall,
+            &copy.partition.snapshot(),
+            &copy.contents.snapshot(),
+            &mut snapshot,
+        )?;
+        Ok(Salvage {
+            index: copy.index,
+            segments: copy.contents.segments(),
+            snapshot,
+            kept: messages(&copy),
+            dropped,
+        })
+    }
+}
+
+fn by_segment(state: &Recovered) -> BTreeMap<u32, Vec<(Slot, Stored)>> {
+    let mut segments = BTreeMap::<_, Vec<_>>::new();
+    for slot in slots(state) {
+        let bytes = state.partition.content_bytes(slot);
+        if let Some(stored) = bytes.and_then(|bytes| state.contents.stored(slot, bytes)) {
+            segments
+                .entry(stored.place.segment)
+                .or_default()
+                .push((slot, stored));
+        }
+    }
+    segments
+}
+
+fn in_memory(contents: &Contents, journal: &dyn Journal, slot: Slot, stored: Stored) -> Option<Arc<[u8]>> {
+    if let Held::Memory(content) = contents.get(slot, stored.bytes) {
+        return Some(content);
+    }
+    let mut content = vec![0; stored.bytes as usize];
+    journal
+        .segment(stored.place.segment)?
+        .read_cached_at(&mut content, stored.place.offset.into())
+        .ok()??;
+    stored.fits(&content).then(|| content.into())
+}
+
+/// Takes messages out of their queues, and counts them.
+fn discard(
+    state: &mut Recovered,
+    lost: &BTreeMap<QueueId, Vec<Handle>>,
+) -> io::Result<BTreeMap<QueueKey, u64>> {
+    let mut dropped = BTreeMap::new();
+    for (id, handles) in lost {
+        dropped.extend(
+            state
+                .partition
+                .queue(*id)
+                .map(|queue| (queue.key().clone(), handles.len() as u64)),
+        );
+        for handles in handles.chunks(DISCARD_MAX) {
+            let mut entry = Vec::new();
+            let mut encoder = EntryEncoder::begin(&mut entry, state.partition.clock(), state.last_wall);
+            encoder.push(&Command::Discard {
+                queue: *id,
+                handles: handles.to_vec(),
+            });
+            encoder.finish();
+            state
+                .apply(state.index.next(), &entry, None)
+                .map_err(io::Error::other)?;
+        }
+    }
+    Ok(dropped)
+}

@@ -1,0 +1,227 @@
+//! What the owner answers from applied state, without an entry.
+
+use std::time::Duration;
+
+use job_core::JobId;
+use queue_core::{Delivery, Handle, JobAnswer, Queue, QueueError};
+use types::{LeaseToken, QueueKey, QueueName, Slot, Timestamp, WallTime};
+
+use crate::owner::state::{Owner, Turn, missing};
+use crate::protocol::request::{Look, QueueDescription, QueuePage, Read, Reply, Taken};
+
+/// How long a look at all accounts waits for their timers. One account may have millions that are due.
+const SETTLE_MAX: Duration = Duration::from_millis(100);
+/// How many of a queue's messages the commit thread goes through for one page.
+const PAGE_ENTRIES_MAX: usize = 16_384;
+
+impl<R> Owner<R> {
+    /// Answers a question about the state.
+    pub(crate) fn read(&mut self, read: Read, reply: R, at: Timestamp, turn: &mut Turn<R>) {
+        let answer = match read {
+            Read::FindQueue { key } => match self.partition.queue_id(&key) {
+                Some(_) => Reply::Done,
+                None => missing(),
+            },
+            Read::ListQueues {
+                tenant,
+                prefix,
+                after,
+                max,
+            } => Reply::Page(page(
+                self.partition.queue_names(tenant, &prefix, after.as_ref()),
+                max,
+            )),
+            Read::DescribeQueue { .. } | Read::Job { .. } | Read::Jobs { .. } | Read::Settle => {
+                return self.answer_settled(read, reply, at, turn);
+            }
+            Read::ListMoveTasks { source, max } => self.move_tasks(&source, max),
+            Read::ListDeadLetterSources { key, after, max } => {
+                self.dead_letter_sources(&key, after.as_ref(), max)
+            }
+            Read::LastEntry => Reply::LastEntry(self.index),
+        };
+        turn.replies.push((reply, answer));
+    }
+
+    fn move_tasks(&self, source: &QueueKey, max: usize) -> Reply {
+        match self.partition.queue_id(source) {
+            Some(id) => {
+                // Clients of SQS would take a task that deletes for one that moves messages back.
+                let tasks = self.partition.move_tasks(id);
+                let moves = tasks.filter(|task| task.selective.as_ref().is_none_or(|task| !task.deletes));
+                Reply::Tasks(moves.take(max).cloned().collect())
+            }
+            None => missing(),
+        }
+    }
+
+    fn dead_letter_sources(&self, key: &QueueKey, after: Option<&QueueName>, max: usize) -> Reply {
+        if self.partition.queue_id(key).is_none() {
+            return missing();
+        }
+        let names = self.partition.dead_letter_sources(key, after);
+        Reply::Page(page(names, max))
+    }
+
+    /// Whether a read has to wait for timers that were due when it came.
+    fn waits_for_timers(&self, read: &Read, at: Timestamp) -> bool {
+        let partition = &self.partition;
+        let timers = match read.tenant() {
+            Some(tenant) => [partition.next_due_of(tenant), partition.next_expiry_of(tenant)],
+            None if partition.clock() >= at.plus(SETTLE_MAX) => return false,
+            None => [partition.next_due(), partition.next_expiry()],
+        };
+        timers.into_iter().flatten().any(|time| time <= at)
+    }
+
+    /// Answers a read that timers may change when none is due: puts it off until then.
+    pub(crate) fn answer_settled(&mut self, read: Read, reply: R, at: Timestamp, turn: &mut Turn<R>) {
+        if self.waits_for_timers(&read, at) {
+            self.reads.push((read, reply, at));
+            return;
+        }
+        let answer = match &read {
+            Read::DescribeQueue { key } => self.describe(key),
+            Read::Job { key, id } => self.job(key, id),
+            Read::Jobs { key } => {
+                let summary = self
+                    .partition
+                    .queue_id(key)
+                    .and_then(|queue| self.partition.job_summary(queue, at));
+                summary.map_or_else(missing, |summary| Reply::Jobs(Box::new((self.index, summary))))
+            }
+            Read::FindQueue { .. }
+            | Read::ListQueues { .. }
+            | Read::ListMoveTasks { .. }
+            | Read::ListDeadLetterSources { .. }
+            | Read::LastEntry
+            | Read::Settle => Reply::Done,
+        };
+        turn.replies.push((reply, answer));
+    }
+
+    fn job(&self, key: &QueueKey, id: &JobId) -> Reply {
+        let Some(queue) = self.partition.queue_id(key) else {
+            return missing();
+        };
+        let Some((job, _)) = self.partition.job(queue, id) else {
+            return Reply::Refused(QueueError::NoSuchJob);
+        };
+        Reply::Job(Box::new(JobAnswer {
+            job: Some(Box::new(job)),
+            refused: None,
+            lease_until: None,
+        }))
+    }
+
+    fn describe(&self, key: &QueueKey) -> Reply {
+        let id = self.partition.queue_id(key);
+        let Some(queue) = id.and_then(|id| self.partition.queue(id)) else {
+            return missing();
+        };
+        let description = QueueDescription {
+            attributes: queue.attributes().clone(),
+            tags: queue
+                .tags()
+                .map(|(key, value)| (key.into(), value.into()))
+                .collect(),
+            counters: queue.counters(),
+            created: queue.created(),
+            modified: queue.modified(),
+        };
+        Reply::Description(Box::new(description))
+    }
+
+    /// Shows what is asked for of the state.
+    pub(crate) fn look(&mut self, look: Look) -> Reply {
+        match look {
+            Look::Queues => {
+                // Time goes on also when nothing happens.
+                let since = self.clock.now(self.monotonic).since(self.partition.clock());
+                let mut last = std::mem::take(&mut self.shown.queues);
+                let shown = last.at((self.index, since), || {
+                    let mut queues = self.partition.queue_views();
+                    self.complete_views(&mut queues);
+                    queues
+                });
+                self.shown.queues = last;
+                Reply::Queues(shown)
+            }
+            Look::QueuesAfter(after) => Reply::Queues(self.queues_after(after.as_ref())),
+            Look::State => Reply::State(self.shown.state.at(self.index, || self.partition.snapshot())),
+            Look::Messages(queue, options) => {
+                let Some(id) = queue.id(|key| self.partition.queue_id(key)) else {
+                    return missing();
+                };
+                let may = self.shown.pages.admit(queue.tenant(), self.monotonic);
+                let messages = may.then(|| self.partition.messages(id, options, PAGE_ENTRIES_MAX));
+                Reply::Messages(messages.flatten().map(|messages| (id, messages)))
+            }
+            Look::QueueName(tenant, id) => {
+                let key = self.partition.queue(id).map(Queue::key);
+                let own = key.filter(|key| key.tenant == tenant);
+                Reply::Page(page(own.map(|key| &key.name).into_iter(), 1))
+            }
+            Look::Contents(messages) => {
+                let there = messages.into_iter().filter_map(|(queue, seen)| {
+                    let is_same = |Taken { delivery, .. }: &Taken| {
+                        delivery.handle.queue == queue && delivery.payload == seen.payload
+                    };
+                    self.show(seen.slot).filter(is_same)
+                });
+                Reply::Received(there.collect())
+            }
+            Look::Slots(slots) => {
+                Reply::Received(slots.into_iter().filter_map(|slot| self.show(slot)).collect())
+            }
+            Look::Clock => Reply::Clock(self.clock.now(self.monotonic)),
+            Look::Jobs => Reply::Picture(
+                self.shown
+                    .jobs
+                    .at(self.index, || self.partition.ledger().picture()),
+            ),
+            Look::JobContent(key, id) => {
+                let job = self
+                    .partition
+                    .queue_id(&key)
+                    .and_then(|queue| self.partition.job(queue, &id));
+                Reply::Received(job.and_then(|(_, slot)| self.show(slot?)).into_iter().collect())
+            }
+        }
+    }
+
+    /// Returns the content of a message as a receive would, without a lease or counts.
+    fn show(&self, slot: Slot) -> Option<Taken> {
+        let payload = self.partition.payload(slot)?;
+        let delivery = Delivery {
+            handle: Handle {
+                queue: payload.queue,
+                slot,
+                sequence: payload.sequence,
+                // No lease: what comes back with it is passed over.
+                token: LeaseToken(0),
+            },
+            receive_count: 0,
+            sent: WallTime::default(),
+            first_received: WallTime::default(),
+            dead_letter_source: None,
+            payload: payload.id,
+            content_bytes: payload.content_bytes,
+            message_id: None,
+            via: payload.via,
+            claim: None,
+        };
+        Some(Taken {
+            content: self.contents.get(slot, payload.content_bytes),
+            delivery,
+            file: None,
+        })
+    }
+}
+
+fn page<'a>(names: impl Iterator<Item = &'a QueueName>, max: usize) -> QueuePage {
+    let mut names: Vec<_> = names.take(max.saturating_add(1)).cloned().collect();
+    let has_more = names.len() > max;
+    names.truncate(max);
+    QueuePage { names, has_more }
+}

@@ -1,0 +1,398 @@
+//! The commit turn, on one page: hear, batch, write, apply, answer.
+//!
+//! A turn **hears** what the journal has committed by itself and whether this process may propose. It makes a **batch** of what
+//! waits in the inbox, **writes** it as one entry, **applies** what is durable in the order of the log, and **answers** everybody.
+//! While an entry is synced nobody is woken, and what arrives meanwhile is the next batch. In a cluster a turn ends when its entry is
+//! proposed, and a later one hears what became of it.
+//!
+//! Who takes the turns, and when, is in `driver.rs`; what else there is to do for the log, in `maintenance.rs`.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use journal::{Event, Journal, JournalError, ProposeError, Source};
+use tracing::{error, info, warn};
+use types::Term;
+
+use crate::maintenance::runner::{Maintenance, Site};
+use crate::owner::state::{Now, Owner, Turn};
+use crate::partition::shared::{ReplyTo, Shared};
+use crate::protocol::forward::{BEHIND_LEVEL, encode_request};
+use crate::protocol::request::{Input, Reply, Request, Taken};
+use crate::scheduler::pace::BEHIND;
+use crate::store::contents::Held;
+
+/// Longest that the commit thread sleeps.
+const SLEEP_MAX: Duration = Duration::from_secs(60);
+/// How often a node that leads looks whether the last node was upgraded.
+const LEVEL_LOOK: Duration = Duration::from_secs(1);
+
+/// Takes commit turns: the owner of the partition, and the journal that makes its entries durable.
+pub(crate) struct Committer {
+    pub(crate) shared: Arc<Shared>,
+    pub(crate) journal: Box<dyn Journal>,
+    pub(crate) owner: Owner<ReplyTo>,
+    /// The term in which this process may propose; none while another one may.
+    pub(crate) term: Option<Term>,
+    /// Whether the state has what a term begins with.
+    pub(crate) is_initialised: bool,
+    /// What was taken out of the inbox and is in no batch yet.
+    pub(crate) inputs: Vec<Input<ReplyTo>>,
+    /// The entry of the last batch.
+    pub(crate) entry: Vec<u8>,
+    /// What the journal says became of entries.
+    pub(crate) events: Vec<Event>,
+    /// What the turn has to tell others.
+    pub(crate) output: Turn<ReplyTo>,
+    pub(crate) maintenance: Maintenance,
+    /// What the observer heard last.
+    pub(crate) parked: usize,
+    pub(crate) counted: journal::Counters,
+    /// How long the sync of the last turn took, if it committed a batch.
+    pub(crate) synced: Option<u64>,
+}
+
+impl std::fmt::Debug for Committer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Committer")
+            .field("index", &self.owner.index())
+            .finish_non_exhaustive()
+    }
+}
+
+impl Committer {
+    /// Takes one turn.
+    pub(crate) fn take_turn(&mut self) {
+        self.watched(Self::turn);
+    }
+
+    pub(crate) fn turn(&mut self) -> Result<(), JournalError> {
+        self.hear()?;
+        if self.inputs.is_empty() && self.owner.may_step() {
+            self.shared.inbox.take(&mut self.inputs, self.owner.waiting());
+        }
+        // Only now: if this thread were held up in between, a lease would count from before its request.
+        let now = self.shared.now();
+        if self.batch(now) && self.write(now)? {
+            self.apply(now)?;
+        }
+        self.answer();
+        Ok(())
+    }
+
+    /// Hears what the journal has to say by itself: entries, and whether this process may propose.
+    fn hear(&mut self) -> Result<(), JournalError> {
+        if !self.commits_by_itself() && self.term.is_some() {
+            return Ok(());
+        }
+        self.journal.poll(&mut self.events)?;
+        self.apply(self.shared.now())
+    }
+
+    /// Makes a batch of what waits. Returns whether there is one.
+    fn batch(&mut self, now: Now) -> bool {
+        self.look_at_term();
+        let Self {
+            owner,
+            inputs,
+            entry,
+            output,
+            ..
+        } = self;
+        if !owner.may_step() {
+            owner.end_waits(now, output);
+            return false;
+        }
+        owner.step(now, inputs, entry, output)
+    }
+
+    /// Gives the entry of the batch to the journal, and waits until it is durable. Returns whether it waited: not if the journal has not
+    /// taken it, nor if it commits on other threads.
+    fn write(&mut self, now: Now) -> Result<bool, JournalError> {
+        let proposed = match self.term {
+            Some(term) => self.journal.propose_inline(&self.entry, term),
+            None => Err(ProposeError::TermChanged { term: None }),
+        };
+        let has_room = !matches!(proposed, Err(ProposeError::Full { .. }));
+        self.shared.room.wrote(has_room, now.monotonic);
+        match proposed {
+            Ok(ticket) => self.owner.proposed(ticket),
+            Err(ProposeError::Journal(failure)) => return Err(failure),
+            Err(
+                refusal @ (ProposeError::TermChanged { .. }
+                | ProposeError::TooLarge { .. }
+                | ProposeError::Full { .. }),
+            ) => {
+                warn!(reason = %refusal, "the journal rejected a batch");
+                if matches!(refusal, ProposeError::TermChanged { .. }) {
+                    self.owner.suspend();
+                }
+                self.owner.abandon(&Reply::NotTaken, &mut self.output);
+                return Ok(false);
+            }
+        }
+        if !self.journal.commits_inline() {
+            return Ok(false);
+        }
+        self.journal.wait(&mut self.events)?;
+        Ok(true)
+    }
+
+    /// Does what the journal says, in its order: applies entries that are durable, whoever proposed them.
+    fn apply(&mut self, now: Now) -> Result<(), JournalError> {
+        let mut events = std::mem::take(&mut self.events);
+        let mut is_written = false;
+        // Without the time that a journal took to commit inline.
+        let began = self.shared.options.clock.monotonic();
+        for event in events.drain(..) {
+            match event {
+                Event::Committed {
+                    index,
+                    source: Source::Own(ticket),
+                    place,
+                    ..
+                } => {
+                    is_written = true;
+                    let entry = (index, place);
+                    let is_known = self.owner.commit_proposal(ticket, entry, now, &mut self.output);
+                    assert!(is_known, "{ticket:?} committed, and is not on its way");
+                    self.observe();
+                }
+                Event::Committed {
+                    index,
+                    source: Source::Foreign(bytes),
+                    place,
+                    term,
+                } => {
+                    is_written = true;
+                    self.owner
+                        .commit_foreign(index, &bytes, place, now, &mut self.output)
+                        .map_err(|source| JournalError::Replay { index, source })?;
+                    if self.journal.came_in_its_term(index) {
+                        self.owner.hear_leader(term);
+                    }
+                }
+                Event::Rejected { ticket } => {
+                    self.owner
+                        .abandon_proposal(ticket, &Reply::NotTaken, &mut self.output);
+                }
+                Event::Unknown { ticket } => {
+                    self.owner
+                        .abandon_proposal(ticket, &Reply::Unknown, &mut self.output);
+                }
+                Event::TermChanged { term } => self.change_term(term, now),
+                // Read back from the log, which checked them.
+                Event::Copied { copies, place } => self.owner.copied(&copies, place),
+                Event::Replaced => self.replace(now)?,
+            }
+        }
+        self.events = events;
+        if is_written {
+            let after = self.shared.options.clock.monotonic();
+            self.maintenance
+                .applied(after, after.saturating_sub(now.monotonic));
+            self.keep_pace(began, after);
+        }
+        Ok(())
+    }
+
+    /// Tells the owner that entries were applied between these times, and a follower's leader if that took long.
+    fn keep_pace(&mut self, began: Duration, now: Duration) {
+        if self.shared.is_follower_behind.swap(false, Ordering::Relaxed) {
+            self.owner.pace.take_care(now);
+        }
+        self.owner.applying_took(began, now);
+        if let Some(leader) = &self.shared.options.leader
+            && self.term.is_none()
+            && now.saturating_sub(began) >= BEHIND
+            && self.owner.partition().level() >= BEHIND_LEVEL
+        {
+            leader.tell(encode_request(&Request::Behind).into());
+        }
+    }
+
+    /// Hears that another process may propose from now on, or this one.
+    fn change_term(&mut self, term: Option<Term>, now: Now) {
+        info!(term = term.map(|term| term.0), "the term has changed");
+        self.term = term;
+        if let Some(term) = term {
+            debug_assert!(
+                term >= self.owner.clock_term,
+                "another node leads in a later term"
+            );
+            // Its own clock counts from here on.
+            self.owner.clock_term = term;
+        }
+        self.is_initialised = false;
+        // Whoever waited did so in the term before, which is over in any case.
+        self.owner.end_term(now, &mut self.output);
+        // Followers keep the latest time that they hear in a term, so even the first reading must be of the clock that counts.
+        self.shared.clock.store(self.owner.serving_clock());
+        self.shared.set_leads(term.is_some());
+    }
+
+    /// Hands out what the turn came to: first what requests are judged by, then the answers. A receive whose client has gone is undone.
+    fn answer(&mut self) {
+        self.publish();
+        for (reply_to, mut reply) in self.output.replies.drain(..) {
+            if let Reply::Received(taken) = &mut reply {
+                add_files(&*self.journal, taken);
+                let firsts = taken.iter().map(|taken| &taken.delivery);
+                for first in firsts.filter(|delivery| delivery.receive_count == 1) {
+                    let waited = first
+                        .first_received
+                        .as_millis()
+                        .saturating_sub(first.sent.as_millis());
+                    self.shared.options.observer.delivered(waited);
+                }
+            }
+            if let Err(Reply::Received(messages)) = reply_to.send(reply) {
+                self.owner.give_back(&messages);
+            }
+        }
+        if let Some(leader) = &self.shared.options.leader
+            && self.term.is_none()
+        {
+            for release in self.owner.take_releases() {
+                leader.tell(encode_request(&release).into());
+            }
+        }
+        self.shared.clock.store(self.owner.serving_clock());
+        let parked = self.owner.parked();
+        if std::mem::replace(&mut self.parked, parked) != parked {
+            self.shared.options.observer.parked(parked);
+        }
+    }
+
+    /// Puts policies, topics, keys and accounts in force as they are now.
+    fn publish(&mut self) {
+        let (shared, index) = (&self.shared, self.owner.index());
+        for (key, policy) in self.output.policies.drain(..) {
+            let owner = key.tenant;
+            shared.policies.set(key, policy);
+            shared.rights.change(owner, index);
+        }
+        for key in self.output.topics.drain(..) {
+            shared.topics.follow(self.owner.partition(), &key);
+        }
+        for run in self.output.published.chunk_by(|one, next| one.0 == next.0) {
+            if let Some(topic) = shared.topics.get(&run[0].0) {
+                topic.counts.rate.add(run.len() as u64, self.owner.last_wall());
+            }
+        }
+        for (key, content) in self.output.published.drain(..) {
+            shared.taps.push(&key, &content);
+        }
+        if std::mem::take(&mut self.output.has_new_seal_keys) {
+            shared.seals.set(self.owner.partition().seal_keys());
+        }
+        if std::mem::take(&mut self.output.has_new_operations) {
+            let operations = self.owner.partition().operations();
+            shared.options.observer.operated(operations);
+            shared.rights.follow(operations, index);
+        }
+        if shared.options.leader.is_some() {
+            shared.rights.apply(index);
+        }
+        self.compare();
+    }
+
+    fn observe(&mut self) {
+        let counters = self.journal.counters();
+        let mut commit = std::mem::take(&mut self.output.commit);
+        commit.journal_bytes = counters.bytes_written - self.counted.bytes_written;
+        commit.syncs = counters.syncs - self.counted.syncs;
+        commit.sync_nanos = counters.sync_nanos - self.counted.sync_nanos;
+        commit.segments_waited_for = counters.segments_waited_for - self.counted.segments_waited_for;
+        // With syncs off a batch has none, and the disk holds nobody up.
+        self.synced = Some(if commit.syncs > 0 {
+            counters.last_sync_nanos
+        } else {
+            0
+        });
+        self.counted = counters;
+        self.shared.options.observer.committed(&commit);
+        for count in self.output.jobs.drain(..) {
+            self.shared.options.observer.job(count);
+        }
+    }
+
+    /// Does what is due for the log and the disk. Not for a reactor: its clients wait meanwhile.
+    pub(crate) fn maintain(&mut self) {
+        self.watched(|committer| {
+            let (maintenance, mut site) = committer.maintained();
+            maintenance.run(&mut site)
+        });
+    }
+
+    /// Does work that waits for the journal, so that others can see if it stalls.
+    fn watched(&mut self, work: impl FnOnce(&mut Self) -> Result<(), JournalError>) {
+        self.shared
+            .stall
+            .begin_turn(self.shared.options.clock.monotonic());
+        let done = work(self);
+        self.survive(done);
+        self.shared.stall.end_turn(self.shared.options.clock.monotonic());
+    }
+
+    /// Returns the maintenance, and what it works on.
+    pub(crate) fn maintained(&mut self) -> (&mut Maintenance, Site<'_>) {
+        let site = Site {
+            shared: &self.shared,
+            journal: &mut *self.journal,
+            owner: &mut self.owner,
+        };
+        (&mut self.maintenance, site)
+    }
+
+    /// Goes on if nothing went wrong. After an error of the journal nobody knows what was written, and nothing may be answered on top of
+    /// it: the process ends.
+    fn survive(&self, done: Result<(), JournalError>) {
+        if let Err(failure) = done {
+            error!(error = %failure, "the journal has failed: aborting, so that nothing is answered on top of it");
+            self.shared.options.process.abort();
+        }
+    }
+
+    /// Whether the journal commits although nobody waits for it.
+    pub(crate) fn commits_by_itself(&self) -> bool {
+        self.journal.commits_by_itself()
+    }
+
+    /// Whether another turn is due at once, whatever comes in.
+    pub(crate) fn is_due(&self) -> bool {
+        let now = self.shared.options.clock.monotonic();
+        let has_inputs = !self.inputs.is_empty() && self.owner.may_step();
+        has_inputs || self.owner.is_behind() || self.owner.next_wake().is_some_and(|at| at <= now)
+    }
+
+    /// Returns how long the last sync took, if the last turn committed a batch.
+    pub(crate) fn last_sync(&mut self) -> Option<Duration> {
+        self.synced.take().map(Duration::from_nanos)
+    }
+
+    /// How long to wait for a request before something else is due.
+    pub(crate) fn sleep(&self) -> Duration {
+        let now = self.shared.options.clock.monotonic();
+        let timer = self.owner.next_wake().map(|at| at.saturating_sub(now));
+        let maintenance = self.maintenance.sleep(now, &*self.journal, &self.owner);
+        let level = self.awaits_level().then_some(LEVEL_LOOK);
+        timer
+            .into_iter()
+            .chain(maintenance)
+            .chain(level)
+            .min()
+            .unwrap_or(SLEEP_MAX)
+            .min(SLEEP_MAX)
+    }
+}
+
+/// Adds the files to read contents from.
+fn add_files(journal: &dyn Journal, taken: &mut [Taken]) {
+    for taken in taken {
+        if let Held::Disk(stored) = taken.content {
+            taken.file = journal.segment(stored.place.segment);
+        }
+    }
+}

@@ -1,0 +1,301 @@
+//! The bounded inbox of an owner. It is swapped whole: what stands in it is the next batch.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use tokio::sync::Notify;
+use tokio::time::timeout;
+use types::TenantId;
+
+use crate::protocol::request::Input;
+use crate::protocol::share::{self, Shortage};
+use crate::scheduler::backlog::Waiting;
+
+/// How much may wait for the commit thread; beyond it clients are told to come back later.
+#[derive(Debug, Clone, Copy)]
+pub struct InboxLimits {
+    /// Most requests.
+    pub requests_max: usize,
+    /// Most bytes of message contents.
+    pub bytes_max: usize,
+}
+
+impl Default for InboxLimits {
+    fn default() -> Self {
+        Self {
+            requests_max: 16_384,
+            bytes_max: 64 * 1024 * 1024,
+        }
+    }
+}
+
+/// Requests that make a commit worthwhile although the reactors still have work.
+pub(crate) const KICK_REQUESTS: usize = 256;
+const KICK_BYTES: u64 = 256 * 1024;
+/// Oldest that a request gets while a reactor never runs out of work.
+const KICK_AGE: Duration = Duration::from_millis(1);
+/// The age is looked at with every so many requests: reading the clock costs more than the rest of a push.
+const REQUESTS_PER_LOOK: usize = 8;
+
+#[derive(Debug)]
+struct State<R> {
+    inputs: Vec<Input<R>>,
+    /// The room that `inputs` take.
+    new: Waiting,
+    /// When the first of `inputs` came.
+    since: Option<Instant>,
+    is_kicked: bool,
+    is_closed: bool,
+    /// What each account has in `inputs`, counted from when that may be more than its share.
+    held: Option<BTreeMap<Option<TenantId>, Waiting>>,
+    /// What the owner had taken out before, and has not written yet.
+    taken: BTreeMap<Option<TenantId>, Waiting>,
+    /// All of it.
+    all_taken: Waiting,
+}
+
+impl<R> State<R> {
+    /// Says whether there is room for one more request of an account, with so many bytes.
+    fn check(&mut self, limits: InboxLimits, tenant: Option<TenantId>, bytes: usize) -> Result<(), Shortage> {
+        let (requests_max, bytes_max) = (limits.requests_max as u64, limits.bytes_max as u64);
+        let bytes = bytes as u64;
+        let all = self.all_taken.plus(self.new);
+        // Of less than half nobody can have more than is free. So it goes but for moments in which commits stand still.
+        if 2 * (all.requests + 1) <= requests_max && 2 * (all.bytes + bytes) <= bytes_max {
+            return Ok(());
+        }
+        let own = if tenant.is_some() {
+            let held = self.held.get_or_insert_with(|| waiting(&self.inputs));
+            let of = |counted: &BTreeMap<_, Waiting>| counted.get(&tenant).copied().unwrap_or_default();
+            of(held).plus(of(&self.taken))
+        } else {
+            Waiting::default()
+        };
+        share::check(requests_max, all.requests, own.requests, 1)?;
+        match bytes {
+            0 => Ok(()),
+            bytes => share::check(bytes_max, all.bytes, own.bytes, bytes),
+        }
+    }
+
+    fn is_old(&self) -> bool {
+        self.inputs.len().is_multiple_of(REQUESTS_PER_LOOK)
+            && self.since.is_some_and(|since| since.elapsed() >= KICK_AGE)
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct Inbox<R> {
+    state: Mutex<State<R>>,
+    kicked: Condvar,
+    /// Hears the same as a task.
+    kicked_task: Notify,
+    /// Hears when the first request of a batch comes.
+    first: Notify,
+    /// Whether `inputs` is not empty.
+    has_inputs: AtomicBool,
+    limits: InboxLimits,
+    kick_on_push: bool,
+}
+
+/// The inbox is full, or its owner has gone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Refusal {
+    Full,
+    /// The account has its share of the room.
+    Share,
+    Closed,
+}
+
+impl<R> Inbox<R> {
+    pub(crate) fn new(limits: InboxLimits, kick_on_push: bool) -> Self {
+        let state = State {
+            inputs: Vec::new(),
+            new: Waiting::default(),
+            since: None,
+            is_kicked: false,
+            is_closed: false,
+            held: None,
+            taken: BTreeMap::new(),
+            all_taken: Waiting::default(),
+        };
+        Self {
+            state: Mutex::new(state),
+            kicked: Condvar::new(),
+            kicked_task: Notify::new(),
+            first: Notify::new(),
+            has_inputs: AtomicBool::new(false),
+            limits,
+            kick_on_push,
+        }
+    }
+
+    /// Adds a request. The owner is not woken for each: see `driver.rs`.
+    pub(crate) fn push(&self, input: Input<R>) -> Result<(), Refusal> {
+        let bytes = input.request.free_bytes();
+        let mut state = self.lock();
+        if state.is_closed {
+            return Err(Refusal::Closed);
+        }
+        let tenant = input.request.tenant();
+        if !input.request.makes_room() {
+            state
+                .check(self.limits, tenant, bytes)
+                .map_err(|shortage| match shortage {
+                    Shortage::Own => Refusal::Share,
+                    Shortage::All => Refusal::Full,
+                })?;
+        }
+        if let Some(held) = &mut state.held {
+            held.entry(tenant).or_default().add(&input.request);
+        }
+        state.new.add(&input.request);
+        state.inputs.push(input);
+        let is_due = self.kick_on_push
+            || state.inputs.len() >= KICK_REQUESTS
+            || state.new.bytes >= KICK_BYTES
+            || state.is_old();
+        if state.since.is_none() {
+            state.since = Some(Instant::now());
+            self.has_inputs.store(true, Ordering::Release);
+            self.first.notify_one();
+        }
+        if is_due {
+            self.wake(state);
+        }
+        Ok(())
+    }
+
+    /// Starts a commit on the commit thread if anything waits.
+    pub(crate) fn kick(&self) {
+        if self.has_inputs.load(Ordering::Acquire) {
+            self.wake(self.lock());
+        }
+    }
+
+    /// Waits for the first request of a batch.
+    pub(crate) async fn first(&self) {
+        self.first.notified().await;
+    }
+
+    /// Starts a turn although nothing waits: something else has to be looked at.
+    pub(crate) fn nudge(&self) {
+        self.wake(self.lock());
+    }
+
+    fn wake(&self, mut state: MutexGuard<'_, State<R>>) {
+        if !std::mem::replace(&mut state.is_kicked, true) {
+            drop(state);
+            self.kicked.notify_one();
+            self.kicked_task.notify_one();
+        }
+    }
+
+    /// Waits for a kick, at most so long. Returns whether the inbox is closed.
+    pub(crate) fn sleep(&self, longest: Duration) -> bool {
+        let mut state = self.lock();
+        // What came during the last turn waits for the reactor that brought it to run out of work, but not for long.
+        let longest = if state.inputs.is_empty() {
+            longest
+        } else {
+            longest.min(KICK_AGE)
+        };
+        if !state.is_kicked && !state.is_closed && !longest.is_zero() {
+            let woken = self
+                .kicked
+                .wait_timeout_while(state, longest, |state| !state.is_kicked && !state.is_closed);
+            state = woken.unwrap_or_else(PoisonError::into_inner).0;
+        }
+        state.is_kicked = false;
+        state.is_closed
+    }
+
+    /// Waits like [`Inbox::sleep`], as a task.
+    pub(crate) async fn wait(&self, longest: Duration) -> bool {
+        let is_awake = {
+            let state = self.lock();
+            state.is_kicked || state.is_closed
+        };
+        if !is_awake {
+            // Its end or a kick, whichever comes first.
+            drop(timeout(longest, self.kicked_task.notified()).await);
+        }
+        let mut state = self.lock();
+        state.is_kicked = false;
+        state.is_closed
+    }
+
+    /// Swaps what waits into `inputs`. What the owner took out before and still has counts on.
+    pub(crate) fn take(&self, inputs: &mut Vec<Input<R>>, taken: BTreeMap<Option<TenantId>, Waiting>) {
+        debug_assert!(inputs.is_empty(), "the last batch was taken whole");
+        let mut state = self.lock();
+        std::mem::swap(&mut state.inputs, inputs);
+        (state.new, state.since, state.held) = (Waiting::default(), None, None);
+        state.all_taken = taken.values().copied().fold(Waiting::default(), Waiting::plus);
+        state.taken = taken;
+        self.has_inputs.store(false, Ordering::Release);
+    }
+
+    /// Refuses every further request and wakes the owner for its last turn.
+    pub(crate) fn close(&self) {
+        self.lock().is_closed = true;
+        self.kicked.notify_all();
+        self.kicked_task.notify_one();
+    }
+
+    /// Whether every further request is refused.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.lock().is_closed
+    }
+
+    /// Refuses every further request and drops those that wait: nobody will answer them.
+    pub(crate) fn abandon(&self) {
+        let mut state = self.lock();
+        state.is_closed = true;
+        let inputs = std::mem::take(&mut state.inputs);
+        self.has_inputs.store(false, Ordering::Release);
+        // Dropping a request tells its client, which may want the lock.
+        drop(state);
+        drop(inputs);
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        let state = self.lock();
+        state.inputs.len() + usize::try_from(state.all_taken.requests).unwrap_or(usize::MAX)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State<R>> {
+        // A panic elsewhere left the list of requests whole: every change of it is one push or one swap.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Counts what each account has among requests that wait.
+fn waiting<R>(inputs: &[Input<R>]) -> BTreeMap<Option<TenantId>, Waiting> {
+    let mut held = BTreeMap::<_, Waiting>::new();
+    for Input { request, .. } in inputs {
+        held.entry(request.tenant()).or_default().add(request);
+    }
+    held
+}
+
+#[cfg(test)]
+mod tests {
+    use queue_core::Command;
+
+    use super::*;
+    use crate::protocol::request::{Read, Request};
+
+    #[test]
+    fn releases_fill_the_inbox_for_nobody() {
+        let inbox = Inbox::<()>::new(InboxLimits::default(), false);
+        let push = |request| inbox.push(Input { request, reply: None });
+        for _ in 0..=inbox.limits.requests_max {
+            let (queue, handles) = Default::default();
+            push(Request::Release(Command::GiveBack { queue, handles })).unwrap();
+        }
+        assert_eq!(push(Request::Read(Read::LastEntry)), Ok(()));
+    }
+}

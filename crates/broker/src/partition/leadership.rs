@@ -1,0 +1,97 @@
+//! Whether this process may propose, what the state lacks when it begins to, and what nodes compare.
+
+use std::sync::atomic::Ordering;
+
+use queue_core::{Command, level_max};
+use tracing::info;
+
+use crate::partition::commit::Committer;
+use crate::protocol::request::{Input, Request};
+
+impl Committer {
+    /// Serves only while the journal is sure that no other process does, and begins with what the state lacks.
+    pub(crate) fn look_at_term(&mut self) {
+        if self.term.is_none() || self.term != self.journal.term() {
+            self.owner.suspend();
+        } else {
+            self.owner.lead();
+            self.look_at_level();
+            if !self.is_initialised {
+                self.initialise();
+            }
+        }
+        self.shared.set_leads(self.owner.leads);
+    }
+
+    /// Proposes the first seal key of a new partition, and limits that were changed.
+    fn initialise(&mut self) {
+        let in_flight_max = self.shared.options.in_flight_max;
+        let has_key = !self.owner.partition().seal_keys().is_empty();
+        let has_limits = self.owner.partition().in_flight_max() == in_flight_max;
+        let level = self.level();
+        let has_level = self.owner.partition().level() >= level;
+        self.is_initialised = has_key && has_limits && has_level;
+        let mut needed = Vec::new();
+        if !has_key {
+            let mut key = [0; 32];
+            self.shared.options.random.fill(&mut key);
+            needed.push(Command::AddSealKey { key });
+        }
+        if !has_limits {
+            needed.push(Command::SetLimits { in_flight_max });
+        }
+        if !has_level {
+            needed.push(Command::RaiseLevel { level });
+        }
+        needed.retain(|command| !self.owner.is_proposing(command));
+        // Before what waits: an answer may need the key.
+        self.inputs.splice(
+            0..0,
+            needed.into_iter().map(|command| {
+                let request = Request::Internal(command);
+                Input { request, reply: None }
+            }),
+        );
+    }
+
+    /// Returns the feature level that every node understands. Alone, that is this version's.
+    fn level(&self) -> u32 {
+        // With the first entry of a cluster no node can have come to anything that it would have to go on with: who has not
+        // been heard may join if it understands this version.
+        let is_first = self.owner.partition().seal_keys().is_empty();
+        let unheard = if is_first { level_max() } else { 0 };
+        let leader = self.shared.options.leader.as_deref();
+        leader.map_or_else(level_max, |leader| leader.level(unheard))
+    }
+
+    /// Looks whether all nodes have come to a higher feature level.
+    fn look_at_level(&mut self) {
+        if self.awaits_level() && self.level() > self.owner.partition().level() {
+            self.is_initialised = false;
+        }
+    }
+
+    /// Whether this version understands a higher level than the cluster is of.
+    pub(crate) fn awaits_level(&self) -> bool {
+        self.owner.leads && self.owner.partition().level() < level_max()
+    }
+
+    /// Tells the other nodes what this one came to, and has states hashed that are to be compared.
+    pub(crate) fn compare(&mut self) {
+        let level = self.owner.partition().level();
+        let is_raised = self.shared.level.swap(level, Ordering::Relaxed) != level;
+        let checkpoints = std::mem::take(&mut self.output.checkpoints);
+        if let Some(leader) = self.shared.options.leader.as_deref() {
+            checkpoints
+                .into_iter()
+                .for_each(|checkpoint| leader.compare(checkpoint));
+            if is_raised {
+                info!(level, "the feature level of the cluster");
+                leader.raised(level);
+            }
+        }
+        for (index, state) in std::mem::take(&mut self.output.states) {
+            self.maintenance.hash_state(&self.shared, index, state);
+        }
+    }
+}

@@ -1,0 +1,18 @@
+//! One running partition: its inbox, its commit turn, and the tables that reactors read.
+
+pub(crate) mod arrival;
+pub(crate) mod budget;
+pub(crate) mod commit;
+pub(crate) mod driver;
+pub(crate) mod inbox;
+pub(crate) mod leadership;
+pub(crate) mod policies;
+pub(crate) mod rate;
+pub(crate) mod rights;
+pub(crate) mod seal;
+pub(crate) mod service;
+pub(crate) mod shared;
+pub(crate) mod stall;
+pub(crate) mod taps;
+pub(crate) mod topic_table;
+pub(crate) mod windows;

@@ -1,0 +1,177 @@
+//! The first turns and the last ones: how a partition is opened, goes on with another state, and ends.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use journal::JournalError;
+use tracing::{error, info, warn};
+
+use crate::maintenance::runner::{Maintenance, keep_reading};
+use crate::owner::state::{Now, Owner, Turn};
+use crate::partition::commit::Committer;
+use crate::partition::shared::{JournalOpener, Shared};
+use crate::protocol::request::{Input, Reply, Request};
+use crate::store::replay::recover;
+
+/// How far the clock of a node that follows may have been ahead of the leader's when it was kept: leases are of the leader's.
+const AHEAD_MAX: Duration = Duration::from_millis(500);
+/// How long the last turns wait for proposals of a journal that commits by itself: other nodes may be gone.
+const LAST_OUTCOMES: Duration = Duration::from_secs(5);
+/// How often they look, should nobody wake them.
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+
+impl Committer {
+    /// Recovers the state and makes the first entry of a new partition.
+    pub(crate) fn open(shared: Arc<Shared>, opener: JournalOpener) -> Result<Self, JournalError> {
+        let mut recovered = recover();
+        recovered.progress = shared.progress.clone();
+        let began = shared.now().monotonic;
+        let mut journal = opener(&mut recovered)?;
+        let now = shared.now();
+        let mut owner = Owner::new(recovered, shared.options.limits, now);
+        owner.unconfirmed = Some(shared.unconfirmed.clone());
+        owner.forwarded = Some(shared.forwarded.clone());
+        owner.held = shared.options.held;
+        if let Some(mut kept) = journal.clock_file().and_then(|file| file.read()) {
+            if journal.commits_by_itself() {
+                kept.at = kept.at.minus(AHEAD_MAX);
+            }
+            owner.recall_clock(&kept, now);
+        }
+        owner.allow_batches(journal.batches_in_flight_max());
+        let term = if journal.commits_by_itself() {
+            owner.suspend();
+            journal.set_waker(waker(&shared));
+            None
+        } else {
+            journal.term()
+        };
+        let (reserve_bytes, cache_bytes) = (shared.options.reserve_bytes, shared.options.cache_bytes);
+        let mut thread = Self {
+            shared,
+            counted: journal.counters(),
+            journal,
+            owner,
+            term,
+            is_initialised: false,
+            inputs: Vec::new(),
+            entry: Vec::new(),
+            events: Vec::new(),
+            output: Turn::default(),
+            maintenance: Maintenance::new(reserve_bytes),
+            parked: 0,
+            synced: None,
+        };
+        thread.owner.contents.set_cache_bytes(cache_bytes);
+        // The next start would take as long again.
+        let replayed = now.monotonic.saturating_sub(began);
+        thread.maintenance.applied(now.monotonic, replayed);
+        let (maintenance, mut site) = thread.maintained();
+        maintenance.store_pinned(&mut site)?;
+        if thread.term.is_some() {
+            thread.turn()?;
+            if thread.owner.partition().seal_keys().is_empty() {
+                // Without it no receipt handle could be told from a forged one.
+                let file = "the key of receipt handles".to_owned();
+                return Err(JournalError::Full { file });
+            }
+        }
+        thread.shared.seals.set(thread.owner.partition().seal_keys());
+        for (key, policy) in thread.owner.policies() {
+            thread.shared.policies.set(key.clone(), Some(policy.into()));
+        }
+        for topic in thread.owner.partition().topics() {
+            thread.shared.topics.follow(thread.owner.partition(), &topic.key);
+        }
+        let operations = thread.owner.partition().operations();
+        thread.shared.options.observer.operated(operations);
+        thread.shared.rights.follow(operations, thread.owner.index());
+        thread.shared.rights.apply(thread.owner.index());
+        let (maintenance, site) = thread.maintained();
+        maintenance.prepare(site.shared, site.journal);
+        Ok(thread)
+    }
+
+    /// Takes the last turns: no receive waits any more, what was accepted is answered, the log is sealed.
+    pub(crate) fn end(&mut self) {
+        let mut last = Vec::new();
+        self.shared.inbox.take(&mut last, BTreeMap::new());
+        self.inputs.append(&mut last);
+        self.inputs.push(Input {
+            request: Request::EndPolls,
+            reply: None,
+        });
+        self.finish();
+        if let Err(failure) = self.journal.seal() {
+            error!(error = %failure, "cannot close the log");
+        }
+        if let Some(file) = self.journal.clock_file() {
+            keep_reading(&file, &self.owner.clock_reading(self.shared.now()));
+        }
+        self.maintenance.wait();
+    }
+
+    /// Takes turns until everything that was accepted is answered.
+    fn finish(&mut self) {
+        let until = self.shared.options.clock.monotonic() + LAST_OUTCOMES;
+        self.take_turn();
+        loop {
+            while self.is_due() {
+                self.take_turn();
+                self.maintain();
+            }
+            if self.owner.batches() == 0 {
+                return;
+            }
+            if self.shared.options.clock.monotonic() >= until {
+                error!(
+                    batches = self.owner.batches(),
+                    "it is unknown whether the last batches were committed"
+                );
+                self.owner.abandon_all(&Reply::Unknown, &mut self.output);
+                self.take_turn();
+                return;
+            }
+            std::thread::park_timeout(LOOK_EVERY);
+            self.take_turn();
+            self.maintain();
+        }
+    }
+
+    /// Goes on with a state that came from another node, as a start does.
+    pub(crate) fn replace(&mut self, now: Now) -> Result<(), JournalError> {
+        let mut recovered = recover();
+        recovered.progress = self.shared.progress.clone();
+        self.journal.replay(&mut recovered)?;
+        info!(index = %recovered.index, "the state was replaced by a snapshot of another node");
+        self.shared.rights.rewind(recovered.index);
+        self.owner.replace(recovered, now, &mut self.output);
+        self.owner
+            .contents
+            .set_cache_bytes(self.shared.options.cache_bytes);
+        let (maintenance, mut site) = self.maintained();
+        maintenance.begin_anew();
+        match maintenance.store_pinned(&mut site) {
+            Err(JournalError::Full { file }) => {
+                warn!(
+                    file,
+                    "no disk space for message bodies that came with a snapshot; they stay in memory"
+                );
+                Ok(())
+            }
+            stored => stored,
+        }
+    }
+}
+
+/// Returns what wakes the commit thread, which this is: also in its last turns, when no kick does.
+fn waker(shared: &Arc<Shared>) -> journal::Waker {
+    let (shared, thread) = (Arc::downgrade(shared), std::thread::current());
+    Arc::new(move || {
+        if let Some(shared) = shared.upgrade() {
+            shared.inbox.nudge();
+        }
+        thread.unpark();
+    })
+}

@@ -1,0 +1,222 @@
+//! Taps: readers that watch what is published to a topic as this node applies it. They take nothing, and hold up nobody.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use tokio::sync::Notify;
+use types::{TenantId, TopicKey};
+
+use crate::protocol::share::{self, Shortage};
+
+/// Most taps of a node. No account gets more than it leaves free.
+const TAPS_MAX: u64 = 256;
+/// The most that may wait for one reader. Beyond it the oldest messages are skipped.
+const TAP_BYTES: usize = 1 << 20;
+/// What waits for the readers of one account is at most one part in so many of the bytes that may be in flight.
+const ACCOUNT_PARTS: u64 = 4;
+/// What a waiting message counts as besides its content.
+const MESSAGE_BYTES: usize = 64;
+
+/// What a reader gets next.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Tapped {
+    /// A message in its stored form.
+    Message(Arc<[u8]>),
+    /// It was too slow for so many messages.
+    Gap(u64),
+}
+
+/// One reader. It ends when it is dropped.
+#[derive(Debug, Default)]
+pub struct Tap {
+    waiting: Mutex<Waiting>,
+    filled: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Waiting {
+    messages: VecDeque<Arc<[u8]>>,
+    bytes: usize,
+    skipped: u64,
+}
+
+impl Waiting {
+    fn pop(&mut self) -> Option<Arc<[u8]>> {
+        self.messages
+            .pop_front()
+            .inspect(|content| self.bytes -= content.len() + MESSAGE_BYTES)
+    }
+
+    fn skip_down_to(&mut self, bytes_max: usize) {
+        while self.bytes > bytes_max {
+            self.pop();
+            self.skipped += 1;
+        }
+    }
+}
+
+impl Tap {
+    /// Waits for what comes next. Nothing is lost if the future is dropped.
+    pub async fn next(&self) -> Tapped {
+        loop {
+            match self.try_next() {
+                Some(next) => return next,
+                None => self.filled.notified().await,
+            }
+        }
+    }
+
+    /// Returns what comes next, if it is here.
+    pub fn try_next(&self) -> Option<Tapped> {
+        let mut waiting = lock(&self.waiting);
+        match std::mem::take(&mut waiting.skipped) {
+            0 => waiting.pop().map(Tapped::Message),
+            skipped => Some(Tapped::Gap(skipped)),
+        }
+    }
+
+    fn push(&self, content: &Arc<[u8]>, bytes_max: usize) {
+        let mut waiting = lock(&self.waiting);
+        waiting.bytes += content.len() + MESSAGE_BYTES;
+        waiting.messages.push_back(content.clone());
+        waiting.skip_down_to(bytes_max);
+        self.filled.notify_one();
+    }
+}
+
+type ByTopic = HashMap<TopicKey, Vec<Weak<Tap>>>;
+
+/// The taps of a node.
+#[derive(Debug)]
+pub(crate) struct Taps {
+    by_topic: Mutex<ByTopic>,
+    account_bytes_max: u64,
+}
+
+impl Taps {
+    pub(crate) fn new(bytes_in_flight_max: u64) -> Self {
+        Self {
+            by_topic: Mutex::default(),
+            account_bytes_max: bytes_in_flight_max / ACCOUNT_PARTS,
+        }
+    }
+
+    pub(crate) fn open(&self, key: TopicKey, own_max: Option<u32>) -> Result<Arc<Tap>, Shortage> {
+        let (mut by_topic, mut all, mut own) = (lock(&self.by_topic), 0, 0);
+        by_topic.retain(|other, taps| {
+            taps.retain(|tap| tap.strong_count() > 0);
+            all += taps.len() as u64;
+            own += if other.tenant == key.tenant {
+                taps.len() as u64
+            } else {
+                0
+            };
+            !taps.is_empty()
+        });
+        if own_max.is_some_and(|max| own >= max.into()) {
+            return Err(Shortage::Own);
+        }
+        share::check(TAPS_MAX, all, own, 1)?;
+        let (tap, tenant) = (Arc::default(), key.tenant);
+        by_topic.entry(key).or_default().push(Arc::downgrade(&tap));
+        let bytes_max = self.tap_bytes_max(&by_topic, tenant);
+        for other in topics_of(&by_topic, tenant).flatten().filter_map(Weak::upgrade) {
+            lock(&other.waiting).skip_down_to(bytes_max);
+        }
+        Ok(tap)
+    }
+
+    pub(crate) fn push(&self, key: &TopicKey, content: &Arc<[u8]>) {
+        let by_topic = lock(&self.by_topic);
+        let Some(taps) = by_topic.get(key) else { return };
+        let bytes_max = self.tap_bytes_max(&by_topic, key.tenant);
+        for tap in taps.iter().filter_map(Weak::upgrade) {
+            tap.push(content, bytes_max);
+        }
+    }
+
+    /// Divides an account's bytes among the topics that it watches. The taps of one topic share their messages.
+    fn tap_bytes_max(&self, by_topic: &ByTopic, tenant: TenantId) -> usize {
+        let is_open = |tap: &Weak<Tap>| tap.strong_count() > 0;
+        let topics = topics_of(by_topic, tenant).filter(|taps| taps.iter().any(is_open));
+        (self.account_bytes_max / topics.count().max(1) as u64).min(TAP_BYTES as u64) as usize
+    }
+}
+
+fn topics_of(by_topic: &ByTopic, tenant: TenantId) -> impl Iterator<Item = &Vec<Weak<Tap>>> {
+    let own = by_topic.iter().filter(move |(key, _)| key.tenant == tenant);
+    own.map(|(_, taps)| taps)
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn key(tenant: &str) -> TopicKey {
+        TopicKey {
+            tenant: tenant.parse().unwrap(),
+            name: "t".parse().unwrap(),
+        }
+    }
+
+    #[test]
+    fn a_slow_reader_is_told_what_it_missed_and_gets_the_newest() {
+        let (taps, key) = (Taps::new(u64::MAX), key("000000000001"));
+        let tap = taps.open(key.clone(), None).unwrap();
+        let content = |number| Arc::from(vec![number; TAP_BYTES / 3]);
+        (0..5).for_each(|number| taps.push(&key, &content(number)));
+        let expected = [
+            Tapped::Gap(3),
+            Tapped::Message(content(3)),
+            Tapped::Message(content(4)),
+        ];
+        assert!(std::iter::from_fn(|| tap.try_next()).eq(expected));
+    }
+
+    #[test]
+    fn the_topics_of_an_account_divide_its_bytes() {
+        let taps = Taps::new(ACCOUNT_PARTS * TAP_BYTES as u64);
+        let content = Arc::from(vec![0; TAP_BYTES / 8 - MESSAGE_BYTES]);
+        let fill = |tenant, name: &str| {
+            let key = TopicKey {
+                name: name.parse().unwrap(),
+                ..key(tenant)
+            };
+            let tap = taps.open(key.clone(), None).unwrap();
+            (0..10).for_each(|_| taps.push(&key, &content));
+            tap
+        };
+        let waiting = |tap: Arc<Tap>| lock(&tap.waiting).messages.len();
+        let other = fill("000000000002", "a");
+        let own = ["a", "b", "c", "d"].map(|name| fill("000000000001", name));
+        assert_eq!((own.map(waiting), waiting(other)), ([2; 4], 8));
+    }
+
+    #[test]
+    fn operators_read_how_many_there_are() {
+        let row = format!("| open streams of topics (`/stream`) | {TAPS_MAX} on each node |");
+        assert!(include_str!("../../../../docs/operations/tenants.md").contains(&row));
+    }
+
+    #[test]
+    fn an_account_leaves_taps_for_the_others() {
+        let taps = Taps::new(u64::MAX);
+        let mut open = Vec::from_iter(std::iter::from_fn(|| taps.open(key("000000000001"), None).ok()));
+        assert_eq!(open.len() as u64, TAPS_MAX / 2);
+        assert!(taps.open(key("000000000002"), None).is_ok());
+        open.pop();
+        assert!(taps.open(key("000000000001"), None).is_ok());
+    }
+
+    #[test]
+    fn an_account_has_no_more_taps_than_its_limit() {
+        let taps = Taps::new(u64::MAX);
+        let open = |tenant| Vec::from_iter(std::iter::from_fn(|| taps.open(key(tenant), Some(3)).ok()));
+        let (first, second) = (open("000000000001"), open("000000000002"));
+        assert_eq!((first.len(), second.len()), (3, 3));
+    }
+}

@@ -1,0 +1,78 @@
+//! Why a request was not answered with an outcome.
+
+use queue_core::{QueueError, TopicError};
+
+use crate::protocol::request::Reply;
+use crate::protocol::share::{Pool, Shortage};
+
+/// Why a request was not answered with an outcome.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum BrokerError {
+    /// The state machine refused it.
+    #[error(transparent)]
+    Queue(#[from] QueueError),
+    /// Too much waits already, or the disk is full: nothing was done, and a later try may succeed.
+    #[error("too much waits already")]
+    Overloaded,
+    /// The disk has no room for more messages: nothing was done, and a later try may succeed.
+    #[error("the disk is almost full")]
+    NoRoom,
+    /// The account has its share of what all use together: nothing was done, and a later try may succeed.
+    #[error("the account has its share of the {} that there is room for", .0.noun())]
+    Throttled(Pool),
+    /// It may have happened or not: a later try tells.
+    #[error("the outcome is not known")]
+    Unknown,
+    /// The state is still being read: nothing was done.
+    #[error("the state is still being read")]
+    Recovering,
+    /// No node leads, or none that can be reached: nothing was done, and a later try may succeed.
+    #[error("no node leads")]
+    NoLeader,
+    /// The server is stopping: nothing was done.
+    #[error("the server is stopping")]
+    Stopping,
+}
+
+impl From<TopicError> for BrokerError {
+    fn from(error: TopicError) -> Self {
+        Self::Queue(error.into())
+    }
+}
+
+pub(crate) fn refusal_of_contents(shortage: Shortage) -> BrokerError {
+    match shortage {
+        Shortage::Own => BrokerError::Throttled(Pool::Contents),
+        Shortage::All => BrokerError::Overloaded,
+    }
+}
+
+pub(crate) fn refusal(reply: Reply) -> BrokerError {
+    match reply {
+        Reply::Refused(error) => BrokerError::Queue(error),
+        Reply::NotTaken => BrokerError::Overloaded,
+        Reply::NoRoom => BrokerError::NoRoom,
+        Reply::Throttled(pool) => BrokerError::Throttled(pool),
+        Reply::NotLeader { .. } => BrokerError::NoLeader,
+        Reply::Unknown
+        | Reply::Done
+        | Reply::Enqueued(_)
+        | Reply::Published(_)
+        | Reply::Received(_)
+        | Reply::ReceivedAfter { .. }
+        | Reply::Entries(_)
+        | Reply::Moved(_)
+        | Reply::Job(_)
+        | Reply::Submitted(_)
+        | Reply::Jobs(_)
+        | Reply::Picture(_)
+        | Reply::Tasks(_)
+        | Reply::Page(_)
+        | Reply::Description(_)
+        | Reply::Queues(_)
+        | Reply::State(_)
+        | Reply::Messages(_)
+        | Reply::Clock(_)
+        | Reply::LastEntry(_) => BrokerError::Unknown,
+    }
+}

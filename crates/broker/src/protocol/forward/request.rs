@@ -1,0 +1,304 @@
+//! A request as bytes.
+
+use queue_core::Command;
+use queue_core::codec::{
+    DecodeError, Decoder, postcard, put_block, put_length, put_optional_u32, put_postcard, put_u32, put_u64,
+    repeat,
+};
+use queue_core::entry::{command, kind as stored, kind_of as kind_of_command, put_command};
+
+use crate::protocol::forward::{
+    VERSION, duration, kind as read_kind, most, optional, put_duration, put_most, put_optional, unknown,
+};
+use crate::protocol::request::{Read, Receive, Request, WaiterId, Write};
+use crate::protocol::share::Pool;
+
+mod kind {
+    pub(super) const RECEIVE: u8 = 6;
+    pub(super) const GIVE_BACK: u8 = 13;
+    pub(super) const WITHHOLD: u8 = 14;
+    pub(super) const FIND_QUEUE: u8 = 15;
+    pub(super) const LIST_QUEUES: u8 = 16;
+    pub(super) const DESCRIBE_QUEUE: u8 = 17;
+    pub(super) const LIST_MOVE_TASKS: u8 = 18;
+    pub(super) const LIST_DEAD_LETTER_SOURCES: u8 = 19;
+    pub(super) const ADVANCE_CLOCK: u8 = 20;
+    pub(super) const LAST_ENTRY: u8 = 21;
+    pub(super) const SETTLE: u8 = 22;
+    pub(super) const OPERATE: u8 = 23;
+    /// These two from [`NAMED_LEVEL`](super::NAMED_LEVEL) on.
+    pub(super) const RECEIVE_NAMED: u8 = 24;
+    pub(super) const UNDELIVERED: u8 = 25;
+    /// From [`CONFIRMED_LEVEL`](super::CONFIRMED_LEVEL) on.
+    pub(super) const DELIVERED: u8 = 26;
+    /// These three from [`JOBS_LEVEL`](queue_core::JOBS_LEVEL) on.
+    pub(super) const CLAIM: u8 = 27;
+    pub(super) const FIND_JOB: u8 = 28;
+    pub(super) const COUNT_JOBS: u8 = 29;
+    /// From [`BEHIND_LEVEL`](super::BEHIND_LEVEL) on.
+    pub(super) const BEHIND: u8 = 30;
+    /// From [`MEMORY_LEVEL`](super::MEMORY_LEVEL) on.
+    pub(super) const MEMORY_LEFT: u8 = 31;
+    /// Added to the kind of a command in an entry, for those that have none of their own here.
+    pub(super) const COMMAND: u8 = 128;
+    /// Never decoded: what a node keeps to itself.
+    pub(super) const NONE: u8 = 0;
+}
+
+/// Commands that have a kind of their own, with the one that they have in an entry.
+const COMMANDS: [(u8, u8); 14] = [
+    (1, stored::CREATE_QUEUE),
+    (2, stored::DELETE_QUEUE),
+    (3, stored::SET_QUEUE_ATTRIBUTES),
+    (4, stored::PURGE_QUEUE),
+    (5, stored::ENQUEUE),
+    (7, stored::DELETE),
+    (8, stored::CHANGE_VISIBILITY),
+    (9, stored::TAG_QUEUE),
+    (10, stored::UNTAG_QUEUE),
+    (11, stored::START_MOVE_TASK),
+    (12, stored::CANCEL_MOVE_TASK),
+    (kind::GIVE_BACK, stored::GIVE_BACK),
+    (kind::WITHHOLD, stored::WITHHOLD),
+    (kind::OPERATE, stored::OPERATE),
+];
+
+/// The feature level from which on a receive has a name at the node that leads, so that it can be undone there.
+pub(crate) const NAMED_LEVEL: u32 = 3;
+
+/// The feature level from which on a node says that the answer of a receive has reached its client.
+pub(crate) const CONFIRMED_LEVEL: u32 = 4;
+/// The feature level from which on nodes know which leases were handed out again under the id of an attempt.
+pub(crate) const REPEATED_LEVEL: u32 = 5;
+/// The feature level from which on a follower tells the leader that it is behind.
+pub(crate) const BEHIND_LEVEL: u32 = 9;
+/// The feature level from which on a follower says when its memory runs short.
+pub(crate) const MEMORY_LEVEL: u32 = 10;
+
+/// Returns the feature level from which on nodes understand that an account has its share of this.
+pub(crate) const fn share_level(pool: Pool) -> u32 {
+    match pool {
+        Pool::DeduplicationIds | Pool::Polls | Pool::Requests | Pool::Contents => 4,
+        Pool::Memory => 6,
+    }
+}
+
+/// Writes a request. What only a node itself asks its owner becomes bytes that no node takes.
+pub fn encode_request(request: &Request) -> Vec<u8> {
+    let mut bytes = vec![kind_of(request), VERSION];
+    let out = &mut bytes;
+    match request {
+        Request::Write(Write { key, command }) => put_command(out, command, key.as_ref()),
+        Request::Release(command) => put_command(out, command, None),
+        Request::Read(read) => put_read(out, read),
+        Request::Receive(receive) => put_receive(out, receive),
+        Request::Undelivered { waiter } => put_u64(out, waiter.0),
+        Request::Delivered { waiters } => {
+            put_length(out, waiters.len());
+            waiters.iter().for_each(|waiter| put_u64(out, waiter.0));
+        }
+        Request::MemoryLeft { bytes } => put_u64(out, *bytes),
+        Request::AdvanceClock { by } => put_duration(out, by),
+        Request::Behind
+        | Request::FollowClock { .. }
+        | Request::Look(_)
+        | Request::Cancel { .. }
+        | Request::Internal(_)
+        | Request::EndPolls => {}
+    }
+    bytes
+}
+
+fn kind_of(request: &Request) -> u8 {
+    match request {
+        Request::Write(Write { command, .. }) | Request::Release(command) => {
+            forwarded_kind(kind_of_command(command))
+        }
+        Request::Receive(receive) if receive.worker.is_some() => kind::CLAIM,
+        Request::Receive(receive) if receive.sent_as == WaiterId::NONE => kind::RECEIVE,
+        Request::Receive(_) => kind::RECEIVE_NAMED,
+        Request::Undelivered { .. } => kind::UNDELIVERED,
+        Request::Delivered { .. } => kind::DELIVERED,
+        Request::Behind => kind::BEHIND,
+        Request::MemoryLeft { .. } => kind::MEMORY_LEFT,
+        Request::AdvanceClock { .. } => kind::ADVANCE_CLOCK,
+        Request::Read(Read::FindQueue { .. }) => kind::FIND_QUEUE,
+        Request::Read(Read::ListQueues { .. }) => kind::LIST_QUEUES,
+        Request::Read(Read::DescribeQueue { .. }) => kind::DESCRIBE_QUEUE,
+        Request::Read(Read::ListMoveTasks { .. }) => kind::LIST_MOVE_TASKS,
+        Request::Read(Read::ListDeadLetterSources { .. }) => kind::LIST_DEAD_LETTER_SOURCES,
+        Request::Read(Read::Job { .. }) => kind::FIND_JOB,
+        Request::Read(Read::Jobs { .. }) => kind::COUNT_JOBS,
+        Request::Read(Read::LastEntry) => kind::LAST_ENTRY,
+        Request::Read(Read::Settle) => kind::SETTLE,
+        Request::FollowClock { .. }
+        | Request::Look(_)
+        | Request::Cancel { .. }
+        | Request::Internal(_)
+        | Request::EndPolls => kind::NONE,
+    }
+}
+
+/// Returns the kind of a command between nodes.
+fn forwarded_kind(stored: u8) -> u8 {
+    let own = COMMANDS.iter().find(|(_, of_entry)| *of_entry == stored);
+    own.map_or(kind::COMMAND | stored, |(kind, _)| *kind)
+}
+
+/// Reads a request.
+pub fn decode_request(bytes: &[u8]) -> Result<Request, DecodeError> {
+    let mut decoder = Decoder::new(bytes);
+    let kind = read_kind(&mut decoder)?;
+    let request = match kind {
+        kind::RECEIVE => Request::Receive(receive(&mut decoder)?),
+        kind::RECEIVE_NAMED => {
+            let receive = receive(&mut decoder)?;
+            let sent_as = WaiterId(decoder.u64()?);
+            Request::Receive(Receive { sent_as, ..receive })
+        }
+        kind::CLAIM => {
+            let receive = receive(&mut decoder)?;
+            let (sent_as, worker) = postcard(&mut decoder)?;
+            Request::Receive(Receive {
+                sent_as: WaiterId(sent_as),
+                worker: Some(worker),
+                ..receive
+            })
+        }
+        kind::BEHIND => Request::Behind,
+        kind::MEMORY_LEFT => Request::MemoryLeft {
+            bytes: decoder.u64()?,
+        },
+        kind::UNDELIVERED => Request::Undelivered {
+            waiter: WaiterId(decoder.u64()?),
+        },
+        kind::DELIVERED => Request::Delivered {
+            waiters: repeat(&mut decoder, |decoder| decoder.u64().map(WaiterId))?,
+        },
+        kind::ADVANCE_CLOCK => Request::AdvanceClock {
+            by: duration(&mut decoder)?,
+        },
+        kind::FIND_QUEUE..=kind::LIST_DEAD_LETTER_SOURCES
+        | kind::LAST_ENTRY
+        | kind::SETTLE
+        | kind::FIND_JOB
+        | kind::COUNT_JOBS => Request::Read(read(kind, &mut decoder)?),
+        _ => change(kind, &mut decoder)?,
+    };
+    decoder.finish()?;
+    Ok(request)
+}
+
+/// Reads a command. Those of the server itself are not taken from others.
+fn change(kind: u8, decoder: &mut Decoder<'_>) -> Result<Request, DecodeError> {
+    let own = COMMANDS.iter().find(|(own, _)| *own == kind);
+    let stored = own.map_or(kind & !kind::COMMAND, |(_, stored)| *stored);
+    if forwarded_kind(stored) != kind {
+        return Err(unknown(kind));
+    }
+    let is_release = matches!(kind, kind::GIVE_BACK | kind::WITHHOLD);
+    let (key, mut command) = command(stored, decoder, !is_release)?;
+    if is_release {
+        return Ok(Request::Release(command));
+    }
+    let is_of_clients = command.queue_mut().is_some()
+        || command.topic().is_some()
+        || matches!(command, Command::CreateQueue { .. } | Command::Operate(_));
+    match is_of_clients {
+        true => Ok(Request::Write(Write { key, command })),
+        false => Err(unknown(kind)),
+    }
+}
+
+fn put_read(out: &mut Vec<u8>, read: &Read) {
+    match read {
+        Read::FindQueue { key } | Read::DescribeQueue { key } | Read::Jobs { key } => put_postcard(out, key),
+        Read::ListQueues {
+            tenant,
+            prefix,
+            after,
+            max,
+        } => {
+            put_postcard(out, &(tenant, after));
+            put_block(out, prefix.as_bytes());
+            put_most(out, *max);
+        }
+        Read::ListMoveTasks { source, max } => {
+            put_postcard(out, source);
+            put_most(out, *max);
+        }
+        Read::ListDeadLetterSources { key, after, max } => {
+            put_postcard(out, &(key, after));
+            put_most(out, *max);
+        }
+        Read::Job { key, id } => put_postcard(out, &(key, id)),
+        Read::LastEntry | Read::Settle => {}
+    }
+}
+
+fn read(kind: u8, decoder: &mut Decoder<'_>) -> Result<Read, DecodeError> {
+    Ok(match kind {
+        kind::FIND_QUEUE => Read::FindQueue {
+            key: postcard(decoder)?,
+        },
+        kind::DESCRIBE_QUEUE => Read::DescribeQueue {
+            key: postcard(decoder)?,
+        },
+        kind::LIST_QUEUES => {
+            let (tenant, after) = postcard(decoder)?;
+            Read::ListQueues {
+                tenant,
+                after,
+                prefix: decoder.text()?.to_owned(),
+                max: most(decoder)?,
+            }
+        }
+        kind::LIST_MOVE_TASKS => Read::ListMoveTasks {
+            source: postcard(decoder)?,
+            max: most(decoder)?,
+        },
+        kind::LIST_DEAD_LETTER_SOURCES => {
+            let (key, after) = postcard(decoder)?;
+            let max = most(decoder)?;
+            Read::ListDeadLetterSources { key, after, max }
+        }
+        kind::FIND_JOB => {
+            let (key, id) = postcard(decoder)?;
+            Read::Job { key, id }
+        }
+        kind::COUNT_JOBS => Read::Jobs {
+            key: postcard(decoder)?,
+        },
+        kind::LAST_ENTRY => Read::LastEntry,
+        kind::SETTLE => Read::Settle,
+        _ => return Err(unknown(kind)),
+    })
+}
+
+fn put_receive(out: &mut Vec<u8>, receive: &Receive) {
+    put_postcard(out, &receive.key);
+    put_u32(out, receive.max);
+    put_optional_u32(out, receive.visibility_timeout_seconds);
+    put_optional(out, receive.wait.as_ref(), put_duration);
+    put_optional(out, receive.attempt.as_ref(), |out, attempt| {
+        out.extend_from_slice(attempt);
+    });
+    match &receive.worker {
+        Some(worker) => put_postcard(out, &(receive.sent_as.0, worker)),
+        None if receive.sent_as != WaiterId::NONE => put_u64(out, receive.sent_as.0),
+        None => {}
+    }
+}
+
+fn receive(decoder: &mut Decoder<'_>) -> Result<Receive, DecodeError> {
+    Ok(Receive {
+        waiter: WaiterId::NONE,
+        sent_as: WaiterId::NONE,
+        key: postcard(decoder)?,
+        max: decoder.u32()?,
+        visibility_timeout_seconds: decoder.optional_u32()?,
+        wait: optional(decoder, duration)?,
+        attempt: optional(decoder, Decoder::array)?,
+        worker: None,
+    })
+}

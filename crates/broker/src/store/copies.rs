@@ -1,0 +1,278 @@
+//! The stored form of contents that are copied forward out of an old segment. Drawn in `docs/formats/copies.md`.
+//!
+//! A copy counts only for the message that it was made for: the slot must still hold the same content. So a copy that
+//! is read again at a start changes nothing that happened since.
+
+use journal::{Place, ReplayError};
+use queue_core::{Partition, PayloadId};
+use types::{LogIndex, Slot};
+
+use crate::store::contents::Contents;
+
+const VERSION: u8 = 1;
+/// Has references: slots whose content is that of an earlier one.
+const VERSION_SHARED: u8 = 2;
+/// Stands in place of the length of a reference. The earlier slot follows.
+const REFERENCE: u32 = u32::MAX;
+/// Most slots that share one copy, so that a record stays short.
+pub(crate) const SHARERS_MAX: usize = 4_096;
+const HEADER_BYTES: usize = 4 + 8 + 4 + 4;
+/// What each slot takes at most besides the content.
+pub(crate) const SLOT_BYTES: usize = HEADER_BYTES + 4;
+
+/// Contents with the messages they belong to.
+#[derive(Debug, Default)]
+pub(crate) struct Copies<'a> {
+    copies: Vec<Copy<'a>>,
+}
+
+#[derive(Debug)]
+struct Copy<'a> {
+    slot: Slot,
+    id: PayloadId,
+    /// Where the content begins in the stored form.
+    offset: u32,
+    content: &'a [u8],
+    /// The slot that a reference names. It has no content of its own.
+    first: Option<Slot>,
+}
+
+/// A content that a node has already, and where.
+type Found<'a> = (Slot, &'a [u8], Place);
+
+/// Begins the stored form of copies.
+pub(crate) fn begin(out: &mut Vec<u8>) {
+    out.clear();
+    out.push(VERSION);
+}
+
+/// Whether the stored form has no copies.
+pub(crate) fn is_empty(copies: &[u8]) -> bool {
+    copies.len() <= 1
+}
+
+/// Adds a copy to the stored form.
+pub(crate) fn push(out: &mut Vec<u8>, slot: Slot, id: PayloadId, content: &[u8]) {
+    let length = u32::try_from(content.len()).expect("a content is far shorter than 4 GiB");
+    push_record(out, slot, id, length, content);
+}
+
+/// Adds a slot whose content is that of an earlier one.
+pub(crate) fn push_reference(out: &mut Vec<u8>, slot: Slot, id: PayloadId, first: Slot) {
+    out[0] = VERSION_SHARED;
+    push_record(out, slot, id, REFERENCE, &first.0.to_le_bytes());
+}
+
+/// Adds one copy for all these slots. Returns whether there were any.
+pub(crate) fn push_shared(
+    out: &mut Vec<u8>,
+    slots: impl IntoIterator<Item = Slot>,
+    id: PayloadId,
+    content: &[u8],
+) -> bool {
+    let mut slots = slots.into_iter();
+    let Some(first) = slots.next() else { return false };
+    push(out, first, id, content);
+    slots.for_each(|slot| push_reference(out, slot, id, first));
+    true
+}
+
+/// Slots that get one copy, with where that comes from.
+#[derive(Debug)]
+pub(crate) struct Sharers<T> {
+    pub(crate) id: PayloadId,
+    pub(crate) slots: Vec<Slot>,
+    pub(crate) source: T,
+}
+
+/// Groups slots by their content.
+pub(crate) fn group<T: PartialEq + Clone>(
+    slots: impl Iterator<Item = (Slot, PayloadId, T)>,
+) -> Vec<Sharers<T>> {
+    let mut slots = Vec::from_iter(slots);
+    slots.sort_by_key(|(_, id, _)| *id);
+    let runs = slots
+        .chunk_by(|one, next| one.1 == next.1 && one.2 == next.2)
+        .flat_map(|run| run.chunks(SHARERS_MAX));
+    runs.map(|run| Sharers {
+        id: run[0].1,
+        slots: run.iter().map(|(slot, ..)| *slot).collect(),
+        source: run[0].2.clone(),
+    })
+    .collect()
+}
+
+fn push_record(out: &mut Vec<u8>, slot: Slot, id: PayloadId, length: u32, content: &[u8]) {
+    out.extend_from_slice(&slot.0.to_le_bytes());
+    out.extend_from_slice(&id.index.0.to_le_bytes());
+    out.extend_from_slice(&id.ordinal.to_le_bytes());
+    out.extend_from_slice(&length.to_le_bytes());
+    out.extend_from_slice(content);
+}
+
+impl<'a> Copies<'a> {
+    /// Reads the stored form back.
+    pub(crate) fn decode(bytes: &'a [u8]) -> Result<Self, ReplayError> {
+        let Some((&(VERSION | VERSION_SHARED), mut rest)) = bytes.split_first() else {
+            return Err("copies of a version that is not known".into());
+        };
+        let mut copies = Vec::new();
+        while let Some((header, behind)) = rest.split_at_checked(HEADER_BYTES) {
+            let number =
+                |at: usize| u32::from_le_bytes([header[at], header[at + 1], header[at + 2], header[at + 3]]);
+            let index = u64::from(number(8)) << 32 | u64::from(number(4));
+            let is_reference = number(16) == REFERENCE;
+            let content = behind.split_at_checked(if is_reference { 4 } else { number(16) as usize });
+            let (content, behind) = content.ok_or("a copy is cut short")?;
+            copies.push(Copy {
+                slot: Slot(number(0)),
+                id: PayloadId {
+                    index: LogIndex(index),
+                    ordinal: number(12),
+                },
+                offset: u32::try_from(bytes.len() - behind.len() - content.len())?,
+                content,
+                first: content
+                    .first_chunk()
+                    .filter(|_| is_reference)
+                    .map(|slot| Slot(u32::from_le_bytes(*slot))),
+            });
+            rest = behind;
+        }
+        match rest {
+            [] => Ok(Self { copies }),
+            [..] => Err("a copy is cut short".into()),
+        }
+    }
+
+    /// Returns the slots of the contents, in their order.
+    pub(crate) fn slots(&self) -> impl Iterator<Item = Slot> + Clone {
+        self.copies.iter().map(|copy| copy.slot)
+    }
+
+    /// Returns the stored form of the copies for which `find` knows no place, and the others with their places.
+    pub(crate) fn split(
+        &self,
+        find: impl Fn(PayloadId, &[u8]) -> Option<Place>,
+    ) -> (Vec<u8>, Vec<Found<'a>>) {
+        let (mut lacking, mut found) = (Vec::new(), Vec::new());
+        begin(&mut lacking);
+        for &Copy {
+            slot,
+            id,
+            content,
+            first,
+            ..
+        } in &self.copies
+        {
+            if let Some(first) = first {
+                push_reference(&mut lacking, slot, id, first);
+            } else if let Some(place) = find(id, content) {
+                found.push((slot, content, place));
+            } else {
+                push(&mut lacking, slot, id, content);
+            }
+        }
+        (lacking, found)
+    }
+
+    /// Says of each content that it lies here, whatever its message is. `place` is that of the stored form.
+    pub(crate) fn put(&self, contents: &mut Contents, place: Place) {
+        for copy in &self.copies {
+            match copy.first {
+                Some(first) => contents.share(copy.slot, first, 0),
+                None => contents.relocate(copy.slot, copy.content, place.plus(copy.offset)),
+            }
+        }
+    }
+
+    /// Says of each content that is still needed that it lies here from now on. `place` is that of the stored form.
+    pub(crate) fn take(&self, partition: &Partition, contents: &mut Contents, place: Place) {
+        for run in self
+            .copies
+            .chunk_by(|one, next| one.id == next.id && next.first.is_some())
+        {
+            // Only a state from another node has references that stand apart from their content, and those are put.
+            let copy @ Copy { first: None, .. } = &run[0] else {
+                continue;
+            };
+            let is_needed = |slot: &Slot| {
+                partition.payload(*slot).is_some_and(|payload| {
+                    payload.id == copy.id && payload.content_bytes as usize == copy.content.len()
+                })
+            };
+            contents.relocate_all(
+                run.iter().map(|copy| copy.slot).filter(is_needed),
+                copy.content,
+                place.plus(copy.offset),
+            );
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_shared_copy_keeps_its_bytes() {
+        let (mut bytes, mut contents) = (Vec::new(), Contents::default());
+        begin(&mut bytes);
+        push_shared(
+            &mut bytes,
+            [Slot(3), Slot(4)],
+            PayloadId {
+                index: LogIndex(5),
+                ordinal: 6,
+            },
+            b"c",
+        );
+        let golden = "02 03000000 0500000000000000 06000000 01000000 63 04000000 0500000000000000 06000000 ffffffff 03000000";
+        assert_eq!(
+            String::from_iter(bytes.iter().map(|byte| format!("{byte:02x}"))),
+            golden.replace(' ', "")
+        );
+        Copies::decode(&bytes).unwrap().put(
+            &mut contents,
+            Place {
+                segment: 1,
+                offset: 0,
+            },
+        );
+        assert_eq!(
+            (contents.get(Slot(4), 1), contents.stored_in_all()),
+            (contents.get(Slot(3), 1), (1, 1))
+        );
+    }
+
+    #[test]
+    fn copies_round_trip_and_a_cut_is_an_error() {
+        let mut bytes = Vec::new();
+        begin(&mut bytes);
+        let id = |index, ordinal| PayloadId {
+            index: LogIndex(index),
+            ordinal,
+        };
+        push(&mut bytes, Slot(7), id(1 << 40, 3), b"content");
+        push(&mut bytes, Slot(u32::MAX), id(2, 0), b"");
+        let copies = Copies::decode(&bytes).unwrap().copies;
+        let read: Vec<_> = copies
+            .iter()
+            .map(|copy| (copy.slot, copy.id, copy.content))
+            .collect();
+        assert_eq!(
+            read,
+            [
+                (Slot(7), id(1 << 40, 3), &b"content"[..]),
+                (Slot(u32::MAX), id(2, 0), b"")
+            ]
+        );
+        assert_eq!(&bytes[copies[0].offset as usize..][..7], b"content");
+        let whole = [1, bytes.len() - HEADER_BYTES, bytes.len()];
+        for length in (0..bytes.len()).filter(|length| !whole.contains(length)) {
+            assert!(Copies::decode(&bytes[..length]).is_err(), "cut at {length}");
+        }
+        bytes[0] = 3;
+        assert!(Copies::decode(&bytes).is_err());
+    }
+}

@@ -1,0 +1,78 @@
+//! Which segments are worth cleaning.
+
+use crate::store::contents::Live;
+use crate::store::copies;
+
+/// Bytes of contents that are read and written at a time: more would hold up a commit.
+pub(crate) const PIECE_BYTES: usize = 256 << 10;
+/// A segment of which less than one part in so many is needed is cleaned.
+const LIVE_PARTS: u64 = 2;
+/// The same while room is short, as a share of 8.
+const LIVE_EIGHTHS_WHEN_SHORT: u64 = 7;
+
+/// Returns how many bytes the copies of what is needed take.
+pub(crate) fn copied_bytes(live: Live) -> u64 {
+    live.bytes + (live.contents + live.sharers) * copies::SLOT_BYTES as u64
+}
+
+/// Whether cleaning a segment frees enough. One that is full of copies must not count as sparse, or they would be copied forever.
+pub(crate) fn is_sparse(live: Live, segment_bytes: u64, is_short: bool) -> bool {
+    let Some(average) = live.bytes.checked_div(live.contents) else {
+        return false;
+    };
+    // The end of a segment stays empty if the next piece does not fit.
+    let usable = segment_bytes.saturating_sub(PIECE_BYTES as u64 + average);
+    let needed = copied_bytes(live);
+    needed < segment_bytes / LIVE_PARTS || (is_short && needed < usable / 8 * LIVE_EIGHTHS_WHEN_SHORT)
+}
+
+#[cfg(test)]
+mod tests {
+    use queue_core::PayloadId;
+    use types::{LogIndex, Slot};
+
+    use super::*;
+
+    const SEGMENT_BYTES: usize = 5 << 20;
+
+    #[test]
+    fn a_segment_full_of_copies_is_not_cleaned_again_until_some_are_deleted() {
+        let id = PayloadId {
+            index: LogIndex(1),
+            ordinal: 0,
+        };
+        for (bytes, slots) in [
+            (10, 1),
+            (40, 1),
+            (40, 100),
+            (200_000, 1),
+            (1_050_000, 1),
+            (1_050_000, 1_000),
+        ] {
+            let (content, mut piece, mut per_piece) = (vec![0; bytes], Vec::new(), 0);
+            copies::begin(&mut piece);
+            while piece.len() < PIECE_BYTES {
+                copies::push_shared(&mut piece, (0..slots).map(Slot), id, &content);
+                per_piece += 1;
+            }
+            let full = (SEGMENT_BYTES / piece.len() * per_piece) as u64;
+            for (contents, expected) in [
+                (full, [false; 2]),
+                (full * 3 / 4, [false, true]),
+                (1, [true; 2]),
+                (0, [false; 2]),
+            ] {
+                let live = Live {
+                    contents,
+                    bytes: contents * bytes as u64,
+                    sharers: contents * u64::from(slots - 1),
+                };
+                let found = [false, true].map(|is_short| is_sparse(live, SEGMENT_BYTES as u64, is_short));
+                assert_eq!(
+                    found, expected,
+                    "{contents} contents of {bytes} bytes in {slots} slots"
+                );
+            }
+        }
+    }
+}
