@@ -9,7 +9,9 @@ mod console;
 mod dependencies;
 mod files;
 mod function;
+mod layers;
 mod licence;
+mod modules;
 mod rules;
 mod source;
 mod walk;
@@ -40,7 +42,11 @@ pub(crate) fn check() -> Result<()> {
     words::check(root, &files, &mut report)?;
     console::check(root, &files, &mut report)?;
     actions::check(root, &mut report)?;
-    circles::check(root, &files, &mut report)?;
+    let crates = modules::read_crates(root, &files)?;
+    for (member, uses) in &crates {
+        circles::check(member, uses, &mut report);
+    }
+    layers::check(&crates, &files, &mut report);
     walk::check(root, &mut report)?;
     dependencies::check(&mut report)?;
     let findings = report.finish();

@@ -23,6 +23,8 @@ pub(super) struct Rules {
     pub(super) licences: Licences,
     /// How many modules of a crate use each other in circles.
     pub(super) circles: BTreeMap<String, usize>,
+    /// The top modules of a crate, each of which may use only those before it.
+    pub(super) layers: BTreeMap<String, Vec<String>>,
     /// Words that were given up, each with what is said instead.
     pub(super) words: BTreeMap<String, String>,
     /// Crates that nothing may depend on, with the reason.
@@ -39,6 +41,8 @@ pub(super) struct Limits {
     pub(super) file_lines_max: usize,
     pub(super) function_lines_max: usize,
     pub(super) file_bytes_max: u64,
+    /// Holds for the crates that have layers.
+    pub(super) folder_files_max: usize,
 }
 
 #[derive(Debug, Deserialize)]

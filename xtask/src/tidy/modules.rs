@@ -1,0 +1,214 @@
+//! The modules of a crate, and which of them uses which.
+//!
+//! A use is a path outside tests and comments. It is followed through imports and re-exports to the file that defines the
+//! item. Method calls and the names behind a glob import are not seen.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+
+use anyhow::Result;
+
+use super::function::mask;
+use super::read;
+use super::source::{code_part, is_test, test_modules};
+
+/// How many imports a path is followed through. `use name::name` of another crate would lead to itself for ever.
+const IMPORTS_MAX: usize = 8;
+
+/// The segments of a path. A module is named by its path from the root of the crate, which has none.
+pub(super) type Segments = Vec<String>;
+
+/// Each module of a crate, with the other modules that it uses.
+pub(super) type Uses = BTreeMap<Segments, BTreeSet<Segments>>;
+
+/// Reads every crate under `crates/`.
+pub(super) fn read_crates<'a>(root: &Path, files: &'a [String]) -> Result<BTreeMap<&'a str, Uses>> {
+    let mut crates: BTreeMap<&str, Vec<(&str, String)>> = BTreeMap::new();
+    let mut tests = BTreeSet::new();
+    for path in files {
+        let Some((member, file)) = source_file(path) else {
+            continue;
+        };
+        let text = mask(&read(root, path)?);
+        tests.extend(test_modules(path, &text));
+        crates.entry(member).or_default().push((file, text));
+    }
+    let crates = crates.into_iter().map(|(member, mut files)| {
+        files.retain(|(file, _)| !is_test(&format!("crates/{member}/src/{file}"), &tests));
+        (member, uses(&files))
+    });
+    Ok(crates.collect())
+}
+
+/// Splits the path of a Rust file into its crate and its place under `src/`.
+pub(super) fn source_file(path: &str) -> Option<(&str, &str)> {
+    let (member, file) = path.strip_prefix("crates/")?.split_once("/src/")?;
+    file.ends_with(".rs").then_some((member, file))
+}
+
+/// Takes the files of one crate, each with its masked text.
+pub(super) fn uses(files: &[(&str, impl AsRef<str>)]) -> Uses {
+    let modules: BTreeMap<Segments, Module> = files
+        .iter()
+        .map(|(file, text)| (module_of(file), Module::parse(code_part(text.as_ref()))))
+        .collect();
+    let uses = modules.iter().map(|(name, module)| {
+        let used = module.paths.iter().filter_map(|path| {
+            let (target, is_item) = resolve(&modules, name.clone(), path, 0)?;
+            // Naming an enclosing module, as `pub(in crate::a)` does, uses nothing of it.
+            (target != *name && (is_item || !name.starts_with(&target))).then_some(target)
+        });
+        (name.clone(), used.collect())
+    });
+    uses.collect()
+}
+
+fn module_of(file: &str) -> Segments {
+    let segments = file.trim_end_matches(".rs").split('/');
+    match file {
+        "lib.rs" | "main.rs" => Vec::new(),
+        _ => segments
+            .filter(|name| *name != "mod")
+            .map(str::to_owned)
+            .collect(),
+    }
+}
+
+/// Returns the module where a path ends, and whether it names an item there. Returns `None` for a path out of the crate.
+fn resolve(
+    modules: &BTreeMap<Segments, Module>,
+    mut at: Segments,
+    path: &[String],
+    imports_followed: usize,
+) -> Option<(Segments, bool)> {
+    for (index, segment) in path.iter().enumerate() {
+        let child = [&at, &path[index..=index]].concat();
+        match segment.as_str() {
+            "crate" => at.clear(),
+            "super" => drop(at.pop()),
+            "self" => {}
+            _ if modules.contains_key(&child) => at = child,
+            _ => {
+                return match modules.get(&at)?.imports.get(segment) {
+                    Some(_) if imports_followed == IMPORTS_MAX => None,
+                    Some(import) => {
+                        let path = [import, &path[index + 1..]].concat();
+                        resolve(modules, at, &path, imports_followed + 1)
+                    }
+                    None => (index > 0).then_some((at, true)),
+                };
+            }
+        }
+    }
+    Some((at, false))
+}
+
+/// The paths in one file.
+#[derive(Default)]
+struct Module {
+    /// What each name that a `use` brings in stands for.
+    imports: BTreeMap<String, Segments>,
+    paths: Vec<Segments>,
+}
+
+impl Module {
+    fn parse(code: &str) -> Self {
+        let mut module = Self::default();
+        let tokens = tokens(code);
+        let mut rest = tokens.as_slice();
+        while let [first, after @ ..] = rest {
+            rest = match after {
+                _ if *first == "use" => module.parse_tree(after, Vec::new(), true),
+                ["::", ..] => module.parse_tree(rest, Vec::new(), false),
+                _ => after,
+            };
+        }
+        module
+    }
+
+    /// Reads a path or a group of paths that continue `path`, and returns the tokens after it.
+    fn parse_tree<'a>(
+        &mut self,
+        tokens: &'a [&'a str],
+        mut path: Segments,
+        is_import: bool,
+    ) -> &'a [&'a str] {
+        let [first, after @ ..] = tokens else {
+            return tokens;
+        };
+        let mut rest = after;
+        if *first == "{" {
+            loop {
+                rest = match rest {
+                    [] => return rest,
+                    ["}", after @ ..] => return after,
+                    [",", after @ ..] => after,
+                    _ => self.parse_tree(rest, path.clone(), is_import),
+                };
+            }
+        }
+        if *first != "self" || path.is_empty() {
+            path.push((*first).to_owned());
+        }
+        let name = match rest {
+            ["::", after @ ..] => return self.parse_tree(after, path, is_import),
+            ["as", name, after @ ..] if is_import => {
+                rest = after;
+                Some((*name).to_owned())
+            }
+            _ => path.last().filter(|_| is_import).cloned(),
+        };
+        self.imports.extend(name.map(|name| (name, path.clone())));
+        self.paths.push(path);
+        rest
+    }
+}
+
+/// Splits code into words, `::` and single signs.
+fn tokens(code: &str) -> Vec<&str> {
+    let mut tokens = Vec::new();
+    let mut rest = code.trim_start();
+    while let Some(first) = rest.chars().next() {
+        let length = match rest.find(|next: char| !next.is_alphanumeric() && next != '_') {
+            Some(0) if rest.starts_with("::") => 2,
+            Some(0) => first.len_utf8(),
+            end => end.unwrap_or(rest.len()),
+        };
+        tokens.push(&rest[..length]);
+        rest = rest[length..].trim_start();
+    }
+    tokens
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_leads_to_the_file_that_defines_the_item() {
+        for (code, expected) in [
+            ("use crate::a::one::One;", "a/one"),
+            ("use crate::{Renamed, b::{self, Bee}};", "a/one b"),
+            ("use super::{One as _, two};", "a/one a/two"),
+            ("use crate::a; fn f() { a::One::new::<u8>() }", "a/one"),
+            ("fn f() -> crate::b::Bee { inner::make() }", "a/user/inner b"),
+            ("use super::OWN;", "a"),
+            ("pub(in crate::a) fn f(two: u8) {}", ""),
+            ("use two::Two; use name::name; use crate::Foreign;", ""),
+            ("\n#[cfg(test)]\nmod tests { use crate::b::Bee; }", ""),
+        ] {
+            let uses = uses(&[
+                ("lib.rs", "pub use a::One as Renamed; pub use other::Foreign;"),
+                ("a/mod.rs", "pub use self::one::One; const OWN: u8 = 1;"),
+                ("a/one.rs", ""),
+                ("a/two.rs", ""),
+                ("a/user.rs", code),
+                ("a/user/inner.rs", ""),
+                ("b.rs", ""),
+            ]);
+            let used = &uses[&module_of("a/user.rs")];
+            let used: Vec<_> = used.iter().map(|module| module.join("/")).collect();
+            assert_eq!(used.join(" "), expected, "{code}");
+        }
+    }
+}
