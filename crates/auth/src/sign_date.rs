@@ -2,6 +2,8 @@
 
 use std::time::UNIX_EPOCH;
 
+use types::WallTime;
+
 /// A date as SigV4 writes it, `20150830T123600Z`, and the same in seconds since 1970.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct SignDate {
@@ -13,27 +15,8 @@ impl SignDate {
     /// Reads the basic ISO 8601 form, the only one that `X-Amz-Date` may have.
     pub(crate) fn parse_basic(text: &[u8]) -> Option<Self> {
         let text: [u8; 16] = text.try_into().ok()?;
-        if text[8] != b'T' || text[15] != b'Z' {
-            return None;
-        }
-        let number = |from: usize, to: usize| {
-            text[from..to].iter().try_fold(0_u64, |number, byte| {
-                byte.is_ascii_digit()
-                    .then(|| number * 10 + u64::from(byte - b'0'))
-            })
-        };
-        let (year, month, day) = (number(0, 4)?, number(4, 6)?, number(6, 8)?);
-        let (hour, minute, second) = (number(9, 11)?, number(11, 13)?, number(13, 15)?);
-        let is_valid = year >= 1970
-            && (1..=12).contains(&month)
-            && (1..=days_of_month(year, month)).contains(&day)
-            && hour < 24
-            && minute < 60
-            && second < 60;
-        is_valid.then(|| Self {
-            text,
-            unix_seconds: ((days_since_1970(year, month, day) * 24 + hour) * 60 + minute) * 60 + second,
-        })
+        let unix_seconds = WallTime::parse_utc(&text)?.as_seconds();
+        Some(Self { text, unix_seconds })
     }
 
     /// Reads a `Date` header: the basic form, or the form that HTTP defines.
@@ -46,25 +29,7 @@ impl SignDate {
 
     /// Makes the date of an instant; there is none past the year 9999.
     pub(crate) fn from_unix_seconds(unix_seconds: u64) -> Option<Self> {
-        let (days, rest) = (unix_seconds / 86_400, unix_seconds % 86_400);
-        // The civil-from-days algorithm: years start in March, so that the leap day is the last of its year.
-        let shifted = days + 719_468;
-        let (era, day_of_era) = (shifted / 146_097, shifted % 146_097);
-        let year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-        let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-        let month = (5 * day_of_year + 2) / 153;
-        let day = day_of_year - (153 * month + 2) / 5 + 1;
-        let (year, month) = if month < 10 {
-            (era * 400 + year_of_era, month + 3)
-        } else {
-            (era * 400 + year_of_era + 1, month - 9)
-        };
-        let text = format!(
-            "{year:04}{month:02}{day:02}T{:02}{:02}{:02}Z",
-            rest / 3600,
-            rest / 60 % 60,
-            rest % 60
-        );
+        let text = WallTime::from_millis(unix_seconds.checked_mul(1_000)?).to_utc();
         Some(Self {
             text: text.as_bytes().try_into().ok()?,
             unix_seconds,
@@ -85,32 +50,6 @@ impl SignDate {
     pub(crate) const fn unix_seconds(&self) -> u64 {
         self.unix_seconds
     }
-}
-
-const fn is_leap(year: u64) -> bool {
-    year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400))
-}
-
-const fn days_of_month(year: u64, month: u64) -> u64 {
-    match month {
-        2 if is_leap(year) => 29,
-        2 => 28,
-        4 | 6 | 9 | 11 => 30,
-        _ => 31,
-    }
-}
-
-/// The days-from-civil algorithm, for a valid date from 1970 on.
-const fn days_since_1970(year: u64, month: u64, day: u64) -> u64 {
-    let (year, month) = if month > 2 {
-        (year, month - 3)
-    } else {
-        (year - 1, month + 9)
-    };
-    let (era, year_of_era) = (year / 400, year % 400);
-    let day_of_year = (153 * month + 2) / 5 + day - 1;
-    let day_of_era = year_of_era * 365 + year_of_era / 4 - year_of_era / 100 + day_of_year;
-    era * 146_097 + day_of_era - 719_468
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use http::header::{AUTHORIZATION, HeaderName};
 use http::request::Builder;
 use http::{HeaderValue, Method};
 use sha2::{Digest, Sha256};
+use types::WallTime;
 
 use crate::action::Action;
 use crate::credentials::{Credentials, SessionToken};
@@ -20,7 +21,6 @@ const SIGNED_HEADERS_WITH_TOKEN: &str = "content-type;host;x-amz-date;x-amz-secu
 const AMZ_DATE: HeaderName = HeaderName::from_static("x-amz-date");
 const AMZ_SECURITY_TOKEN: HeaderName = HeaderName::from_static("x-amz-security-token");
 const SERVICE: &str = "sqs";
-const SECONDS_PER_DAY: u64 = 86_400;
 
 /// What a request must carry to be accepted.
 #[derive(Debug)]
@@ -251,29 +251,9 @@ fn hex(bytes: &[u8]) -> Vec<u8> {
         .collect()
 }
 
-/// Returns a time as SigV4 writes it, by the civil calendar from days since 1970 (years begin in March there, so that
-/// the leap day is the last of its year).
+/// Returns a time as SigV4 writes it.
 fn date(unix_seconds: u64) -> String {
-    let (days, second) = (
-        unix_seconds / SECONDS_PER_DAY + 719_468,
-        unix_seconds % SECONDS_PER_DAY,
-    );
-    let (era, day_of_era) = (days / 146_097, days % 146_097);
-    let year_of_era = (day_of_era - day_of_era / 1_460 + day_of_era / 36_524 - day_of_era / 146_096) / 365;
-    let day_of_year = day_of_era - (365 * year_of_era + year_of_era / 4 - year_of_era / 100);
-    let month_from_march = (5 * day_of_year + 2) / 153;
-    let day = day_of_year - (153 * month_from_march + 2) / 5 + 1;
-    let month = if month_from_march < 10 {
-        month_from_march + 3
-    } else {
-        month_from_march - 9
-    };
-    let year = era * 400 + year_of_era + u64::from(month <= 2);
-    let (hour, minute) = (second / 3_600, second / 60 % 60);
-    format!(
-        "{year:04}{month:02}{day:02}T{hour:02}{minute:02}{:02}Z",
-        second % 60
-    )
+    WallTime::from_millis(unix_seconds.saturating_mul(1_000)).to_utc()
 }
 
 #[cfg(test)]

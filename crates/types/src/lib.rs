@@ -1,4 +1,4 @@
-//! Names, ids, times and limits that every crate shares.
+//! Names, ids, times and limits that every crate shares, and the traits of clocks and random bytes.
 //!
 //! A value of one of these types is valid: text is parsed once, at the edge, and never checked again inside.
 //! There is no logic here beyond parsing and printing; delivery rules live in `queue-core`.
@@ -7,10 +7,12 @@
 
 mod account;
 mod arn;
+mod clock;
 mod ids;
 pub mod limits;
 mod queue_address;
 mod queue_name;
+mod random;
 mod time;
 mod topic_name;
 mod url;
@@ -18,9 +20,11 @@ mod utc;
 
 pub use account::TenantId;
 pub use arn::{Arn, QueueArn, Region};
+pub use clock::Clock;
 pub use ids::{LeaseToken, LogIndex, MessageId, NodeId, PartitionId, QueueId, Sequence, Slot, Term};
 pub use queue_address::QueueAddress;
 pub use queue_name::{QueueKey, QueueName};
+pub use random::Random;
 pub use time::{Timestamp, WallTime};
 pub use topic_name::{TopicKey, TopicName};
 pub use url::masked_url;

@@ -1,19 +1,11 @@
-//! The clocks of a machine, as a trait, so that tests and the simulator can turn them.
+//! The clocks of the operating system, and clocks for tests.
 
-use std::fmt::Debug;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rustix::time::{ClockId, clock_gettime};
+pub use types::Clock;
 use types::WallTime;
-
-/// A machine's two clocks.
-pub trait Clock: Debug + Send + Sync {
-    /// Returns the time since some fixed instant in which the machine ran. Never goes back.
-    fn monotonic(&self) -> Duration;
-    /// Returns the time of day, which anybody can set.
-    fn wall(&self) -> WallTime;
-}
 
 /// The clocks of the operating system.
 #[derive(Debug, Clone, Copy, Default)]

@@ -1,14 +1,9 @@
-//! Random bytes, as a trait, so that a simulated run can be repeated.
+//! The random bytes of the operating system, and repeatable ones for tests.
 
 use std::cell::RefCell;
-use std::fmt::Debug;
 use std::sync::Mutex;
 
-/// A source of random bytes.
-pub trait Random: Debug + Send + Sync {
-    /// Fills the buffer.
-    fn fill(&self, buffer: &mut [u8]);
-}
+pub use types::Random;
 
 /// The random source of the operating system, asked for a block at a time on each thread.
 #[derive(Debug, Clone, Copy, Default)]
