@@ -42,7 +42,6 @@ pub use offline::salvage::Salvage;
 pub use owner::agreement::Checkpoint;
 pub use owner::observer::{Commit, JobCount, NoObserver, Observer};
 pub use owner::state::{HeldLimits, Limits, Now, Owner, Turn};
-pub use partition::arrival::Arrival;
 pub use partition::budget::BudgetLimits;
 pub use partition::inbox::InboxLimits;
 pub use partition::policies::QueuePolicy;
@@ -54,7 +53,7 @@ pub use partition::topic_table::{KnownTopic, TopicCounts, TopicTable};
 pub use protocol::clock::{Clock, ManualClock, OsClock};
 pub use protocol::error::BrokerError;
 pub use protocol::forward::{ANSWER_BYTES_MAX, decode_reply, decode_request, encode_reply, encode_request};
-pub use protocol::leader::{ForwardError, Forwarding, Leader};
+pub use protocol::leader::{Arrival, ForwardError, Forwarding, Leader};
 pub use protocol::random::{OsRandom, Random, SeededRandom};
 pub use protocol::request::{
     Input, Look, Named, QueueDescription, QueuePage, Read, Receive, ReceivedMessage, Reply, Request, Shown,

@@ -8,6 +8,11 @@ use crate::raft::network::Kind;
 
 const VERSION: u8 = 1;
 
+// An entry reaches nodes of every feature level. A record of any version, and the longest answer, reach those of this one.
+const _: () = assert!(journal::ENTRY_BYTES_MAX + (32 << 10) <= link::answer_bytes_max(0));
+const _: () = assert!(journal::RECORD_BYTES_MAX + (1 << 20) <= link::answer_bytes_max(broker::LEVEL));
+const _: () = assert!(broker::ANSWER_BYTES_MAX <= link::answer_bytes_max(broker::LEVEL));
+
 /// Requests by number. Those below 256 are also for nodes that have no cluster yet.
 pub(crate) const DISCOVER: u16 = 1;
 pub(crate) const ADOPT: u16 = 2;

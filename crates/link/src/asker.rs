@@ -1,6 +1,7 @@
 //! The end of a connection that dialled: it asks, and waits for answers.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -13,7 +14,7 @@ use crate::frame::{Assembly, FIRST, Frame, Goodbye, Head, Kind, LAST, PRIORITY, 
 use crate::limits::{DISCOVERY_KINDS_END, Limits};
 use crate::outbox::{Body, Outbox};
 use crate::stream::{PIECE_COST_BYTES, Pieces};
-use crate::{Cause, LinkError, Lost, Peer, Request};
+use crate::{Arrival, Cause, LinkError, Lost, Peer, Request};
 
 /// How a connection is doing.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -57,15 +58,20 @@ struct Pending {
     answer: Answer,
 }
 
-#[derive(Debug)]
 enum Answer {
-    Once(oneshot::Sender<Result<Bytes, LinkError>>, Option<broker::Arrival>),
+    Once(oneshot::Sender<Result<Bytes, LinkError>>, Option<Arrival>),
     Stream {
         pieces: mpsc::UnboundedSender<Result<Bytes, LinkError>>,
         piece: Assembly,
         /// What the other end may still send.
         granted: Arc<AtomicU64>,
     },
+}
+
+impl fmt::Debug for Answer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Answer").finish_non_exhaustive()
+    }
 }
 
 /// A request under way. Dropping it cancels the request.
@@ -243,7 +249,7 @@ impl Asker {
         drop(state);
         match (pending.answer, outcome(pending.status, body)) {
             // A caller that has gone has cancelled it already.
-            (Answer::Once(answer, Some(arrival)), Ok(body)) => drop(answer.send(Ok(arrival.admit(body)))),
+            (Answer::Once(answer, Some(arrival)), Ok(body)) => drop(answer.send(Ok(arrival(body)))),
             (Answer::Once(answer, _), result) => drop(answer.send(result)),
             (Answer::Stream { .. }, Ok(_)) => {}
             (Answer::Stream { pieces, .. }, Err(error)) => drop(pieces.send(Err(error))),

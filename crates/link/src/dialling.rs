@@ -3,9 +3,9 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use broker::Random;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout_at};
+use types::Random;
 
 use crate::asker::{Asker, Phase};
 use crate::condition::Condition;
@@ -329,21 +329,30 @@ impl<'a> Backoff<'a> {
 
 #[cfg(test)]
 mod tests {
-    use broker::SeededRandom;
-
     use super::*;
+
+    #[derive(Debug)]
+    struct Always(u8);
+
+    impl Random for Always {
+        fn fill(&self, buffer: &mut [u8]) {
+            buffer.fill(self.0);
+        }
+    }
 
     #[test]
     fn pauses_grow_to_a_limit() {
-        let (timing, random) = (Timing::default(), SeededRandom::new(1));
-        let mut backoff = Backoff::new(&timing, &random);
-        let mut whole = timing.backoff_min;
-        for _ in 0..10 {
-            let pause = backoff.next();
-            assert!(pause >= whole / 2 && pause <= whole, "{pause:?} of {whole:?}");
-            whole = (whole * 2).min(timing.backoff_max);
+        let timing = Timing::default();
+        for random in [0x00, 0x5a, 0xff].map(Always) {
+            let mut backoff = Backoff::new(&timing, &random);
+            let mut whole = timing.backoff_min;
+            for _ in 0..10 {
+                let pause = backoff.next();
+                assert!(pause >= whole / 2 && pause <= whole, "{pause:?} of {whole:?}");
+                whole = (whole * 2).min(timing.backoff_max);
+            }
+            backoff.reset();
+            assert!(backoff.next() <= timing.backoff_min);
         }
-        backoff.reset();
-        assert!(backoff.next() <= timing.backoff_min);
     }
 }

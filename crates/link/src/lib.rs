@@ -44,7 +44,7 @@ pub use identity::Shown;
 pub use identity::{ClusterId, Identity, NodeId, Peer, Target};
 pub use limits::answer_bytes_max;
 pub use limits::{DISCOVERY_KINDS_END, Limits, Timing};
-pub use links::{Links, Options, Outside, PeerStatus, Request};
+pub use links::{Arrival, Links, Options, Outside, PeerStatus, Request};
 pub use network::{BoxFuture, BoxStream, Listener, Network, Stream, Tcp};
 pub use observer::{NoObserver, Observer, Side};
 pub use secret::Secret;

@@ -28,16 +28,12 @@ pub(crate) const FAILURE_BYTES_MAX: usize = 1024;
 /// A difference between two wall clocks that is reported.
 pub(crate) const CLOCK_DIFFERENCE_MAX: Duration = Duration::from_secs(5);
 
-/// The most bytes of a body: an entry of any version, or what a receive brings at most, with room for what goes around it.
-const BODY_BYTES_MAX: usize = journal::RECORD_BYTES_MAX + (1 << 20);
-/// The same at nodes that know only lower feature levels than [`LARGE_BODIES_LEVEL`].
+/// The most bytes of a body in the link format, and the default of [`Limits::body_bytes_max`].
+const BODY_BYTES_MAX: usize = 17 << 20;
+/// The most bytes of a body at nodes below [`LARGE_BODIES_LEVEL`].
 const SMALL_BODY_BYTES_MAX: usize = (4 << 20) + (64 << 10);
 /// From this feature level on a node takes bodies of [`BODY_BYTES_MAX`].
 const LARGE_BODIES_LEVEL: u32 = 3;
-
-// What one node accepts reaches every other one, whatever version that has.
-const _: () = assert!(journal::ENTRY_BYTES_MAX + (32 << 10) <= SMALL_BODY_BYTES_MAX);
-const _: () = assert!(broker::ANSWER_BYTES_MAX <= BODY_BYTES_MAX);
 
 /// Returns the most bytes of an answer that a node of this feature level takes.
 pub const fn answer_bytes_max(level: u32) -> usize {

@@ -4,9 +4,9 @@ use std::fmt;
 use std::io;
 use std::sync::Arc;
 
-use broker::{Clock, Random};
 use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
+use types::{Clock, Random};
 
 use crate::accepting;
 use crate::asker::{Asker, NotBegun};
@@ -64,8 +64,11 @@ pub struct Outside {
     pub observer: Arc<dyn Observer>,
 }
 
+/// Is called with an answer as soon as it has arrived, on the link's task, and returns what the caller gets.
+pub type Arrival = Arc<dyn Fn(Bytes) -> Bytes + Send + Sync>;
+
 /// A request to another node.
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct Request {
     /// What is asked; below [`DISCOVERY_KINDS_END`](super::DISCOVERY_KINDS_END) also outside of a cluster.
     pub kind: u16,
@@ -73,8 +76,16 @@ pub struct Request {
     pub body: Bytes,
     /// Whether it, and its answer, go before others: votes and heartbeats.
     pub has_priority: bool,
-    /// Counts the answer while it waits for its caller.
-    pub arrival: Option<broker::Arrival>,
+    /// Lets the caller count the answer before it polls for it.
+    pub arrival: Option<Arrival>,
+}
+
+impl fmt::Debug for Request {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Request")
+            .field("kind", &self.kind)
+            .finish_non_exhaustive()
+    }
 }
 
 impl Request {

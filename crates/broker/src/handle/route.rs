@@ -16,7 +16,7 @@ use tracing::{error, warn};
 use types::{LogIndex, NodeId, TenantId};
 
 use crate::handle::broker::{Broker, Received};
-use crate::partition::arrival::Arrival;
+use crate::partition::arrival::counting;
 use crate::partition::budget::Reserved;
 use crate::partition::shared::{Shared, Status};
 use crate::protocol::error::{BrokerError, refusal};
@@ -399,10 +399,7 @@ impl Broker {
         let receiver = request
             .tenant()
             .filter(|_| matches!(request, Request::Receive(_)));
-        let arrival = receiver.map(|tenant| Arrival {
-            budget: self.shared.budget.clone(),
-            tenant,
-        });
+        let arrival = receiver.map(|tenant| counting(self.shared.budget.clone(), tenant));
         let answer = leader
             .forward(encode_request(request).into(), within, arrival)
             .await;

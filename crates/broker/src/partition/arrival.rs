@@ -8,16 +8,10 @@ use bytes::Bytes;
 use types::TenantId;
 
 use crate::partition::budget::{Budget, Reserved};
+use crate::protocol::leader::Arrival;
 
 /// Shorter answers are not counted: each connection waits for one at most.
 const COUNTED_BYTES_MIN: usize = 16 << 10;
-
-/// What the link does with an answer before it hands it on.
-#[derive(Debug, Clone)]
-pub struct Arrival {
-    pub(crate) budget: Arc<Budget>,
-    pub(crate) tenant: TenantId,
-}
 
 struct Counted {
     answer: Bytes,
@@ -30,23 +24,23 @@ impl AsRef<[u8]> for Counted {
     }
 }
 
-impl Arrival {
-    /// Returns the answer, which is in flight until it is dropped; no bytes if its account has no room for it.
-    pub fn admit(&self, answer: Bytes) -> Bytes {
+/// Returns a callback that counts an answer as in flight until it is dropped, or empties it if the account is at its limit.
+pub(crate) fn counting(budget: Arc<Budget>, tenant: TenantId) -> Arrival {
+    Arc::new(move |answer: Bytes| {
         if answer.len() < COUNTED_BYTES_MIN {
             return answer;
         }
-        match self.budget.reserve(self.tenant, answer.len() as u64) {
+        match budget.reserve(tenant, answer.len() as u64) {
             Ok(reserved) => Bytes::from_owner(Counted {
                 answer,
                 _reserved: reserved,
             }),
             Err(_) => {
-                self.budget.refused_whole(self.tenant, answer.len() as u64);
+                budget.refused_whole(tenant, answer.len() as u64);
                 Bytes::new()
             }
         }
-    }
+    })
 }
 
 #[cfg(test)]
@@ -62,7 +56,7 @@ mod tests {
         }));
         let arrive = |tenant: &str| {
             let (budget, tenant) = (budget.clone(), tenant.parse().unwrap());
-            Arrival { budget, tenant }.admit(vec![1; 1 << 20].into())
+            counting(budget, tenant)(vec![1; 1 << 20].into())
         };
         let waiting = ["000000000001", "000000000001", "000000000001", "000000000002"].map(arrive);
         assert_eq!(

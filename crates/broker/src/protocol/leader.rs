@@ -3,6 +3,7 @@
 use std::fmt::Debug;
 use std::future::Future;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
@@ -12,11 +13,13 @@ use tokio::sync::Notify;
 
 use crate::capacity::room::{Fullness, Margin};
 use crate::owner::agreement::Checkpoint;
-use crate::partition::arrival::Arrival;
 use crate::protocol::error::BrokerError;
 
 /// An answer that is on its way from another node.
 pub type Forwarding = Pin<Box<dyn Future<Output = Result<Bytes, ForwardError>> + Send>>;
+
+/// Is called with an answer as soon as it has arrived, and returns what the caller gets.
+pub type Arrival = Arc<dyn Fn(Bytes) -> Bytes + Send + Sync>;
 
 /// The way to the node that leads.
 pub trait Leader: Debug + Send + Sync {

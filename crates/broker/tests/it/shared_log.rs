@@ -407,9 +407,7 @@ impl Leader for Way {
             }
             let target = target.ok_or(ForwardError::NoLeader)?;
             let answer = target.serve_forwarded(&request, ASKER).await;
-            let answer = arrival
-                .iter()
-                .fold(answer, |answer, arrival| arrival.admit(answer));
+            let answer = arrival.iter().fold(answer, |answer, arrival| arrival(answer));
             loss.map_or(Ok(answer), Err)
         })
     }

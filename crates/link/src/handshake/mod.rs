@@ -23,10 +23,9 @@ mod message;
 use std::io;
 use std::sync::Arc;
 
-use broker::{Clock, Random};
 use ring::digest::{SHA256, digest};
 use thiserror::Error;
-use types::WallTime;
+use types::{Clock, Random, WallTime};
 
 pub(super) use self::accept::greet;
 pub(super) use self::dial::dial;
