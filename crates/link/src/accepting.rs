@@ -30,7 +30,7 @@ pub(crate) async fn run(hub: Arc<Hub>, mut listener: Box<dyn Listener>) {
             }
         };
         let (counted, ends, is_crowded) = Unauthenticated::new(&hub, &from);
-        if is_crowded && hub.may_tell() {
+        if is_crowded && hub.may_log() {
             tracing::warn!(from, "too many connections that have not proved themselves");
         }
         hub.spawn(serve(hub.clone(), stream, from, counted, ends));
@@ -56,7 +56,7 @@ async fn serve(
         Ok(met) => met,
         Err(error) => {
             // Who refuses it says so in its own log.
-            let is_news = !matches!(error, HandshakeError::ByPeer(_)) && hub.may_tell();
+            let is_news = !matches!(error, HandshakeError::ByPeer(_)) && hub.may_log();
             return hub.report_refused(Side::Accepted, &from, &error, is_news);
         }
     };

@@ -5,6 +5,7 @@ use std::future::Future;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use admission::RateLimit;
 use tokio::runtime::Handle;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
@@ -22,8 +23,8 @@ use crate::served::Served;
 use crate::wire::Wire;
 use crate::{ClusterId, Identity, Lost, NodeId, Peer, Side, Target};
 
-/// How often the log tells of connections that came to nothing.
-const TELL_EVERY: Duration = Duration::from_secs(1);
+/// Anybody can open connections, so at most one that fails is logged in this interval.
+const LOG_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(crate) struct Hub {
     pub(crate) options: Options,
@@ -36,6 +37,8 @@ pub(crate) struct Hub {
     accepting: Mutex<Option<AbortHandle>>,
     /// How many connections there are, of both sides.
     connections: Condition<usize>,
+    started: Instant,
+    failure_log: RateLimit,
 }
 
 pub(crate) struct State {
@@ -47,8 +50,6 @@ pub(crate) struct State {
     pub(crate) accepted: BTreeMap<u64, Accepted>,
     pub(crate) next_accepted: u64,
     pub(crate) lobby: Lobby,
-    /// When the log last told of a connection that came to nothing.
-    told_at: Option<Instant>,
     heard: BTreeMap<NodeId, Arc<Heard>>,
 }
 
@@ -74,7 +75,6 @@ impl Hub {
             accepted: BTreeMap::new(),
             next_accepted: 0,
             lobby: Lobby::default(),
-            told_at: None,
             heard: BTreeMap::new(),
         };
         Self {
@@ -86,6 +86,8 @@ impl Hub {
             tasks: Mutex::default(),
             accepting: Mutex::default(),
             connections: Condition::new(0),
+            started: Instant::now(),
+            failure_log: RateLimit::per(LOG_INTERVAL),
         }
     }
 
@@ -215,14 +217,9 @@ impl Hub {
         self.outside.observer.lost(peer, side, lost);
     }
 
-    /// Whether the log tells of a connection that came to nothing: of one a second, however many come.
-    pub(crate) fn may_tell(&self) -> bool {
-        let (mut state, now) = (self.state(), Instant::now());
-        let may_tell = state.told_at.is_none_or(|told| now - told >= TELL_EVERY);
-        if may_tell {
-            state.told_at = Some(now);
-        }
-        may_tell
+    /// Whether a connection that failed is logged now.
+    pub(crate) fn may_log(&self) -> bool {
+        self.failure_log.is_due(self.started.elapsed())
     }
 
     /// Reports a handshake that came to nothing; the log says it only if it is news.
