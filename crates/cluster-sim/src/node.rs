@@ -249,7 +249,8 @@ impl Machine {
             random: Arc::new(SeededRandom::new(seed)),
             process: process.clone(),
             observer: Arc::new(NoObserver),
-            leader: Some(Arc::new(cluster.clone())),
+            forwarder: Some(Arc::new(cluster.clone())),
+            peers: Some(Arc::new(cluster.clone())),
         }
     }
 

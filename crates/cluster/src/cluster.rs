@@ -6,8 +6,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use broker::{
-    Asker, Broker, Checkpoint, Clock, ForwardError, Forwarding, Fullness, Leader, Margin, Process, Random,
-    Reply,
+    Asker, Broker, Checkpoint, Clock, ForwardError, Forwarder, Forwarding, Fullness, Margin, Process, Random,
+    Retry,
 };
 use bytes::Bytes;
 use journal::{Disk, JournalError, LocalOptions, Lock, ReplicatedLog, RestoreSnapshot, Space};
@@ -35,20 +35,17 @@ use crate::raft::codec::CodecError;
 use crate::raft::network::{CallError, Calling, Kind, Peers};
 use crate::room::{self, Rooms};
 
-/// For how long the leader is told something whose answer nobody needs, so that another one can be elected meanwhile, and how long
-/// each try may take.
-const TELL_FOR: Duration = Duration::from_secs(10);
+/// How the leader is sent a request whose answer nobody needs: for so long that another one can be elected meanwhile.
+const TELL_RETRY: Retry = Retry {
+    within: Duration::from_secs(10),
+    pauses: (Duration::from_millis(100), Duration::from_secs(1)),
+};
 /// How long the term in which a leader was told has to last, for that to count.
 const TOLD_FOR: Duration = Duration::from_secs(3);
+/// How long each try may take.
 const TELL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The first pause before the next try, and the longest: each is twice the one before.
-const TELL_PAUSES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(1));
 /// How long it may take to tell a node something that it is told again anyway.
 const NOTIFY_TIMEOUT: Duration = Duration::from_secs(1);
-/// For how long every node is told of an answer that did not come.
-const TELL_ALL_FOR: Duration = Duration::from_secs(60);
-/// The first pause before a node is told again, and the longest: each is twice the one before.
-const TELL_ALL_PAUSES: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(5));
 /// A node that was not heard for so long counts as out of reach.
 const SILENT_AFTER: Duration = Duration::from_secs(2);
 /// Longest pause before a node that is away is dialled again.
@@ -479,7 +476,7 @@ impl Cluster {
     }
 }
 
-impl Leader for Cluster {
+impl broker::Peers for Cluster {
     fn compare(&self, checkpoint: Checkpoint) {
         // None before the log is read: a start compares nothing.
         if self.0.links.get().is_some() {
@@ -508,10 +505,6 @@ impl Leader for Cluster {
             .map_or(fullness != Fullness::Short, |_| room::look(self, space, fullness))
     }
 
-    fn is_stalled(&self) -> bool {
-        self.started().is_some_and(|node| node.is_stalled())
-    }
-
     fn damaged(&self) {
         if let Some(node) = self.started() {
             node.damaged();
@@ -523,6 +516,12 @@ impl Leader for Cluster {
             links.set_level_min(level);
         }
     }
+}
+
+impl Forwarder for Cluster {
+    fn is_stalled(&self) -> bool {
+        self.started().is_some_and(|node| node.is_stalled())
+    }
 
     fn forward(&self, request: Bytes, within: Duration, arrival: Option<broker::Arrival>) -> Forwarding {
         let cluster = self.clone();
@@ -533,42 +532,27 @@ impl Leader for Cluster {
         Box::pin(async move { cluster.ask_leader(request, within).await })
     }
 
-    fn tell_all(&self, request: Bytes) {
+    fn notify_all(&self, request: Bytes) {
         let Some(view) = self.started().map(Node::view) else {
             return;
         };
         for (id, (address, _)) in view.members.into_iter().filter(|(id, _)| *id != view.id) {
             let (cluster, request) = (self.clone(), Request::new(TELL, request.clone()));
-            self.0.world.runtime.spawn(async move {
-                let until = Instant::now() + TELL_ALL_FOR;
-                let (mut pause, longest) = TELL_ALL_PAUSES;
-                while !cluster.ask_once(id, &address, request.clone()).await && Instant::now() < until {
-                    sleep_until(Instant::now() + pause).await;
-                    pause = longest.min(pause * 2);
-                }
+            self.runtime().spawn(async move {
+                let attempt = || cluster.ask_once(id, &address, request.clone());
+                Retry::NOTIFY_ALL.run(attempt).await
             });
         }
     }
 
-    fn tell(&self, request: Bytes) {
+    fn notify_leader(&self, request: Bytes) {
         let cluster = self.clone();
-        self.0.world.runtime.spawn(async move {
-            let until = Instant::now() + TELL_FOR;
-            let (mut pause, longest) = TELL_PAUSES;
+        self.runtime().spawn(async move {
             let term = || cluster.started().map(|node| node.view().term);
-            while Instant::now() < until {
-                let told = term();
-                if cluster.tell_leader(&request).await {
-                    // A leader that ends just then has heard it for nothing. To hear it twice does no harm.
-                    sleep_until(Instant::now() + TOLD_FOR).await;
-                    if term() == told {
-                        return;
-                    }
-                }
-                sleep_until(Instant::now() + pause).await;
-                pause = longest.min(pause * 2);
-            }
-            debug!("nobody was told of messages to give back: their leases run their time");
+            let send = || cluster.ask_leader(Request::new(TELL, request.clone()), TELL_TIMEOUT);
+            TELL_RETRY
+                .notify_leader((&cluster.0.broker, &request), (term, TOLD_FOR), send)
+                .await;
         });
     }
 }
@@ -617,26 +601,6 @@ impl Peers for Cluster {
 }
 
 impl Cluster {
-    /// Sends a request to the node that leads, which may be this one by now. Returns whether it has it: one that was elected and
-    /// does not serve yet has not.
-    async fn tell_leader(&self, request: &Bytes) -> bool {
-        let answer = match self.0.broker.get().filter(|broker| broker.leads()) {
-            Some(broker) => {
-                let asker = Asker {
-                    node: None,
-                    answer_bytes_max: 0,
-                    may_move_clock: false,
-                };
-                Ok(broker.serve_forwarded(request, asker).await)
-            }
-            None => {
-                let request = Request::new(TELL, request.clone());
-                self.ask_leader(request, TELL_TIMEOUT).await
-            }
-        };
-        answer.is_ok_and(|answer| was_taken(&answer))
-    }
-
     async fn answer_forwarded(&self, peer: &Peer, body: &[u8]) -> Result<Bytes, HandlerError> {
         let asker = Asker {
             node: Some(types::NodeId(peer.node.as_u64())),
@@ -646,11 +610,6 @@ impl Cluster {
         let broker = self.0.broker.get().ok_or(HandlerError::Busy)?;
         Ok(broker.serve_forwarded(body, asker).await)
     }
-}
-
-/// Whether a node has done what it was told.
-fn was_taken(answer: &[u8]) -> bool {
-    !matches!(broker::decode_reply(answer), Ok(Reply::NotLeader { .. }))
 }
 
 /// Serves what other nodes ask.

@@ -7,9 +7,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
-use broker::{Asker, Broker, Checkpoint, Clock, ForwardError, Forwarding, Fullness, Leader, OsRandom, Reply};
+use broker::{Asker, Broker, Checkpoint, Clock, ForwardError, Forwarder, Forwarding, OsRandom, Retry};
 use bytes::Bytes;
-use journal::{Disk, Space};
+use journal::Disk;
 use journal_redis::{
     AcceptError, Identity, Marker, Options, Peers, Problem, RedisLog, Registration, Salvaged,
 };
@@ -35,9 +35,12 @@ const HASHES_MAX: usize = 32;
 /// How long an owner that stops waits for its successor, and how often it looks.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(2);
 const HANDOVER_LOOK: Duration = Duration::from_millis(5);
-/// For how long, and how often, a request without an answer is repeated.
-const TELL_FOR: Duration = Duration::from_secs(30);
+/// How often the owner is sent a request whose answer nobody needs, and how long its term has to last for that to count.
 const TELL_EVERY: Duration = Duration::from_millis(500);
+const TELL_RETRY: Retry = Retry {
+    within: Duration::from_secs(30),
+    pauses: (TELL_EVERY, TELL_EVERY),
+};
 /// How often the owner writes a snapshot for an instance that cannot read the log.
 const HELP_EVERY: Duration = Duration::from_secs(30);
 /// How often the data directory notes how far the log has come.
@@ -403,27 +406,9 @@ impl Instance {
         lock(&self.0.own).address.clone_from(&advertise);
         Ok(advertise)
     }
-
-    /// Sends a request to the owner, which may be this instance by now. Returns whether the owner has taken it.
-    async fn tell_owner(&self, body: &Bytes) -> bool {
-        let answer = match self.0.broker.get().filter(|broker| broker.leads()) {
-            Some(broker) => Ok(broker
-                .serve_forwarded(
-                    body,
-                    Asker {
-                        node: None,
-                        answer_bytes_max: 0,
-                        may_move_clock: false,
-                    },
-                )
-                .await),
-            None => self.forward(body.clone(), ASK_TIMEOUT, None).await,
-        };
-        answer.is_ok_and(|answer| !matches!(broker::decode_reply(&answer), Ok(Reply::NotLeader { .. })))
-    }
 }
 
-impl Leader for Instance {
+impl Forwarder for Instance {
     fn forward(&self, body: Bytes, within: Duration, arrival: Option<broker::Arrival>) -> Forwarding {
         let instance = self.clone();
         Box::pin(async move {
@@ -446,43 +431,43 @@ impl Leader for Instance {
         })
     }
 
-    fn tell(&self, body: Bytes) {
-        let (instance, until) = (self.clone(), Instant::now() + TELL_FOR);
+    fn notify_leader(&self, body: Bytes) {
+        let instance = self.clone();
         self.0.settings.runtime.spawn(async move {
-            while Instant::now() < until {
-                let term = instance.log().status().term;
-                let is_taken = instance.tell_owner(&body).await;
-                sleep_until(Instant::now() + TELL_EVERY).await;
-                // An owner that hands over just then has heard it for nothing. To hear it twice does no harm.
-                if is_taken && instance.log().status().term == term {
-                    return;
-                }
-            }
-            debug!("nobody was told of messages to give back: their leases run their time");
+            let term = || instance.log().status().term;
+            let send = || instance.forward(body.clone(), ASK_TIMEOUT, None);
+            TELL_RETRY
+                .notify_leader((&instance.0.broker, &body), (term, TELL_EVERY), send)
+                .await;
         });
     }
 
-    fn tell_all(&self, body: Bytes) {
+    fn notify_all(&self, body: Bytes) {
         for other in self.0.others.all() {
-            let (instance, request, until) =
-                (self.clone(), request(FORWARD, &body), Instant::now() + TELL_FOR);
+            let (instance, request) = (self.clone(), request(FORWARD, &body));
             self.0.settings.runtime.spawn(async move {
-                let mut pause = TELL_EVERY;
-                while instance
-                    .0
-                    .others
-                    .ask(&other.registration, request.clone())
-                    .await
-                    .is_none()
-                    && Instant::now() < until
-                {
-                    sleep_until(Instant::now() + pause).await;
-                    pause *= 2;
-                }
+                let ask = || instance.0.others.ask(&other.registration, request.clone());
+                Retry::NOTIFY_ALL.run(|| async { ask().await.is_some() }).await
             });
         }
     }
 
+    fn hurry(&self) {
+        self.log().look_now();
+    }
+
+    fn spread(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
+        let own = async {
+            tokio::time::timeout(ASK_TIMEOUT, self.0.broker.get()?.for_operators().has_caught_up())
+                .await
+                .ok()
+        };
+        // Whoever misses it has the change with its next look at Redis.
+        Box::pin(async { drop(tokio::join!(own, self.0.others.ask_live(CATCH_UP))) })
+    }
+}
+
+impl broker::Peers for Instance {
     fn compare(&self, Checkpoint { index, since, hash }: Checkpoint) {
         let mut hashes = lock(&self.0.hashes);
         let Some(chain) = self.log().chain_at(index).filter(|_| self.halted().is_none()) else {
@@ -509,29 +494,8 @@ impl Leader for Instance {
             .min(broker::level_max())
     }
 
-    fn room(&self, _space: Space, fullness: Fullness) -> bool {
-        fullness != Fullness::Short
-    }
-
-    /// Another owner would read the same bytes.
-    fn damaged(&self) {}
-
     fn raised(&self, level: u32) {
         self.0.others.links().inspect(|links| links.set_level_min(level));
-    }
-
-    fn hurry(&self) {
-        self.log().look_now();
-    }
-
-    fn spread(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
-        let own = async {
-            tokio::time::timeout(ASK_TIMEOUT, self.0.broker.get()?.for_operators().has_caught_up())
-                .await
-                .ok()
-        };
-        // Whoever misses it has the change with its next look at Redis.
-        Box::pin(async { drop(tokio::join!(own, self.0.others.ask_live(CATCH_UP))) })
     }
 }
 

@@ -17,8 +17,9 @@ impl Broker {
         key: QueueKey,
         options: PeekOptions,
     ) -> Result<Option<(QueueId, Vec<MessageView>)>, BrokerError> {
-        self.settle().await;
-        self.look(Look::Messages(Named::Key(key), options)).await
+        let route = self.route(Some(key.tenant));
+        route.settle().await;
+        route.look(Look::Messages(Named::Key(key), options)).await
     }
 
     /// Runs a function that may walk all messages on a copy of the state, with the incarnation of a queue. One runs at a time, accounts
@@ -28,8 +29,8 @@ impl Broker {
         key: &QueueKey,
         scan: impl FnOnce(&PartitionSnapshot, QueueId) -> T,
     ) -> Result<(QueueId, T), BrokerError> {
-        let _turn = self.shared.scans.next(key.tenant.as_u64()).await;
-        let state = self.state().await?;
+        let _turn = self.resources().scans.next(key.tenant.as_u64()).await;
+        let state = self.route(Some(key.tenant)).state().await?;
         let id = state.queue_id(key).ok_or(QueueError::NoSuchQueue)?;
         Ok((id, aside(|| scan(&state, id))))
     }
@@ -42,9 +43,9 @@ impl Broker {
         page: Page,
     ) -> Result<Vec<Peeked>, BrokerError> {
         shorten(&mut messages, page, PEEK_BYTES_MAX);
-        let mut peeked = self.with_contents(queue, messages, None).await?;
+        let mut peeked = self.route(None).with_contents(queue, messages, None).await?;
         // The clock of the state stands still between entries.
-        let now: Timestamp = self.look(Look::Clock).await?;
+        let now: Timestamp = self.route(None).look(Look::Clock).await?;
         for Peeked { message, .. } in &mut peeked {
             message.visible_in = message.visible_at.map(|at| at.since(now));
             message.age = now.since(message.age_from);

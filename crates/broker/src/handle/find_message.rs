@@ -45,7 +45,7 @@ impl Broker {
         loop {
             let batch: Vec<Located<'_>> = aside(|| rest.by_ref().take(BATCH).collect());
             let slots = batch.iter().map(|message| message.slot).collect();
-            let taken: Vec<Taken> = self.look(Look::Slots(slots)).await?;
+            let taken: Vec<Taken> = self.route(None).look(Look::Slots(slots)).await?;
             let payloads = taken
                 .iter()
                 .map(|one| (one.delivery.handle.slot, one.delivery.payload));

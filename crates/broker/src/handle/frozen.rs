@@ -3,17 +3,18 @@
 
 use std::collections::{BTreeMap, HashSet};
 use std::io::{self, Write};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use journal::{File, Place};
 use queue_core::{PartitionSnapshot, PayloadId};
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 use types::{LogIndex, Slot, WallTime};
 
 use crate::capacity::backup_room::Hold;
 use crate::handle::broker::Broker;
-use crate::partition::shared::{Shared, Status};
+use crate::partition::driver::Driver;
+use crate::partition::handle::Status;
 use crate::protocol::error::BrokerError;
 use crate::protocol::request::{Read, Request};
 use crate::store::contents::{ContentsSnapshot, Held, Stored};
@@ -72,33 +73,29 @@ pub struct FrozenContent {
 impl Broker {
     /// Takes the state of this moment: whatever was answered before the call, by any node, is in it.
     pub async fn freeze(&self) -> Result<Frozen, BrokerError> {
-        let index = match self.shared.options.leader {
+        let index = match self.first().forwarder() {
             None => LogIndex(0),
             Some(_) => self.ask(Request::Read(Read::LastEntry)).await?,
         };
         let until = Instant::now() + CATCH_UP;
         loop {
-            let shared = self.shared.clone();
-            let frozen = tokio::task::spawn_blocking(move || shared.freeze(index)).await;
+            let driver = self.first_driver().clone();
+            let frozen = tokio::task::spawn_blocking(move || driver.freeze(index)).await;
             if let Some(frozen) = frozen.map_err(|_| BrokerError::Unknown)? {
                 return Ok(frozen);
             }
-            if self.shared.status() == Status::Recovering || Instant::now() >= until {
+            if self.status() == Status::Recovering || Instant::now() >= until {
                 return Err(BrokerError::Recovering);
             }
-            // Sooner if this node begins to lead, or ceases to.
-            timeout(LOOK_EVERY, self.shared.roles.notified())
-                .await
-                .unwrap_or_default();
+            self.first().pause(LOOK_EVERY).await;
         }
     }
 }
 
-impl Shared {
+impl Driver {
     /// Takes the state between two commit turns; none if this entry is not applied yet.
     fn freeze(&self, index: LogIndex) -> Option<Frozen> {
-        let guard = self.drivers.committer().lock();
-        let guard = guard.unwrap_or_else(PoisonError::into_inner);
+        let guard = self.between_turns();
         let frozen = guard.as_ref().and_then(|driven| {
             let (owner, journal) = driven.parts();
             let is_there = owner.index() >= index && owner.index().0 > 0;
@@ -119,7 +116,7 @@ impl Shared {
         });
         drop(guard);
         // A reactor that wanted a turn meanwhile has left it to the commit thread.
-        self.inbox.nudge();
+        self.handle().inbox().nudge();
         frozen
     }
 }

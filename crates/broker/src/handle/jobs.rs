@@ -56,10 +56,11 @@ impl Broker {
 
     /// Sums up the jobs of a queue.
     pub async fn job_summary(&self, key: QueueKey) -> Result<JobSummary, BrokerError> {
+        let partition = self.partition(key.tenant);
         let answer: Box<(LogIndex, JobSummary)> = self.ask(Request::Read(Read::Jobs { key })).await?;
         let (entry, summary) = *answer;
-        if self.shared.options.leader.is_some() {
-            let applied = timeout(CATCH_UP, self.applied(entry)).await;
+        if partition.forwarder().is_some() {
+            let applied = timeout(CATCH_UP, partition.applied(entry)).await;
             applied.map_err(|_| BrokerError::NoLeader)?;
         }
         Ok(summary)
@@ -67,7 +68,7 @@ impl Broker {
 
     /// Returns all jobs as this node knows them. It costs the owner a copy of the ledger's chunk table, so callers share it.
     pub async fn job_picture(&self) -> Result<Arc<Picture>, BrokerError> {
-        let Shown(picture) = self.look(Look::Jobs).await?;
+        let Shown(picture) = self.route(None).look(Look::Jobs).await?;
         Ok(picture)
     }
 
@@ -75,10 +76,10 @@ impl Broker {
     pub async fn job_content(&self, key: QueueKey, id: JobId) -> Result<Option<JobContent>, BrokerError> {
         let tenant = key.tenant;
         self.job_summary(key.clone()).await?;
-        let found: Vec<Taken> = self.look(Look::JobContent(key, id)).await?;
+        let found: Vec<Taken> = self.route(Some(tenant)).look(Look::JobContent(key, id)).await?;
         let bytes = found.first().map_or(0, |found| found.delivery.content_bytes);
         let mut reserved = self
-            .shared
+            .resources()
             .budget
             .reserve(tenant, bytes.into())
             .map_err(refusal_of_contents)?;

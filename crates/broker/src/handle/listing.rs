@@ -26,7 +26,7 @@ impl Broker {
         Listing {
             broker: self,
             tenant,
-            _alone: self.shared.listings.enter_alone(tenant).await,
+            _alone: self.resources().listings.enter_alone(tenant).await,
         }
     }
 }

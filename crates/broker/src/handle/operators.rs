@@ -2,24 +2,20 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use queue_core::{MessageView, OperatorChange, PartitionSnapshot, PeekOptions, QueueError, QueueView};
-use tokio::time::timeout;
 use turns::aside;
 use types::{QueueId, QueueKey, QueueName, Sequence, TenantId};
 
 use crate::handle::broker::Broker;
 use crate::handle::fetch::{Fetched, fetch};
+use crate::handle::route::Route;
 use crate::partition::budget::Reserved;
-use crate::protocol::error::{BrokerError, refusal, refusal_of_contents};
-use crate::protocol::request::{Answer, Look, Named, QueuePage, Read, Request, Shown};
+use crate::protocol::error::{BrokerError, refusal_of_contents};
+use crate::protocol::request::{Look, Named, QueuePage, Request, Shown};
 
 /// An operator's peek ends with the message at which the contents reach this length.
 pub const PEEK_BYTES_MAX: u64 = 10 << 20;
-
-/// How long a look waits for a follower to have what the leader has.
-const CATCH_UP: Duration = Duration::from_millis(250);
 
 /// A message that was looked at.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,14 +27,6 @@ pub struct Peeked {
 }
 
 impl Broker {
-    /// Returns a handle whose requests do not count on a reactor to start the commit.
-    #[must_use]
-    pub fn for_operators(&self) -> Self {
-        let mut broker = self.clone();
-        broker.kicks = true;
-        broker
-    }
-
     /// Makes a change of an operator.
     pub async fn operate(&self, change: OperatorChange) -> Result<(), BrokerError> {
         self.ask(Request::operate(change)).await
@@ -54,24 +42,23 @@ impl Broker {
 
     /// Returns all queues as this node knows them, in the order of tenant and name.
     pub async fn queues(&self) -> Result<Arc<Vec<QueueView>>, BrokerError> {
-        self.settle().await;
-        let Shown(queues) = self.look(Look::Queues).await?;
+        self.route(None).settle().await;
+        let Shown(queues) = self.route(None).look(Look::Queues).await?;
         Ok(queues)
     }
 
     /// Returns the whole state as this node knows it.
     pub async fn state(&self) -> Result<Arc<PartitionSnapshot>, BrokerError> {
-        self.settle().await;
-        let Shown(state) = self.look(Look::State).await?;
-        Ok(state)
+        self.route(None).state().await
     }
 
     /// Returns messages of a queue in the order in which they were sent. Nothing is counted, hidden or moved. The page ends early at
     /// [`PEEK_BYTES_MAX`].
     pub async fn peek(&self, key: QueueKey, options: PeekOptions) -> Result<Vec<Peeked>, BrokerError> {
+        let route = self.route(Some(key.tenant));
         let (queue, mut messages) = self.find_messages(key, options).await?;
         shorten(&mut messages, options.page, PEEK_BYTES_MAX);
-        self.with_contents(queue, messages, None).await
+        route.with_contents(queue, messages, None).await
     }
 
     /// Does the same for a client: it stops behind the message with which the contents reach `bytes_max`, and they count as in flight
@@ -86,19 +73,18 @@ impl Broker {
         let (queue, mut messages) = self.find_messages(key, options).await?;
         let bytes = shorten(&mut messages, options.page, bytes_max);
         let mut reserved = self
-            .shared
+            .resources()
             .budget
             .reserve(tenant, bytes)
             .map_err(refusal_of_contents)?;
-        Ok((
-            self.with_contents(queue, messages, Some(&mut reserved)).await?,
-            reserved,
-        ))
+        let route = self.route(Some(tenant));
+        let peeked = route.with_contents(queue, messages, Some(&mut reserved)).await?;
+        Ok((peeked, reserved))
     }
 
     /// Returns the name of one of an account's queues, if this node knows it.
     pub async fn queue_name(&self, tenant: TenantId, id: QueueId) -> Result<Option<QueueName>, BrokerError> {
-        let QueuePage { mut names, .. } = self.look(Look::QueueName(tenant, id)).await?;
+        let QueuePage { mut names, .. } = self.route(Some(tenant)).look(Look::QueueName(tenant, id)).await?;
         Ok(names.pop())
     }
 
@@ -107,16 +93,38 @@ impl Broker {
         key: QueueKey,
         options: PeekOptions,
     ) -> Result<(QueueId, Vec<MessageView>), BrokerError> {
-        let queue = Named::Key(key);
-        self.settle().await;
-        match self.look(Look::Messages(queue.clone(), options)).await? {
+        match self.list_messages(key.clone(), options).await? {
             Some(found) => Ok(found),
-            None => self.scan(&queue, options).await,
+            None => self.scan(&Named::Key(key), options).await,
         }
     }
 
-    pub(crate) async fn with_contents(
+    /// Goes through all messages of the server beside other requests. That may take a while, so one scan runs at a time, accounts
+    /// in turn.
+    pub(crate) async fn scan(
         &self,
+        queue: &Named,
+        options: PeekOptions,
+    ) -> Result<(QueueId, Vec<MessageView>), BrokerError> {
+        let _turn = self.resources().scans.next(queue.tenant().as_u64()).await;
+        let Shown(state): Shown<PartitionSnapshot> =
+            self.route(Some(queue.tenant())).look(Look::State).await?;
+        let id = queue
+            .id(|key| state.queue_id(key))
+            .ok_or(QueueError::NoSuchQueue)?;
+        Ok((id, aside(move || state.messages(id, options))))
+    }
+}
+
+impl Route<'_> {
+    pub(super) async fn state(self) -> Result<Arc<PartitionSnapshot>, BrokerError> {
+        self.settle().await;
+        let Shown(state) = self.look(Look::State).await?;
+        Ok(state)
+    }
+
+    pub(super) async fn with_contents(
+        self,
         queue: QueueId,
         messages: Vec<MessageView>,
         reserved: Option<&mut Reserved>,
@@ -133,38 +141,6 @@ impl Broker {
             message,
         };
         Ok(messages.into_iter().map(with_content).collect())
-    }
-
-    /// Goes through all messages of the server beside other requests. That may take a while, so one scan runs at a time, accounts
-    /// in turn.
-    pub(crate) async fn scan(
-        &self,
-        queue: &Named,
-        options: PeekOptions,
-    ) -> Result<(QueueId, Vec<MessageView>), BrokerError> {
-        let _turn = self.shared.scans.next(queue.tenant().as_u64()).await;
-        let Shown(state): Shown<PartitionSnapshot> = self.look(Look::State).await?;
-        let id = queue
-            .id(|key| state.queue_id(key))
-            .ok_or(QueueError::NoSuchQueue)?;
-        Ok((id, aside(move || state.messages(id, options))))
-    }
-
-    /// Shows something of the state of this node.
-    pub(crate) async fn look<A: Answer>(&self, look: Look) -> Result<A, BrokerError> {
-        A::of(self.ask_own(Request::Look(look)).await?).map_err(refusal)
-    }
-
-    /// Has due timers applied by whoever leads, so that what is shown is as it is now. Without anybody who leads it is
-    /// shown as it was.
-    pub(crate) async fn settle(&self) {
-        if let Err(reason) = self.ask::<()>(Request::Read(Read::Settle)).await {
-            tracing::debug!(%reason, "timers were not applied before a look");
-        } else if self.shared.options.leader.is_some()
-            && timeout(CATCH_UP, self.has_caught_up()).await != Ok(Ok(()))
-        {
-            tracing::debug!("this node has not caught up before a look");
-        }
     }
 }
 

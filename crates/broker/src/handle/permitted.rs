@@ -7,7 +7,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 use types::{QueueKey, TenantId, WallTime, limits};
 
-use crate::handle::broker::{Broker, ReceiveOptions, Received};
+use crate::handle::broker::Broker;
+use crate::handle::receive::{ReceiveOptions, Received};
 use crate::protocol::error::BrokerError;
 
 /// The pause after each look at the right of a receive: an account that changes its policies without end keeps nobody busy.
@@ -28,7 +29,7 @@ pub struct Right<F> {
 impl Broker {
     /// Returns how many changes of rights there were. A request that asks before it is let in hears of all later ones.
     pub fn rights_seen(&self) -> u64 {
-        self.shared.rights.seen()
+        self.resources().right_changes.seen()
     }
 
     /// Takes messages like [`Broker::receive`], as long as the caller may have them.
@@ -53,7 +54,7 @@ impl Broker {
                 reason = ended, if is_long_poll => return Err(reason),
             }
         };
-        if self.shared.rights.has_changed(accounts, right.seen) || self.is_over(right.ends) {
+        if self.resources().right_changes.has_changed(accounts, right.seen) || self.is_over(right.ends) {
             // If it has ended, what was taken goes back with the answer that is dropped.
             (right.check)()?;
         }
@@ -66,7 +67,7 @@ impl Broker {
         accounts: [TenantId; 2],
         right: &Right<impl Fn() -> Result<Option<WallTime>, E>>,
     ) -> E {
-        let rights = &self.shared.rights;
+        let rights = &self.resources().right_changes;
         let (mut seen, mut ends) = (right.seen, right.ends);
         loop {
             tokio::select! {

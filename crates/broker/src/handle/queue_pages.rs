@@ -21,13 +21,13 @@ impl Broker {
     /// Returns what [`Broker::queues`] does, but not of one instant: each page is of its own commit turn. Due timers are applied first
     /// if `settles`.
     pub async fn queues_in_pages(&self, settles: bool) -> Result<Vec<QueueView>, BrokerError> {
-        if settles && timeout(SETTLE_WAIT, self.settle()).await.is_err() {
+        if settles && timeout(SETTLE_WAIT, self.route(None).settle()).await.is_err() {
             tracing::debug!("timers were not applied in time before a look");
         }
         let mut queues: Vec<QueueView> = Vec::new();
         loop {
             let after = queues.last().map(|queue| queue.key().clone());
-            let Shown(page): Shown<Vec<QueueView>> = self.look(Look::QueuesAfter(after)).await?;
+            let Shown(page): Shown<Vec<QueueView>> = self.route(None).look(Look::QueuesAfter(after)).await?;
             let is_last = page.len() < PAGE_QUEUES;
             queues.extend(Arc::unwrap_or_clone(page));
             if is_last {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use queue_core::Handle;
 
 use crate::partition::budget::Reserved;
-use crate::partition::shared::Shared;
+use crate::partition::handle::PartitionHandle;
 use crate::protocol::error::{BrokerError, refusal_of_contents};
 use crate::protocol::request::{ReceivedMessage, WaiterId};
 
@@ -16,7 +16,7 @@ const HEADS_BYTES: u64 = 64 << 10;
 #[derive(Debug)]
 #[must_use = "dropping a take gives its messages back"]
 pub struct Take {
-    shared: Arc<Shared>,
+    partition: Arc<PartitionHandle>,
     /// In the order of the answer.
     handles: Vec<Handle>,
     /// The name of the receive at the node that leads, if that waits to hear what becomes of its answer.
@@ -26,9 +26,9 @@ pub struct Take {
 }
 
 impl Take {
-    pub(crate) fn new(shared: Arc<Shared>, handles: Vec<Handle>, reserved: Reserved) -> Self {
+    pub(crate) fn new(partition: Arc<PartitionHandle>, handles: Vec<Handle>, reserved: Reserved) -> Self {
         Self {
-            shared,
+            partition,
             handles,
             sent_on: WaiterId::NONE,
             reserved,
@@ -76,7 +76,8 @@ impl Take {
         }
         while let Err(refusal) = reserve(self, bytes(count)) {
             if is_repeatable {
-                self.shared
+                self.partition
+                    .resources()
                     .budget
                     .refused_whole(self.reserved.tenant(), bytes(count));
             }
@@ -85,7 +86,7 @@ impl Take {
                 return Err(refusal);
             }
         }
-        self.shared.give_back(self.handles.drain(count..));
+        self.partition.give_back(self.handles.drain(count..));
         Ok(count)
     }
 
@@ -106,12 +107,8 @@ impl Take {
 
     /// The whole answer was handed to the client's connection: the leases run their time.
     pub fn delivered(mut self) {
-        let handles = std::mem::take(&mut self.handles);
-        if self.sent_on == WaiterId::NONE {
-            self.shared.unconfirmed.remove(&handles);
-        } else {
-            self.shared.confirm(self.sent_on);
-        }
+        self.partition
+            .confirm(self.sent_on, &std::mem::take(&mut self.handles));
     }
 
     /// Somebody else sees to it that the messages are delivered or given back. Their contents are in flight as long as what is
@@ -130,10 +127,11 @@ impl Drop for Take {
     fn drop(&mut self) {
         if !self.handles.is_empty() {
             // Its connection may have been closed for the room that the answer took.
-            self.shared
+            self.partition
+                .resources()
                 .budget
                 .refused_whole(self.reserved.tenant(), self.reserved.bytes());
         }
-        self.shared.give_back(self.handles.drain(..));
+        self.partition.give_back(self.handles.drain(..));
     }
 }

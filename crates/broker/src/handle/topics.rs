@@ -1,7 +1,6 @@
 //! What the APIs ask about topics. Filters and envelopes are not known here, but in the crate `topics`.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use queue_core::{
@@ -11,9 +10,10 @@ use tokio::time::timeout;
 use types::{TopicKey, limits};
 
 use crate::handle::broker::Broker;
+use crate::handle::route::Route;
 use crate::partition::taps::Tap;
 use crate::partition::topic_table::{KnownTopic, TopicTable};
-use crate::protocol::error::{BrokerError, refusal, refusal_of_contents};
+use crate::protocol::error::{BrokerError, refusal_of_contents};
 use crate::protocol::request::{Answer, Look, Named, Reply, Request, Write};
 use crate::protocol::share::Pool;
 
@@ -25,29 +25,23 @@ const BACKFILL_SCAN: usize = 100_000;
 impl Broker {
     /// Returns the topics as this node has applied them.
     pub fn topics(&self) -> &TopicTable {
-        &self.shared.topics
+        self.first().topics()
     }
 
     /// Returns the topics with every change that any node has answered before this call.
     pub async fn current_topics(&self) -> Result<&TopicTable, BrokerError> {
-        timeout(CATCH_UP, self.has_caught_up())
-            .await
-            .map_err(|_| BrokerError::NoLeader)??;
-        Ok(self.topics())
+        current_topics(self.route(None)).await
     }
 
-    /// Returns one of those.
+    /// Returns a topic with every change that any node has answered before this call.
     pub async fn current_topic(&self, key: &TopicKey) -> Result<Arc<KnownTopic>, BrokerError> {
-        Ok(self
-            .current_topics()
-            .await?
-            .get(key)
-            .ok_or(TopicError::NoSuchTopic)?)
+        let topics = current_topics(self.route(Some(key.tenant))).await?;
+        Ok(topics.get(key).ok_or(TopicError::NoSuchTopic)?)
     }
 
     /// Returns the feature level that this node has applied.
     pub fn feature_level(&self) -> u32 {
-        self.shared.level.load(Ordering::Relaxed)
+        self.first().level()
     }
 
     /// Refuses what needs a feature level that the cluster has not reached.
@@ -60,7 +54,7 @@ impl Broker {
 
     /// Whether any queue has an access policy.
     pub fn has_policies(&self) -> bool {
-        self.shared.policies.has_any()
+        self.partitions().any(|partition| partition.policies().has_any())
     }
 
     /// Changes a topic.
@@ -79,6 +73,7 @@ impl Broker {
 
     /// Gives a subscription the older messages that it has still to get. A repeated call goes on where the last one ended.
     pub async fn backfill(&self, key: &TopicKey, number: u32) -> Result<(), BrokerError> {
+        let route = self.route(Some(key.tenant));
         loop {
             let topic = self.current_topic(key).await?;
             let subscription = topic
@@ -90,7 +85,7 @@ impl Broker {
             };
             let source = Named::Id(key.tenant, backfill.source);
             let mut options = PeekOptions::after(backfill.after, limits::SUBSCRIPTIONS_MAX);
-            let (_, found) = match self.look(Look::Messages(source.clone(), options)).await? {
+            let (_, found) = match route.look(Look::Messages(source.clone(), options)).await? {
                 Some(found) => found,
                 None => {
                     options.max = BACKFILL_SCAN;
@@ -102,7 +97,7 @@ impl Broker {
                 .filter(|message| message.sequence < backfill.before);
             let older: Vec<_> = older.map(|message| (message.sequence, message.slot)).collect();
             let _in_flight = self
-                .shared
+                .resources()
                 .budget
                 .reserve(key.tenant, size_of_val(&*older) as u64)
                 .map_err(refusal_of_contents)?;
@@ -117,16 +112,16 @@ impl Broker {
 
     /// Begins to watch what the subscriptions of a topic get, unless its account has `own_max` taps.
     pub fn tap(&self, key: TopicKey, own_max: Option<u32>) -> Result<Arc<Tap>, BrokerError> {
-        self.shared
+        self.resources()
             .taps
             .open(key, own_max)
-            .map_err(|shortage| refusal(Reply::of_shortage(shortage, Pool::Polls)))
+            .map_err(|shortage| Reply::of_shortage(shortage, Pool::Polls).into())
     }
 
     async fn ask_about_topic<A: Answer>(&self, command: Command) -> Result<A, BrokerError> {
         // A leader of an earlier version could not read it.
         let is_too_low = || !self.leads() && self.feature_level() < TOPICS_LEVEL;
-        if self.shared.options.leader.is_some() && is_too_low() {
+        if self.first().forwarder().is_some() && is_too_low() {
             self.current_topics().await?;
             if is_too_low() {
                 return Err(QueueError::LevelTooLow.into());
@@ -134,4 +129,10 @@ impl Broker {
         }
         self.ask(Request::Write(Write { key: None, command })).await
     }
+}
+
+async fn current_topics(route: Route<'_>) -> Result<&TopicTable, BrokerError> {
+    let caught_up = timeout(CATCH_UP, route.catch_up()).await;
+    caught_up.map_err(|_| BrokerError::NoLeader)??;
+    Ok(route.partition.topics())
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod cleaning;
 pub(crate) mod defragment;
+pub(crate) mod peers;
 pub(crate) mod process;
 pub(crate) mod runner;
 pub(crate) mod snapshots;

@@ -19,9 +19,9 @@ use crate::maintenance::defragment::Defragmenter;
 use crate::maintenance::snapshots::Snapshots;
 use crate::owner::agreement::Checkpoint;
 use crate::owner::state::{Now, Owner};
-use crate::partition::shared::{ReplyTo, Shared};
+use crate::partition::handle::PartitionHandle;
 use crate::protocol::forward::{MEMORY_LEVEL, encode_request};
-use crate::protocol::request::Request;
+use crate::protocol::request::{ReplyTo, Request};
 
 /// Idle time after which the log is sealed.
 const SEAL_AFTER: Duration = Duration::from_millis(100);
@@ -33,7 +33,7 @@ const CLOCK_STEP_MILLIS: u64 = 100;
 
 /// What is maintained.
 pub(crate) struct Site<'a> {
-    pub(crate) shared: &'a Arc<Shared>,
+    pub(crate) shared: &'a Arc<PartitionHandle>,
     pub(crate) journal: &'a mut dyn Journal,
     pub(crate) owner: &'a mut Owner<ReplyTo>,
 }
@@ -62,7 +62,7 @@ pub(crate) enum Finished {
 
 /// Hands a result back when its thread ends, however that is.
 struct HandBack {
-    shared: Arc<Shared>,
+    shared: Arc<PartitionHandle>,
     finished: Sender<Finished>,
     result: Finished,
 }
@@ -94,7 +94,7 @@ impl Threads {
     /// Runs work on a thread of its own. Returns whether it was started.
     pub(crate) fn spawn(
         &mut self,
-        shared: &Arc<Shared>,
+        shared: &Arc<PartitionHandle>,
         name: &str,
         work: impl FnOnce() -> Finished + Send + 'static,
     ) -> bool {
@@ -269,7 +269,7 @@ impl Maintenance {
             }
             Finished::Hashed(checkpoint) => {
                 self.is_hashing = false;
-                if let Some(leader) = &site.shared.options.leader {
+                if let Some(leader) = &site.shared.options.peers {
                     leader.compare(checkpoint);
                 }
                 true
@@ -291,7 +291,7 @@ impl Maintenance {
     }
 
     /// Has the next segment made, and old ones removed.
-    pub(crate) fn prepare(&mut self, shared: &Arc<Shared>, journal: &mut dyn Journal) {
+    pub(crate) fn prepare(&mut self, shared: &Arc<PartitionHandle>, journal: &mut dyn Journal) {
         if let Some(preparation) = journal.take_preparation() {
             // Lost if no thread can be started: then segments are made while a proposal waits.
             self.is_preparing = self.threads.spawn(shared, "journal-prepare", move || {
@@ -342,7 +342,7 @@ impl Maintenance {
             Ok(Some(space)) => {
                 self.room.look(space, self.snapshots.room(site.owner));
                 let is_short = self.room.is_short();
-                let leader = options.leader.as_deref();
+                let leader = options.peers.as_deref();
                 let has_quorum = leader.is_none_or(|leader| leader.room(space, self.room.fullness()));
                 site.owner.refuse_sends(is_short || !has_quorum);
                 let of_quorum = leader
@@ -357,7 +357,7 @@ impl Maintenance {
                     Some(_) => Refused::Account,
                     None => Refused::Nobody,
                 };
-                site.shared.room.refuse(self.room.refused);
+                site.shared.resources.disk.refuse(self.room.refused);
                 options.observer.room(space, is_short, self.room.refused);
             }
             Ok(None) => {}
@@ -369,7 +369,7 @@ impl Maintenance {
     /// Measures the process, and acts on the result. Returns when that is needed again.
     fn look_at_memory(
         &mut self,
-        shared: &Shared,
+        shared: &PartitionHandle,
         owner: &mut Owner<ReplyTo>,
         now: Duration,
     ) -> Option<Duration> {
@@ -388,8 +388,13 @@ impl Maintenance {
     }
 
     /// Hashes a state, to be compared with that of other nodes. One at a time: what is compared seldom may be left out.
-    pub(crate) fn hash_state(&mut self, shared: &Arc<Shared>, index: LogIndex, state: PartitionSnapshot) {
-        if self.is_hashing || shared.options.leader.is_none() {
+    pub(crate) fn hash_state(
+        &mut self,
+        shared: &Arc<PartitionHandle>,
+        index: LogIndex,
+        state: PartitionSnapshot,
+    ) {
+        if self.is_hashing || shared.options.peers.is_none() {
             return;
         }
         self.is_hashing = self.threads.spawn(shared, "state-hash", move || {
@@ -429,7 +434,7 @@ fn taken_bytes(journal: &dyn Journal, owner: &Owner<ReplyTo>) -> u64 {
 
 /// A follower whose memory runs short tells its leader, and returns when it has to do that again.
 fn report_memory(
-    shared: &Shared,
+    shared: &PartitionHandle,
     owner: &mut Owner<ReplyTo>,
     resident_bytes: u64,
     now: Duration,
@@ -437,8 +442,8 @@ fn report_memory(
     let reported = shared.follower_memory_left.swap(u64::MAX, Ordering::Relaxed);
     let bytes = owner.look_at_memory(resident_bytes, reported, now)?;
     let is_understood = owner.partition().level() >= MEMORY_LEVEL;
-    let leader = shared.options.leader.as_ref().filter(|_| is_understood)?;
-    leader.tell(encode_request(&Request::MemoryLeft { bytes }).into());
+    let leader = shared.options.forwarder.as_ref().filter(|_| is_understood)?;
+    leader.notify_leader(encode_request(&Request::MemoryLeft { bytes }).into());
     Some(now + REPORT_EVERY)
 }
 

@@ -161,7 +161,7 @@ impl Snapshots {
         self.expected_bytes = Some(site.owner.state_bytes());
         site.owner.footprints.begin_snapshot();
         // Once in a while is enough, and a snapshot stands for so much work anyway.
-        if site.shared.options.leader.is_some() && site.owner.leads {
+        if site.shared.options.forwarder.is_some() && site.owner.leads {
             let request = Request::Internal(Command::Compare);
             site.owner.backlog.push(None, Input { request, reply: None });
         }

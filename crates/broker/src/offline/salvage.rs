@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use journal::{Journal, Replay};
 use queue_core::{Command, EntryEncoder, Handle};
@@ -32,12 +32,7 @@ pub struct Salvage {
 impl Broker {
     /// Makes such a state, and leaves its own as it is. `read` returns what is stored of a segment. It holds up all commit turns.
     pub fn salvage(&self, read: &mut dyn FnMut(u32) -> io::Result<Vec<u8>>) -> io::Result<Salvage> {
-        let guard = self
-            .shared
-            .drivers
-            .committer()
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let guard = self.first_driver().between_turns();
         let (owner, journal) = guard
             .as_ref()
             .ok_or_else(|| io::Error::other("no state is loaded"))?
@@ -73,7 +68,7 @@ impl Broker {
             }
         }
         drop(guard);
-        self.shared.inbox.nudge();
+        self.first_driver().handle().inbox().nudge();
         let dropped = discard(&mut copy, &lost)?;
         snapshot.clear();
         write_snapshot(

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use types::TenantId;
 
 use crate::partition::budget::{Budget, Reserved};
-use crate::protocol::leader::Arrival;
+use crate::protocol::forwarder::Arrival;
 
 /// Shorter answers are not counted: each connection waits for one at most.
 const COUNTED_BYTES_MIN: usize = 16 << 10;

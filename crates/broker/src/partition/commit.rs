@@ -17,9 +17,9 @@ use types::Term;
 
 use crate::maintenance::runner::{Maintenance, Site};
 use crate::owner::state::{Now, Owner, Turn};
-use crate::partition::shared::{ReplyTo, Shared};
+use crate::partition::handle::PartitionHandle;
 use crate::protocol::forward::{BEHIND_LEVEL, encode_request};
-use crate::protocol::request::{Input, Reply, Request, Taken};
+use crate::protocol::request::{Input, Reply, ReplyTo, Request, Taken};
 use crate::scheduler::pace::BEHIND;
 use crate::store::contents::Held;
 
@@ -30,7 +30,7 @@ const LEVEL_LOOK: Duration = Duration::from_secs(1);
 
 /// Takes commit turns: the owner of the partition, and the journal that makes its entries durable.
 pub(crate) struct Committer {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) shared: Arc<PartitionHandle>,
     pub(crate) journal: Box<dyn Journal>,
     pub(crate) owner: Owner<ReplyTo>,
     /// The term in which this process may propose; none while another one may.
@@ -115,7 +115,7 @@ impl Committer {
             None => Err(ProposeError::TermChanged { term: None }),
         };
         let has_room = !matches!(proposed, Err(ProposeError::Full { .. }));
-        self.shared.room.wrote(has_room, now.monotonic);
+        self.shared.resources.disk.wrote(has_room, now.monotonic);
         match proposed {
             Ok(ticket) => self.owner.proposed(ticket),
             Err(ProposeError::Journal(failure)) => return Err(failure),
@@ -203,12 +203,12 @@ impl Committer {
             self.owner.pace.take_care(now);
         }
         self.owner.applying_took(began, now);
-        if let Some(leader) = &self.shared.options.leader
+        if let Some(leader) = &self.shared.options.forwarder
             && self.term.is_none()
             && now.saturating_sub(began) >= BEHIND
             && self.owner.partition().level() >= BEHIND_LEVEL
         {
-            leader.tell(encode_request(&Request::Behind).into());
+            leader.notify_leader(encode_request(&Request::Behind).into());
         }
     }
 
@@ -251,11 +251,11 @@ impl Committer {
                 self.owner.give_back(&messages);
             }
         }
-        if let Some(leader) = &self.shared.options.leader
+        if let Some(leader) = &self.shared.options.forwarder
             && self.term.is_none()
         {
             for release in self.owner.take_releases() {
-                leader.tell(encode_request(&release).into());
+                leader.notify_leader(encode_request(&release).into());
             }
         }
         self.shared.clock.store(self.owner.serving_clock());
@@ -282,7 +282,7 @@ impl Committer {
             }
         }
         for (key, content) in self.output.published.drain(..) {
-            shared.taps.push(&key, &content);
+            shared.resources.taps.push(&key, &content);
         }
         if std::mem::take(&mut self.output.has_new_seal_keys) {
             shared.seals.set(self.owner.partition().seal_keys());
@@ -292,7 +292,7 @@ impl Committer {
             shared.options.observer.operated(operations);
             shared.rights.follow(operations, index);
         }
-        if shared.options.leader.is_some() {
+        if shared.options.forwarder.is_some() {
             shared.rights.apply(index);
         }
         self.compare();

@@ -8,19 +8,24 @@
 //! quick. A slow disk would hold up every connection, so then the commit thread takes over until it is quick again.
 //! Timers, maintenance and what comes from other threads are the commit thread's in any case.
 
+use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
+use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use journal::Journal;
+use journal::{Journal, JournalError};
 use tokio::task::yield_now;
 use tracing::{debug, error};
-use types::LogIndex;
 
+use crate::maintenance::process::Work;
 use crate::owner::state::Owner;
 use crate::partition::commit::Committer;
+use crate::partition::handle::{PartitionHandle, Status};
 use crate::partition::inbox::KICK_REQUESTS;
-use crate::partition::shared::{ReplyTo, Shared};
+use crate::partition::options::{BrokerOptions, JournalOpener};
+use crate::partition::resources::Resources;
+use crate::protocol::request::ReplyTo;
 
 /// Average sync above which the commit thread takes over.
 const SLOW_SYNC: Duration = Duration::from_millis(2);
@@ -34,9 +39,10 @@ const TASK_PAUSE: Duration = Duration::from_millis(1);
 /// How often the reactor looks for more work before a commit, at most: it may never run out.
 const YIELDS_MAX: usize = 8;
 
-/// The one committer, and what decides who drives it.
+/// A running partition: its one committer, and what decides who drives it.
 #[derive(Debug)]
-pub(crate) struct Drivers {
+pub(crate) struct Driver {
+    handle: Arc<PartitionHandle>,
     committer: Mutex<Option<Driven>>,
     /// Whether a reactor may commit by itself at all.
     allows_inline: AtomicBool,
@@ -53,28 +59,6 @@ pub(crate) struct Driven {
     average_sync: Duration,
 }
 
-impl Drivers {
-    pub(crate) fn new(allows_inline: bool) -> Self {
-        Self {
-            committer: Mutex::new(None),
-            allows_inline: AtomicBool::new(allows_inline),
-            is_inline: AtomicBool::new(allows_inline),
-        }
-    }
-
-    /// Returns the committer, for whoever looks at the state between two turns. A reactor that finds it taken leaves its turn
-    /// to the commit thread, so that has to be woken afterwards.
-    pub(crate) fn committer(&self) -> &Mutex<Option<Driven>> {
-        &self.committer
-    }
-
-    /// Leaves all turns to the commit thread.
-    fn forbid_inline(&self) {
-        self.allows_inline.store(false, Ordering::Relaxed);
-        self.is_inline.store(false, Ordering::Relaxed);
-    }
-}
-
 impl Driven {
     /// Returns the owner, and the journal that keeps its contents.
     pub(crate) fn parts(&self) -> (&Owner<ReplyTo>, &dyn Journal) {
@@ -82,24 +66,24 @@ impl Driven {
     }
 
     /// Takes a turn, and decides by its sync who takes the next.
-    fn take_turn(&mut self, shared: &Shared) {
+    fn take_turn(&mut self, driver: &Driver) {
         self.committer.take_turn();
         let Some(sync) = self
             .committer
             .last_sync()
-            .filter(|_| shared.drivers.allows_inline.load(Ordering::Relaxed))
+            .filter(|_| driver.allows_inline.load(Ordering::Relaxed))
         else {
             return;
         };
         self.average_sync = (self.average_sync * 7 + sync) / 8;
-        let is_inline = shared.drivers.is_inline.load(Ordering::Relaxed);
+        let is_inline = driver.is_inline.load(Ordering::Relaxed);
         let becomes = if is_inline {
             self.average_sync <= SLOW_SYNC
         } else {
             self.average_sync < QUICK_SYNC
         };
         if becomes != is_inline {
-            shared.drivers.is_inline.store(becomes, Ordering::Relaxed);
+            driver.is_inline.store(becomes, Ordering::Relaxed);
             let micros = u64::try_from(self.average_sync.as_micros()).unwrap_or(u64::MAX);
             // A disk whose syncs take about so long goes back and forth all the time.
             debug!(
@@ -111,29 +95,68 @@ impl Driven {
     }
 }
 
-impl Shared {
-    /// Serves until the inbox is closed and what it held is answered: the commit thread.
-    pub(crate) fn run(self: &Arc<Self>, committer: Committer) {
-        let mut sleep = self.begin(committer);
-        loop {
-            let is_closed = self.inbox.sleep(sleep);
-            let Some(next) = self.take_turns(is_closed, usize::MAX) else {
-                return;
-            };
-            sleep = next;
-        }
+impl Driver {
+    pub(crate) fn new(resources: Arc<Resources>, options: BrokerOptions) -> Arc<Self> {
+        Arc::new(Self {
+            committer: Mutex::new(None),
+            allows_inline: AtomicBool::new(options.inline),
+            is_inline: AtomicBool::new(options.inline),
+            handle: Arc::new(PartitionHandle::new(resources, options)),
+        })
     }
 
-    /// The same as a task, on a runtime that has one thread for everything.
-    pub(crate) async fn run_as_task(self: &Arc<Self>, committer: Committer) {
-        let mut sleep = self.begin(committer);
-        loop {
-            let is_closed = self.inbox.wait(sleep.max(TASK_PAUSE)).await;
-            let Some(next) = self.take_turns(is_closed, 1) else {
-                return;
+    pub(crate) const fn handle(&self) -> &Arc<PartitionHandle> {
+        &self.handle
+    }
+
+    /// Starts the commit thread. It opens the journal, and serves until the inbox is closed and what it held is answered.
+    pub(crate) fn spawn(
+        self: Arc<Self>,
+        opener: JournalOpener,
+        opened: impl FnOnce(Result<(), JournalError>) + Send + 'static,
+    ) -> io::Result<JoinHandle<()>> {
+        thread::Builder::new().name("commit".to_owned()).spawn(move || {
+            let (service, committer) = match self.open(opener) {
+                Ok(open) => open,
+                Err(failure) => return opened(Err(failure)),
             };
-            sleep = next;
-        }
+            opened(Ok(()));
+            let driver = &service.0;
+            let mut next = Some(driver.begin(committer));
+            while let Some(sleep) = next {
+                next = driver.take_turns(driver.handle.inbox.sleep(sleep), usize::MAX);
+            }
+        })
+    }
+
+    /// Opens the journal, and returns the work of the commit thread as a task, for a runtime that has one thread for everything.
+    pub(crate) fn open_as_task(self: Arc<Self>, opener: JournalOpener) -> Result<Work, JournalError> {
+        let (service, committer) = self.open(opener)?;
+        Ok(Box::pin(async move {
+            let driver = &service.0;
+            let mut next = Some(driver.begin(committer));
+            while let Some(sleep) = next {
+                next = driver.take_turns(driver.handle.inbox.wait(sleep.max(TASK_PAUSE)).await, 1);
+            }
+        }))
+    }
+
+    fn open(self: Arc<Self>, opener: JournalOpener) -> Result<(Service, Committer), JournalError> {
+        let service = Service(self);
+        let committer = Committer::open(service.0.handle.clone(), opener)?;
+        service.0.handle.advance(Status::Serving);
+        Ok((service, committer))
+    }
+
+    /// Holds up commit turns, for whoever reads the state between two of them. There is none before the first and after the last.
+    pub(crate) fn between_turns(&self) -> MutexGuard<'_, Option<Driven>> {
+        self.committer.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Leaves all turns to the commit thread.
+    pub(crate) fn forbid_inline(&self) {
+        self.allows_inline.store(false, Ordering::Relaxed);
+        self.is_inline.store(false, Ordering::Relaxed);
     }
 
     /// Takes over, and returns how long to sleep at most.
@@ -141,7 +164,7 @@ impl Shared {
         let mut sleep = committer.sleep();
         if !committer.journal.commits_inline() {
             // Nobody waits for a sync, so a reactor has nothing to gain.
-            self.drivers.forbid_inline();
+            self.forbid_inline();
         }
         if committer.commits_by_itself() {
             // There may be something to hear since before the waker was there.
@@ -149,7 +172,7 @@ impl Shared {
         }
         *self.driven() = Some(Driven {
             committer,
-            armed: self.options.clock.monotonic() + sleep,
+            armed: self.handle.monotonic() + sleep,
             // Free disk space has not been measured yet, so a reactor would admit any number of sends.
             is_overdue: true,
             average_sync: Duration::ZERO,
@@ -177,28 +200,20 @@ impl Shared {
             true => Duration::ZERO,
             false => driven.committer.sleep(),
         };
-        driven.armed = self.options.clock.monotonic() + sleep;
+        driven.armed = self.handle.monotonic() + sleep;
         driven.is_overdue = false;
         Some(sleep)
-    }
-
-    /// Returns the last applied entry and the hash of the state then; none before the first turn and after the last.
-    pub(crate) fn state_hash(&self) -> Option<(LogIndex, u64)> {
-        let guard = self.drivers.committer.lock();
-        let guard = guard.unwrap_or_else(PoisonError::into_inner);
-        let owner = &guard.as_ref()?.committer.owner;
-        Some((owner.index(), owner.partition().state_hash()))
     }
 
     /// Starts a commit whenever requests wait and the reactor has run out of other work. Runs as a task of the reactors.
     pub(crate) async fn drive(&self) {
         loop {
-            self.inbox.first().await;
+            self.handle.inbox.first().await;
             let mut seen = 0;
             for _ in 0..YIELDS_MAX {
                 // Comes back when every ready task has run and the sockets were looked at again.
                 yield_now().await;
-                let waiting = self.inbox.len();
+                let waiting = self.handle.inbox.len();
                 if waiting == seen || waiting >= KICK_REQUESTS {
                     break;
                 }
@@ -211,61 +226,64 @@ impl Shared {
     /// Commits what waits: here if this thread may, otherwise on the commit thread.
     fn commit_or_kick(&self) {
         // A follower may have much to apply.
-        if !self.drivers.is_inline.load(Ordering::Relaxed) || !self.leads() {
-            self.inbox.kick();
+        if !self.is_inline.load(Ordering::Relaxed) || !self.handle.leads() {
+            self.handle.inbox.kick();
             return;
         }
-        let mut guard = match self.drivers.committer.try_lock() {
+        let mut guard = match self.committer.try_lock() {
             Ok(guard) => guard,
             // The commit thread is at work, and takes the next turn at once.
-            Err(TryLockError::WouldBlock) => return self.inbox.kick(),
+            Err(TryLockError::WouldBlock) => return self.handle.inbox.kick(),
             // A turn has panicked: the service is ending, and nothing is committed on top of that.
             Err(TryLockError::Poisoned(_)) => return,
         };
         let Some(driven) = guard.as_mut() else { return };
         if driven.is_overdue {
             drop(guard);
-            return self.inbox.kick();
+            return self.handle.inbox.kick();
         }
-        let breakdown = Breakdown(self);
+        let breakdown = Breakdown(&self.handle);
         driven.take_turn(self);
         drop(breakdown);
         let sleep = driven.committer.sleep();
         driven.is_overdue = sleep.is_zero();
-        let needed = self.options.clock.monotonic() + sleep;
+        let needed = self.handle.monotonic() + sleep;
         if needed + TIMER_SLACK < driven.armed {
             driven.armed = needed;
             drop(guard);
-            self.inbox.nudge();
+            self.handle.inbox.nudge();
         }
     }
 
     /// Returns the committer to the commit thread, which ends with a turn that panicked elsewhere.
     fn driven(&self) -> MutexGuard<'_, Option<Driven>> {
-        self.drivers.committer.lock().unwrap_or_else(|_| {
+        self.committer.lock().unwrap_or_else(|_| {
             error!("a commit turn has panicked: the service ends, so that nothing is answered on top of it");
             // That panic had its message.
             std::panic::resume_unwind(Box::new("a commit turn has panicked on a reactor"))
         })
     }
+}
 
-    /// Lets the committer go, and with it everybody who waits for an answer of it.
-    pub(crate) fn drop_committer(&self) {
-        let mut committer = self
-            .drivers
-            .committer
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        drop(committer.take());
+/// Ends the partition with its commit thread, however that ends: whoever waits for an answer learns that none will come.
+struct Service(Arc<Driver>);
+
+impl Drop for Service {
+    fn drop(&mut self) {
+        let handle = &self.0.handle;
+        handle.inbox.abandon();
+        handle.advance(Status::Stopped);
+        *self.0.between_turns() = None;
+        handle.resources.ended.notify_one();
     }
 }
 
 /// Wakes the commit thread if a turn panics on a reactor: it ends the service, and nobody waits for ever.
-struct Breakdown<'a>(&'a Shared);
+struct Breakdown<'a>(&'a PartitionHandle);
 
 impl Drop for Breakdown<'_> {
     fn drop(&mut self) {
-        if std::thread::panicking() {
+        if thread::panicking() {
             self.0.inbox.nudge();
         }
     }

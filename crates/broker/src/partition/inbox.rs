@@ -9,8 +9,9 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 use types::TenantId;
 
+use crate::protocol::error::BrokerError;
 use crate::protocol::request::Input;
-use crate::protocol::share::{self, Shortage};
+use crate::protocol::share::{self, Pool, Shortage};
 use crate::scheduler::backlog::Waiting;
 
 /// How much may wait for the commit thread; beyond it clients are told to come back later.
@@ -100,15 +101,6 @@ pub(crate) struct Inbox<R> {
     kick_on_push: bool,
 }
 
-/// The inbox is full, or its owner has gone.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Refusal {
-    Full,
-    /// The account has its share of the room.
-    Share,
-    Closed,
-}
-
 impl<R> Inbox<R> {
     pub(crate) fn new(limits: InboxLimits, kick_on_push: bool) -> Self {
         let state = State {
@@ -133,19 +125,19 @@ impl<R> Inbox<R> {
     }
 
     /// Adds a request. The owner is not woken for each: see `driver.rs`.
-    pub(crate) fn push(&self, input: Input<R>) -> Result<(), Refusal> {
+    pub(crate) fn push(&self, input: Input<R>) -> Result<(), BrokerError> {
         let bytes = input.request.free_bytes();
         let mut state = self.lock();
         if state.is_closed {
-            return Err(Refusal::Closed);
+            return Err(BrokerError::Stopping);
         }
         let tenant = input.request.tenant();
         if !input.request.makes_room() {
             state
                 .check(self.limits, tenant, bytes)
                 .map_err(|shortage| match shortage {
-                    Shortage::Own => Refusal::Share,
-                    Shortage::All => Refusal::Full,
+                    Shortage::Own => BrokerError::Throttled(Pool::Requests),
+                    Shortage::All => BrokerError::Overloaded,
                 })?;
         }
         if let Some(held) = &mut state.held {

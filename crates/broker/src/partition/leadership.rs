@@ -60,8 +60,8 @@ impl Committer {
         // been heard may join if it understands this version.
         let is_first = self.owner.partition().seal_keys().is_empty();
         let unheard = if is_first { level_max() } else { 0 };
-        let leader = self.shared.options.leader.as_deref();
-        leader.map_or_else(level_max, |leader| leader.level(unheard))
+        let peers = self.shared.options.peers.as_deref();
+        peers.map_or_else(level_max, |peers| peers.level(unheard))
     }
 
     /// Looks whether all nodes have come to a higher feature level.
@@ -81,13 +81,13 @@ impl Committer {
         let level = self.owner.partition().level();
         let is_raised = self.shared.level.swap(level, Ordering::Relaxed) != level;
         let checkpoints = std::mem::take(&mut self.output.checkpoints);
-        if let Some(leader) = self.shared.options.leader.as_deref() {
+        if let Some(peers) = self.shared.options.peers.as_deref() {
             checkpoints
                 .into_iter()
-                .for_each(|checkpoint| leader.compare(checkpoint));
+                .for_each(|checkpoint| peers.compare(checkpoint));
             if is_raised {
                 info!(level, "the feature level of the cluster");
-                leader.raised(level);
+                peers.raised(level);
             }
         }
         for (index, state) in std::mem::take(&mut self.output.states) {

@@ -17,12 +17,12 @@ use types::{LogIndex, TenantId};
 /// Accounts that share a place have their receives looked at together.
 const PLACES: usize = 256;
 
-/// What has changed of rights, by account.
+/// Which entries of one partition have changed rights.
 #[derive(Debug)]
 pub(crate) struct Rights {
-    /// Changes so far. Each is in force before it is counted.
-    changes: AtomicU64,
-    places: Box<[Place]>,
+    changes: Arc<RightChanges>,
+    /// For each place, the entry that brought its last change.
+    entries: [AtomicU64; PLACES],
     /// What operators had said of accounts when it was last compared.
     accounts: sync::Mutex<Arc<Tenants>>,
     /// The last entry with which that has changed.
@@ -33,37 +33,24 @@ pub(crate) struct Rights {
     applying: Notify,
 }
 
-#[derive(Debug, Default)]
-struct Place {
-    /// The number of its last change.
-    changed: AtomicU64,
-    /// The entry that brought it.
-    entry: AtomicU64,
-    waiting: Notify,
-    /// Held by the one receive whose right is looked at: others get their turn between two of them.
-    looking: Mutex<()>,
-}
-
-impl Default for Rights {
-    fn default() -> Self {
+impl Rights {
+    pub(crate) fn new(changes: Arc<RightChanges>) -> Self {
         Self {
-            changes: AtomicU64::new(0),
-            places: (0..PLACES).map(|_| Place::default()).collect(),
+            changes,
+            entries: [const { AtomicU64::new(0) }; PLACES],
             accounts: sync::Mutex::default(),
             operated: AtomicU64::new(0),
             applied: AtomicU64::new(0),
             applying: Notify::new(),
         }
     }
-}
 
-impl Rights {
     /// Says that rights of an account, or to its queues, have changed with an entry.
     pub(crate) fn change(&self, account: TenantId, entry: LogIndex) {
-        let number = self.changes.fetch_add(1, Ordering::AcqRel) + 1;
-        let place = self.place(account);
-        place.entry.store(entry.0, Ordering::Release);
-        place.changed.store(number, Ordering::Release);
+        let number = self.changes.changes.fetch_add(1, Ordering::AcqRel) + 1;
+        self.entries[place(account)].store(entry.0, Ordering::Release);
+        let place = &self.changes.places[place(account)];
+        place.changed.fetch_max(number, Ordering::AcqRel);
         place.waiting.notify_waiters();
     }
 
@@ -87,7 +74,7 @@ impl Rights {
 
     /// Returns the last entry that changed rights to the queues of an account, or those of any account.
     pub(crate) fn last_entry(&self, owner: TenantId) -> LogIndex {
-        let entries = [&self.operated, &self.place(owner).entry];
+        let entries = [&self.operated, &self.entries[place(owner)]];
         let [operated, own] = entries.map(|entry| entry.load(Ordering::Acquire));
         LogIndex(operated.max(own))
     }
@@ -100,12 +87,7 @@ impl Rights {
 
     /// Goes back to an earlier entry: the later ones were lost, and nobody may wait for them.
     pub(crate) fn rewind(&self, entry: LogIndex) {
-        for changed in self
-            .places
-            .iter()
-            .map(|place| &place.entry)
-            .chain([&self.operated])
-        {
+        for changed in self.entries.iter().chain([&self.operated]) {
             changed.fetch_min(entry.0, Ordering::AcqRel);
         }
     }
@@ -125,11 +107,39 @@ impl Rights {
             applying.await;
         }
     }
+}
 
+/// Wakes the receives whose rights have changed, in whichever partition: a caller's account may live in another than its queue.
+#[derive(Debug)]
+pub(crate) struct RightChanges {
+    /// Changes so far. Each is in force before it is counted.
+    changes: AtomicU64,
+    places: Box<[Place]>,
+}
+
+#[derive(Debug, Default)]
+struct Place {
+    /// The number of its last change.
+    changed: AtomicU64,
+    waiting: Notify,
+    /// Held by the one receive whose right is looked at: others get their turn between two of them.
+    looking: Mutex<()>,
+}
+
+impl Default for RightChanges {
+    fn default() -> Self {
+        Self {
+            changes: AtomicU64::new(0),
+            places: (0..PLACES).map(|_| Place::default()).collect(),
+        }
+    }
+}
+
+impl RightChanges {
     /// Waits until rights of one of these accounts have changed after the first `seen` changes.
     pub(crate) async fn changed(&self, accounts: [TenantId; 2], seen: u64) {
         // Listens before it looks, so that nothing is missed in between.
-        let [asks, owns] = accounts.map(|account| self.place(account).waiting.notified());
+        let [asks, owns] = accounts.map(|account| self.places[place(account)].waiting.notified());
         if !self.has_changed(accounts, seen) {
             tokio::select! {
                 () = asks => {}
@@ -140,7 +150,7 @@ impl Rights {
 
     /// Waits until no other receive from queues of this account has its right looked at.
     pub(crate) async fn look(&self, owner: TenantId) -> MutexGuard<'_, ()> {
-        self.place(owner).looking.lock().await
+        self.places[place(owner)].looking.lock().await
     }
 
     /// Returns how many changes there were.
@@ -150,12 +160,11 @@ impl Rights {
 
     /// Whether rights of one of these accounts have changed after the first `seen` changes.
     pub(crate) fn has_changed(&self, accounts: [TenantId; 2], seen: u64) -> bool {
-        let is_new = |account| self.place(account).changed.load(Ordering::Acquire) > seen;
+        let is_new = |account| self.places[place(account)].changed.load(Ordering::Acquire) > seen;
         accounts.into_iter().any(is_new)
     }
+}
 
-    fn place(&self, account: TenantId) -> &Place {
-        let number = account.as_u64() % self.places.len() as u64;
-        &self.places[usize::try_from(number).expect("there are few places")]
-    }
+const fn place(account: TenantId) -> usize {
+    (account.as_u64() % PLACES as u64) as usize
 }

@@ -10,7 +10,8 @@ use tracing::{error, info, warn};
 use crate::maintenance::runner::{Maintenance, keep_reading};
 use crate::owner::state::{Now, Owner, Turn};
 use crate::partition::commit::Committer;
-use crate::partition::shared::{JournalOpener, Shared};
+use crate::partition::handle::PartitionHandle;
+use crate::partition::options::JournalOpener;
 use crate::protocol::request::{Input, Reply, Request};
 use crate::store::replay::recover;
 
@@ -23,7 +24,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 impl Committer {
     /// Recovers the state and makes the first entry of a new partition.
-    pub(crate) fn open(shared: Arc<Shared>, opener: JournalOpener) -> Result<Self, JournalError> {
+    pub(crate) fn open(shared: Arc<PartitionHandle>, opener: JournalOpener) -> Result<Self, JournalError> {
         let mut recovered = recover();
         recovered.progress = shared.progress.clone();
         let began = shared.now().monotonic;
@@ -166,7 +167,7 @@ impl Committer {
 }
 
 /// Returns what wakes the commit thread, which this is: also in its last turns, when no kick does.
-fn waker(shared: &Arc<Shared>) -> journal::Waker {
+fn waker(shared: &Arc<PartitionHandle>) -> journal::Waker {
     let (shared, thread) = (Arc::downgrade(shared), std::thread::current());
     Arc::new(move || {
         if let Some(shared) = shared.upgrade() {

@@ -47,32 +47,35 @@ pub(crate) fn refusal_of_contents(shortage: Shortage) -> BrokerError {
     }
 }
 
-pub(crate) fn refusal(reply: Reply) -> BrokerError {
-    match reply {
-        Reply::Refused(error) => BrokerError::Queue(error),
-        Reply::NotTaken => BrokerError::Overloaded,
-        Reply::NoRoom => BrokerError::NoRoom,
-        Reply::Throttled(pool) => BrokerError::Throttled(pool),
-        Reply::NotLeader { .. } => BrokerError::NoLeader,
-        Reply::Unknown
-        | Reply::Done
-        | Reply::Enqueued(_)
-        | Reply::Published(_)
-        | Reply::Received(_)
-        | Reply::ReceivedAfter { .. }
-        | Reply::Entries(_)
-        | Reply::Moved(_)
-        | Reply::Job(_)
-        | Reply::Submitted(_)
-        | Reply::Jobs(_)
-        | Reply::Picture(_)
-        | Reply::Tasks(_)
-        | Reply::Page(_)
-        | Reply::Description(_)
-        | Reply::Queues(_)
-        | Reply::State(_)
-        | Reply::Messages(_)
-        | Reply::Clock(_)
-        | Reply::LastEntry(_) => BrokerError::Unknown,
+/// A reply that is not the expected answer.
+impl From<Reply> for BrokerError {
+    fn from(reply: Reply) -> Self {
+        match reply {
+            Reply::Refused(error) => Self::Queue(error),
+            Reply::NotTaken => Self::Overloaded,
+            Reply::NoRoom => Self::NoRoom,
+            Reply::Throttled(pool) => Self::Throttled(pool),
+            Reply::NotLeader { .. } => Self::NoLeader,
+            Reply::Unknown
+            | Reply::Done
+            | Reply::Enqueued(_)
+            | Reply::Published(_)
+            | Reply::Received(_)
+            | Reply::ReceivedAfter { .. }
+            | Reply::Entries(_)
+            | Reply::Moved(_)
+            | Reply::Job(_)
+            | Reply::Submitted(_)
+            | Reply::Jobs(_)
+            | Reply::Picture(_)
+            | Reply::Tasks(_)
+            | Reply::Page(_)
+            | Reply::Description(_)
+            | Reply::Queues(_)
+            | Reply::State(_)
+            | Reply::Messages(_)
+            | Reply::Clock(_)
+            | Reply::LastEntry(_) => Self::Unknown,
+        }
     }
 }

@@ -3,7 +3,7 @@
 pub(crate) mod clock;
 pub(crate) mod error;
 pub(crate) mod forward;
-pub(crate) mod leader;
+pub(crate) mod forwarder;
 pub(crate) mod random;
 pub(crate) mod request;
 pub(crate) mod share;

@@ -9,6 +9,7 @@ use queue_core::{
     AttributeChange, Command, Counters, Delivery, Enqueued, JobAnswer, JobSummary, MessageView, MoveTask,
     OperatorChange, PartitionSnapshot, PeekOptions, Published, QueueAttributes, QueueError, QueueView,
 };
+use tokio::sync::oneshot;
 use types::{LogIndex, QueueId, QueueKey, QueueName, TenantId, Term, Timestamp, WallTime, limits};
 
 use crate::protocol::share::{Pool, Shortage};
@@ -22,6 +23,9 @@ impl WaiterId {
     /// The name of a receive that has none yet.
     pub const NONE: Self = Self(0);
 }
+
+/// Where a client waits for its answer.
+pub(crate) type ReplyTo = oneshot::Sender<Reply>;
 
 /// A request with the place where its answer goes; `None` for requests that have no answer.
 #[derive(Debug)]

@@ -120,7 +120,8 @@ impl Served {
             random: Arc::new(SeededRandom::new(disk.nonce().unwrap())),
             process: Arc::new(broker::OsProcess),
             observer: counts.clone(),
-            leader: None,
+            forwarder: None,
+            peers: None,
         };
         let log = LocalOptions {
             first_segment_bytes: settings.segment_bytes,

@@ -7,13 +7,13 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use broker::{
-    Asker, Broker, BrokerOptions, BudgetLimits, Checkpoint, Clock, ForwardError, Forwarding, HeldLimits,
-    InboxLimits, Leader, Limits, OsClock, Recovered, Reply, SeededRandom, decode_reply,
+    Asker, Broker, BrokerOptions, BudgetLimits, Checkpoint, Clock, ForwardError, Forwarder, Forwarding,
+    HeldLimits, InboxLimits, Limits, OsClock, Peers, Recovered, Reply, SeededRandom, decode_reply,
 };
 use bytes::Bytes;
 use journal::{
     Counters, Event, Journal, JournalError, ProposeError, Replay, SnapshotReceipt, SnapshotSink, Source,
-    Space, Ticket, Waker,
+    Ticket, Waker,
 };
 use tokio::runtime::Handle;
 use types::{LogIndex, Term};
@@ -191,6 +191,11 @@ impl SharedLog {
 
     pub(crate) fn start_with(&self, node: usize, clock: Arc<dyn Clock>) -> Running {
         let counts = Arc::new(Counts::default());
+        let way = Arc::new(Way {
+            node,
+            log: self.clone(),
+            runtime: Handle::current(),
+        });
         let options = BrokerOptions {
             in_flight_max: types::limits::IN_FLIGHT_MAX,
             limits: Limits::RELAXED,
@@ -211,11 +216,8 @@ impl SharedLog {
             random: Arc::new(SeededRandom::new(node as u64)),
             process: Arc::new(broker::OsProcess),
             observer: counts.clone(),
-            leader: Some(Arc::new(Way {
-                node,
-                log: self.clone(),
-                runtime: Handle::current(),
-            })),
+            forwarder: Some(way.clone()),
+            peers: Some(way),
         };
         let log = self.clone();
         let opener = move |_: &mut Recovered| Ok(Box::new(SharedJournal { node, log }) as Box<dyn Journal>);
@@ -393,7 +395,27 @@ impl Way {
     }
 }
 
-impl Leader for Way {
+impl Peers for Way {
+    fn compare(&self, checkpoint: Checkpoint) {
+        let index = checkpoint.index;
+        self.log
+            .state()
+            .compared
+            .entry(index)
+            .or_default()
+            .push(checkpoint);
+    }
+
+    fn level(&self, _: u32) -> u32 {
+        broker::LEVEL
+    }
+
+    fn raised(&self, level: u32) {
+        assert_eq!(level, broker::LEVEL);
+    }
+}
+
+impl Forwarder for Way {
     fn forward(&self, request: Bytes, _within: Duration, arrival: Option<broker::Arrival>) -> Forwarding {
         let target = self.target();
         let loss = {
@@ -412,31 +434,7 @@ impl Leader for Way {
         })
     }
 
-    fn compare(&self, checkpoint: Checkpoint) {
-        let index = checkpoint.index;
-        self.log
-            .state()
-            .compared
-            .entry(index)
-            .or_default()
-            .push(checkpoint);
-    }
-
-    fn level(&self, _: u32) -> u32 {
-        broker::LEVEL
-    }
-
-    fn room(&self, _: Space, fullness: broker::Fullness) -> bool {
-        fullness != broker::Fullness::Short
-    }
-
-    fn damaged(&self) {}
-
-    fn raised(&self, level: u32) {
-        assert_eq!(level, broker::LEVEL);
-    }
-
-    fn tell_all(&self, request: Bytes) {
+    fn notify_all(&self, request: Bytes) {
         for seat in &self.log.state().seats {
             if let Some(target) = seat.broker.clone() {
                 let request = request.clone();
@@ -446,7 +444,7 @@ impl Leader for Way {
         }
     }
 
-    fn tell(&self, request: Bytes) {
+    fn notify_leader(&self, request: Bytes) {
         self.log.state().told += 1;
         if let Some(target) = self.target() {
             // One that was elected and does not serve yet is told again.

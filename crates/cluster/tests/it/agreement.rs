@@ -4,7 +4,7 @@ use std::io::Read;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use broker::{Checkpoint, Leader, OsClock, SeededRandom};
+use broker::{Checkpoint, OsClock, Peers, SeededRandom};
 use cluster::{Cluster, ClusterJournal, ElectionSilence, Settings, World};
 use journal::{Disk, LocalOptions, RaftSnapshot, ReplayError, RestoreSnapshot};
 use link::Security;

@@ -61,7 +61,8 @@ impl Member {
             random: Arc::new(SeededRandom::new(10 + number)),
             process: Arc::new(OsProcess),
             observer: Arc::new(NoObserver),
-            leader: Some(Arc::new(cluster.clone())),
+            forwarder: Some(Arc::new(cluster.clone())),
+            peers: Some(Arc::new(cluster.clone())),
         };
         let opening = cluster.clone();
         let opener = move |recovered: &mut Recovered| {

@@ -51,7 +51,8 @@ fn broker() -> (Broker, JoinHandle<()>) {
         random: Arc::new(SeededRandom::new(1)),
         process: Arc::new(broker::OsProcess),
         observer: Arc::new(NoObserver),
-        leader: None,
+        forwarder: None,
+        peers: None,
     };
     let (opened, is_open) = std::sync::mpsc::channel();
     let started = Broker::start(

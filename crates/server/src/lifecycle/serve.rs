@@ -453,7 +453,8 @@ fn broker_options(
         random: Arc::new(OsRandom),
         process: Arc::new(MeasuredProcess),
         observer: Arc::new(observer),
-        leader: deployment.leader(),
+        forwarder: deployment.forwarder(),
+        peers: deployment.peers(),
     }
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use ::cluster::Cluster;
-use broker::{Broker, Clock, Leader};
+use broker::{Broker, Clock, Forwarder, Peers};
 use config::Options;
 use instances::Instance;
 use journal::Disk;
@@ -62,7 +62,15 @@ impl Deployment {
         self.redis().map(|redis| &redis.instance)
     }
 
-    pub(crate) fn leader(&self) -> Option<Arc<dyn Leader>> {
+    pub(crate) fn forwarder(&self) -> Option<Arc<dyn Forwarder>> {
+        match self {
+            Self::Alone => None,
+            Self::Cluster(node) => Some(Arc::new(node.clone())),
+            Self::Redis(redis) => Some(Arc::new(redis.instance.clone())),
+        }
+    }
+
+    pub(crate) fn peers(&self) -> Option<Arc<dyn Peers>> {
         match self {
             Self::Alone => None,
             Self::Cluster(node) => Some(Arc::new(node.clone())),

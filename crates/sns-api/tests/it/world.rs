@@ -216,7 +216,8 @@ fn start() -> Broker {
         random: Arc::new(SeededRandom::new(1)),
         process: Arc::new(broker::OsProcess),
         observer: Arc::new(Unobserved),
-        leader: None,
+        forwarder: None,
+        peers: None,
     };
     let local = LocalOptions {
         first_segment_bytes: 256 << 10,

@@ -318,7 +318,8 @@ fn start(
         random: Arc::new(SeededRandom::new(1)),
         process: Arc::new(broker::OsProcess),
         observer: longest,
-        leader: None,
+        forwarder: None,
+        peers: None,
     };
     let local = LocalOptions {
         first_segment_bytes: 256 << 10,

@@ -1,0 +1,201 @@
+//! What the leader does with a request that another node has forwarded.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use tokio::sync::OwnedSemaphorePermit;
+use tracing::{error, warn};
+use types::{LogIndex, NodeId, TenantId};
+
+use crate::handle::receive::Received;
+use crate::handle::route::{Route, TRY_FOR};
+use crate::partition::budget::Reserved;
+use crate::partition::handle::PartitionHandle;
+use crate::protocol::error::BrokerError;
+use crate::protocol::forward::{
+    EMPTY_BYTES_MAX, RIGHTS_LEVEL, decode_request, delivery_bytes_max, encode_reply, share_level,
+};
+use crate::protocol::request::{Receive, ReceivedMessage, Reply, Request, Taken};
+use crate::store::contents::Held;
+
+/// The node that has sent a request on.
+#[derive(Debug, Clone, Copy)]
+pub struct Asker {
+    /// `None` if it is this node.
+    pub node: Option<NodeId>,
+    /// The longest answer that it takes, or that the way to it does.
+    pub answer_bytes_max: usize,
+    /// Whether it may move clocks, for tests of time.
+    pub may_move_clock: bool,
+}
+
+/// An answer to another node. Its contents are in flight until the link has sent them: however slow that is, they take no more memory
+/// than those for clients of this node.
+struct Leaving {
+    bytes: Vec<u8>,
+    _room: Room,
+}
+
+/// What an answer takes of the contents in flight, and of its account's window.
+type Room = (Reserved, Option<OwnedSemaphorePermit>);
+
+impl AsRef<[u8]> for Leaving {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+/// What was known of rights when a receive came from another node.
+struct Checked {
+    entry: LogIndex,
+    at: Duration,
+    wait: Option<Duration>,
+}
+
+impl Checked {
+    /// A receive that is answered sooner is not asked for again, or endless changes of a policy would starve it.
+    const COUNTS_FOR: Duration = Duration::from_millis(250);
+
+    fn now(partition: &PartitionHandle, receive: &Receive) -> Self {
+        Self {
+            entry: partition.rights().last_entry(receive.key.tenant),
+            at: partition.monotonic(),
+            wait: receive.wait,
+        }
+    }
+
+    /// Returns the answer that makes the other node ask again, if rights have changed while the receive waited. That node may hang, and
+    /// then it neither ends a receive that has lost its right nor gives its messages back.
+    fn ask_again(&self, partition: &PartitionHandle, owner: TenantId) -> Option<Reply> {
+        let waited = partition.monotonic().saturating_sub(self.at);
+        let is_stale = waited >= Self::COUNTS_FOR && partition.rights().last_entry(owner) != self.entry;
+        // Without a time of its own, it waits long enough for the messages to come back.
+        let wait_left = Some(self.wait.map_or(TRY_FOR, |wait| wait.saturating_sub(waited)));
+        (is_stale && self.wait != Some(Duration::ZERO)).then_some(Reply::NotLeader { wait_left })
+    }
+}
+
+impl Route<'_> {
+    pub(super) async fn answer_forwarded(self, request: &[u8], asker: Asker) -> Bytes {
+        let mut room = None;
+        let reply = match decode_request(request) {
+            Ok(Request::AdvanceClock { .. }) if !asker.may_move_clock => Reply::NotTaken,
+            Ok(report) if self.partition.record_report(&report) => Reply::Done,
+            Ok(_) if !self.partition.leads() => reply_of(BrokerError::NoLeader),
+            Ok(Request::Receive(receive)) => {
+                let answer = self.serve_receive(receive, asker, &mut room).await;
+                answer.unwrap_or_else(reply_of)
+            }
+            Ok(release @ Request::Release(_)) => {
+                self.partition.notify_leader(release);
+                Reply::Done
+            }
+            Ok(request) => match self.reserve(&request) {
+                Ok(_reserved) => self.ask_own(request).await.unwrap_or_else(reply_of),
+                Err(refusal) => reply_of(refusal),
+            },
+            Err(reason) => {
+                error!(%reason, "a request of another node cannot be read");
+                Reply::NotTaken
+            }
+        };
+        let is_unknown =
+            matches!(reply, Reply::Throttled(pool) if self.partition.level() < share_level(pool));
+        let reply = if is_unknown { Reply::NotTaken } else { reply };
+        let bytes = encode_reply(&reply);
+        match room {
+            Some(room) => Bytes::from_owner(Leaving { bytes, _room: room }),
+            None => bytes.into(),
+        }
+    }
+
+    /// Takes messages for another node, with their contents: as many as the answer can carry.
+    async fn serve_receive(
+        self,
+        receive: Receive,
+        asker: Asker,
+        room: &mut Option<Room>,
+    ) -> Result<Reply, BrokerError> {
+        let (tenant, sent_as) = (receive.key.tenant, receive.sent_as);
+        let is_repeatable = receive.attempt.is_some();
+        let checked = Checked::now(self.partition, &receive);
+        let reply = self.receive_own(receive).await?;
+        let Reply::Received(mut taken) = reply else {
+            return Ok(reply);
+        };
+        if taken.is_empty() {
+            return Ok(Reply::Received(taken));
+        }
+        let (take, bytes_max) = (
+            self.take_over(tenant, &mut taken, is_repeatable)?,
+            asker.answer_bytes_max,
+        );
+        if let Some(again) = checked.ask_again(self.partition, tenant) {
+            return Ok(again);
+        }
+        let window = self
+            .partition
+            .resources()
+            .windows
+            .enter_answer(tenant, asker.node, &taken)
+            .await;
+        let Received { mut messages, take } = self.fetch_for(take, taken).await?;
+        let Some(mut take) = take else {
+            return Ok(Reply::Received(Vec::new()));
+        };
+        let left = messages.split_off(fitting(&messages, bytes_max));
+        let left: Vec<_> = left.iter().map(|message| message.delivery.handle).collect();
+        take.leave_out(&left);
+        self.partition.give_back(left);
+        if messages.is_empty() {
+            warn!(
+                bytes_max,
+                "a node of an earlier version cannot be sent a message that is so long"
+            );
+            return Ok(Reply::NotTaken);
+        }
+        let with_content = |message: ReceivedMessage| Taken {
+            delivery: message.delivery,
+            content: Held::Memory(message.content),
+            file: None,
+        };
+        let taken = messages.into_iter().map(with_content).collect();
+        let reply = match self.partition.level() >= RIGHTS_LEVEL {
+            true => Reply::ReceivedAfter {
+                entry: self.partition.rights().last_entry(tenant),
+                taken,
+            },
+            false => Reply::Received(taken),
+        };
+        // From here on the other node gives back what its client does not get, and says so if it does not get it itself.
+        let (handles, contents) = take.handed_over();
+        *room = Some((contents, window));
+        self.partition.record_answer(sent_as, handles);
+        Ok(reply)
+    }
+}
+
+/// Returns how many of these messages an answer of so many bytes can carry.
+fn fitting(messages: &[ReceivedMessage], bytes_max: usize) -> usize {
+    let mut bytes = EMPTY_BYTES_MAX;
+    let fits = |message: &&ReceivedMessage| {
+        bytes += delivery_bytes_max(message.content.len(), message.delivery.claim.is_some());
+        bytes <= bytes_max
+    };
+    messages.iter().take_while(fits).count()
+}
+
+/// Says to another node why its request was not answered with an outcome.
+fn reply_of(refusal: BrokerError) -> Reply {
+    match refusal {
+        BrokerError::Queue(error) => Reply::Refused(error),
+        BrokerError::Overloaded => Reply::NotTaken,
+        BrokerError::NoRoom => Reply::NoRoom,
+        BrokerError::Throttled(pool) => Reply::Throttled(pool),
+        BrokerError::Unknown => Reply::Unknown,
+        // Nothing was done: whoever leads next can do it.
+        BrokerError::NoLeader | BrokerError::Recovering | BrokerError::Stopping => {
+            Reply::NotLeader { wait_left: None }
+        }
+    }
+}

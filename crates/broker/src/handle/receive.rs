@@ -1,0 +1,339 @@
+//! A receive of a client of this node: asked of whoever leads, and given back unless its answer is handed over.
+
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use job_core::Word;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, timeout};
+use types::{QueueKey, TenantId};
+
+use crate::handle::fetch::{Fetched, fetch};
+use crate::handle::route::{PATIENCE, Route, TRY_FOR, Tries, reply_of_loss};
+use crate::handle::take::Take;
+use crate::partition::handle::{PartitionHandle, Status};
+use crate::protocol::error::BrokerError;
+use crate::protocol::forward::{CONFIRMED_LEVEL, NAMED_LEVEL, REPEATED_LEVEL, encode_request};
+use crate::protocol::forwarder::ForwardError;
+use crate::protocol::request::{Receive, ReceivedMessage, Reply, Request, Taken, WaiterId};
+
+/// How long a receive waits at most that leaves its time to the queue.
+const OWN_WAIT_MAX: Duration = Duration::from_secs(20);
+
+/// What to receive.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReceiveOptions {
+    /// Most messages to take, 1 to 10.
+    pub max: u32,
+    /// Seconds for which they stay invisible; the queue's own timeout if `None`.
+    pub visibility_timeout_seconds: Option<u32>,
+    /// Seconds to wait for a message; the queue's own if `None`.
+    pub wait_seconds: Option<u32>,
+    /// Names the attempt, so that a FIFO queue can repeat its answer.
+    pub attempt: Option<[u8; 16]>,
+    /// Who claims them as jobs, and will say what becomes of them; nobody in a plain receive.
+    pub worker: Option<Word>,
+}
+
+/// Messages received, and the take that gives them back unless their answer is delivered.
+#[derive(Debug, Default)]
+pub struct Received {
+    /// The messages in order; none if the wait ended without one.
+    pub messages: Vec<ReceivedMessage>,
+    /// The take; `None` if there is no message.
+    pub take: Option<Take>,
+}
+
+/// What became of a receive at one node.
+enum Polled {
+    /// With the name of the receive at a node that waits to hear of its client.
+    Answered(Reply, WaiterId),
+    /// Nobody knows; whatever was taken for it stays hidden for the time of its lease.
+    Lost,
+    /// No receive waits any more.
+    Drained,
+}
+
+impl Route<'_> {
+    pub(super) async fn receive(
+        self,
+        key: QueueKey,
+        options: ReceiveOptions,
+    ) -> Result<Received, BrokerError> {
+        self.partition.resources().drain.require_open()?;
+        let tenant = key.tenant;
+        let receive = Receive {
+            waiter: WaiterId::NONE,
+            sent_as: WaiterId::NONE,
+            key,
+            max: options.max,
+            visibility_timeout_seconds: options.visibility_timeout_seconds,
+            wait: options.wait_seconds.map(|wait| Duration::from_secs(wait.into())),
+            attempt: options.attempt,
+            worker: options.worker,
+        };
+        if self.partition.forwarder().is_some() {
+            return self.receive_routed(tenant, receive).await;
+        }
+        let reply = self.receive_own(receive).await?;
+        if let Reply::Received(mut taken) = reply {
+            let take = self.take_over(tenant, &mut taken, options.attempt.is_some())?;
+            self.fetch_for(take, taken).await
+        } else {
+            Err(reply.into())
+        }
+    }
+
+    /// Takes messages from the owner of this node. Dropping the future gives back what was taken for it.
+    pub(super) async fn receive_own(self, mut receive: Receive) -> Result<Reply, BrokerError> {
+        let waiter = self.partition.next_waiter();
+        receive.waiter = waiter;
+        if receive.attempt.is_some() {
+            receive.max = self
+                .partition
+                .resources()
+                .budget
+                .messages_max(receive.key.tenant, receive.max);
+        }
+        let reply = self.submit(Request::Receive(receive))?;
+        let poll = PendingReceive {
+            partition: self.partition,
+            waiter,
+            reply: Some(reply),
+        };
+        poll.await.ok_or(BrokerError::Unknown)
+    }
+
+    /// Counts the contents of taken messages as in flight. Those for which there is no room go back.
+    pub(super) fn take_over(
+        self,
+        tenant: TenantId,
+        taken: &mut Vec<Taken>,
+        is_repeatable: bool,
+    ) -> Result<Take, BrokerError> {
+        // From here on an error, or a client that goes, gives everything back.
+        let handles = taken.iter().map(|taken| taken.delivery.handle).collect();
+        let mut take = Take::new(
+            self.partition.clone(),
+            handles,
+            self.partition.resources().budget.nothing(tenant),
+        );
+        let length = |taken: &Taken| u64::from(taken.delivery.content_bytes);
+        let bytes = |count| taken.iter().take(count).map(length).sum();
+        let count = take.shorten(is_repeatable, bytes, Take::count_as)?;
+        taken.truncate(count);
+        Ok(take)
+    }
+
+    /// Reads the contents of a take. Messages that are damaged are left out of the answer.
+    pub(super) async fn fetch_for(self, mut take: Take, taken: Vec<Taken>) -> Result<Received, BrokerError> {
+        let Fetched {
+            messages,
+            damaged,
+            blocked,
+        } = fetch(taken, Some(take.reserved())).await?;
+        if !damaged.is_empty() {
+            let options = self.partition.options();
+            options.observer.damaged(damaged.len() as u64);
+            options.peers.iter().for_each(|peers| peers.damaged());
+            take.leave_out(&damaged);
+            take.leave_out(&blocked);
+            self.partition.withhold(damaged);
+            self.partition.give_back(blocked);
+        }
+        let take = (!messages.is_empty()).then_some(take);
+        Ok(Received { messages, take })
+    }
+
+    /// Takes messages for a client of this node, from whoever leads, over any change of leader.
+    async fn receive_routed(self, tenant: TenantId, mut receive: Receive) -> Result<Received, BrokerError> {
+        let is_long_poll = receive.wait != Some(Duration::ZERO);
+        let mut until = receive.wait.map(|wait| Instant::now() + wait);
+        let mut tries = Tries::begin();
+        loop {
+            if !self.partition.leads() && self.partition.sealer().is_none() {
+                if self.partition.status() == Status::Recovering {
+                    return Err(BrokerError::Recovering);
+                }
+                // Nobody could open the handles of what is taken now. The first key comes with the log.
+                tries.pause(self.partition).await?;
+                continue;
+            }
+            receive.wait = until.map(|until| until.saturating_duration_since(Instant::now()));
+            match self.poll_once(&receive).await? {
+                Polled::Answered(Reply::Received(taken), sent_on) => {
+                    return self.handed_on(tenant, &receive, taken, sent_on).await;
+                }
+                Polled::Answered(Reply::ReceivedAfter { entry, taken }, sent_on) => {
+                    let received = self.handed_on(tenant, &receive, taken, sent_on).await?;
+                    // Before that nobody here knows whether the client may still have them. If it takes long, they go back.
+                    let applied = timeout(TRY_FOR, self.partition.applied(entry)).await;
+                    return applied.map(|()| received).map_err(|_| BrokerError::NoLeader);
+                }
+                Polled::Answered(Reply::NotLeader { wait_left }, _) => {
+                    if let Some(left) = wait_left {
+                        // It was waiting until now.
+                        until = Some(Instant::now() + left);
+                        tries.go_on();
+                    }
+                }
+                Polled::Answered(other, _) => return Err(other.into()),
+                // It is answered at the next leader as it would be to a client that came back at once.
+                Polled::Lost if is_long_poll => tries.go_on(),
+                Polled::Lost => return Err(BrokerError::Unknown),
+                Polled::Drained => return Ok(Received::default()),
+            }
+            if is_long_poll && until.is_some_and(|until| until <= Instant::now()) {
+                return Ok(Received::default());
+            }
+            tries.pause(self.partition).await?;
+        }
+    }
+
+    /// Takes over what was taken for a client of this node.
+    async fn handed_on(
+        self,
+        tenant: TenantId,
+        receive: &Receive,
+        mut taken: Vec<Taken>,
+        sent_on: WaiterId,
+    ) -> Result<Received, BrokerError> {
+        self.require_seal(&taken)?;
+        let take = self.take_over(tenant, &mut taken, receive.attempt.is_some())?;
+        let mut received = self.fetch_for(take, taken).await?;
+        if let Some(take) = &mut received.take {
+            take.set_sent_on(sent_on);
+        }
+        Ok(received)
+    }
+
+    /// Asks one node for messages.
+    async fn poll_once(self, receive: &Receive) -> Result<Polled, BrokerError> {
+        let mut receive = receive.clone();
+        if self.partition.leads() {
+            let reply = self.receive_own(receive).await?;
+            return Ok(Polled::Answered(reply, WaiterId::NONE));
+        }
+        if self.partition.resources().drain.is_begun() {
+            receive.wait = Some(Duration::ZERO);
+        }
+        receive.max = self
+            .partition
+            .resources()
+            .budget
+            .messages_max(receive.key.tenant, receive.max);
+        let within = receive.wait.unwrap_or(OWN_WAIT_MAX) + PATIENCE;
+        let is_short = receive.wait == Some(Duration::ZERO);
+        let sent_on = SentOn::name(self.partition, &mut receive);
+        let request = Request::Receive(receive);
+        let answer = tokio::select! {
+            answer = self.forward(&request, within) => answer?,
+            () = self.partition.resources().drain.begun(), if !is_short => return Ok(Polled::Drained),
+        };
+        let reply = match answer {
+            Ok(reply) => reply,
+            Err(ForwardError::Unknown) => return Ok(Polled::Lost),
+            Err(loss) => reply_of_loss(loss),
+        };
+        Ok(Polled::Answered(reply, sent_on.settled()))
+    }
+
+    /// Gives messages back whose handles nobody could open: this node does not know the first key yet.
+    fn require_seal(self, taken: &[Taken]) -> Result<(), BrokerError> {
+        if taken.is_empty() || self.partition.sealer().is_some() {
+            return Ok(());
+        }
+        let handles = taken.iter().map(|taken| taken.delivery.handle);
+        self.partition.give_back(handles);
+        Err(BrokerError::NoLeader)
+    }
+}
+
+/// A receive that was sent on to the node that leads. Dropped before its answer has come, it tells the others, of which that
+/// node gives back what was taken for it.
+struct SentOn<'a> {
+    partition: &'a PartitionHandle,
+    waiter: WaiterId,
+}
+
+impl<'a> SentOn<'a> {
+    /// Gives a receive a name by which it can be undone.
+    fn name(partition: &'a PartitionHandle, receive: &mut Receive) -> Self {
+        let mut name = [0; 8];
+        // Nodes below that do not know which leases were handed out again, under the id of an attempt.
+        let needed = match receive.attempt {
+            Some(_) => REPEATED_LEVEL,
+            None => NAMED_LEVEL,
+        };
+        if partition.level() >= needed {
+            partition.options().random.fill(&mut name);
+        }
+        receive.sent_as = WaiterId(u64::from_le_bytes(name));
+        Self {
+            partition,
+            waiter: receive.sent_as,
+        }
+    }
+
+    /// The answer is here, or there surely is none. Returns the name of the receive, if the node that leads waits to hear that the
+    /// client has the answer too.
+    fn settled(mut self) -> WaiterId {
+        let waiter = std::mem::replace(&mut self.waiter, WaiterId::NONE);
+        match self.partition.level() >= CONFIRMED_LEVEL {
+            true => waiter,
+            false => WaiterId::NONE,
+        }
+    }
+}
+
+impl Drop for SentOn<'_> {
+    fn drop(&mut self) {
+        if self.waiter != WaiterId::NONE
+            && let Some(forwarder) = self.partition.forwarder()
+        {
+            // Also the one that led when it was asked, and may not lead any more.
+            let undelivered = Request::Undelivered { waiter: self.waiter };
+            forwarder.notify_all(encode_request(&undelivered).into());
+        }
+    }
+}
+
+/// A receive that was submitted. Dropped before its answer, it is cancelled, or undone if it was answered meanwhile.
+struct PendingReceive<'a> {
+    partition: &'a PartitionHandle,
+    waiter: WaiterId,
+    reply: Option<oneshot::Receiver<Reply>>,
+}
+
+impl Future for PendingReceive<'_> {
+    type Output = Option<Reply>;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
+        let Some(reply) = &mut self.reply else {
+            return Poll::Ready(None);
+        };
+        let answer = Pin::new(reply).poll(context);
+        if answer.is_ready() {
+            self.reply = None;
+        }
+        answer.map(Result::ok)
+    }
+}
+
+impl Drop for PendingReceive<'_> {
+    fn drop(&mut self) {
+        let Some(mut reply) = self.reply.take() else {
+            return;
+        };
+        // Closed first: an answer that comes later fails to be sent, and the owner undoes it.
+        reply.close();
+        if let Ok(Reply::Received(messages)) = reply.try_recv() {
+            self.partition
+                .give_back(messages.iter().map(|message| message.delivery.handle));
+            return;
+        }
+        self.partition
+            .notify_owner(Request::Cancel { waiter: self.waiter });
+    }
+}

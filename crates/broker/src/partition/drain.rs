@@ -1,0 +1,69 @@
+//! How far a shutdown has come: first long polls end, and later all requests.
+
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
+use tokio::sync::Notify;
+
+use crate::protocol::error::BrokerError;
+
+#[derive(Debug, Default)]
+pub(crate) struct Drain {
+    is_begun: AtomicBool,
+    begun: Notify,
+    is_closed: AtomicBool,
+    /// How many requests wait for their outcome.
+    asked: AtomicUsize,
+    answered: Notify,
+}
+
+/// A request that waits for its outcome.
+pub(crate) struct Asked<'a>(&'a Drain);
+
+impl Drop for Asked<'_> {
+    fn drop(&mut self) {
+        if self.0.asked.fetch_sub(1, Ordering::SeqCst) == 1 && self.0.is_closed.load(Ordering::SeqCst) {
+            self.0.answered.notify_one();
+        }
+    }
+}
+
+impl Drain {
+    /// Counts a request, unless requests are refused.
+    pub(crate) fn ask(&self) -> Result<Asked<'_>, BrokerError> {
+        self.asked.fetch_add(1, Ordering::SeqCst);
+        let asked = Asked(self);
+        self.require_open().map(|()| asked)
+    }
+
+    pub(crate) fn require_open(&self) -> Result<(), BrokerError> {
+        match self.is_closed.load(Ordering::SeqCst) {
+            true => Err(BrokerError::Stopping),
+            false => Ok(()),
+        }
+    }
+
+    /// Refuses further requests, and waits until none is counted.
+    pub(crate) async fn close(&self) {
+        self.is_closed.store(true, Ordering::SeqCst);
+        while self.asked.load(Ordering::SeqCst) > 0 {
+            self.answered.notified().await;
+        }
+    }
+
+    pub(crate) fn begin(&self) {
+        self.is_begun.store(true, Ordering::Release);
+        self.begun.notify_waiters();
+    }
+
+    pub(crate) fn is_begun(&self) -> bool {
+        self.is_begun.load(Ordering::Acquire)
+    }
+
+    pub(crate) async fn begun(&self) {
+        // Listens before it looks, so that nothing is missed in between.
+        let begun = self.begun.notified();
+        if !self.is_begun() {
+            begun.await;
+        }
+    }
+}

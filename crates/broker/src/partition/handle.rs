@@ -1,0 +1,292 @@
+//! What the reactors and the commit thread of one partition share.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
+use std::time::Duration;
+
+use queue_core::{Command, Handle};
+use tokio::runtime;
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep_until, timeout};
+use types::{LogIndex, QueueId, Timestamp};
+
+use crate::deliveries::forwarded::{Arrived, ForwardedReceives};
+use crate::deliveries::unconfirmed::Unconfirmed;
+use crate::owner::state::Now;
+use crate::owner::state_clock::SharedClock;
+use crate::partition::inbox::Inbox;
+use crate::partition::options::BrokerOptions;
+use crate::partition::policies::Policies;
+use crate::partition::resources::Resources;
+use crate::partition::rights::Rights;
+use crate::partition::seal::{Sealer, Seals};
+use crate::partition::stall::Stall;
+use crate::partition::topic_table::TopicTable;
+use crate::protocol::forward::{CONFIRMED_LEVEL, encode_request};
+use crate::protocol::forwarder::Forwarder;
+use crate::protocol::request::{Input, ReplyTo, Request, WaiterId};
+use crate::store::progress::Progress;
+
+/// How long a follower collects confirmations of answers before it sends them to the leader.
+const CONFIRMED_EVERY: Duration = Duration::from_millis(5);
+
+/// What a broker is doing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Status {
+    /// It reads what the journal kept; no request is taken.
+    Recovering,
+    /// It serves.
+    Serving,
+    /// It finishes what it accepted; no receive waits any more.
+    Stopping,
+    /// It has ended, in order or because the journal failed.
+    Stopped,
+}
+
+impl Status {
+    const ALL: [Self; 4] = [Self::Recovering, Self::Serving, Self::Stopping, Self::Stopped];
+}
+
+/// A partition as its callers see it. The commit turn writes its fields; other folders read them through its methods.
+#[derive(Debug)]
+pub(crate) struct PartitionHandle {
+    pub(crate) resources: Arc<Resources>,
+    pub(crate) options: BrokerOptions,
+    pub(crate) inbox: Inbox<ReplyTo>,
+    pub(super) seals: Seals,
+    pub(crate) policies: Policies,
+    pub(crate) topics: TopicTable,
+    pub(super) rights: Rights,
+    pub(super) progress: Arc<Progress>,
+    pub(super) stall: Stall,
+    pub(super) forwarded: Arc<ForwardedReceives>,
+    pub(super) unconfirmed: Arc<Unconfirmed>,
+    arrived: Arrived,
+    /// The state clock as it was after the last turn.
+    pub(super) clock: SharedClock,
+    /// The feature level of the cluster.
+    pub(super) level: AtomicU32,
+    /// Whether a follower has reported since the last turn that it is behind.
+    pub(super) is_follower_behind: AtomicBool,
+    /// The least free memory that a follower has reported since the commit thread last read this.
+    pub(crate) follower_memory_left: AtomicU64,
+    /// Whether requests are this owner's to answer, as of the last turn.
+    leads: AtomicBool,
+    role_changed: Notify,
+    last_waiter: AtomicU64,
+    status: AtomicU8,
+}
+
+impl PartitionHandle {
+    pub(super) fn new(resources: Arc<Resources>, options: BrokerOptions) -> Self {
+        Self {
+            inbox: Inbox::new(options.inbox, options.kick_on_push),
+            seals: Seals::default(),
+            policies: Policies::default(),
+            topics: TopicTable::default(),
+            rights: Rights::new(resources.right_changes.clone()),
+            progress: Arc::default(),
+            stall: Stall::default(),
+            forwarded: Arc::default(),
+            unconfirmed: Arc::default(),
+            arrived: Arrived::default(),
+            clock: SharedClock::default(),
+            level: AtomicU32::new(0),
+            is_follower_behind: AtomicBool::new(false),
+            follower_memory_left: AtomicU64::new(u64::MAX),
+            leads: AtomicBool::new(false),
+            role_changed: Notify::new(),
+            last_waiter: AtomicU64::new(0),
+            status: AtomicU8::new(Status::Recovering as u8),
+            resources,
+            options,
+        }
+    }
+
+    pub(crate) fn resources(&self) -> &Resources {
+        &self.resources
+    }
+
+    pub(crate) const fn options(&self) -> &BrokerOptions {
+        &self.options
+    }
+
+    pub(crate) const fn inbox(&self) -> &Inbox<ReplyTo> {
+        &self.inbox
+    }
+
+    pub(crate) const fn policies(&self) -> &Policies {
+        &self.policies
+    }
+
+    pub(crate) const fn topics(&self) -> &TopicTable {
+        &self.topics
+    }
+
+    pub(crate) const fn rights(&self) -> &Rights {
+        &self.rights
+    }
+
+    pub(crate) fn progress(&self) -> &Progress {
+        &self.progress
+    }
+
+    /// Returns none until the first seal key has come with the log.
+    pub(crate) fn sealer(&self) -> Option<Arc<Sealer>> {
+        self.seals.get()
+    }
+
+    /// Returns none if this node is alone.
+    pub(crate) fn forwarder(&self) -> Option<&dyn Forwarder> {
+        self.options.forwarder.as_deref()
+    }
+
+    pub(crate) fn level(&self) -> u32 {
+        self.level.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn status(&self) -> Status {
+        Status::ALL[usize::from(self.status.load(Ordering::Acquire))]
+    }
+
+    /// Moves on to a later status; never back.
+    pub(crate) fn advance(&self, to: Status) {
+        self.status.fetch_max(to as u8, Ordering::AcqRel);
+    }
+
+    pub(crate) fn leads(&self) -> bool {
+        self.leads.load(Ordering::Acquire)
+    }
+
+    pub(super) fn set_leads(&self, leads: bool) {
+        if self.leads.swap(leads, Ordering::AcqRel) != leads {
+            self.role_changed.notify_waiters();
+        }
+    }
+
+    /// Waits so long, or until this node begins or ceases to lead.
+    pub(crate) async fn pause(&self, longest: Duration) {
+        drop(timeout(longest, self.role_changed.notified()).await);
+    }
+
+    /// Waits until everything up to an entry is in force on this node.
+    pub(crate) async fn applied(&self, entry: LogIndex) {
+        if let Some(forwarder) = self.forwarder()
+            && !self.rights.has_applied(entry)
+        {
+            forwarder.hurry();
+            self.rights.applied(entry).await;
+        }
+    }
+
+    pub(crate) fn monotonic(&self) -> Duration {
+        self.options.clock.monotonic()
+    }
+
+    pub(crate) fn now(&self) -> Now {
+        Now {
+            monotonic: self.monotonic(),
+            wall: self.options.clock.wall(),
+        }
+    }
+
+    /// Returns what the state clock shows; none before the first turn.
+    pub(crate) fn time(&self) -> Option<Timestamp> {
+        self.clock.now(self.monotonic(), self.leads())
+    }
+
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.stall.lasted(self.monotonic()).is_some()
+    }
+
+    pub(crate) fn next_waiter(&self) -> WaiterId {
+        WaiterId(self.last_waiter.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// Gives the owner of this node a request that has no answer.
+    pub(crate) fn notify_owner(&self, request: Request) {
+        if self.inbox.push(Input { request, reply: None }).is_ok() {
+            self.inbox.kick();
+        }
+    }
+
+    /// Gives the owner that leads a request that has no answer. It is lost only if there is none for a while, or after
+    /// the end of this one: then leases run their time.
+    pub(crate) fn notify_leader(&self, request: Request) {
+        match self.forwarder() {
+            Some(forwarder) if !self.leads() => forwarder.notify_leader(encode_request(&request).into()),
+            _ => self.notify_owner(request),
+        }
+    }
+
+    /// Records what a follower reports, which needs no commit turn. Returns whether the request was such a report.
+    pub(crate) fn record_report(&self, request: &Request) -> bool {
+        if let Request::Undelivered { waiter } = request {
+            self.give_back(self.forwarded.undelivered(*waiter, self.monotonic()));
+        } else if let Request::Delivered { waiters } = request {
+            self.unconfirmed.remove(&self.forwarded.delivered(waiters));
+        } else if let Request::MemoryLeft { bytes } = request {
+            self.follower_memory_left.fetch_min(*bytes, Ordering::Relaxed);
+        } else if *request == Request::Behind {
+            self.is_follower_behind.store(true, Ordering::Relaxed);
+        } else {
+            return false;
+        }
+        true
+    }
+
+    /// Records that messages leave for the node that forwarded a receive under the name `waiter`.
+    pub(crate) fn record_answer(&self, waiter: WaiterId, handles: Vec<Handle>) {
+        if waiter == WaiterId::NONE || self.level() < CONFIRMED_LEVEL {
+            // That node does not say whether the answer has arrived.
+            self.unconfirmed.remove(&handles);
+        }
+        if waiter != WaiterId::NONE {
+            self.give_back(self.forwarded.answered(waiter, handles, self.monotonic()));
+        }
+    }
+
+    /// Records that the answer of a receive has reached its client. If the receive was forwarded under the name `waiter`, the leader
+    /// is notified, together with those of the next moment.
+    pub(crate) fn confirm(self: &Arc<Self>, waiter: WaiterId, handles: &[Handle]) {
+        if waiter == WaiterId::NONE {
+            return self.unconfirmed.remove(handles);
+        }
+        if !self.arrived.add(waiter) {
+            return;
+        }
+        let partition = self.clone();
+        let notify = move || {
+            let waiters = partition.arrived.take();
+            partition.notify_leader(Request::Delivered { waiters });
+        };
+        match runtime::Handle::try_current() {
+            Ok(runtime) => {
+                runtime.spawn(async move {
+                    sleep_until(Instant::now() + CONFIRMED_EVERY).await;
+                    notify();
+                });
+            }
+            Err(_) => notify(),
+        }
+    }
+
+    /// Asks the owner to undo receives.
+    pub(crate) fn give_back(&self, handles: impl IntoIterator<Item = Handle>) {
+        self.release(Vec::from_iter(handles), |queue, handles| Command::GiveBack {
+            queue,
+            handles,
+        });
+    }
+
+    /// Asks the owner to keep messages hidden for the time of their lease, without counting the receive.
+    pub(crate) fn withhold(&self, handles: Vec<Handle>) {
+        self.release(handles, |queue, handles| Command::Withhold { queue, handles });
+    }
+
+    fn release(&self, handles: Vec<Handle>, command: impl FnOnce(QueueId, Vec<Handle>) -> Command) {
+        if let Some(queue) = handles.first().map(|handle| handle.queue) {
+            self.notify_leader(Request::Release(command(queue, handles)));
+        }
+    }
+}
