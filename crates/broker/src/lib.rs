@@ -45,7 +45,7 @@ pub use offline::salvage::Salvage;
 pub use owner::agreement::Checkpoint;
 pub use owner::observer::{Commit, JobCount, NoObserver, Observer};
 pub use owner::state::{HeldLimits, Limits, Now, Owner, Turn};
-pub use partition::budget::BudgetLimits;
+pub use partition::contents_pool::BudgetLimits;
 pub use partition::handle::Status;
 pub use partition::inbox::InboxLimits;
 pub use partition::options::{BrokerOptions, JournalOpener};

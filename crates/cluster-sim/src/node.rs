@@ -249,6 +249,7 @@ impl Machine {
             random: Arc::new(SeededRandom::new(seed)),
             process: process.clone(),
             observer: Arc::new(NoObserver),
+            meters: Default::default(),
             forwarder: Some(Arc::new(cluster.clone())),
             peers: Some(Arc::new(cluster.clone())),
         }

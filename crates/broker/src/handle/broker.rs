@@ -81,7 +81,7 @@ impl Broker {
     }
 
     fn new(options: BrokerOptions) -> Self {
-        let resources = Resources::new(&options);
+        let resources = Resources::new(options.budget, &options.meters);
         let table = Arc::new(Table {
             has_caught_up: Arc::new(options.forwarder.is_none().into()),
             partitions: vec![Driver::new(resources.clone(), options)],

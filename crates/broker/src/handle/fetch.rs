@@ -4,12 +4,13 @@
 
 use std::sync::Arc;
 
+use admission::Permit;
 use queue_core::content::Content as Decoded;
 use tokio::runtime::Handle;
 use tracing::error;
 use turns::spawn_waiting;
 
-use crate::partition::budget::Reserved;
+use crate::partition::contents_pool::ContentsPool;
 use crate::protocol::error::BrokerError;
 use crate::protocol::request::{ReceivedMessage, Taken};
 use crate::store::contents::{Held, Stored, Unread};
@@ -24,11 +25,12 @@ pub(crate) struct Fetched {
     pub(crate) blocked: Vec<queue_core::Handle>,
 }
 
-/// Brings the contents of taken messages into memory. An error if their storage is away. `reserved` is held until the reading
+/// Brings the contents of taken messages into memory. An error if their storage is away. `permit` is held until the reading
 /// ends, even if the future is dropped before.
-pub(crate) async fn fetch(
+pub(super) async fn fetch(
+    pool: &Arc<ContentsPool>,
     taken: Vec<Taken>,
-    mut reserved: Option<&mut Reserved>,
+    mut permit: Option<&mut Permit>,
 ) -> Result<Fetched, BrokerError> {
     let mut contents: Vec<_> = taken.iter().map(read_now).collect();
     let slow = contents.iter().zip(&taken).enumerate();
@@ -38,14 +40,17 @@ pub(crate) async fn fetch(
     });
     let slow = Vec::from_iter(slow);
     if !slow.is_empty() {
-        let held = reserved.as_deref_mut().map(Reserved::take);
+        let held = permit.as_deref_mut().map(Permit::take);
         let read = move || (read_slowly(&slow), held);
         let (read, held) = match Handle::try_current() {
             Ok(runtime) => {
                 let reading = async move { spawn_waiting(read).await };
-                let read = match &reserved {
+                let read = match &permit {
                     // A task of its own, so that nobody waits for the turn of a caller that is paused.
-                    Some(reserved) => runtime.spawn(reserved.in_turn(reading)).await.flatten(),
+                    Some(permit) => runtime
+                        .spawn(pool.clone().read(permit.key(), reading))
+                        .await
+                        .flatten(),
                     None => reading.await,
                 };
                 // A thread that panicked has read nothing: those messages are left out of the answer.
@@ -53,8 +58,8 @@ pub(crate) async fn fetch(
             }
             Err(_) => read(),
         };
-        if let (Some(reserved), Some(held)) = (reserved, held) {
-            *reserved = held;
+        if let (Some(permit), Some(held)) = (permit, held) {
+            *permit = held;
         }
         for (at, content) in read? {
             contents[at] = content;

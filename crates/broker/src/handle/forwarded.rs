@@ -2,15 +2,16 @@
 
 use std::time::Duration;
 
+use admission::Permit;
 use bytes::Bytes;
-use tokio::sync::OwnedSemaphorePermit;
 use tracing::{error, warn};
 use types::{LogIndex, NodeId, TenantId};
 
 use crate::handle::receive::Received;
 use crate::handle::route::{Route, TRY_FOR};
-use crate::partition::budget::Reserved;
+use crate::partition::contents_pool::Counted;
 use crate::partition::handle::PartitionHandle;
+use crate::partition::resources::Window;
 use crate::protocol::error::BrokerError;
 use crate::protocol::forward::{
     EMPTY_BYTES_MAX, RIGHTS_LEVEL, decode_request, delivery_bytes_max, encode_reply, share_level,
@@ -29,21 +30,9 @@ pub struct Asker {
     pub may_move_clock: bool,
 }
 
-/// An answer to another node. Its contents are in flight until the link has sent them: however slow that is, they take no more memory
-/// than those for clients of this node.
-struct Leaving {
-    bytes: Vec<u8>,
-    _room: Room,
-}
-
-/// What an answer takes of the contents in flight, and of its account's window.
-type Room = (Reserved, Option<OwnedSemaphorePermit>);
-
-impl AsRef<[u8]> for Leaving {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
+/// What an answer to another node takes of the contents pool and of its account's window, until the link has sent it. However slow
+/// that is, its contents take no more memory than those for clients of this node.
+type Permits = (Permit, Permit<Window>);
 
 /// What was known of rights when a receive came from another node.
 struct Checked {
@@ -77,13 +66,13 @@ impl Checked {
 
 impl Route<'_> {
     pub(super) async fn answer_forwarded(self, request: &[u8], asker: Asker) -> Bytes {
-        let mut room = None;
+        let mut permits = None;
         let reply = match decode_request(request) {
             Ok(Request::AdvanceClock { .. }) if !asker.may_move_clock => Reply::NotTaken,
             Ok(report) if self.partition.record_report(&report) => Reply::Done,
             Ok(_) if !self.partition.leads() => reply_of(BrokerError::NoLeader),
             Ok(Request::Receive(receive)) => {
-                let answer = self.serve_receive(receive, asker, &mut room).await;
+                let answer = self.serve_receive(receive, asker, &mut permits).await;
                 answer.unwrap_or_else(reply_of)
             }
             Ok(release @ Request::Release(_)) => {
@@ -91,7 +80,7 @@ impl Route<'_> {
                 Reply::Done
             }
             Ok(request) => match self.reserve(&request) {
-                Ok(_reserved) => self.ask_own(request).await.unwrap_or_else(reply_of),
+                Ok(_permit) => self.ask_own(request).await.unwrap_or_else(reply_of),
                 Err(refusal) => reply_of(refusal),
             },
             Err(reason) => {
@@ -103,8 +92,11 @@ impl Route<'_> {
             matches!(reply, Reply::Throttled(pool) if self.partition.level() < share_level(pool));
         let reply = if is_unknown { Reply::NotTaken } else { reply };
         let bytes = encode_reply(&reply);
-        match room {
-            Some(room) => Bytes::from_owner(Leaving { bytes, _room: room }),
+        match permits {
+            Some(permits) => Bytes::from_owner(Counted {
+                bytes,
+                _permits: permits,
+            }),
             None => bytes.into(),
         }
     }
@@ -114,7 +106,7 @@ impl Route<'_> {
         self,
         receive: Receive,
         asker: Asker,
-        room: &mut Option<Room>,
+        permits: &mut Option<Permits>,
     ) -> Result<Reply, BrokerError> {
         let (tenant, sent_as) = (receive.key.tenant, receive.sent_as);
         let is_repeatable = receive.attempt.is_some();
@@ -133,11 +125,13 @@ impl Route<'_> {
         if let Some(again) = checked.ask_again(self.partition, tenant) {
             return Ok(again);
         }
-        let window = self
-            .partition
-            .resources()
-            .windows
-            .enter_answer(tenant, asker.node, &taken)
+        let bytes = taken
+            .iter()
+            .map(|taken| taken.delivery.content_bytes as usize)
+            .sum();
+        let resources = self.partition.resources();
+        let window = resources
+            .enter_window((tenant, asker.node), taken.len(), bytes)
             .await;
         let Received { mut messages, take } = self.fetch_for(take, taken).await?;
         let Some(mut take) = take else {
@@ -169,7 +163,7 @@ impl Route<'_> {
         };
         // From here on the other node gives back what its client does not get, and says so if it does not get it itself.
         let (handles, contents) = take.handed_over();
-        *room = Some((contents, window));
+        *permits = Some((contents, window));
         self.partition.record_answer(sent_as, handles);
         Ok(reply)
     }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use admission::Permit;
 use job_core::{JobId, Picture, ReplayPlan};
 use queue_core::{Command, EnqueueEntry, JobAnswer, JobCall, JobSummary};
 use tokio::time::timeout;
@@ -10,8 +11,7 @@ use types::{LogIndex, QueueKey};
 
 use crate::handle::broker::Broker;
 use crate::handle::fetch::fetch;
-use crate::partition::budget::Reserved;
-use crate::protocol::error::{BrokerError, refusal_of_contents};
+use crate::protocol::error::BrokerError;
 use crate::protocol::request::{Look, Read, Request, Shown, Submitted, Taken};
 
 /// How long a read waits for this node to apply what the leader has applied.
@@ -22,7 +22,7 @@ const CATCH_UP: Duration = Duration::from_secs(2);
 pub struct JobContent {
     /// See [`queue_core::Content`].
     pub bytes: Arc<[u8]>,
-    _reserved: Reserved,
+    _permit: Permit,
 }
 
 impl Broker {
@@ -78,18 +78,12 @@ impl Broker {
         self.job_summary(key.clone()).await?;
         let found: Vec<Taken> = self.route(Some(tenant)).look(Look::JobContent(key, id)).await?;
         let bytes = found.first().map_or(0, |found| found.delivery.content_bytes);
-        let mut reserved = self
-            .resources()
-            .budget
-            .reserve(tenant, bytes.into())
-            .map_err(refusal_of_contents)?;
-        Ok(fetch(found, Some(&mut reserved))
-            .await?
-            .messages
-            .pop()
-            .map(|message| JobContent {
-                bytes: message.content,
-                _reserved: reserved,
-            }))
+        let pool = &self.resources().contents;
+        let mut permit = pool.reserve(tenant, bytes.into())?;
+        let message = fetch(pool, found, Some(&mut permit)).await?.messages.pop();
+        Ok(message.map(|message| JobContent {
+            bytes: message.content,
+            _permit: permit,
+        }))
     }
 }

@@ -1,8 +1,8 @@
 //! Answers that describe many queues. An account makes one at a time: thousands at once would fill the memory and the link.
 
+use admission::Permit;
 use futures_util::future::join_all;
 use queue_core::QueueError;
-use tokio::sync::OwnedSemaphorePermit;
 use types::{QueueKey, QueueName, TenantId};
 
 use crate::handle::broker::Broker;
@@ -16,8 +16,7 @@ const DESCRIBED_AT_ONCE: usize = 100;
 #[derive(Debug)]
 pub struct Listing<'a> {
     broker: &'a Broker,
-    tenant: TenantId,
-    _alone: Option<OwnedSemaphorePermit>,
+    permit: Permit,
 }
 
 impl Broker {
@@ -25,8 +24,7 @@ impl Broker {
     pub async fn listing(&self, tenant: TenantId) -> Listing<'_> {
         Listing {
             broker: self,
-            tenant,
-            _alone: self.resources().listings.enter_alone(tenant).await,
+            permit: self.resources().listings.acquire(tenant, 1).await,
         }
     }
 }
@@ -38,11 +36,7 @@ impl Listing<'_> {
         names: &[QueueName],
         mut each: impl FnMut(&QueueName, QueueDescription),
     ) -> Result<(), BrokerError> {
-        let Self {
-            broker,
-            tenant,
-            _alone,
-        } = self;
+        let (broker, tenant) = (self.broker, self.permit.key());
         for names in names.chunks(DESCRIBED_AT_ONCE) {
             let keys = names.iter().cloned().map(|name| QueueKey { tenant, name });
             let calls = Vec::from_iter(keys.map(|key| broker.describe_queue(key)));

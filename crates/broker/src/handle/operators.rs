@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use admission::Permit;
 use queue_core::{MessageView, OperatorChange, PartitionSnapshot, PeekOptions, QueueError, QueueView};
 use turns::aside;
 use types::{QueueId, QueueKey, QueueName, Sequence, TenantId};
@@ -10,8 +11,7 @@ use types::{QueueId, QueueKey, QueueName, Sequence, TenantId};
 use crate::handle::broker::Broker;
 use crate::handle::fetch::{Fetched, fetch};
 use crate::handle::route::Route;
-use crate::partition::budget::Reserved;
-use crate::protocol::error::{BrokerError, refusal_of_contents};
+use crate::protocol::error::BrokerError;
 use crate::protocol::request::{Look, Named, QueuePage, Request, Shown};
 
 /// An operator's peek ends with the message at which the contents reach this length.
@@ -72,14 +72,10 @@ impl Broker {
         let tenant = key.tenant;
         let (queue, mut messages) = self.find_messages(key, options).await?;
         let bytes = shorten(&mut messages, options.page, bytes_max);
-        let mut reserved = self
-            .resources()
-            .budget
-            .reserve(tenant, bytes)
-            .map_err(refusal_of_contents)?;
+        let mut permit = self.resources().contents.reserve(tenant, bytes)?;
         let route = self.route(Some(tenant));
-        let peeked = route.with_contents(queue, messages, Some(&mut reserved)).await?;
-        Ok((peeked, reserved))
+        let peeked = route.with_contents(queue, messages, Some(&mut permit)).await?;
+        Ok((peeked, permit))
     }
 
     /// Returns the name of one of an account's queues, if this node knows it.
@@ -127,11 +123,12 @@ impl Route<'_> {
         self,
         queue: QueueId,
         messages: Vec<MessageView>,
-        reserved: Option<&mut Reserved>,
+        permit: Option<&mut Permit>,
     ) -> Result<Vec<Peeked>, BrokerError> {
         let asked = messages.iter().map(|message| (queue, message.clone())).collect();
+        let taken = self.look(Look::Contents(asked)).await?;
         let Fetched { messages: found, .. } =
-            fetch(self.look(Look::Contents(asked)).await?, reserved).await?;
+            fetch(&self.partition.resources().contents, taken, permit).await?;
         let mut contents: HashMap<Sequence, Arc<[u8]>> = found
             .into_iter()
             .map(|message| (message.delivery.handle.sequence, message.content))

@@ -93,7 +93,7 @@ impl Route<'_> {
             receive.max = self
                 .partition
                 .resources()
-                .budget
+                .contents
                 .messages_max(receive.key.tenant, receive.max);
         }
         let reply = self.submit(Request::Receive(receive))?;
@@ -117,7 +117,7 @@ impl Route<'_> {
         let mut take = Take::new(
             self.partition.clone(),
             handles,
-            self.partition.resources().budget.nothing(tenant),
+            self.partition.resources().contents.empty_permit(tenant),
         );
         let length = |taken: &Taken| u64::from(taken.delivery.content_bytes);
         let bytes = |count| taken.iter().take(count).map(length).sum();
@@ -132,7 +132,7 @@ impl Route<'_> {
             messages,
             damaged,
             blocked,
-        } = fetch(taken, Some(take.reserved())).await?;
+        } = fetch(&self.partition.resources().contents, taken, Some(take.permit())).await?;
         if !damaged.is_empty() {
             let options = self.partition.options();
             options.observer.damaged(damaged.len() as u64);
@@ -221,7 +221,7 @@ impl Route<'_> {
         receive.max = self
             .partition
             .resources()
-            .budget
+            .contents
             .messages_max(receive.key.tenant, receive.max);
         let within = receive.wait.unwrap_or(OWN_WAIT_MAX) + PATIENCE;
         let is_short = receive.wait == Some(Duration::ZERO);

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use admission::Permit;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use queue_core::{AttributeChange, Command, JOBS_LEVEL, QueueError};
@@ -15,10 +16,9 @@ use tokio::time::{Instant, timeout};
 use tracing::{debug, error};
 
 use crate::handle::dry_run::stop_before;
-use crate::partition::arrival::counting;
-use crate::partition::budget::Reserved;
 use crate::partition::handle::{PartitionHandle, Status};
-use crate::protocol::error::{BrokerError, refusal_of_contents};
+use crate::partition::resources::Window;
+use crate::protocol::error::BrokerError;
 use crate::protocol::forward::{decode_reply, encode_request};
 use crate::protocol::forwarder::{ForwardError, Forwarder};
 use crate::protocol::request::{Answer, Input, Look, Read, Reply, Request};
@@ -46,7 +46,7 @@ impl<'a> Route<'a> {
     /// Asks whoever leads.
     pub(super) async fn ask<A: Answer>(self, request: Request) -> Result<A, BrokerError> {
         stop_before(&request).await;
-        let _reserved = self.reserve(&request)?;
+        let _permit = self.reserve(&request)?;
         let _asked = self.partition.resources().drain.ask()?;
         let reply = match self.partition.forwarder() {
             None => self.ask_own(request).await?,
@@ -80,12 +80,12 @@ impl<'a> Route<'a> {
     }
 
     /// Counts what a request brings as in flight.
-    pub(super) fn reserve(self, request: &Request) -> Result<Option<Reserved>, BrokerError> {
+    pub(super) fn reserve(self, request: &Request) -> Result<Option<Permit>, BrokerError> {
         let (Some(tenant), bytes @ 1..) = (request.tenant(), request.free_bytes()) else {
             return Ok(None);
         };
-        let reserved = self.partition.resources().budget.reserve(tenant, bytes as u64);
-        reserved.map(Some).map_err(refusal_of_contents)
+        let permit = self.partition.resources().contents.reserve(tenant, bytes as u64);
+        permit.map(Some)
     }
 
     /// Asks the owner of this node.
@@ -129,7 +129,7 @@ impl<'a> Route<'a> {
             let reply = if self.partition.leads() {
                 self.ask_own(request.clone()).await?
             } else {
-                let entered = timeout(PATIENCE, self.partition.resources().windows.enter(&request)).await;
+                let entered = timeout(PATIENCE, self.enter_window(&request)).await;
                 let _window = entered.map_err(|_| BrokerError::Throttled(Pool::Requests))?;
                 self.forward(&request, PATIENCE)
                     .await?
@@ -143,6 +143,18 @@ impl<'a> Route<'a> {
             }
             tries.pause(self.partition).await?;
         }
+    }
+
+    /// Waits until a request fits into its account's window on the link.
+    async fn enter_window(self, request: &Request) -> Option<Permit<Window>> {
+        let mut items = 1;
+        if let Request::Write(write) = request
+            && let Command::Enqueue { entries, .. } = &write.command
+        {
+            items = entries.len();
+        }
+        let (resources, window) = (self.partition.resources(), (request.tenant()?, None));
+        Some(resources.enter_window(window, items, request.weight()).await)
     }
 
     /// Sends a request to another node and reads its answer.
@@ -163,7 +175,7 @@ impl<'a> Route<'a> {
         let receiver = request
             .tenant()
             .filter(|_| matches!(request, Request::Receive(_)));
-        let arrival = receiver.map(|tenant| counting(self.partition.resources().budget.clone(), tenant));
+        let arrival = receiver.map(|tenant| self.partition.resources().contents.clone().arrival(tenant));
         let answer = forwarder
             .forward(encode_request(request).into(), within, arrival)
             .await;

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use admission::Permit;
 use queue_core::Handle;
 
-use crate::partition::budget::Reserved;
 use crate::partition::handle::PartitionHandle;
 use crate::protocol::error::{BrokerError, refusal_of_contents};
 use crate::protocol::request::{ReceivedMessage, WaiterId};
@@ -22,29 +22,29 @@ pub struct Take {
     /// The name of the receive at the node that leads, if that waits to hear what becomes of its answer.
     sent_on: WaiterId,
     /// The contents are in flight as long as this is.
-    reserved: Reserved,
+    permit: Permit,
 }
 
 impl Take {
-    pub(crate) fn new(partition: Arc<PartitionHandle>, handles: Vec<Handle>, reserved: Reserved) -> Self {
+    pub(crate) fn new(partition: Arc<PartitionHandle>, handles: Vec<Handle>, permit: Permit) -> Self {
         Self {
             partition,
             handles,
             sent_on: WaiterId::NONE,
-            reserved,
+            permit,
         }
     }
 
     /// Hears how long the answer is. Escapes can make it several times as long as the contents, and then it counts as that.
     pub fn written(&mut self, answer_bytes: u64) -> Result<(), BrokerError> {
-        if answer_bytes <= 2 * self.reserved.bytes() + HEADS_BYTES {
+        if answer_bytes <= 2 * self.permit.amount() + HEADS_BYTES {
             return Ok(());
         }
         self.count_as(answer_bytes)
     }
 
     pub(crate) fn count_as(&mut self, bytes: u64) -> Result<(), BrokerError> {
-        self.reserved.change(bytes).map_err(refusal_of_contents)
+        self.permit.resize(bytes).map_err(refusal_of_contents)
     }
 
     /// Takes room for an answer before it is written, and gives back the messages for which there is none. `length` says how long a
@@ -70,16 +70,23 @@ impl Take {
         bytes: impl Fn(usize) -> u64,
         reserve: fn(&mut Self, u64) -> Result<(), BrokerError>,
     ) -> Result<usize, BrokerError> {
+        let (partition, tenant) = (&self.partition, self.permit.key());
+        let share_left = || {
+            partition
+                .resources()
+                .contents
+                .share_left(tenant, self.permit.amount())
+        };
         let mut count = self.handles.len();
-        while !is_repeatable && count > 1 && bytes(count) > self.reserved.share_max() {
+        while !is_repeatable && count > 1 && bytes(count) > share_left() {
             count -= 1;
         }
         while let Err(refusal) = reserve(self, bytes(count)) {
             if is_repeatable {
                 self.partition
                     .resources()
-                    .budget
-                    .refused_whole(self.reserved.tenant(), bytes(count));
+                    .contents
+                    .refused_whole(tenant, bytes(count));
             }
             count /= 2;
             if is_repeatable || count == 0 {
@@ -92,7 +99,7 @@ impl Take {
 
     /// Notes that the answer is being written to its client. From here on the caller bounds the memory of such answers.
     pub fn wait_for_client(&mut self) {
-        self.reserved.wait_for_client();
+        self.permit.wait_for_client();
     }
 
     /// Names the receive for the node that answered it.
@@ -113,13 +120,13 @@ impl Take {
 
     /// Somebody else sees to it that the messages are delivered or given back. Their contents are in flight as long as what is
     /// returned with them.
-    pub(crate) fn handed_over(mut self) -> (Vec<Handle>, Reserved) {
-        (std::mem::take(&mut self.handles), self.reserved.take())
+    pub(crate) fn handed_over(mut self) -> (Vec<Handle>, Permit) {
+        (std::mem::take(&mut self.handles), self.permit.take())
     }
 
-    /// Returns what its contents take of the budget.
-    pub(crate) fn reserved(&mut self) -> &mut Reserved {
-        &mut self.reserved
+    /// Returns the permit of its contents.
+    pub(crate) fn permit(&mut self) -> &mut Permit {
+        &mut self.permit
     }
 }
 
@@ -129,8 +136,8 @@ impl Drop for Take {
             // Its connection may have been closed for the room that the answer took.
             self.partition
                 .resources()
-                .budget
-                .refused_whole(self.reserved.tenant(), self.reserved.bytes());
+                .contents
+                .refused_whole(self.permit.key(), self.permit.amount());
         }
         self.partition.give_back(self.handles.drain(..));
     }

@@ -13,7 +13,7 @@ use crate::handle::broker::Broker;
 use crate::handle::route::Route;
 use crate::partition::taps::Tap;
 use crate::partition::topic_table::{KnownTopic, TopicTable};
-use crate::protocol::error::{BrokerError, refusal_of_contents};
+use crate::protocol::error::BrokerError;
 use crate::protocol::request::{Answer, Look, Named, Reply, Request, Write};
 use crate::protocol::share::Pool;
 
@@ -98,9 +98,8 @@ impl Broker {
             let older: Vec<_> = older.map(|message| (message.sequence, message.slot)).collect();
             let _in_flight = self
                 .resources()
-                .budget
-                .reserve(key.tenant, size_of_val(&*older) as u64)
-                .map_err(refusal_of_contents)?;
+                .contents
+                .reserve(key.tenant, size_of_val(&*older) as u64)?;
             let end = (older.len() < options.max).then_some(&[][..]);
             for messages in older.chunks(limits::SUBSCRIPTIONS_MAX).chain(end) {
                 let messages = messages.to_vec();

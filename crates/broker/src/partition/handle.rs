@@ -80,7 +80,7 @@ pub(crate) struct PartitionHandle {
 impl PartitionHandle {
     pub(super) fn new(resources: Arc<Resources>, options: BrokerOptions) -> Self {
         Self {
-            inbox: Inbox::new(options.inbox, options.kick_on_push),
+            inbox: Inbox::new(options.inbox, options.kick_on_push, options.meters.clone()),
             seals: Seals::default(),
             policies: Policies::default(),
             topics: TopicTable::default(),

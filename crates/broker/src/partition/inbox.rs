@@ -5,13 +5,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use admission::{Meters, Resource, Rule};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 use types::TenantId;
 
 use crate::protocol::error::BrokerError;
-use crate::protocol::request::Input;
-use crate::protocol::share::{self, Pool, Shortage};
+use crate::protocol::request::{Input, Reply};
+use crate::protocol::share::Pool;
 use crate::scheduler::backlog::Waiting;
 
 /// How much may wait for the commit thread; beyond it clients are told to come back later.
@@ -58,27 +59,14 @@ struct State<R> {
 }
 
 impl<R> State<R> {
-    /// Says whether there is room for one more request of an account, with so many bytes.
-    fn check(&mut self, limits: InboxLimits, tenant: Option<TenantId>, bytes: usize) -> Result<(), Shortage> {
-        let (requests_max, bytes_max) = (limits.requests_max as u64, limits.bytes_max as u64);
-        let bytes = bytes as u64;
-        let all = self.all_taken.plus(self.new);
-        // Of less than half nobody can have more than is free. So it goes but for moments in which commits stand still.
-        if 2 * (all.requests + 1) <= requests_max && 2 * (all.bytes + bytes) <= bytes_max {
-            return Ok(());
+    /// Returns what an account has here and in the owner's backlog.
+    fn held_by(&mut self, tenant: Option<TenantId>) -> Waiting {
+        if tenant.is_none() {
+            return Waiting::default();
         }
-        let own = if tenant.is_some() {
-            let held = self.held.get_or_insert_with(|| waiting(&self.inputs));
-            let of = |counted: &BTreeMap<_, Waiting>| counted.get(&tenant).copied().unwrap_or_default();
-            of(held).plus(of(&self.taken))
-        } else {
-            Waiting::default()
-        };
-        share::check(requests_max, all.requests, own.requests, 1)?;
-        match bytes {
-            0 => Ok(()),
-            bytes => share::check(bytes_max, all.bytes, own.bytes, bytes),
-        }
+        let held = self.held.get_or_insert_with(|| waiting(&self.inputs));
+        let of = |counted: &BTreeMap<_, Waiting>| counted.get(&tenant).copied().unwrap_or_default();
+        of(held).plus(of(&self.taken))
     }
 
     fn is_old(&self) -> bool {
@@ -97,12 +85,14 @@ pub(crate) struct Inbox<R> {
     first: Notify,
     /// Whether `inputs` is not empty.
     has_inputs: AtomicBool,
-    limits: InboxLimits,
+    requests: Rule,
+    bytes: Rule,
+    meters: Meters,
     kick_on_push: bool,
 }
 
 impl<R> Inbox<R> {
-    pub(crate) fn new(limits: InboxLimits, kick_on_push: bool) -> Self {
+    pub(super) fn new(limits: InboxLimits, kick_on_push: bool, meters: Meters) -> Self {
         let state = State {
             inputs: Vec::new(),
             new: Waiting::default(),
@@ -119,7 +109,9 @@ impl<R> Inbox<R> {
             kicked_task: Notify::new(),
             first: Notify::new(),
             has_inputs: AtomicBool::new(false),
-            limits,
+            requests: Resource::InboxRequests.rule(limits.requests_max as u64),
+            bytes: Resource::InboxBytes.rule(limits.bytes_max as u64),
+            meters,
             kick_on_push,
         }
     }
@@ -133,18 +125,14 @@ impl<R> Inbox<R> {
         }
         let tenant = input.request.tenant();
         if !input.request.makes_room() {
-            state
-                .check(self.limits, tenant, bytes)
-                .map_err(|shortage| match shortage {
-                    Shortage::Own => BrokerError::Throttled(Pool::Requests),
-                    Shortage::All => BrokerError::Overloaded,
-                })?;
+            self.admit(&mut state, tenant, bytes as u64)?;
         }
         if let Some(held) = &mut state.held {
             held.entry(tenant).or_default().add(&input.request);
         }
         state.new.add(&input.request);
         state.inputs.push(input);
+        self.record(&state);
         let is_due = self.kick_on_push
             || state.inputs.len() >= KICK_REQUESTS
             || state.new.bytes >= KICK_BYTES
@@ -158,6 +146,35 @@ impl<R> Inbox<R> {
             self.wake(state);
         }
         Ok(())
+    }
+
+    /// Decides on one more request of an account, with so many bytes.
+    fn admit(&self, state: &mut State<R>, tenant: Option<TenantId>, bytes: u64) -> Result<(), BrokerError> {
+        let all = state.all_taken.plus(state.new);
+        // Below half nobody can hold more than is free. So accounts are counted only in moments in which commits stand still.
+        if 2 * (all.requests + 1) <= self.requests.capacity()
+            && 2 * (all.bytes + bytes) <= self.bytes.capacity()
+        {
+            return Ok(());
+        }
+        let own = state.held_by(tenant);
+        let refuse = |resource, shortage| {
+            self.meters.count_refusal(resource);
+            Err(Reply::of_shortage(shortage, Pool::Requests).into())
+        };
+        if let Err(shortage) = self.requests.admit(all.requests, own.requests, 1) {
+            return refuse(Resource::InboxRequests, shortage);
+        }
+        match self.bytes.admit(all.bytes, own.bytes, bytes) {
+            Err(shortage) if bytes > 0 => refuse(Resource::InboxBytes, shortage),
+            Ok(()) | Err(_) => Ok(()),
+        }
+    }
+
+    fn record(&self, state: &State<R>) {
+        let (all, meters) = (state.all_taken.plus(state.new), &self.meters);
+        meters.record(Resource::InboxRequests, all.requests, self.requests.capacity());
+        meters.record(Resource::InboxBytes, all.bytes, self.bytes.capacity());
     }
 
     /// Starts a commit on the commit thread if anything waits.
@@ -227,6 +244,7 @@ impl<R> Inbox<R> {
         (state.new, state.since, state.held) = (Waiting::default(), None, None);
         state.all_taken = taken.values().copied().fold(Waiting::default(), Waiting::plus);
         state.taken = taken;
+        self.record(&state);
         self.has_inputs.store(false, Ordering::Release);
     }
 
@@ -282,9 +300,9 @@ mod tests {
 
     #[test]
     fn releases_fill_the_inbox_for_nobody() {
-        let inbox = Inbox::<()>::new(InboxLimits::default(), false);
+        let inbox = Inbox::<()>::new(InboxLimits::default(), false, Meters::default());
         let push = |request| inbox.push(Input { request, reply: None });
-        for _ in 0..=inbox.limits.requests_max {
+        for _ in 0..=inbox.requests.capacity() {
             let (queue, handles) = Default::default();
             push(Request::Release(Command::GiveBack { queue, handles })).unwrap();
         }

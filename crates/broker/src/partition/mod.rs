@@ -1,8 +1,7 @@
 //! One running partition: its inbox, its commit turn, and the tables that reactors read.
 
-pub(crate) mod arrival;
-pub(crate) mod budget;
 pub(crate) mod commit;
+pub(crate) mod contents_pool;
 pub(crate) mod drain;
 pub(crate) mod driver;
 pub(crate) mod handle;
@@ -18,4 +17,3 @@ pub(crate) mod service;
 pub(crate) mod stall;
 pub(crate) mod taps;
 pub(crate) mod topic_table;
-pub(crate) mod windows;

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use admission::Meters;
 use journal::{Journal, JournalError};
 
 use crate::maintenance::peers::Peers;
 use crate::maintenance::process::Process;
 use crate::owner::observer::Observer;
 use crate::owner::state::{HeldLimits, Limits};
-use crate::partition::budget::BudgetLimits;
+use crate::partition::contents_pool::BudgetLimits;
 use crate::partition::inbox::InboxLimits;
 use crate::protocol::clock::Clock;
 use crate::protocol::forwarder::Forwarder;
@@ -50,6 +51,8 @@ pub struct BrokerOptions {
     pub process: Arc<dyn Process>,
     /// Who counts.
     pub observer: Arc<dyn Observer>,
+    /// Where the use of shared resources is recorded.
+    pub meters: Meters,
     /// The way to the node that leads; none if this one is alone.
     pub forwarder: Option<Arc<dyn Forwarder>>,
     /// The other nodes; none if this one is alone.

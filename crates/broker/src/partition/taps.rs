@@ -3,10 +3,9 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
+use admission::{Resource, Shortage};
 use tokio::sync::Notify;
 use types::{TenantId, TopicKey};
-
-use crate::protocol::share::{self, Shortage};
 
 /// Most taps of a node. No account gets more than it leaves free.
 const TAPS_MAX: u64 = 256;
@@ -116,7 +115,7 @@ impl Taps {
         if own_max.is_some_and(|max| own >= max.into()) {
             return Err(Shortage::Own);
         }
-        share::check(TAPS_MAX, all, own, 1)?;
+        Resource::Streams.rule(TAPS_MAX).admit(all, own, 1)?;
         let (tap, tenant) = (Arc::default(), key.tenant);
         by_topic.entry(key).or_default().push(Arc::downgrade(&tap));
         let bytes_max = self.tap_bytes_max(&by_topic, tenant);

@@ -39,14 +39,7 @@ impl Pool {
     }
 }
 
-/// Why an account gets no more.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Shortage {
-    /// It has its share.
-    Own,
-    /// There is no room, and that is not its doing.
-    All,
-}
+pub(crate) use admission::Shortage;
 
 /// Says whether an account that has `own` of a pool of `max` may take `more` while all accounts together have `all`.
 /// What is alone is never too much.

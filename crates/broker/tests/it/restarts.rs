@@ -204,6 +204,7 @@ fn options() -> BrokerOptions {
         random: std::sync::Arc::new(OsRandom),
         process: std::sync::Arc::new(broker::OsProcess),
         observer: std::sync::Arc::new(NoObserver),
+        meters: Default::default(),
         forwarder: None,
         peers: None,
     }

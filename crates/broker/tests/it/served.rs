@@ -120,6 +120,7 @@ impl Served {
             random: Arc::new(SeededRandom::new(disk.nonce().unwrap())),
             process: Arc::new(broker::OsProcess),
             observer: counts.clone(),
+            meters: Default::default(),
             forwarder: None,
             peers: None,
         };

@@ -216,6 +216,7 @@ impl SharedLog {
             random: Arc::new(SeededRandom::new(node as u64)),
             process: Arc::new(broker::OsProcess),
             observer: counts.clone(),
+            meters: Default::default(),
             forwarder: Some(way.clone()),
             peers: Some(way),
         };

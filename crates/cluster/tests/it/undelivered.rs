@@ -61,6 +61,7 @@ impl Member {
             random: Arc::new(SeededRandom::new(10 + number)),
             process: Arc::new(OsProcess),
             observer: Arc::new(NoObserver),
+            meters: Default::default(),
             forwarder: Some(Arc::new(cluster.clone())),
             peers: Some(Arc::new(cluster.clone())),
         };

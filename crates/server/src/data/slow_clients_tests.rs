@@ -51,6 +51,7 @@ fn broker() -> (Broker, JoinHandle<()>) {
         random: Arc::new(SeededRandom::new(1)),
         process: Arc::new(broker::OsProcess),
         observer: Arc::new(NoObserver),
+        meters: Default::default(),
         forwarder: None,
         peers: None,
     };

@@ -453,6 +453,7 @@ fn broker_options(
         random: Arc::new(OsRandom),
         process: Arc::new(MeasuredProcess),
         observer: Arc::new(observer),
+        meters: Default::default(),
         forwarder: deployment.forwarder(),
         peers: deployment.peers(),
     }

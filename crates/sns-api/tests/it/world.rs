@@ -216,6 +216,7 @@ fn start() -> Broker {
         random: Arc::new(SeededRandom::new(1)),
         process: Arc::new(broker::OsProcess),
         observer: Arc::new(Unobserved),
+        meters: Default::default(),
         forwarder: None,
         peers: None,
     };

@@ -318,6 +318,7 @@ fn start(
         random: Arc::new(SeededRandom::new(1)),
         process: Arc::new(broker::OsProcess),
         observer: longest,
+        meters: Default::default(),
         forwarder: None,
         peers: None,
     };

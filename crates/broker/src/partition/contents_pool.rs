@@ -1,0 +1,318 @@
+//! The bytes of message contents inside the server: on their way in until they are durable, and on their way out until the client has
+//! them. [`Resource::Contents`] has the rule. What is here keeps receives short enough for it.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use admission::{Meters, Permit, Pool, Resource};
+use bytes::Bytes;
+use tokio::time::Instant;
+use turns::Turns;
+use types::TenantId;
+
+use crate::protocol::error::{BrokerError, refusal_of_contents};
+use crate::protocol::forwarder::Arrival;
+
+/// Most reads of contents that wait for storage at once. Each takes a thread, and the allocator keeps megabytes for each thread.
+const READS_MAX: usize = 16;
+/// Shorter answers of a leader are not counted on arrival: each connection waits for one at most.
+const COUNTED_BYTES_MIN: usize = 16 << 10;
+/// A refusal of a longer answer shortens the next ones. The unread answers of others shorten none below it.
+const LONG_BYTES: u64 = 1 << 20;
+/// A batch leaves this much of its account's share to the account's other calls.
+const SPARE_BYTES: u64 = 2 << 20;
+/// The longest that one message becomes in an answer.
+const ESCAPED_BYTES_MAX: u64 = 6 << 20;
+/// How long an account's receives stay short after a long answer was refused. SDKs wait up to 20 s before they retry.
+const SHORT_FOR: Duration = Duration::from_secs(30);
+
+/// Most bytes that may be in flight.
+#[derive(Debug, Clone, Copy)]
+pub struct BudgetLimits {
+    /// For all tenants together.
+    pub bytes_max: u64,
+    /// For one of them, besides its share of the rest.
+    pub tenant_bytes_max: u64,
+}
+
+impl Default for BudgetLimits {
+    fn default() -> Self {
+        Self {
+            bytes_max: 256 << 20,
+            tenant_bytes_max: 128 << 20,
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct ContentsPool {
+    pool: Pool,
+    reads: Turns,
+    /// Accounts that were refused a long answer, and until when their receives stay short.
+    short_until: Mutex<BTreeMap<TenantId, Instant>>,
+}
+
+impl ContentsPool {
+    pub(super) fn new(limits: BudgetLimits, meters: &Meters) -> Self {
+        let rule = Resource::Contents.rule(limits.bytes_max);
+        Self {
+            pool: Pool::new(
+                Resource::Contents,
+                rule.with_account_max(limits.tenant_bytes_max),
+                meters,
+            ),
+            reads: Turns::new(READS_MAX),
+            short_until: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn empty_permit(&self, tenant: TenantId) -> Permit {
+        self.pool.empty_permit(tenant)
+    }
+
+    pub(crate) fn reserve(&self, tenant: TenantId, bytes: u64) -> Result<Permit, BrokerError> {
+        self.pool.try_acquire(tenant, bytes).map_err(refusal_of_contents)
+    }
+
+    /// Runs a read that waits for storage, when one of the slots for them is the account's.
+    pub(crate) async fn read<F: Future>(self: Arc<Self>, tenant: TenantId, read: F) -> F::Output {
+        let _slot = self.reads.next(tenant.as_u64()).await;
+        read.await
+    }
+
+    /// Returns a callback that counts the leader's answer to a receive at once, or empties it if the account is at its limit. The
+    /// connection that asked may be paused before it reads the answer, and the link does not wait for it.
+    pub(crate) fn arrival(self: Arc<Self>, tenant: TenantId) -> Arrival {
+        Arc::new(move |answer: Bytes| {
+            if answer.len() < COUNTED_BYTES_MIN {
+                return answer;
+            }
+            let Ok(permit) = self.reserve(tenant, answer.len() as u64) else {
+                self.refused_whole(tenant, answer.len() as u64);
+                return Bytes::new();
+            };
+            Bytes::from_owner(Counted {
+                bytes: answer,
+                _permits: permit,
+            })
+        })
+    }
+
+    /// Returns how many bytes a batch of an account should take at most, in place of `replaced` ones.
+    pub(crate) fn share_left(&self, tenant: TenantId, replaced: u64) -> u64 {
+        let share = self.pool.share(tenant);
+        let least = share.max_without_unread.min(LONG_BYTES);
+        let max = share.max.saturating_sub(SPARE_BYTES).max(least);
+        max.saturating_sub(share.own - replaced).max(share.small_request)
+    }
+
+    /// Records that an answer was refused or lost as a whole. Its retry must ask for less.
+    pub(crate) fn refused_whole(&self, tenant: TenantId, bytes: u64) {
+        let (mut short_until, now) = (self.short_until(), Instant::now());
+        if bytes > LONG_BYTES && short_until.insert(tenant, now + SHORT_FOR).is_none() {
+            short_until.retain(|_, until| now < *until);
+        }
+    }
+
+    /// Returns how many of the `wanted` messages a receive should ask for, if its answer could be refused whole.
+    pub(crate) fn messages_max(&self, tenant: TenantId, wanted: u32) -> u32 {
+        let until = self.short_until().get(&tenant).copied();
+        if until.is_none_or(|until| until <= Instant::now()) {
+            return wanted;
+        }
+        let fitting = (self.share_left(tenant, 0) / ESCAPED_BYTES_MAX).max(1);
+        wanted.min(fitting.try_into().unwrap_or(wanted))
+    }
+
+    fn short_until(&self) -> MutexGuard<'_, BTreeMap<TenantId, Instant>> {
+        self.short_until.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Bytes, and the permits that are released with them.
+pub(crate) struct Counted<B, P> {
+    pub(crate) bytes: B,
+    pub(crate) _permits: P,
+}
+
+impl<B: AsRef<[u8]>, P> AsRef<[u8]> for Counted<B, P> {
+    fn as_ref(&self) -> &[u8] {
+        self.bytes.as_ref()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const THROTTLED: BrokerError = BrokerError::Throttled(crate::Pool::Contents);
+
+    fn pool(limits: BudgetLimits) -> Arc<ContentsPool> {
+        Arc::new(ContentsPool::new(limits, &Meters::default()))
+    }
+
+    fn tenant(digits: &str) -> TenantId {
+        digits.parse().unwrap()
+    }
+
+    #[test]
+    fn one_tenant_leaves_room_for_the_others_and_all_stay_within_the_sum() {
+        let limits = BudgetLimits {
+            bytes_max: 100,
+            tenant_bytes_max: 40,
+        };
+        let budget = pool(limits);
+        let (a, b, c) = (
+            tenant("000000000001"),
+            tenant("000000000002"),
+            tenant("000000000003"),
+        );
+        let first = budget.reserve(a, 50).unwrap();
+        assert_eq!(budget.reserve(a, 1).err(), Some(THROTTLED));
+        let second = budget.reserve(b, 25).unwrap();
+        assert_eq!(budget.reserve(b, 1).err(), Some(THROTTLED));
+        assert_eq!(budget.reserve(c, 26).err(), Some(BrokerError::Overloaded));
+        let third = budget.reserve(c, 12).unwrap();
+        drop(first);
+        assert!(budget.reserve(a, 30).is_ok());
+        drop((second, third));
+        let alone = budget.reserve(a, 30).unwrap();
+        assert_eq!(budget.reserve(a, 11).err(), Some(THROTTLED), "its own limit");
+        drop(alone);
+        assert_eq!(budget.pool.used(), 0);
+    }
+
+    #[test]
+    fn one_long_answer_leaves_the_others_their_half() {
+        let budget = pool(BudgetLimits::default());
+        let (a, b) = (tenant("000000000001"), tenant("000000000002"));
+        for mebibytes in [129, 256, 1_000] {
+            let _long = budget.reserve(a, mebibytes << 20).unwrap();
+            assert_eq!(budget.reserve(b, 65 << 20).err(), Some(THROTTLED));
+            let others = Vec::from_iter((0..100).map_while(|_| budget.reserve(b, 1 << 20).ok()));
+            assert_eq!(others.len(), 64);
+        }
+    }
+
+    fn of_a_small_server() -> Arc<ContentsPool> {
+        pool(BudgetLimits {
+            bytes_max: 32 << 20,
+            ..BudgetLimits::default()
+        })
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn unread_answers_of_any_number_of_accounts_leave_room_for_one_more(
+            lengths in proptest::collection::vec(1_u64..16 << 20, 1..40),
+        ) {
+            let (budget, mut unread) = (of_a_small_server(), Vec::new());
+            for (number, bytes) in (1..).zip(lengths) {
+                let who = tenant(&format!("{number:012}"));
+                proptest::prop_assert!(budget.share_left(who, 0) >= LONG_BYTES);
+                let mut answer = budget.reserve(who, bytes).unwrap();
+                answer.wait_for_client();
+                proptest::prop_assert!(budget.reserve(who, 16 << 20).is_err(), "its own count");
+                unread.push(answer);
+            }
+        }
+
+        #[test]
+        fn long_answers_of_many_accounts_leave_room_for_single_messages(
+            lengths in proptest::collection::vec((3_u64 << 20) + 1..20 << 20, 1..40),
+        ) {
+            let budget = of_a_small_server();
+            let answer = |(number, bytes)| budget.reserve(tenant(&format!("{number:012}")), bytes);
+            let _long = Vec::from_iter((2..).zip(lengths).map(answer));
+            let messages = [1 << 20; 3].map(|bytes| answer((1, bytes)));
+            proptest::prop_assert!(messages.iter().all(Result::is_ok));
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn receives_are_short_for_a_while_after_a_long_answer_was_refused() {
+        let budget = of_a_small_server();
+        let (a, b) = (tenant("000000000001"), tenant("000000000002"));
+        let _long = budget.reserve(a, 16 << 20).unwrap();
+        budget.refused_whole(a, LONG_BYTES);
+        budget.refused_whole(b, 10 << 20);
+        assert_eq!([a, b].map(|who| budget.messages_max(who, 10)), [10, 1]);
+        tokio::time::advance(SHORT_FOR).await;
+        assert_eq!(budget.messages_max(b, 10), 10);
+    }
+
+    #[test]
+    fn the_longest_batch_leaves_its_account_room_for_a_send() {
+        let budget = of_a_small_server();
+        let _batches = Vec::from_iter((1..=8).map(|number| {
+            let who = tenant(&format!("{number:012}"));
+            let batch = budget.reserve(who, budget.share_left(who, 0)).unwrap();
+            assert!(budget.reserve(who, 1 << 20).is_ok(), "account {number}");
+            batch
+        }));
+    }
+
+    #[test]
+    fn small_contents_find_room_beside_large_ones() {
+        let budget = pool(BudgetLimits::default());
+        let (a, b) = (tenant("000000000001"), tenant("000000000002"));
+        let _large = [
+            budget.reserve(a, 156 << 20).unwrap(),
+            budget.reserve(b, 64 << 20).unwrap(),
+        ];
+        assert!(budget.reserve(b, 8_192).is_ok());
+        assert_eq!(budget.reserve(b, 8_192 + 1).err(), Some(THROTTLED));
+    }
+
+    #[tokio::test]
+    async fn few_reads_wait_for_storage_at_once_and_accounts_take_turns() {
+        let budget = pool(BudgetLimits::default());
+        let ends = Arc::new(tokio::sync::Semaphore::new(0));
+        let (begin, mut begun) = tokio::sync::mpsc::unbounded_channel();
+        let (busy, quiet) = (tenant("000000000001"), tenant("000000000002"));
+        for who in [busy; 10 * READS_MAX].into_iter().chain([quiet]) {
+            let (ends, begin) = (ends.clone(), begin.clone());
+            tokio::spawn(budget.clone().read(who, async move {
+                begin.send(who).unwrap();
+                ends.acquire().await.unwrap().forget();
+            }));
+            tokio::task::yield_now().await;
+        }
+        let mut order = Vec::new();
+        assert_eq!(begun.recv_many(&mut order, usize::MAX).await, READS_MAX);
+        ends.add_permits(2);
+        assert!([begun.recv().await, begun.recv().await].contains(&Some(quiet)));
+    }
+
+    #[test]
+    fn what_is_larger_than_the_limit_passes_alone() {
+        let limits = BudgetLimits {
+            bytes_max: 10,
+            tenant_bytes_max: 10,
+        };
+        let budget = pool(limits);
+        let a = tenant("000000000001");
+        let mut large = budget.reserve(a, 1).unwrap();
+        assert_eq!(large.resize(1_000), Ok(()));
+        assert!(budget.reserve(a, 1).is_err());
+        drop(large);
+        assert!(budget.reserve(a, 1).is_ok());
+    }
+
+    #[test]
+    fn answers_that_wait_take_no_more_than_the_share_of_their_account() {
+        let budget = pool(BudgetLimits {
+            bytes_max: 8 << 20,
+            tenant_bytes_max: 2 << 20,
+        });
+        let arrive = |digits: &str| budget.clone().arrival(tenant(digits))(vec![1; 1 << 20].into());
+        let waiting = ["000000000001", "000000000001", "000000000001", "000000000002"].map(arrive);
+        assert_eq!(
+            waiting.each_ref().map(Bytes::is_empty),
+            [false, false, true, false]
+        );
+        drop(waiting);
+        assert!(!arrive("000000000001").is_empty());
+    }
+}
