@@ -49,6 +49,8 @@ mod leading;
 #[cfg(test)]
 mod node;
 #[cfg(test)]
+mod partitions;
+#[cfg(test)]
 mod polls;
 #[cfg(test)]
 mod repair;

@@ -22,7 +22,7 @@ use journal::{
 use journal_redis::fake::{FakeRedis, Fate};
 use journal_redis::{OsMachine, RedisLog};
 use simulator::SimDisk;
-use types::{LogIndex, Term, WallTime};
+use types::{LogIndex, TenantId, Term, WallTime};
 
 use crate::node::text_of;
 use crate::requests::{entry, key};
@@ -77,6 +77,39 @@ impl Settings {
             keeps_clock: true,
         }
     }
+
+    fn options(&self, disk: &SimDisk, clock: &Arc<ManualClock>, counts: &Arc<Counts>) -> BrokerOptions {
+        BrokerOptions {
+            in_flight_max: types::limits::IN_FLIGHT_MAX,
+            limits: Limits::RELAXED,
+            inbox: self.inbox,
+            budget: self.budget,
+            held: HeldLimits {
+                ids_max: self.deduplication_ids_max,
+                memory_max: self.memory_max,
+                jobs_memory_max: self.jobs_memory_max,
+                configured: self.configured,
+                ..HeldLimits::NONE
+            },
+            kick_on_push: self.driver != Driver::Reactor,
+            inline: self.driver == Driver::Reactor,
+            snapshot_log_bytes: self.snapshot_log_bytes,
+            cache_bytes: self.cache_bytes,
+            reserve_bytes: self.reserve_bytes,
+            clock: if self.has_real_time {
+                Arc::new(OsClock)
+            } else {
+                clock.clone()
+            },
+            // A second process must not draw the keys of the first one again.
+            random: Arc::new(SeededRandom::new(disk.nonce().unwrap())),
+            process: Arc::new(broker::OsProcess),
+            observer: counts.clone(),
+            meters: Default::default(),
+            forwarder: None,
+            peers: None,
+        }
+    }
 }
 
 pub(crate) struct Served {
@@ -92,38 +125,18 @@ pub(crate) struct Served {
 
 impl Served {
     pub(crate) fn start(disk: &SimDisk, settings: &Settings) -> Self {
+        Self::start_beside(None, disk, settings)
+    }
+
+    /// Starts a further partition for an account. The broker of the result knows both.
+    pub(crate) fn add_partition(&self, account: TenantId, disk: &SimDisk, settings: &Settings) -> Self {
+        Self::start_beside(Some((self.broker.clone(), account)), disk, settings)
+    }
+
+    fn start_beside(first: Option<(Broker, TenantId)>, disk: &SimDisk, settings: &Settings) -> Self {
         let (counts, gate) = (Arc::new(Counts::default()), Arc::new(Gate::default()));
         let clock = Arc::new(ManualClock::new(WallTime::from_millis(1_700_000_000_000)));
-        let options = BrokerOptions {
-            in_flight_max: types::limits::IN_FLIGHT_MAX,
-            limits: Limits::RELAXED,
-            inbox: settings.inbox,
-            budget: settings.budget,
-            held: HeldLimits {
-                ids_max: settings.deduplication_ids_max,
-                memory_max: settings.memory_max,
-                jobs_memory_max: settings.jobs_memory_max,
-                configured: settings.configured,
-                ..HeldLimits::NONE
-            },
-            kick_on_push: settings.driver != Driver::Reactor,
-            inline: settings.driver == Driver::Reactor,
-            snapshot_log_bytes: settings.snapshot_log_bytes,
-            cache_bytes: settings.cache_bytes,
-            reserve_bytes: settings.reserve_bytes,
-            clock: if settings.has_real_time {
-                Arc::new(OsClock)
-            } else {
-                clock.clone()
-            },
-            // A second process must not draw the keys of the first one again.
-            random: Arc::new(SeededRandom::new(disk.nonce().unwrap())),
-            process: Arc::new(broker::OsProcess),
-            observer: counts.clone(),
-            meters: Default::default(),
-            forwarder: None,
-            peers: None,
-        };
+        let options = settings.options(disk, &clock, &counts);
         let log = LocalOptions {
             first_segment_bytes: settings.segment_bytes,
             segment_bytes: settings.segment_bytes,
@@ -148,7 +161,13 @@ impl Served {
         };
         let (opened, is_open) = mpsc::channel();
         let opened = move |result| opened.send(result).unwrap();
-        let (broker, thread) = Broker::start(options, Box::new(opener), opened).unwrap();
+        let (broker, thread) = match first {
+            None => Broker::start(options, Box::new(opener), opened).unwrap(),
+            Some((mut broker, account)) => {
+                let thread = broker.add_partition(&[account], options, Box::new(opener), opened);
+                (broker, thread.unwrap())
+            }
+        };
         is_open.recv_timeout(PATIENCE).unwrap().unwrap();
         if settings.driver == Driver::Reactor {
             tokio::spawn(broker.clone().drive());
