@@ -10,10 +10,10 @@ use queue_core::entry::{handle, put_handle};
 use queue_core::{CONTENT_BYTES_MAX, Counters, Delivery, Enqueued, PayloadId, QueueError, Via};
 use types::{LogIndex, MessageId, QueueName, Sequence, Slot, WallTime, limits};
 
-use crate::protocol::forward::refusal::{error, put_error};
-use crate::protocol::forward::{
+use crate::protocol::forward::fields::{
     VERSION, duration, kind as read_kind, optional, put_duration, put_optional, unknown,
 };
+use crate::protocol::forward::refusal::{error, put_error};
 use crate::protocol::request::{QueueDescription, QueuePage, Reply, Submitted, Taken};
 use crate::protocol::share::Pool;
 use crate::store::contents::Held;

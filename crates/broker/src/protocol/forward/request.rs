@@ -7,7 +7,7 @@ use queue_core::codec::{
 };
 use queue_core::entry::{command, kind as stored, kind_of as kind_of_command, put_command};
 
-use crate::protocol::forward::{
+use crate::protocol::forward::fields::{
     VERSION, duration, kind as read_kind, most, optional, put_duration, put_most, put_optional, unknown,
 };
 use crate::protocol::request::{Read, Receive, Request, WaiterId, Write};
