@@ -5,8 +5,8 @@ use std::sync::Arc;
 use journal::{Disk, JournalError, LocalJournal, LocalOptions, Lock, RaftSnapshot};
 use types::LogIndex;
 
-use crate::maintenance::snapshots::store_snapshot;
-use crate::store::replay::{Recovered, recover};
+use crate::offline::rewrite::store_whole;
+use crate::store::replay::recover;
 
 /// Converts a directory whose lock the caller holds; `describe` says, for the last entry, what the snapshot of the node is
 /// and what its log begins with. A crash leaves the directory as it was, or converted. Returns the last entry; none if there
@@ -18,23 +18,10 @@ pub fn convert(
 ) -> Result<Option<LogIndex>, JournalError> {
     let mut recovered = recover();
     let (mut journal, _) = LocalJournal::open_locked(disk, lock, LocalOptions::default(), &mut recovered)?;
-    let Recovered {
-        partition,
-        contents,
-        index,
-        last_wall,
-        progress: _,
-    } = &recovered;
-    let Some((snapshot, mark)) = describe(*index) else {
+    let Some((snapshot, mark)) = describe(recovered.index) else {
         return Ok(None);
     };
-    let mut sink = journal.begin_conversion(&snapshot, &contents.segments())?;
-    store_snapshot(
-        &mut *sink,
-        *last_wall,
-        &partition.snapshot(),
-        &contents.snapshot(),
-    )?;
-    journal.convert(&sink.finish()?, &mark)?;
-    Ok(Some(*index))
+    let sink = journal.begin_conversion(&snapshot, &recovered.contents.segments())?;
+    journal.convert(&store_whole(&recovered, sink)?, &mark)?;
+    Ok(Some(recovered.index))
 }

@@ -6,4 +6,5 @@ pub(crate) mod import;
 pub(crate) mod inspect;
 pub(crate) mod repair;
 pub(crate) mod restore;
+mod rewrite;
 pub(crate) mod salvage;

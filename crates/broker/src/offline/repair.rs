@@ -12,18 +12,13 @@ use journal::{
     Disk, Event, Journal, JournalError, LocalJournal, LocalOptions, Lock, LogRepair, ProposeError,
     damage_of_kept, keep_aside, repair_log, segment_name,
 };
-use queue_core::{Command, Entry, EntryEncoder, Handle};
+use queue_core::{Command, Entry, Handle};
 use types::{LogIndex, QueueId, QueueKey};
 
-use crate::maintenance::snapshots::store_snapshot;
 use crate::offline::inspect::{messages, read_contents, read_stored, slots};
-use crate::store::copies::{self, Copies, Sharers};
+use crate::offline::rewrite::{COPIES_BYTES, DISCARD_MAX, entry_of, store_whole, write_copies};
+use crate::store::copies::{self, Sharers};
 use crate::store::replay::{Recovered, recover};
-
-/// Messages that one command discards.
-pub(crate) const DISCARD_MAX: usize = 10_000;
-/// Bytes of contents that one record carries forward.
-const COPIES_BYTES: usize = 256 << 10;
 
 /// What a repair found and did.
 #[derive(Debug, Default)]
@@ -165,12 +160,7 @@ impl Work<'_> {
     }
 
     fn commit(&mut self, command: &Command) -> Result<(), JournalError> {
-        let mut bytes = Vec::new();
-        // No time passes, so nothing lapses or expires while a directory is repaired.
-        let (at, wall) = (self.recovered.partition.clock(), self.recovered.last_wall);
-        let mut encoder = EntryEncoder::begin(&mut bytes, at, wall);
-        encoder.push(command);
-        encoder.finish();
+        let bytes = entry_of(&self.recovered, command);
         let term = self.journal.term().ok_or(JournalError::Poisoned)?;
         self.journal
             .propose(&bytes, term)
@@ -214,35 +204,19 @@ impl Work<'_> {
     }
 
     fn write(&mut self, copies: &mut Vec<u8>) -> Result<(), JournalError> {
-        let index = self.recovered.index;
-        let failed = |source| JournalError::Replay { index, source };
-        if let Some(place) = self.journal.copy_forward(copies)? {
-            let decoded = Copies::decode(copies).map_err(failed)?;
-            decoded.take(&self.recovered.partition, &mut self.recovered.contents, place);
-        }
-        copies::begin(copies);
+        write_copies(&mut self.journal, &mut self.recovered, copies)?;
         self.journal.wait(&mut Vec::new())
     }
 
     /// Makes a snapshot that needs nothing from the damaged segments.
     fn snapshot(&mut self) -> Result<(), JournalError> {
-        let Recovered {
-            partition,
-            contents,
-            index,
-            last_wall,
-            progress: _,
-        } = &self.recovered;
-        if *index == LogIndex(0) {
+        let state = &self.recovered;
+        if state.index == LogIndex(0) {
             return Ok(());
         }
-        let mut sink = self.journal.begin_snapshot(*index, &contents.segments())?;
-        store_snapshot(
-            &mut *sink,
-            *last_wall,
-            &partition.snapshot(),
-            &contents.snapshot(),
-        )?;
-        self.journal.complete_snapshot(sink.finish()?)
+        let sink = self
+            .journal
+            .begin_snapshot(state.index, &state.contents.segments())?;
+        self.journal.complete_snapshot(store_whole(state, sink)?)
     }
 }

@@ -8,13 +8,11 @@ use journal::{Corruption, Disk, Journal, JournalError, LocalJournal, LocalOption
 use queue_core::PayloadId;
 use types::{LogIndex, QueueKey, Slot};
 
-use crate::maintenance::snapshots::store_snapshot;
 use crate::offline::inspect::{StateInspection, contradiction, messages, slots};
-use crate::store::copies::{self, Copies};
-use crate::store::replay::{Recovered, recover, write_snapshot};
+use crate::offline::rewrite::{COPIES_BYTES, store_whole, write_copies, write_whole};
+use crate::store::copies;
+use crate::store::replay::{Recovered, recover};
 
-/// Bytes of contents that one record holds.
-const COPIES_BYTES: usize = 256 << 10;
 /// What is written before it is made durable: without a limit one sync at the end would stop the machine for a while.
 const SYNC_BYTES: u64 = 32 << 20;
 /// Segments are no longer than the contents need, within these bounds.
@@ -95,22 +93,9 @@ impl Incomplete {
 
     /// Returns the snapshot with those places, and the segments that it needs.
     pub fn snapshot(&self) -> std::io::Result<(Vec<u8>, Vec<u32>)> {
-        let (
-            Recovered {
-                partition,
-                contents,
-                last_wall,
-                ..
-            },
-            mut bytes,
-        ) = (&self.recovered, Vec::new());
-        write_snapshot(
-            *last_wall,
-            &partition.snapshot(),
-            &contents.snapshot(),
-            &mut bytes,
-        )?;
-        Ok((bytes, contents.segments()))
+        let mut bytes = Vec::new();
+        write_whole(&self.recovered, &mut bytes)?;
+        Ok((bytes, self.recovered.contents.segments()))
     }
 
     /// Says what the state holds, and what of it has no content. `place` is where that should have been.
@@ -191,15 +176,8 @@ impl Restoration {
         if copies::is_empty(&self.copies) {
             return Ok(());
         }
-        let recovered = &mut self.state.recovered;
-        let index = recovered.index;
-        if let Some(place) = self.journal.copy_forward(&self.copies)? {
-            Copies::decode(&self.copies)
-                .map_err(|source| JournalError::Replay { index, source })?
-                .take(&recovered.partition, &mut recovered.contents, place);
-        }
         self.unsynced += self.copies.len() as u64;
-        copies::begin(&mut self.copies);
+        write_copies(&mut self.journal, &mut self.state.recovered, &mut self.copies)?;
         if self.unsynced >= SYNC_BYTES {
             self.unsynced = 0;
             self.journal.wait(&mut Vec::new())?;
@@ -211,28 +189,15 @@ impl Restoration {
     pub fn finish(mut self, place: &str) -> Result<StateInspection, JournalError> {
         self.write()?;
         let inspection = self.state.inspect(place);
-        let Recovered {
-            partition,
-            contents,
-            index,
-            last_wall,
-            progress: _,
-        } = &self.state.recovered;
-        if !inspection.lost.is_empty() || inspection.contradiction.is_some() {
+        let (state, index) = (&self.state.recovered, self.state.recovered.index);
+        if !inspection.is_whole() {
             let source = "the state and its contents do not fit together".into();
-            return Err(JournalError::Replay {
-                index: *index,
-                source,
-            });
+            return Err(JournalError::Replay { index, source });
         }
-        let mut sink = self.journal.restoring_snapshot(*index, &contents.segments())?;
-        store_snapshot(
-            &mut *sink,
-            *last_wall,
-            &partition.snapshot(),
-            &contents.snapshot(),
-        )?;
-        self.journal.restore(&sink.finish()?)?;
+        let sink = self
+            .journal
+            .restoring_snapshot(index, &state.contents.segments())?;
+        self.journal.restore(&store_whole(state, sink)?)?;
         Ok(inspection)
     }
 }

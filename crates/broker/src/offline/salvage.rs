@@ -5,12 +5,12 @@ use std::io;
 use std::sync::Arc;
 
 use journal::{Journal, Replay};
-use queue_core::{Command, EntryEncoder, Handle};
+use queue_core::{Command, Handle};
 use types::{LeaseToken, LogIndex, QueueId, QueueKey, Slot};
 
 use crate::handle::broker::Broker;
 use crate::offline::inspect::{messages, slots};
-use crate::offline::repair::DISCARD_MAX;
+use crate::offline::rewrite::{DISCARD_MAX, entry_of, write_whole};
 use crate::store::contents::{Contents, Held, Stored};
 use crate::store::replay::{Recovered, recover, write_snapshot};
 
@@ -71,12 +71,7 @@ impl Broker {
         self.first_driver().handle().inbox().nudge();
         let dropped = discard(&mut copy, &lost)?;
         snapshot.clear();
-        write_snapshot(
-            copy.last_wall,
-            &copy.partition.snapshot(),
-            &copy.contents.snapshot(),
-            &mut snapshot,
-        )?;
+        write_whole(&copy, &mut snapshot)?;
         Ok(Salvage {
             index: copy.index,
             segments: copy.contents.segments(),
@@ -127,13 +122,8 @@ fn discard(
                 .map(|queue| (queue.key().clone(), handles.len() as u64)),
         );
         for handles in handles.chunks(DISCARD_MAX) {
-            let mut entry = Vec::new();
-            let mut encoder = EntryEncoder::begin(&mut entry, state.partition.clock(), state.last_wall);
-            encoder.push(&Command::Discard {
-                queue: *id,
-                handles: handles.to_vec(),
-            });
-            encoder.finish();
+            let (queue, handles) = (*id, handles.to_vec());
+            let entry = entry_of(state, &Command::Discard { queue, handles });
             state
                 .apply(state.index.next(), &entry, None)
                 .map_err(io::Error::other)?;

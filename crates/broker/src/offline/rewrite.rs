@@ -1,0 +1,56 @@
+//! The steps by which a state that no owner holds is changed and stored.
+
+use std::io;
+
+use journal::{Journal, JournalError, SnapshotReceipt, SnapshotSink};
+use queue_core::{Command, EntryEncoder};
+
+use crate::maintenance::snapshots::store;
+use crate::store::copies::{self, Copies};
+use crate::store::replay::{Recovered, write_snapshot};
+
+/// Messages that one command discards.
+pub(super) const DISCARD_MAX: usize = 10_000;
+/// Bytes of contents that one record of copies holds.
+pub(super) const COPIES_BYTES: usize = 256 << 10;
+
+/// Returns an entry with one command. No time passes with it, so no lease ends and no message expires.
+pub(super) fn entry_of(state: &Recovered, command: &Command) -> Vec<u8> {
+    let mut entry = Vec::new();
+    let mut encoder = EntryEncoder::begin(&mut entry, state.partition.clock(), state.last_wall);
+    encoder.push(command);
+    encoder.finish();
+    entry
+}
+
+/// Writes a record of copies to the log, notes their new places in the state, and begins the next record.
+pub(super) fn write_copies(
+    journal: &mut dyn Journal,
+    state: &mut Recovered,
+    record: &mut Vec<u8>,
+) -> Result<(), JournalError> {
+    if let Some(place) = journal.copy_forward(record)? {
+        let index = state.index;
+        let decoded = Copies::decode(record).map_err(|source| JournalError::Replay { index, source })?;
+        decoded.take(&state.partition, &mut state.contents, place);
+    }
+    copies::begin(record);
+    Ok(())
+}
+
+pub(super) fn write_whole(state: &Recovered, out: &mut dyn io::Write) -> io::Result<()> {
+    write_snapshot(
+        state.last_wall,
+        &state.partition.snapshot(),
+        &state.contents.snapshot(),
+        out,
+    )
+}
+
+pub(super) fn store_whole(
+    state: &Recovered,
+    mut sink: Box<dyn SnapshotSink>,
+) -> Result<SnapshotReceipt, JournalError> {
+    store(&mut *sink, |out| write_whole(state, out))?;
+    sink.finish()
+}
