@@ -271,7 +271,7 @@ pub(crate) static PRIORITY_NETWORKS: Declared = Declared {
         "up to 16 networks or IP addresses, such as \"10.1.0.0/24,192.168.0.7\"; in the file also a list",
     ),
     variable: Some("HOLDFAST_PRIORITY_NETWORKS"),
-    doc: "Networks whose connections do not wait behind a [flood](../operations/tenants.md#floods-of-connections), on \
+    doc: "Networks whose connections do not wait behind a [flood](../operations/overload.md#floods-of-connections), on \
           both ports. List the hosts of health probes, monitoring and operators, but no proxy that strangers use. This \
           grants no rights.",
     ..Declared::BLANK
@@ -446,7 +446,7 @@ pub(crate) static STATE_MEMORY_MAX: Declared = Declared {
           counts as 256 bytes and takes less than half of that. One account can use at most as much as it leaves free, so at \
           most half; beyond that, its sends and new queues get `RequestThrottled`. The default is three quarters of \
           `server.memory_bytes`. With that default, accounts usually reach another limit first: they \
-          [leave room for a second copy](../operations/tenants.md#what-all-accounts-share) of the state.",
+          [leave room for a second copy](resources.md#memory) of the state.",
     ..Declared::BLANK
 };
 
