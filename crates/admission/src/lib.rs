@@ -20,9 +20,9 @@ mod table_tests;
 mod usage;
 
 pub use fair_queue::FairQueue;
-pub use meters::{Meters, Reading};
+pub use meters::{Measured, Meters, Reading};
 pub use pool::{Permit, Pool, Share};
 pub use rate_limit::{HashedRateLimits, RateLimit, RateLimits};
-pub use resources::{Resource, Row, WhenFull};
+pub use resources::{LONG_POLLS_MAX, Resource, Row, WhenFull};
 pub use rule::{Rule, Shortage};
 pub use usage::Usage;

@@ -20,7 +20,8 @@ struct Meter {
 }
 
 /// A pool, whatever its keys are.
-pub(crate) trait Measured: Debug + Send + Sync {
+pub trait Measured: Debug + Send + Sync {
+    /// Returns what all hold together, and what they may.
     fn used_and_capacity(&self) -> (u64, u64);
 }
 
@@ -66,7 +67,8 @@ impl Meters {
         }
     }
 
-    pub(crate) fn watch(&self, resource: Resource, pool: Weak<impl Measured + 'static>) {
+    /// Adds a pool to the gauges of a resource, until it is dropped.
+    pub fn watch(&self, resource: Resource, pool: Weak<impl Measured + 'static>) {
         let mut pools = self.0[resource as usize].pools();
         pools.retain(|pool| pool.strong_count() > 0);
         pools.push(pool);

@@ -106,6 +106,13 @@ pub struct RateLimits<K> {
     paid_at: BTreeMap<K, u64>,
 }
 
+/// No burst, and pauses of any length.
+impl<K: Ord + Copy> Default for RateLimits<K> {
+    fn default() -> Self {
+        Self::new(Duration::ZERO, Duration::MAX)
+    }
+}
+
 impl<K: Ord + Copy> RateLimits<K> {
     /// Gives each key a limit like that of [`RateLimit::new`].
     pub const fn new(burst: Duration, pause_max: Duration) -> Self {

@@ -10,7 +10,8 @@ const HEAD: &str = "\
 <!-- Down to \"Shares\", made from the table in `crates/admission/src/resources.rs`. To change it: UPDATE_REFERENCE=1 cargo xtask test --only 'package(admission)' -->
 
 All accounts use these together. The first column is the label `resource` of the [metrics](metrics.md) `holdfast_resource_used`,
-`holdfast_resource_capacity` and `holdfast_resource_refusals_total`.
+`holdfast_resource_capacity` and `holdfast_resource_refusals_total`. An error names its resource as the second column does. But all rows
+about memory say \"memory for queues and messages\", and those of the inbox \"requests at a time\": the counter tells them apart.
 
 | resource | what | limit for all accounts | unit | option | at the limit |
 |---|---|---|---|---|---|

@@ -9,6 +9,7 @@ use crate::rule::{Reserve, Rule};
 pub enum Resource {
     Queues,
     QueueNames,
+    Webhooks,
     DeduplicationIds,
     StateMemory,
     SnapshotMemory,
@@ -96,6 +97,9 @@ impl Resource {
     }
 }
 
+/// Most receives that wait for a message.
+pub const LONG_POLLS_MAX: u64 = 200_000;
+
 const THROTTLED: WhenFull = WhenFull::Refuse("`RequestThrottled`");
 
 const TABLE: &[Row] = &[
@@ -118,6 +122,16 @@ const TABLE: &[Row] = &[
         limit: "twice the 100,000 queues, and at least 2,000",
         when_full: WhenFull::Refuse("`OverLimit`, or `TopicLimitExceeded`"),
         rule: |queues| Rule::shared(queues.saturating_mul(2).max(2_000)),
+    },
+    Row {
+        resource: Resource::Webhooks,
+        name: "webhooks",
+        noun: "webhooks, which also count as queues",
+        unit: "webhooks",
+        option: Some("broker.queues_max"),
+        limit: "as many as the 100,000 queues",
+        when_full: WhenFull::Refuse("the errors of queues"),
+        rule: Rule::shared,
     },
     Row {
         resource: Resource::DeduplicationIds,
@@ -162,7 +176,7 @@ const TABLE: &[Row] = &[
         option: Some("server.memory_bytes"),
         limit: "7/8 of the [memory](#memory)",
         when_full: THROTTLED,
-        rule: Rule::shared,
+        rule: |memory| Rule::shared(memory - memory / 8),
     },
     Row {
         resource: Resource::JobMemory,
