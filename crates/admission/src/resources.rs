@@ -267,7 +267,7 @@ const TABLE: &[Row] = &[
         noun: "message contents in flight",
         unit: "bytes",
         option: Some("broker.bytes_in_flight_max"),
-        limit: "[256 MiB](#contents-in-flight); for one account also `broker.tenant_bytes_in_flight_max`",
+        limit: "[256 MiB](#contents-in-flight), and 128 MiB for one account (`broker.tenant_bytes_in_flight_max`)",
         when_full: WhenFull::Refuse("fewer messages, or `RequestThrottled`"),
         // 3 MiB are enough for one message, unless that is mostly escapes. The limit on requests bounds the sum of the small ones.
         rule: |bytes| Rule {

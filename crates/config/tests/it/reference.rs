@@ -21,31 +21,31 @@ fn for_people(value: &str) -> String {
 }
 
 #[test]
-fn the_page_on_accounts_names_the_limits_that_hold() {
-    let page = include_str!("../../../../docs/operations/tenants.md");
+fn the_page_on_resources_names_the_limits_that_hold() {
+    let page = include_str!("../../../../docs/reference/resources.md");
     let reference = config::render_reference();
     let mut compared = 0;
     for row in page.lines().filter(|line| line.starts_with('|')) {
-        let mut named = row
+        let named = row
             .split('`')
             .filter(|word| word.starts_with("server.") || word.starts_with("broker."));
-        // What is only a part of another limit needs no number of its own.
-        let Some(option) = named.next() else { continue };
-        let declared = reference
-            .lines()
-            .find(|line| line.starts_with(&format!("| `{option}` |")));
-        let declared = cells(declared.unwrap_or_else(|| panic!("there is no option {option}")));
-        let default = declared[3].trim_matches('`');
-        if default != "none" {
-            let default = for_people(default);
-            assert!(
-                row.contains(&default),
-                "{option} is {default}, and not as here: {row}"
-            );
-            compared += 1;
+        for option in named {
+            let declared = reference
+                .lines()
+                .find(|line| line.starts_with(&format!("| `{option}` |")));
+            let declared = cells(declared.unwrap_or_else(|| panic!("there is no option {option}")));
+            let default = declared[3].trim_matches('`');
+            if default != "none" {
+                let default = for_people(default);
+                assert!(
+                    row.contains(&default),
+                    "{option} is {default}, and not as here: {row}"
+                );
+                compared += 1;
+            }
         }
     }
-    assert_eq!(compared, 8);
+    assert_eq!(compared, 12);
 }
 
 #[test]
