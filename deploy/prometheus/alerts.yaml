@@ -114,6 +114,16 @@ groups:
           description: "{{ $value | humanize }} requests a second are refused because the account has reached a limit."
           runbook: docs/operations/runbooks.md#hot-tenant
 
+      - alert: HoldfastResourceShort
+        expr: sum by (job, instance, resource) (rate(holdfast_resource_refusals_total[5m])) > 1
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} is short of the resource {{ $labels.resource }}"
+          description: "{{ $value | humanize }} requests a second are refused because an account has reached its share, or the resource is used up. holdfast doctor names the option that raises it."
+          runbook: docs/operations/runbooks.md#hot-tenant
+
       - alert: HoldfastKeysRejected
         expr: holdfast_access_keys_rejected > 0
         for: 1m

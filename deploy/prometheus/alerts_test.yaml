@@ -196,6 +196,7 @@ tests:
       - {series: 'holdfast_requests_total{job="holdfast", instance="a", action="unknown", code="RequestExpired"}', values: '0+1x30'}
       - {series: 'holdfast_throttled_requests_total{job="holdfast", instance="a", tenant="111122223333"}', values: '0+100x30'}
       - {series: 'holdfast_backpressure_refusals_total{job="holdfast", instance="a", reason="inbox"}', values: '0+100x30'}
+      - {series: 'holdfast_resource_refusals_total{job="holdfast", instance="a", resource="queues"}', values: '0+100x30'}
       - {series: 'holdfast_store_damaged_contents_total{job="holdfast", instance="a"}', values: '0x20 1x10'}
       - {series: 'holdfast_wal_fsync_seconds_bucket{job="holdfast", instance="a", le="0.1"}', values: '0+90x30'}
       - {series: 'holdfast_wal_fsync_seconds_bucket{job="holdfast", instance="a", le="0.2"}', values: '0+100x30'}
@@ -217,6 +218,7 @@ tests:
           - {labels: '{alertname="HoldfastErrors"}', value: 1}
           - {labels: '{alertname="HoldfastLinksInsecure"}', value: 1}
           - {labels: '{alertname="HoldfastQueuesUnwatched"}', value: 1}
+          - {labels: '{alertname="HoldfastResourceShort"}', value: 1}
           - {labels: '{alertname="HoldfastSyncSlow"}', value: 1}
           - {labels: '{alertname="HoldfastThrottled"}', value: 1}
           - {labels: '{alertname="HoldfastRedisDown"}', value: 1}

@@ -120,6 +120,14 @@ fn of_account(finding: &Value) -> Option<String> {
                 limit => format!("has {} of at most {} {limit}", grouped(used), grouped(max)),
             }
         }
+        "throttled" if let Some(resource) = finding["resource"].as_str() => {
+            let option = finding["option"].as_str();
+            let remedy = option.map_or_else(String::new, |option| format!("; {option} raises its capacity"));
+            format!(
+                "the resource {resource} refused {} within a minute{remedy}",
+                some("refusals", "request")?
+            )
+        }
         "throttled" => format!("its limits refuse {} a second", some("count", "request")?),
         _ => return None,
     })
@@ -204,6 +212,10 @@ mod tests {
             (
                 json!({ "code": "disk_low", "level": "warning", "subject": { "node": "n3:7901" }, "free_bytes": 1 << 30, "seconds_left": 32_400 }),
                 "node n3:7901: 1.0 GiB are free, enough for 9 h at this pace",
+            ),
+            (
+                json!({ "code": "throttled", "resource": "streams", "refusals": 1 }),
+                "server: the resource streams refused 1 request within a minute",
             ),
             (
                 json!({ "code": "of_a_later_server", "level": "warning" }),

@@ -251,8 +251,14 @@ export type Finding = {
   level: FindingLevel;
   limit?: FindingLimit | null;
   max?: number | null;
+  /** The option that raises its capacity */
+  option?: string | null;
   /** Growth of the visible messages */
   per_minute?: number | null;
+  /** Requests that it refused within the last minute */
+  refusals?: number | null;
+  /** A shared resource, as in docs/reference/resources.md */
+  resource?: string | null;
   /** Anchor in docs/operations/runbooks.md */
   runbook: string;
   /** Until the disk is full at this pace, or the certificate expires */

@@ -13,6 +13,7 @@ Labels have few values, whatever clients send: an action that is not known is `u
 that has not come yet has no sample. Up to 2,000 queues and 2,000 topics have series of their own; `/metrics?queues=N` asks for another
 number. Of accounts, 200 of those that ask most have series of requests of their own; the rest share those of `other`.
 `GET /metrics/cloudwatch` has the names under which YACE exports those of CloudWatch.
+[Shared resources](resources.md) lists the values of the label `resource`, with their units.
 
 | metric | kind | unit | labels | meaning | since |
 |---|---|---|---|---|---|

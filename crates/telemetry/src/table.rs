@@ -1,6 +1,6 @@
 //! The table of metrics: a new one is an entry here, and the place that counts it.
 
-use admission::Meters;
+use admission::{Meters, Resource};
 
 use crate::accounts::Accounts;
 use crate::declared::{Declared, Kind, Page};
@@ -70,6 +70,36 @@ pub(crate) static THROTTLED: Declared = Declared {
     )
 };
 
+static RESOURCE_USED: Declared = Declared {
+    labels: &["resource"],
+    ..metric(
+        "holdfast_resource_used",
+        Kind::Gauge,
+        "",
+        "What all accounts hold of a shared resource, in the unit of that resource.",
+    )
+};
+
+static RESOURCE_CAPACITY: Declared = Declared {
+    labels: &["resource"],
+    ..metric(
+        "holdfast_resource_capacity",
+        Kind::Gauge,
+        "",
+        "What all accounts may hold of a shared resource together. Absent if it has no such limit, or that is not known.",
+    )
+};
+
+static RESOURCE_REFUSALS: Declared = Declared {
+    labels: &["resource"],
+    ..metric(
+        "holdfast_resource_refusals_total",
+        Kind::Counter,
+        "requests",
+        "Requests or connections that a shared resource refused or evicted on this node.",
+    )
+};
+
 /// Makes [`METRICS`] and [`Metrics`] of one list: what counts it `as` which kind, name, unit, labels, meaning.
 macro_rules! metrics {
     ($($field:ident: $handle:ident $(($buckets:expr))? as $kind:ident, $name:literal, $unit:literal, [$($label:literal),*],
@@ -81,6 +111,9 @@ macro_rules! metrics {
             &ACCOUNT_REQUESTS,
             &ACCOUNT_BYTES,
             &THROTTLED,
+            &RESOURCE_USED,
+            &RESOURCE_CAPACITY,
+            &RESOURCE_REFUSALS,
             $(&Declared { labels: &[$($label),*], ..metric($name, Kind::$kind, $unit, $meaning) },)+
         ];
 
@@ -262,7 +295,25 @@ impl Metrics {
         page.family(&self.accounts.requests());
         page.family(&self.accounts.bytes());
         page.family(&self.accounts.throttled());
+        write_resources(&self.resources, &mut page);
         self.write_all(&mut page);
         page.into_text()
     }
+}
+
+/// Writes the metrics of shared resources. Each resource is read once, because that locks its pools.
+fn write_resources(meters: &Meters, page: &mut Page) {
+    let readings =
+        Vec::from_iter(Resource::all().map(|resource| (resource.row().name, meters.read(resource))));
+    let mut family = |declared: &Declared, value: fn(&admission::Reading) -> Option<u64>| {
+        page.head(declared);
+        for (name, reading) in &readings {
+            if let Some(value) = value(reading) {
+                page.sample(declared.name, "", &[("resource", name)], value);
+            }
+        }
+    };
+    family(&RESOURCE_USED, |reading| Some(reading.used));
+    family(&RESOURCE_CAPACITY, |reading| reading.capacity);
+    family(&RESOURCE_REFUSALS, |reading| Some(reading.refusals));
 }

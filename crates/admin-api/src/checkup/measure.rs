@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
+use admission::Resource;
 use broker::Writable;
 
 use crate::api::AdminApi;
@@ -25,18 +26,22 @@ impl AdminApi {
         };
         let (free, size) = (metrics.disk_available.get(), metrics.disk_size.get());
         let above_reserve = free.map(|free| free.saturating_sub(metrics.disk_reserve.get().unwrap_or(0)));
-        let (disk_seconds_left, (syncs, sync_millis)) = {
+        let (disk_seconds_left, (syncs, sync_millis), refusals) = {
             // Read under the lock, so that readings are kept in their order.
             let mut meters = self.watch.meters();
-            let reading = Reading {
+            let mut reading = Reading {
                 uptime: self.watch.uptime(),
                 free_bytes: free,
                 syncs: syncs.count(),
                 sync_nanos: syncs.sum(),
+                ..Reading::default()
             };
+            for resource in Resource::all() {
+                reading.refusals[resource as usize] = metrics.resources.read(resource).refusals;
+            }
             meters.record(reading);
             let seconds_left = above_reserve.and_then(|bytes| meters.seconds_for(bytes));
-            (seconds_left, meters.syncs(reading))
+            (seconds_left, meters.syncs(reading), meters.refusals(reading))
         };
         let (memory_bytes, memory_max_bytes) = host.memory_bytes();
         let (not_before, not_after) = (metrics.tls_not_before.get(), metrics.tls_not_after.get());
@@ -60,6 +65,7 @@ impl AdminApi {
             certificate_lifetime_seconds: not_after.unwrap_or(0).saturating_sub(not_before.unwrap_or(0)),
             last_backup_age_seconds: self.watch.backup_age().map(|age| age.as_secs()),
             throttled: self.throttled(),
+            refusals,
             failing_topics: self.failing_topics(),
         }
     }

@@ -39,7 +39,7 @@ codes! {
     NodeBehind: Some("HoldfastNodeBehind"), "a-node-is-gone-or-behind", "The node is starting or catching up";
     Certificate: Some("HoldfastCertificateStale"), "certificate", "The certificate expires soon, or its files are unusable";
     AccountLimit: Some("HoldfastThrottled"), "hot-tenant", "The account uses 95 % of a limit";
-    Throttled: Some("HoldfastThrottled"), "hot-tenant", "Requests are refused at a limit of the account";
+    Throttled: Some("HoldfastThrottled"), "hot-tenant", "Requests are refused at a limit of the account, or by a shared resource of the node";
     Unread: Some("HoldfastAgeRising"), "age-rising", "Messages wait, and nobody receives";
     Undeleted: Some("HoldfastAgeRising"), "age-rising", "Messages are received, but not deleted";
     Growing: Some("HoldfastAgeRising"), "age-rising", "Consumers fall behind";
@@ -64,6 +64,7 @@ mod tests {
         ("HoldfastDiskRefusesAccount", FindingCode::DiskLow),
         ("HoldfastMajorityLost", FindingCode::NoLeader),
         ("HoldfastRedisLogLost", FindingCode::RedisDown),
+        ("HoldfastResourceShort", FindingCode::Throttled),
     ];
     /// Alerts without a finding of their own.
     const ALERTS_ONLY: &[&str] = &[

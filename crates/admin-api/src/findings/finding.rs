@@ -95,6 +95,15 @@ pub(crate) struct Numbers {
     pub(crate) limit: Option<FindingLimit>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) cause: Option<WebhookCause>,
+    /// A shared resource, as in docs/reference/resources.md
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) resource: Option<String>,
+    /// The option that raises its capacity
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) option: Option<&'static str>,
+    /// Requests that it refused within the last minute
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) refusals: Option<u64>,
 }
 
 /// A limit on what an account holds
@@ -120,7 +129,10 @@ pub(crate) enum WebhookCause {
 
 /// When each finding was first seen, for those that last.
 #[derive(Debug, Default)]
-pub(crate) struct FirstSeen(BTreeMap<(FindingCode, FindingSubject, Option<FindingLimit>), WallTime>);
+pub(crate) struct FirstSeen(BTreeMap<Identity, WallTime>);
+
+/// What tells one finding from another: code, subject, limit and resource.
+type Identity = (FindingCode, FindingSubject, Option<FindingLimit>, Option<String>);
 
 impl Finding {
     pub(crate) fn new(
@@ -149,7 +161,8 @@ impl FirstSeen {
     pub(crate) fn date(&mut self, findings: &mut [Finding]) {
         let before = std::mem::take(&mut self.0);
         for finding in findings {
-            let key = (finding.code, finding.subject.clone(), finding.numbers.limit);
+            let (limit, resource) = (finding.numbers.limit, finding.numbers.resource.clone());
+            let key = (finding.code, finding.subject.clone(), limit, resource);
             finding.since = before.get(&key).copied().unwrap_or(finding.since);
             self.0.insert(key, finding.since);
         }
@@ -160,13 +173,15 @@ impl FirstSeen {
 pub(crate) fn lines<'a>(findings: impl Iterator<Item = &'a Finding>, now: WallTime) -> Vec<Finding> {
     let mut findings = Vec::from_iter(findings);
     findings.sort_by_key(|finding| (finding.level, finding.since, finding.code));
+    // Each resource keeps its own line, so that a list of throttled accounts cannot hide the cause.
+    let kind = |finding: &Finding| (finding.code, finding.numbers.resource.clone());
     let mut totals = BTreeMap::<_, u64>::new();
     for finding in &findings {
-        *totals.entry(finding.code).or_default() += finding.total;
+        *totals.entry(kind(finding)).or_default() += finding.total;
     }
     let line = |finding: &Finding| {
-        let total = match *totals.get(&finding.code)? > LINES_PER_CODE_MAX {
-            true => totals.remove(&finding.code)?,
+        let total = match *totals.get(&kind(finding))? > LINES_PER_CODE_MAX {
+            true => totals.remove(&kind(finding))?,
             false => 1,
         };
         Some(Finding {
@@ -188,7 +203,7 @@ fn digits<S: Serializer>(account: &Option<TenantId>, to: S) -> Result<S::Ok, S::
 
 #[cfg(test)]
 mod tests {
-    use super::FindingCode::{Paused, Quarantine, Unread};
+    use super::FindingCode::{Paused, Quarantine, Throttled, Unread};
     use super::FindingLevel::{Critical, Held, Warning};
     use super::*;
 
@@ -230,6 +245,17 @@ mod tests {
             let parts = [&findings[..cut], &findings[cut..]].map(|part| lines(part.iter(), at(9)));
             assert_eq!(lines(parts.iter().flatten(), at(10)), all, "{cut}");
         }
+    }
+
+    #[test]
+    fn many_throttled_accounts_do_not_hide_the_resource() {
+        let mut findings = [1, 2, 3, 4, 5].map(|since| finding((Throttled, Warning, since)));
+        findings[4].numbers.resource = Some("queues".to_owned());
+        let all = lines(findings.iter(), at(10));
+        let shown = all
+            .iter()
+            .map(|line| (line.numbers.resource.as_deref(), line.total));
+        assert_eq!(Vec::from_iter(shown), [(None, 4), (Some("queues"), 1)]);
     }
 
     #[test]

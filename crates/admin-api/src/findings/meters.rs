@@ -1,7 +1,9 @@
-//! What takes more than one reading to know: how fast the disk fills, and how long syncs take lately.
+//! What takes more than one reading to know: how fast the disk fills, how long syncs take, and which resources refuse requests.
 
 use std::collections::VecDeque;
 use std::time::Duration;
+
+use admission::Resource;
 
 /// A little less than the time between two looks, so that the reading of each is kept.
 const KEPT_EVERY: Duration = Duration::from_secs(9);
@@ -11,8 +13,8 @@ const PACE_OVER: Duration = Duration::from_secs(3_600);
 const PACE_AFTER: Duration = Duration::from_secs(600);
 /// A disk that lasts longer is not filling.
 const YEAR_SECONDS: f64 = 365.0 * 86_400.0;
-/// The time of a sync is the mean of so many of the last readings, about a minute.
-const SYNC_READINGS: usize = 6;
+/// So many of the last readings cover about a minute.
+const MINUTE_READINGS: usize = 6;
 
 /// The readings of the last hour.
 #[derive(Debug, Default)]
@@ -25,6 +27,8 @@ pub(crate) struct Reading {
     /// Syncs since the start, and the time that they took.
     pub(crate) syncs: u64,
     pub(crate) sync_nanos: u64,
+    /// Refusals since the start, in the order of [`Resource::all`].
+    pub(crate) refusals: [u64; Resource::COUNT],
 }
 
 impl Meters {
@@ -64,12 +68,25 @@ impl Meters {
     /// that of earlier ones.
     pub(crate) fn syncs(&self, now: Reading) -> (u64, Option<f64>) {
         let start = Reading::default();
-        let older = || self.0.iter().rev().skip(SYNC_READINGS);
+        let older = || self.0.iter().rev().skip(MINUTE_READINGS);
         let lately = now.syncs - older().next().unwrap_or(&start).syncs;
         let from = older().find(|kept| kept.syncs < now.syncs).unwrap_or(&start);
         let micros =
             (now.sync_nanos.saturating_sub(from.sync_nanos) / 1_000).checked_div(now.syncs - from.syncs);
         (lately, micros.map(|micros| micros as f64 / 1_000.0))
+    }
+
+    /// Returns the names of the resources that have refused requests in the last minute, and how many.
+    pub(crate) fn refusals(&self, now: Reading) -> Vec<(String, u64)> {
+        let before = self.0.iter().rev().nth(MINUTE_READINGS);
+        let before = before.copied().unwrap_or_default().refusals;
+        let counts = now
+            .refusals
+            .into_iter()
+            .zip(before)
+            .map(|(now, before)| now - before);
+        let names = Resource::all().map(|resource| resource.row().name.to_owned());
+        names.zip(counts).filter(|(_, count)| *count > 0).collect()
     }
 }
 
@@ -99,6 +116,21 @@ mod tests {
         let stopped = after(5_000, |second| filling(second.min(1_000)));
         assert_eq!(stopped.seconds_for(5_000), None);
         assert!(stopped.0.len() <= 361);
+    }
+
+    #[test]
+    fn a_refusal_is_reported_for_a_minute() {
+        let (mut meters, mut now) = (Meters::default(), Reading::default());
+        meters.record(now);
+        now.refusals[Resource::Streams as usize] = 3;
+        for _ in 0..MINUTE_READINGS {
+            now.uptime += KEPT_EVERY;
+            meters.record(now);
+            assert_eq!(meters.refusals(now), [("streams".to_owned(), 3)]);
+        }
+        now.uptime += KEPT_EVERY;
+        meters.record(now);
+        assert_eq!(meters.refusals(now), []);
     }
 
     #[test]

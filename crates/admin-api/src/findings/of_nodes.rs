@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use admission::Resource;
 use queue_core::Tenants;
 use types::WallTime;
 
@@ -45,6 +46,7 @@ pub(crate) fn of_nodes(nodes: &[Node], is_redis: bool, now: WallTime) -> Vec<Fin
         findings.extend(
             found
                 .into_iter()
+                .chain(vitals.refusals.iter().map(|(name, count)| resource(name, *count)))
                 .filter_map(|found| finding(node.name.as_ref(), found)),
         );
     }
@@ -182,12 +184,25 @@ fn certificate(vitals: &Vitals) -> Found {
         .then_some(((FindingCode::Certificate, level), numbers))
 }
 
+fn resource(name: &str, refusals: u64) -> Found {
+    // A node of a later version may have resources that this one does not know.
+    let known = Resource::all().map(Resource::row).find(|row| row.name == name);
+    let numbers = Numbers {
+        resource: Some(name.to_owned()),
+        option: known.and_then(|row| row.option),
+        refusals: Some(refusals),
+        ..Numbers::default()
+    };
+    Some(((FindingCode::Throttled, Warning), numbers))
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
 
     use super::FindingCode::{
         Certificate, DiskFull, DiskLow, MemoryLow, NoLeader, NodeBehind, NodeDown, RedisDown, SlowDisk,
+        Throttled,
     };
     use super::*;
 
@@ -219,6 +234,10 @@ mod tests {
             (
                 json!({ "sync_millis": 101, "syncs": 10 }),
                 Some((SlowDisk, Warning)),
+            ),
+            (
+                json!({ "refusals": [["of_a_later_version", 1]] }),
+                Some((Throttled, Warning)),
             ),
             (memory(599), None),
             (memory(600), Some((MemoryLow, Warning))),

@@ -71,6 +71,8 @@ pub(crate) struct Vitals {
     pub(crate) last_backup_age_seconds: Option<u64>,
     /// Accounts, and how many of their requests are throttled each second.
     pub(crate) throttled: Vec<(u64, u64)>,
+    /// Shared resources by name, and how many requests each has refused within the last minute.
+    pub(crate) refusals: Vec<(String, u64)>,
     pub(crate) failing_topics: Vec<FailingTopic>,
 }
 

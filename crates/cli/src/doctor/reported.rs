@@ -19,6 +19,7 @@ pub(super) fn reported(common: &Common, said: &[Finding]) -> Vec<Finding> {
             "webhook_failing" => "webhooks",
             "quarantine" => "jobs",
             "certificate" => "certificate",
+            _ if finding["resource"].is_string() => "resources",
             _ if finding["subject"]["queue"].is_string() => "queues",
             _ if finding["subject"]["account"].is_string() => "accounts",
             _ => "nodes",

@@ -16,7 +16,7 @@ const show = (finding) => {
     : topic ? [w.open, link("topics", [], { text: topic })]
     : account ? [w.open, link("accounts", [])] : [w.openServer, link("server", [])];
   const sizes = limit == "bytes" || code == "memory_low" ? { used: bytes(finding.used), max: bytes(finding.max) } : {};
-  const template = code == "certificate" && !finding.seconds_left ? w.badCertificate : w.findings[code];
+  const template = finding.resource ? w.shortResource : code == "certificate" && !finding.seconds_left ? w.badCertificate : w.findings[code];
   return html`<li class="finding"><span role="img" aria-label=${w.levels[level]}>${flagged(level, "")}</span>
     <b>${queue ?? topic ?? node ?? tenant ?? w.tabs.server}</b>
     <p>${say(template, { ...finding, ...sizes, seconds: finding.seconds_left, limit: limit && w.limits[limit] })} ${total > 1 ? say(w.andMore, { n: total - 1 }) : ""}</p>

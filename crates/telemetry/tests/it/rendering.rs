@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use admission::Resource;
 use telemetry::{Kind, METRICS, Metrics, OK, RefusalReason};
 
 use crate::page::Samples;
@@ -55,6 +56,22 @@ fn names_follow_the_conventions_of_prometheus() {
             metric.name
         );
     }
+}
+
+#[test]
+fn a_resource_has_a_capacity_only_if_one_is_known() {
+    let metrics = Metrics::new(ACTIONS);
+    metrics.resources.record(Resource::Queues, 3, 10);
+    metrics.resources.count_refusal(Resource::Queues);
+    let samples = read(&metrics);
+    let of = |resource: &str| {
+        ["used", "capacity", "refusals_total"].map(|metric| {
+            let key = format!("holdfast_resource_{metric}{{resource=\"{resource}\"}}");
+            samples.values.get(&key).copied()
+        })
+    };
+    assert_eq!(of("queues"), [Some(3.0), Some(10.0), Some(1.0)]);
+    assert_eq!(of("disk"), [Some(0.0), None, Some(0.0)]);
 }
 
 #[test]

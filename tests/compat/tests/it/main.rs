@@ -69,6 +69,7 @@ mod queue_samples;
 mod queue_urls;
 mod redis;
 mod releases;
+mod resources;
 mod rest;
 mod rights;
 mod roles;
