@@ -28,7 +28,7 @@ pub(crate) struct BackupRoom {
     left_without: u64,
     expected_until: Duration,
     /// What each account has added since it began, at most what the account holds.
-    pub(crate) added: BTreeMap<TenantId, u64>,
+    added: BTreeMap<TenantId, u64>,
 }
 
 impl BackupRoom {
@@ -57,6 +57,19 @@ impl BackupRoom {
     pub(crate) fn count(&mut self, tenant: TenantId, bytes: u64) {
         if !self.segments.is_empty() {
             *self.added.entry(tenant).or_default() += bytes;
+        }
+    }
+
+    /// Returns what an account has added since the backup began, and what all others have.
+    pub(crate) fn added(&self, tenant: TenantId) -> (u64, u64) {
+        let own = self.added.get(&tenant).copied().unwrap_or(0);
+        (own, self.added.values().sum::<u64>() - own)
+    }
+
+    /// Counts no account as having added more than it holds.
+    pub(crate) fn limit_added(&mut self, held: impl Fn(TenantId) -> u64) {
+        for (tenant, added) in &mut self.added {
+            *added = held(*tenant).min(*added);
         }
     }
 

@@ -1,151 +1,135 @@
-//! How much memory an account may hold: its share of what the state counts, and of what the process really has left.
+//! Estimates what each account takes of the memory that the process really has.
 //!
-//! The second is needed because freed memory is not always reusable. The allocator keeps a page while one item in it is left, so an
-//! account can make the process take many times what it counts as.
+//! Freed memory is not always reusable. The allocator keeps a page while one item in it is left, so an account can make the process take
+//! many times what it counts as. In a cluster, the fullest node counts.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use admission::{Meters, RateLimit, Resource, Rule};
+use queue_core::Partition;
 use tracing::warn;
 use types::TenantId;
 
-use crate::capacity::footprint::state_bytes;
-use crate::owner::state::{HeldLimits, Owner};
-use crate::protocol::share::{self, Shortage};
+use crate::capacity::room::WARN_EVERY;
+use crate::capacity::shares::QUARANTINE_BYTES;
 
+/// How often an idle follower reports that its memory is short, and how long its leader believes that.
+pub(crate) const REPORT_EVERY: Duration = Duration::from_secs(1);
+const REPORT_COUNTS_FOR: Duration = Duration::from_secs(5);
 /// An account is small up to one part in so many of the memory.
 const SMALL_PARTS: u64 = 64;
-/// One part in so many is kept for small accounts, and for growth that cannot be refused.
-const KEPT_PARTS: u64 = 8;
 /// Any account may hold one part in so many of what the process can still take.
 const FLOOR_PARTS: u64 = 16;
-/// About what a node takes besides its state while it receives another.
-const BASE_BYTES: u64 = 128 << 20;
-/// What is reserved for each job that retention can still quarantine, as nobody can refuse that.
-const QUARANTINE_BYTES: u64 = 128;
-/// How often the log says that an account is refused.
-const WARN_EVERY: Duration = Duration::from_secs(60);
 
-impl HeldLimits {
-    /// Returns how much an account may hold if the process can take `free` more: no more than is left before the part that is kept, and
-    /// less if it has held more than that before.
-    fn share_of(self, free: u64, peak: u64) -> u64 {
-        let left = free.saturating_sub(self.process_memory_max / KEPT_PARTS);
-        left.saturating_sub(peak.saturating_sub(left))
+/// What the processes of all nodes have left, and who may have taken the rest.
+#[derive(Debug)]
+pub(super) struct ProcessMemory {
+    max: u64,
+    rule: Rule,
+    /// How much more the fullest process can take.
+    free: u64,
+    /// The least that a follower has reported lately, and until when that counts.
+    follower: Option<(u64, Duration)>,
+    /// The most that each account has held since memory was last plentiful. Small accounts are left out.
+    peaks: BTreeMap<TenantId, u64>,
+    /// The account that was refused memory last, until the next sample.
+    refused: Option<TenantId>,
+    warnings: RateLimit,
+}
+
+impl ProcessMemory {
+    pub(super) fn new(max: u64) -> Self {
+        Self {
+            max,
+            rule: Resource::ProcessMemory.rule(max),
+            free: max,
+            follower: None,
+            peaks: BTreeMap::new(),
+            refused: None,
+            warnings: RateLimit::per(WARN_EVERY),
+        }
+    }
+
+    /// Whether an account may hold `wanted` bytes. `is_alone` and `live_jobs` are asked only for a large account.
+    pub(super) fn admit(
+        &mut self,
+        tenant: TenantId,
+        wanted: u64,
+        is_alone: impl FnOnce() -> bool,
+        live_jobs: impl FnOnce() -> u64,
+    ) -> bool {
+        if wanted <= self.floor() {
+            return true;
+        }
+        let peak = self.peaks.get(&tenant).copied().unwrap_or(0);
+        // An account that is alone takes nothing from others.
+        let (own, all) = self.estimate(wanted, if is_alone() { 0 } else { peak }, live_jobs());
+        let is_admitted = self.rule.admit(all, own, 0).is_ok();
+        if is_admitted {
+            self.peaks.insert(tenant, wanted.max(peak));
+        }
+        is_admitted
+    }
+
+    /// Whether an account would exceed its share with so much, whatever it has held before.
+    pub(super) fn is_exceeded_by(&self, wanted: u64) -> bool {
+        let (own, all) = self.estimate(wanted, 0, 0);
+        wanted > self.floor() && self.rule.admit(all, own, 0).is_err()
+    }
+
+    /// Returns what an account counts as that wants to hold so much, and what all do.
+    fn estimate(&self, wanted: u64, peak: u64, live_jobs: u64) -> (u64, u64) {
+        // What it has freed since its peak counts one and a half times: that is what may be unusable.
+        let own = wanted + (3 * peak.saturating_sub(wanted)).div_ceil(2);
+        // Twice, because the rows that quarantined jobs leave behind are not reusable at once.
+        let growth = 2 * QUARANTINE_BYTES * live_jobs;
+        (own, self.max - self.free + growth)
     }
 
     /// Returns how much any account may hold. It shrinks with the last of the memory, which small accounts can fragment too.
-    fn floor_of(self, free: u64) -> u64 {
-        let most = self.process_memory_max / SMALL_PARTS;
-        (free / FLOOR_PARTS).clamp(most / FLOOR_PARTS, most)
+    fn floor(&self) -> u64 {
+        let most = self.max / SMALL_PARTS;
+        (self.free / FLOOR_PARTS).clamp(most / FLOOR_PARTS, most)
     }
 
-    /// Checks an account's share of the memory that the state counts.
-    fn check_state(self, all: u64, own: u64, more: u64) -> Result<(), Shortage> {
-        let max = self.memory_max;
-        share::check(max, all, own, more)?;
-        match own > max / SMALL_PARTS && all + more > max - max / KEPT_PARTS {
-            true => Err(Shortage::Own),
-            false => Ok(()),
-        }
+    pub(super) fn record_refusal(&mut self, tenant: TenantId) {
+        self.refused = Some(tenant);
     }
 
-    /// Checks an account's share of what a snapshot takes. The process needs room for its state twice: while a snapshot is written,
-    /// whatever changes is copied, and so is all of it when a node sends or receives one.
-    fn check_copy(self, all: u64, own: u64, more: u64) -> Result<(), Shortage> {
-        let memory = self.process_memory_max;
-        let max = (memory.saturating_sub(BASE_BYTES) / 8 * 3).max(memory / 8);
-        match own + more <= memory / SMALL_PARTS {
-            true => Ok(()),
-            false => share::check(max, all, own, more).map_err(|_| Shortage::Own),
-        }
-    }
-}
-
-impl<R> Owner<R> {
-    /// Says whether an account may hold so much more memory.
-    pub(crate) fn check_memory(&self, tenant: TenantId, more: u64) -> Result<(), Shortage> {
-        let (all, own) = (self.partition.held_by_all(), self.partition.held(tenant));
-        let (all_jobs, own_jobs) = self.partition.live_jobs(tenant);
-        let (all_growth, own_growth) = (all_jobs * QUARANTINE_BYTES, own_jobs * QUARANTINE_BYTES);
-        let checked = self
-            .held
-            .check_state(all.memory + all_growth, own.memory + own_growth, more);
-        let checked = checked.and_then(|()| self.check_process(tenant, own.memory + more));
-        let own_state = state_bytes(self.partition.usage(tenant).messages, own);
-        let checked = checked.and_then(|()| self.held.check_copy(self.state_bytes(), own_state, more));
-        checked.inspect_err(|_| self.memory.refused.set(Some(tenant)))
-    }
-
-    /// Says whether an account may replace something that it holds. What it frees may stay unusable.
-    pub(crate) fn check_rewrite(&self, tenant: TenantId) -> Result<(), Shortage> {
-        self.check_process(tenant, self.partition.held(tenant).memory)
-            .inspect_err(|_| self.memory.refused.set(Some(tenant)))
-    }
-
-    fn check_process(&self, tenant: TenantId, wanted: u64) -> Result<(), Shortage> {
-        if wanted <= self.held.floor_of(self.memory.free) {
-            return Ok(());
-        }
-        let mut peaks = self.memory.peaks.borrow_mut();
-        let peak = peaks.entry(tenant).or_default();
-        // An account that is alone takes nothing from others.
-        let blamed = if self.has_neighbours(tenant) {
-            // What it has freed counts three times: that is what may be unusable.
-            *peak + 2 * peak.saturating_sub(wanted)
-        } else {
-            0
-        };
-        // Twice, because the rows that quarantined jobs leave behind are not reusable at once.
-        let growth = 2 * QUARANTINE_BYTES * self.partition.live_jobs(tenant).0;
-        let free = self.memory.free.saturating_sub(growth);
-        if wanted > self.held.share_of(free, blamed) {
-            return Err(Shortage::Own);
-        }
-        *peak = wanted.max(*peak);
-        Ok(())
-    }
-
-    /// Returns how much the jobs of an account may take before they stop growing. An account with few of them is not to blame.
-    pub(crate) fn memory_for_jobs(&self) -> u64 {
-        let max = self.held.memory_max;
-        let of_state = max.saturating_sub(self.partition.held_by_all().memory);
-        let of_state = of_state.saturating_mul(2).max(max / 256);
-        let of_process = self
-            .held
-            .share_of(self.memory.free, 0)
-            .max(self.held.floor_of(self.memory.free));
-        of_state.min(of_process.saturating_mul(2))
-    }
-
-    /// Hears how much memory this process takes, and the least that a follower has reported. Returns what is free here, if a leader
-    /// needs to know.
-    pub(crate) fn look_at_memory(
+    /// Records what this process takes, and the least that a follower has reported free (`u64::MAX` if none has). Returns what is free
+    /// here, if that is so little that a leader needs to know.
+    pub(super) fn sample(
         &mut self,
         resident_bytes: u64,
         reported: u64,
         now: Duration,
+        meters: &Meters,
     ) -> Option<u64> {
-        let max = self.held.process_memory_max;
-        let free = max.saturating_sub(resident_bytes);
-        self.memory.hear(free, reported, now);
-        if self.memory.free > max - max / KEPT_PARTS {
-            self.memory.peaks.get_mut().clear();
+        let free = self.max.saturating_sub(resident_bytes);
+        self.follower.take_if(|(_, until)| now >= *until);
+        if reported < u64::MAX && self.follower.is_none_or(|(left, _)| reported <= left) {
+            self.follower = Some((reported, now + REPORT_COUNTS_FOR));
         }
-        self.warn_of_refusals(resident_bytes, now);
-        (free < max / 2 + max / KEPT_PARTS && !self.leads).then_some(free)
+        self.free = self.follower.map_or(free, |(left, _)| left.min(free));
+        let capacity = self.rule.capacity();
+        if self.free > capacity {
+            self.peaks.clear();
+        }
+        meters.record(Resource::ProcessMemory, self.max - self.free, capacity);
+        (free < self.max / 2 + (self.max - capacity)).then_some(free)
     }
 
-    fn warn_of_refusals(&mut self, resident_bytes: u64, now: Duration) {
-        if let Some(account) = self.memory.refused.take()
-            && now >= self.memory.warn_from
+    pub(super) fn warn_of_refusal(&mut self, partition: &Partition, resident_bytes: u64, now: Duration) {
+        if let Some(account) = self.refused.take()
+            && self.warnings.is_due(now)
         {
-            self.memory.warn_from = now + WARN_EVERY;
             warn!(
                 %account,
-                account_bytes = self.partition.held(account).memory,
-                all_accounts_bytes = self.partition.held_by_all().memory,
+                account_bytes = partition.held(account).memory,
+                all_accounts_bytes = partition.held_by_all().memory,
                 process_bytes = resident_bytes,
-                follower_left_bytes = self.memory.follower.map(|(left, _)| left),
+                follower_left_bytes = self.follower.map(|(left, _)| left),
                 "an account has reached its share of the memory and is throttled: let it delete messages, or give the server more memory"
             );
         }
@@ -159,49 +143,67 @@ mod tests {
     use super::*;
 
     const MAX: u64 = 1 << 20;
-    const LIMITS: HeldLimits = HeldLimits {
-        memory_max: MAX,
-        process_memory_max: MAX,
-        ..HeldLimits::NONE
-    };
+
+    fn admit(memory: &mut ProcessMemory, wanted: u64) -> bool {
+        memory.admit(TenantId::DEV, wanted, || false, || 0)
+    }
 
     proptest! {
         /// In each round, an account takes up to what it may in items of a new size, and frees them without any memory coming back.
         #[test]
         fn an_account_that_wastes_all_it_frees_does_not_exhaust_the_process(wishes in prop::collection::vec(0..MAX, 0..40)) {
-            let (mut resident, mut peak) = (0, 0);
+            let mut memory = ProcessMemory::new(MAX);
             for wish in wishes {
                 let mut own = 0;
-                while own < wish && own + 256 <= LIMITS.share_of(MAX - resident, peak).max(LIMITS.floor_of(MAX - resident)) {
-                    (own, resident) = (own + 256, resident + 256);
-                    peak = own.max(peak);
+                while own < wish && admit(&mut memory, own + 256) {
+                    own += 256;
+                    prop_assert!(memory.free > 256);
+                    memory.free -= 256;
                 }
             }
-            prop_assert!(resident < MAX, "{resident}");
         }
     }
 
     #[test]
     fn an_account_that_has_held_much_is_throttled_first() {
-        let allowed = |peak| LIMITS.share_of(MAX / 8 * 3, peak);
-        assert_eq!([0, MAX / 4].map(allowed), [MAX / 4; 2]);
-        assert_eq!([MAX / 8 * 3, MAX / 2].map(allowed), [MAX / 8, 0]);
+        let with = |free, peak| ProcessMemory {
+            free,
+            peaks: BTreeMap::from([(TenantId::DEV, peak)]),
+            ..ProcessMemory::new(MAX)
+        };
+        let allows = |peak, wanted| admit(&mut with(MAX / 8 * 3, peak), wanted);
+        for peak in [0, MAX / 4] {
+            assert!(allows(peak, MAX / 4) && !allows(peak, MAX / 4 + 1));
+        }
+        assert!(
+            allows(MAX / 8, MAX / 32) && !allows(MAX / 4, MAX / 32),
+            "it has freed much"
+        );
+        assert!(!allows(MAX / 8 * 3, MAX / 4));
+        let floors = [MAX, MAX / 8, 0].map(|free| with(free, 0).floor());
+        assert_eq!(floors, [MAX / 64, MAX / 128, MAX / 1_024]);
+    }
+
+    #[test]
+    fn the_fullest_node_counts_until_it_stops_reporting() {
+        let mut memory = ProcessMemory::new(100);
+        let mut left = |reported, seconds| {
+            memory.sample(0, reported, Duration::from_secs(seconds), &Meters::default());
+            memory.free
+        };
+        assert_eq!([left(u64::MAX, 0), left(10, 1), left(50, 2)], [100, 10, 10]);
         assert_eq!(
-            [MAX, MAX / 8, 0].map(|free| LIMITS.floor_of(free)),
-            [MAX / 64, MAX / 128, MAX / 1_024]
+            [left(50, 6), left(u64::MAX, 7), left(u64::MAX, 11)],
+            [50, 50, 100]
         );
     }
 
     #[test]
     fn the_state_of_large_accounts_fits_twice() {
-        let limits = HeldLimits {
-            process_memory_max: 512 << 20,
-            ..LIMITS
-        };
-        let mut all = 0;
+        let (rule, mut all) = (Resource::SnapshotMemory.rule(512 << 20), 0);
         let shares = [(); 5].map(|()| {
             let mut own = 0;
-            while limits.check_copy(all, own, 1 << 20).is_ok() {
+            while rule.admit(all, own, 1 << 20).is_ok() {
                 (all, own) = (all + (1 << 20), own + (1 << 20));
             }
             own >> 20
@@ -211,13 +213,32 @@ mod tests {
 
     #[test]
     fn large_accounts_leave_room_for_small_ones() {
-        let mut all = 0;
+        let (rule, mut all) = (Resource::StateMemory.rule(MAX), 0);
         for _ in 0..5 {
             let mut own = 0;
-            while LIMITS.check_state(all, own, 64).is_ok() {
+            while rule.admit(all, own, 64).is_ok() {
                 (all, own) = (all + 64, own + 64);
             }
         }
-        assert_eq!(LIMITS.check_state(all + MAX / 16, MAX / 128, 64), Ok(()));
+        assert_eq!(rule.admit(all + MAX / 16, MAX / 128, 64), Ok(()));
+    }
+
+    // THROWAWAY
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(50_000))]
+        #[test]
+        fn same_as_before(free in 0..=MAX, peak in 0..MAX / 2, wanted in 0..MAX / 2, jobs in 0..500_u64, alone: bool, all in 0..MAX * 7, jm in MAX/2..MAX) {
+            let share_of = |free: u64, peak: u64| { let left = free.saturating_sub(MAX / 8); left.saturating_sub(peak.saturating_sub(left)) };
+            let floor = (free / 16).clamp(MAX / 1024, MAX / 64);
+            let blamed = if alone { 0 } else { peak + 2 * peak.saturating_sub(wanted) };
+            let old = wanted <= floor || wanted <= share_of(free.saturating_sub(256 * jobs), blamed);
+            let mut memory = ProcessMemory { free, peaks: BTreeMap::from([(TenantId::DEV, peak)]), ..ProcessMemory::new(MAX) };
+            prop_assert_eq!(memory.is_exceeded_by(wanted.div_ceil(2)), wanted > 2 * share_of(free, 0).max(floor));
+            prop_assert_eq!(memory.admit(TenantId::DEV, wanted, || alone, || jobs), old);
+            let share = (jm * 6).saturating_sub(all).max(jm / 4);
+            let (rule, own) = (Resource::JobMemory.rule(jm), wanted * 4);
+            let over = |own| rule.admit(all, own, 0).is_err();
+            prop_assert_eq!([over(own), over(2 * own), over(own / 2)], [own > share, own > share / 2, own / 2 > share]);
+        }
     }
 }

@@ -1,11 +1,19 @@
-//! Decides whether an account may store more: quotas, and shares of disk and memory.
+//! Decides whether an account may store more: its quotas, and its shares of what all accounts use together.
+//!
+//! [`Capacity`] applies the rules of the crate `admission` to what the state counts (`shares.rs`), and to estimates of what each
+//! account takes of the disk (`footprint.rs`) and of the process (`memory.rs`).
 
-pub(crate) mod admission;
+mod admit;
 pub(crate) mod backup_room;
-pub(crate) mod configured_accounts;
-pub(crate) mod footprint;
-pub(crate) mod memory;
-pub(crate) mod peaks;
-pub(crate) mod process_memory;
-pub(crate) mod queue_share;
+mod footprint;
+mod limits;
+mod memory;
+mod peaks;
 pub(crate) mod room;
+mod shares;
+
+pub(crate) use admit::Capacity;
+pub(crate) use footprint::DiskSample;
+pub use limits::{ConfiguredAccounts, HeldLimits, has_room_for_queue};
+pub(crate) use memory::REPORT_EVERY;
+pub(crate) use shares::{State, Totals, snapshot_bytes};

@@ -1,16 +1,11 @@
 //! Room on the disk: below a reserve no message is taken any more, so that receiving and deleting can go on.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use admission::Resource;
 use journal::Space;
 use tracing::{info, warn};
-use types::TenantId;
-
-use crate::capacity::backup_room::BackupRoom;
-use crate::capacity::peaks::Peaks;
 
 /// The reserve is at most this, if nobody chose another.
 const RESERVE_BYTES_MAX: u64 = 2 << 30;
@@ -25,7 +20,7 @@ pub(crate) const SMALL_ACCOUNT_BYTES: u64 = 1 << 20;
 /// An account that takes no more than one part in so many of the reserve goes on for longer than larger ones.
 const MODEST_PARTS: u64 = 16;
 /// How often the log says that an account is refused.
-const WARN_EVERY: Duration = Duration::from_secs(60);
+pub(super) const WARN_EVERY: Duration = Duration::from_secs(60);
 /// How often the room is looked at.
 pub(crate) const LOOK_EVERY: Duration = Duration::from_millis(100);
 
@@ -137,7 +132,7 @@ pub(crate) struct Room {
     taken_bytes: u64,
     newly_taken_bytes: u64,
     is_short: bool,
-    pub(crate) refused: Refused,
+    refused: Refused,
     headroom: Headroom,
 }
 
@@ -193,8 +188,15 @@ impl Headroom {
     /// longer, so that the log's garbage does not get them refused with it.
     pub(crate) fn is_short_for(self, own: u64, others: u64) -> bool {
         let percent = (own.saturating_mul(100) / others.max(1)).clamp(25, 100);
-        let left = self.left_for(own);
-        own > left && left < (self.reserve - self.kept_from(own)) / 100 * percent
+        let counted = own.min((self.reserve - self.kept_from(own)) / 100 * percent);
+        let all = own + others;
+        let rule = Resource::Disk.rule(all.saturating_add(self.left_for(own)));
+        rule.admit(all, counted, 0).is_err()
+    }
+
+    /// Whether an account's part of the next snapshot is more than the disk still takes. Without that snapshot the log is never trimmed.
+    pub(crate) fn is_short_for_snapshot(self, bytes: u64) -> bool {
+        self.last_bytes().is_some() && bytes > self.left_for(bytes).max(SMALL_ACCOUNT_BYTES)
     }
 
     /// Returns what is left for an account of this size.
@@ -246,50 +248,6 @@ pub(crate) struct SnapshotRoom {
     pub(crate) is_running: bool,
 }
 
-/// What `footprint.rs` has measured lately of what each account takes of the disk.
-#[derive(Debug, Default)]
-pub(crate) struct Footprints {
-    /// The bytes that each account counts more than once, by the last pass over all slots.
-    pub(crate) shared: BTreeMap<TenantId, u64>,
-    /// The same of the pass that is under way, and its next slot.
-    pub(crate) counted: BTreeMap<TenantId, u64>,
-    pub(crate) next_slot: usize,
-    /// What each account with jobs took when the disk became short for it.
-    pub(crate) marks: RefCell<BTreeMap<TenantId, u64>>,
-    /// What each account has written to the log while the last bytes were near. Only a snapshot frees it, even if it is deleted.
-    pub(crate) written: RefCell<BTreeMap<TenantId, u64>>,
-    /// The part of it that the snapshot under way frees.
-    pub(crate) freeing: BTreeMap<TenantId, u64>,
-    pub(crate) peaks: Peaks,
-    pub(crate) backup: RefCell<BackupRoom>,
-    /// The account that was refused last, for as long as it would be again.
-    pub(crate) refused: Cell<Option<TenantId>>,
-    /// When the log named each account, for those that it has named lately.
-    warned: BTreeMap<TenantId, Duration>,
-}
-
-impl Footprints {
-    /// Whether the log should say that an account is refused.
-    pub(crate) fn is_news(&mut self, account: TenantId, now: Duration) -> bool {
-        self.warned.retain(|_, at| now < *at + WARN_EVERY);
-        let is_news = !self.warned.contains_key(&account);
-        self.warned.entry(account).or_insert(now);
-        is_news
-    }
-
-    pub(crate) fn begin_snapshot(&mut self) {
-        self.freeing.clone_from(self.written.get_mut());
-    }
-
-    pub(crate) fn complete_snapshot(&mut self) {
-        let freed = std::mem::take(&mut self.freeing);
-        self.written.get_mut().retain(|tenant, bytes| {
-            *bytes = bytes.saturating_sub(freed.get(tenant).copied().unwrap_or(0));
-            *bytes > 0
-        });
-    }
-}
-
 impl Room {
     pub(crate) fn new(reserve_bytes: Option<u64>) -> Self {
         Self {
@@ -305,6 +263,10 @@ impl Room {
 
     pub(crate) fn headroom(&self) -> Headroom {
         self.headroom
+    }
+
+    pub(crate) fn set_refused(&mut self, refused: Refused) {
+        self.refused = refused;
     }
 
     /// Whether it is time to look: some time has passed, or requests have taken a good part of a segment.
@@ -462,6 +424,17 @@ mod tests {
         }
     }
 
+    // THROWAWAY
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(50_000))]
+        #[test]
+        fn same_as_before(left in size(), reserve in size(), own in size(), others in size()) {
+            let headroom = Headroom { left, reserve, snapshot: 0 };
+            let (percent, left) = ((own * 100 / others.max(1)).clamp(25, 100), headroom.left_for(own));
+            prop_assert_eq!(headroom.is_short_for(own, others), own > left && left < (reserve - headroom.kept_from(own)) / 100 * percent);
+        }
+    }
+
     #[test]
     fn the_largest_account_is_refused_first() {
         let refused = |left| {
@@ -513,15 +486,6 @@ mod tests {
         let reserve = 80 << 20;
         let headroom = filled_by(2, reserve).after(3 * segment_bytes_max(reserve));
         assert!(!headroom.is_short_for(3 << 20, 5 * reserve), "{headroom:?}");
-    }
-
-    #[test]
-    fn the_log_names_each_refused_account_once_a_minute() {
-        let mut footprints = Footprints::default();
-        let (one, other) = (TenantId::DEV, "000000000001".parse().unwrap());
-        let named = [(one, 0), (other, 1), (one, 59), (one, 60), (other, 60)]
-            .map(|(account, seconds)| footprints.is_news(account, Duration::from_secs(seconds)));
-        assert_eq!(named, [true, true, false, true, false]);
     }
 
     #[test]

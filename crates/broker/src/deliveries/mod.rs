@@ -2,5 +2,6 @@
 
 pub(crate) mod forwarded;
 pub(crate) mod repeated;
+pub(crate) mod tracker;
 pub(crate) mod unconfirmed;
 pub(crate) mod waiters;

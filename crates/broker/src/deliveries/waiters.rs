@@ -3,14 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
 
+use admission::Usage;
 use job_core::Word;
 use types::{QueueId, TenantId};
 
 use crate::protocol::request::WaiterId;
-use crate::protocol::share::{self, Shortage};
-
-/// Most receives that are parked; further ones are told to come back later. One account gets half of them at most.
-pub(crate) const PARKED_MAX: u64 = 200_000;
 
 /// A parked receive.
 #[derive(Debug)]
@@ -39,8 +36,7 @@ pub(crate) struct Waiters<R> {
     /// Waiters of each queue by arrival, so that the longest waiting stands first.
     lines: BTreeMap<QueueId, BTreeMap<u64, WaiterId>>,
     deadlines: BTreeSet<(Duration, WaiterId)>,
-    /// How many there are of each account that has any.
-    by_tenant: HashMap<TenantId, u64>,
+    by_tenant: Usage<TenantId>,
 }
 
 impl<R> Default for Waiters<R> {
@@ -49,7 +45,7 @@ impl<R> Default for Waiters<R> {
             parked: HashMap::new(),
             lines: BTreeMap::new(),
             deadlines: BTreeSet::new(),
-            by_tenant: HashMap::new(),
+            by_tenant: Usage::default(),
         }
     }
 }
@@ -69,10 +65,9 @@ impl<R> Waiters<R> {
         u32::try_from(waiting).unwrap_or(u32::MAX)
     }
 
-    /// Says whether one more receive of an account may wait.
-    pub(crate) fn check(&self, max: u64, tenant: TenantId) -> Result<(), Shortage> {
-        let own = self.by_tenant.get(&tenant).copied().unwrap_or_default();
-        share::check(max, self.parked.len() as u64, own, 1)
+    /// Returns how many receives wait for the queues of an account.
+    pub(crate) fn of_account(&self, tenant: TenantId) -> u64 {
+        self.by_tenant.of(tenant)
     }
 
     /// Parks a receive at its place among the others of its queue.
@@ -80,7 +75,7 @@ impl<R> Waiters<R> {
         let line = self.lines.entry(waiter.queue).or_default();
         line.insert(waiter.arrival, waiter.id);
         self.deadlines.insert((waiter.deadline, waiter.id));
-        *self.by_tenant.entry(waiter.tenant).or_default() += 1;
+        self.by_tenant.add(waiter.tenant, 1);
         self.parked.insert(waiter.id, waiter);
     }
 
@@ -94,12 +89,7 @@ impl<R> Waiters<R> {
     pub(crate) fn cancel(&mut self, id: WaiterId) -> Option<Waiter<R>> {
         let waiter = self.parked.remove(&id)?;
         self.deadlines.remove(&(waiter.deadline, id));
-        if let Some(own) = self.by_tenant.get_mut(&waiter.tenant) {
-            *own -= 1;
-            if *own == 0 {
-                self.by_tenant.remove(&waiter.tenant);
-            }
-        }
+        self.by_tenant.subtract(waiter.tenant, 1);
         if let Some(line) = self.lines.get_mut(&waiter.queue) {
             line.remove(&waiter.arrival);
             if line.is_empty() {
@@ -129,18 +119,6 @@ impl<R> Waiters<R> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn operators_read_how_many_receives_may_wait() {
-        let row = format!(
-            "| receives that wait for a message | {},000 |",
-            PARKED_MAX / 1_000
-        );
-        assert!(
-            include_str!("../../../../docs/operations/tenants.md").contains(&row),
-            "{row}"
-        );
-    }
 
     fn waiter(id: u64, queue: u64, seconds: u64) -> Waiter<u64> {
         Waiter {
@@ -194,23 +172,15 @@ mod tests {
         assert_eq!(waiters.expire(Duration::from_secs(2)).map(|w| w.reply), Some(2));
         assert_eq!(woken(&mut waiters, 7), Some(3));
         assert!(waiters.is_empty() && waiters.lines.is_empty() && waiters.deadlines.is_empty());
-        assert!(waiters.by_tenant.is_empty());
+        assert_eq!(waiters.by_tenant.keys().count(), 0);
     }
 
     #[test]
-    fn an_account_leaves_room_for_those_who_wait_for_others() {
+    fn waiters_are_counted_by_account() {
         let mut waiters = Waiters::default();
-        let mut parked = 0;
-        while waiters.check(100, TenantId::DEV).is_ok() {
-            parked += 1;
-            waiters.park(waiter(parked, 7, 9));
-        }
-        assert_eq!(
-            (parked, waiters.check(100, TenantId::DEV)),
-            (50, Err(Shortage::Own))
-        );
-        assert_eq!(waiters.check(100, "000000000001".parse().unwrap()), Ok(()));
+        (1..=3).for_each(|id| waiters.park(waiter(id, id, 9)));
         waiters.cancel(WaiterId(1));
-        assert_eq!(waiters.check(100, TenantId::DEV), Ok(()));
+        let accounts = [TenantId::DEV, "000000000001".parse().unwrap()];
+        assert_eq!(accounts.map(|account| waiters.of_account(account)), [2, 0]);
     }
 }

@@ -95,24 +95,25 @@ impl Broker {
 impl Driver {
     /// Takes the state between two commit turns; none if this entry is not applied yet.
     fn freeze(&self, index: LogIndex) -> Option<Frozen> {
-        let guard = self.between_turns();
-        let frozen = guard.as_ref().and_then(|driven| {
+        let mut guard = self.between_turns();
+        let driven = guard
+            .as_mut()
+            .filter(|driven| driven.parts().0.index() >= index.max(LogIndex(1)));
+        let frozen = driven.map(|driven| {
+            let hold = driven.begin_backup();
             let (owner, journal) = driven.parts();
-            let is_there = owner.index() >= index && owner.index().0 > 0;
-            is_there.then(|| {
-                let (state, contents) = owner.snapshot();
-                let segments = owner.contents.segments().into_iter();
-                Frozen {
-                    index: owner.index(),
-                    wall: owner.last_wall(),
-                    state,
-                    contents,
-                    segments: segments
-                        .filter_map(|id| Some((id, journal.segment(id)?)))
-                        .collect(),
-                    _hold: owner.footprints.backup.borrow_mut().begin(&owner.contents),
-                }
-            })
+            let (state, contents) = owner.snapshot();
+            let segments = owner.contents().segments().into_iter();
+            Frozen {
+                index: owner.index(),
+                wall: owner.last_wall(),
+                state,
+                contents,
+                segments: segments
+                    .filter_map(|id| Some((id, journal.segment(id)?)))
+                    .collect(),
+                _hold: hold,
+            }
         });
         drop(guard);
         // A reactor that wanted a turn meanwhile has left it to the commit thread.

@@ -8,12 +8,10 @@ use tokio::time::timeout;
 use types::QueueKey;
 
 use crate::handle::broker::Broker;
-use crate::owner::state::Owner;
+use crate::owner::reads::PAGE_QUEUES;
 use crate::protocol::error::BrokerError;
 use crate::protocol::request::{Look, Shown};
 
-/// How many queues one commit turn describes.
-const PAGE_QUEUES: usize = 1_000;
 /// How long the look waits for the leader to apply due timers. There may be no leader.
 const SETTLE_WAIT: Duration = Duration::from_millis(500);
 
@@ -33,23 +31,6 @@ impl Broker {
             if is_last {
                 return Ok(queues);
             }
-        }
-    }
-}
-
-impl<R> Owner<R> {
-    pub(crate) fn queues_after(&mut self, after: Option<&QueueKey>) -> Shown<Vec<QueueView>> {
-        let mut queues = self.partition.queue_views_after(after, PAGE_QUEUES);
-        self.complete_views(&mut queues);
-        Shown(Arc::new(queues))
-    }
-
-    /// Adds what the state does not know: who waits, and the time since its last entry.
-    pub(crate) fn complete_views(&self, queues: &mut [QueueView]) {
-        let since = self.clock.now(self.monotonic).since(self.partition.clock());
-        for queue in queues {
-            queue.oldest = queue.oldest.map(|age| age + since);
-            queue.listeners = self.leads.then(|| self.waiters.of_queue(queue.id));
         }
     }
 }

@@ -3,17 +3,17 @@
 //! They are read on a thread of its own, a piece at a time, and written by the commit thread.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
-use journal::{File, JournalError};
-use queue_core::PartitionSnapshot;
-use tracing::{error, warn};
+use admission::RateLimit;
+use journal::JournalError;
+use tracing::warn;
 
-use crate::maintenance::runner::{Finished, Site, Threads};
-use crate::store::contents::{ContentsSnapshot, Stored, Unread};
+use crate::maintenance::segment::{ReadContent, ReadContents, Segment};
+use crate::maintenance::site::Site;
+use crate::maintenance::threads::{Finished, Threads};
 use crate::store::copies::{self, Sharers};
-use crate::store::sparse::{PIECE_BYTES, copied_bytes, is_sparse};
+use crate::store::sparse::{copied_bytes, is_sparse};
 
 /// Bytes of contents that are written from memory at a time.
 const PINNED_PIECE_BYTES: usize = 1 << 20;
@@ -30,8 +30,8 @@ pub(crate) struct Cleaning {
     of_segment: u64,
     /// In monotonic time; until then no segment is cleaned.
     paused_until: Duration,
-    /// While cleaning is throttled: the monotonic time up to which its allowance is spent.
-    spent_until: Option<Duration>,
+    /// Set while cleaning is throttled.
+    limit: Option<RateLimit>,
     /// Segments with contents that cannot be read: they stay.
     unreadable: BTreeSet<u32>,
     /// The stored form of copies.
@@ -51,7 +51,13 @@ impl Cleaning {
 
     /// Throttles cleaning, or ends that. The allowance is saved up before it is spent, so a dense segment never delays a sparse one.
     pub(crate) fn throttle(&mut self, is_throttled: bool, now: Duration) {
-        self.spent_until = is_throttled.then(|| self.spent_until.unwrap_or(now));
+        if !is_throttled {
+            self.limit = None;
+        } else if self.limit.is_none() {
+            self.limit
+                .insert(RateLimit::new(Duration::ZERO, Duration::MAX))
+                .charge(now, Duration::ZERO);
+        }
     }
 
     /// Begins to clean the segment of which least is needed, if that is little enough.
@@ -60,9 +66,9 @@ impl Cleaning {
             return;
         }
         // Copies from a segment that a backup holds would take space and free none.
-        let backup = site.owner.footprints.backup.borrow();
+        let backup = site.owner.capacity().disk().backup();
         let candidates = site.journal.kept().into_iter().filter_map(|kept| {
-            let live = site.owner.contents.live(kept.segment);
+            let live = site.owner.contents().live(kept.segment);
             let is_candidate = is_sparse(live, kept.bytes, is_short)
                 && !self.unreadable.contains(&kept.segment)
                 && !backup.holds(kept.segment);
@@ -74,17 +80,18 @@ impl Cleaning {
         let Some(file) = site.journal.segment(segment) else {
             return;
         };
-        if let Some(spent_until) = &mut self.spent_until {
-            let until = *spent_until + Duration::from_secs_f64(bytes as f64 / THROTTLED_BYTES_PER_SECOND);
-            if until > site.now() {
+        if let Some(limit) = &self.limit {
+            let cost = Duration::from_secs_f64(bytes as f64 / THROTTLED_BYTES_PER_SECOND);
+            if limit.paused_until() + cost > site.now() {
                 return;
             }
-            *spent_until = until;
+            // Charged from the end of the last work, so that the time since then counts as saved.
+            limit.charge(limit.paused_until(), cost);
         }
         self.of_segment = 0;
         let (state, contents) = site.owner.snapshot();
         let read = move || Finished::Read(Segment::begin(segment, file, &state, &contents).read());
-        self.is_running = threads.spawn(site.shared, "journal-copy", read);
+        self.is_running = threads.spawn("journal-copy", read);
     }
 
     /// Writes contents forward that were read from an old segment, and goes on with the next ones. Returns false if the log has no room
@@ -101,7 +108,7 @@ impl Cleaning {
             ReadContents::End { segment, damaged } => {
                 if damaged > 0 {
                     self.unreadable.insert(segment);
-                    site.shared.options.observer.damaged(damaged);
+                    site.observer.damaged(damaged);
                 }
                 if self.of_segment == 0 {
                     // What it holds is purged and not reclaimed yet, for instance.
@@ -118,7 +125,7 @@ impl Cleaning {
             }
             Err(failure) => return Err(failure),
         }
-        self.is_running = threads.spawn(site.shared, "journal-copy", move || Finished::Read(rest.read()));
+        self.is_running = threads.spawn("journal-copy", move || Finished::Read(rest.read()));
         Ok(true)
     }
 
@@ -147,14 +154,14 @@ impl Cleaning {
         site.owner.copied(&self.copies, place);
         self.of_segment += written;
         self.copied += written;
-        site.shared.options.observer.copied(self.copies.len() as u64);
+        site.observer.copied(self.copies.len() as u64);
         Ok(())
     }
 
     /// Writes contents to the log that are in memory only: they came with a snapshot of an earlier version. Returns whether there were
     /// any.
     pub(crate) fn store_pinned(&mut self, site: &mut Site<'_>) -> Result<bool, JournalError> {
-        let pinned = site.owner.contents.pinned().iter();
+        let pinned = site.owner.contents().pinned().iter();
         let pinned = pinned.filter_map(|(slot, content)| {
             Some((*slot, site.owner.partition().payload(*slot)?.id, content.clone()))
         });
@@ -174,99 +181,5 @@ impl Cleaning {
             is_written = true;
         }
         Ok(is_written)
-    }
-}
-
-/// A segment that is being emptied.
-#[derive(Debug)]
-pub(crate) struct Segment {
-    segment: u32,
-    file: Arc<dyn File>,
-    /// What is left, the last first.
-    left: Vec<Sharers<Stored>>,
-    damaged: u64,
-}
-
-/// A content that was read.
-type ReadContent = Sharers<Vec<u8>>;
-
-/// What one piece of work came to.
-#[derive(Debug)]
-pub(crate) enum ReadContents {
-    /// Some contents, and perhaps there are more.
-    Some {
-        rest: Segment,
-        contents: Vec<ReadContent>,
-    },
-    /// There is nothing more; so many contents could not be read.
-    End { segment: u32, damaged: u64 },
-}
-
-impl Segment {
-    /// Finds what the segment holds. `state` and `contents` are of the same moment.
-    pub(crate) fn begin(
-        segment: u32,
-        file: Arc<dyn File>,
-        state: &PartitionSnapshot,
-        contents: &ContentsSnapshot,
-    ) -> Self {
-        let slots = contents.slots_in(segment).filter_map(|(slot, place, crc)| {
-            let (id, bytes) = state.content(slot)?;
-            Some((slot, id, Stored { place, bytes, crc }))
-        });
-        let mut left = copies::group(slots);
-        left.sort_by_key(|sharers| std::cmp::Reverse(sharers.source.place));
-        Self {
-            segment,
-            file,
-            left,
-            damaged: 0,
-        }
-    }
-
-    pub(crate) fn segment(&self) -> u32 {
-        self.segment
-    }
-
-    /// Reads the next contents.
-    pub(crate) fn read(mut self) -> ReadContents {
-        let mut contents = Vec::new();
-        while contents.is_empty() && !self.left.is_empty() {
-            let (mut piece, mut piece_bytes) = (Vec::new(), 0);
-            while let Some(next) = self.left.pop_if(|_| piece_bytes < PIECE_BYTES) {
-                piece_bytes += next.source.bytes as usize + next.slots.len() * copies::SLOT_BYTES;
-                piece.push(next);
-            }
-            let read = Stored::read_all(
-                &*self.file,
-                &Vec::from_iter(piece.iter().map(|sharers| sharers.source)),
-            );
-            for (Sharers { id, slots, source }, read) in piece.into_iter().zip(read) {
-                match read {
-                    Ok(source) => contents.push(Sharers { id, slots, source }),
-                    Err(Unread::Damaged(reason)) => self.report(source, &reason),
-                    // The segment is cleaned another time.
-                    Err(Unread::Away) => self.left.clear(),
-                }
-            }
-        }
-        if contents.is_empty() {
-            return ReadContents::End {
-                segment: self.segment,
-                damaged: self.damaged,
-            };
-        }
-        ReadContents::Some { rest: self, contents }
-    }
-
-    fn report(&mut self, stored: Stored, reason: &str) {
-        self.damaged += 1;
-        error!(
-            segment = stored.place.segment,
-            offset = stored.place.offset,
-            bytes = stored.bytes,
-            reason,
-            "a message body is damaged: its segment is kept"
-        );
     }
 }

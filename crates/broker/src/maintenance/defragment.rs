@@ -4,14 +4,11 @@
 //! keep all memory in use. A pass copies each one: the copies fill some pages, and the other pages are freed.
 
 use std::any::Any;
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use queue_core::Partition;
-use types::{QueueId, TopicKey};
-
-use crate::partition::policies::Policies;
-use crate::partition::topic_table::TopicTable;
+use queue_core::{Partition, Topic};
+use types::{QueueId, QueueKey, TopicKey};
 
 /// Passes begin only while the process takes more than one part in so many of its memory.
 const LARGE_PARTS: u64 = 4;
@@ -20,6 +17,12 @@ const GROWTH_PARTS: u64 = 32;
 const PASS_EVERY: Duration = Duration::from_secs(60);
 /// What one step moves, as quotas count it. Commits wait meanwhile.
 const STEP_BYTES: u64 = 8 << 20;
+
+/// What has moved. Whoever shares its memory has to let go of that, or it is not freed.
+pub(crate) enum Relocated<'a> {
+    Queue(&'a QueueKey),
+    Topic(&'a Arc<Topic>),
+}
 
 /// Where a pass goes on.
 #[derive(Debug)]
@@ -53,12 +56,7 @@ impl Defragmenter {
     }
 
     /// Takes a step of the pass. Returns whether more are left.
-    pub(crate) fn step(
-        &mut self,
-        partition: &mut Partition,
-        policies: &Policies,
-        topics: &TopicTable,
-    ) -> bool {
+    pub(crate) fn step(&mut self, partition: &mut Partition, relocated: &dyn Fn(Relocated<'_>)) -> bool {
         self.replaced.take_if(|old| old.strong_count() == 0);
         let mut left = if self.replaced.is_none() { STEP_BYTES } else { 0 };
         while left > 0 {
@@ -66,7 +64,7 @@ impl Defragmenter {
                 None => break,
                 Some(Cursor::Queues(after)) => match partition.relocate_queue(*after) {
                     Some(moved) => {
-                        policies.relocate(moved.queue.key());
+                        relocated(Relocated::Queue(moved.queue.key()));
                         self.replaced.get_or_insert(moved.old);
                         (Some(Cursor::Queues(Some(moved.queue.id()))), moved.bytes)
                     }
@@ -74,7 +72,7 @@ impl Defragmenter {
                 },
                 Some(Cursor::Topics(after)) => match partition.relocate_topic(after.as_ref()) {
                     Some((topic, bytes)) => {
-                        topics.relocate(topic);
+                        relocated(Relocated::Topic(topic));
                         (Some(Cursor::Topics(Some(topic.key.clone()))), bytes)
                     }
                     None => (Some(Cursor::Groups(0)), 0),
@@ -92,12 +90,11 @@ impl Defragmenter {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
     use queue_core::{Command, Context, EnqueueEntry, LEVEL, PeekOptions, Texts, TopicChange, TopicStep};
-    use types::{LogIndex, MessageId, QueueKey, Sequence, TenantId, Timestamp, WallTime};
+    use types::{LogIndex, MessageId, Sequence, TenantId, Timestamp, WallTime};
 
     use super::*;
+    use crate::partition::topic_table::TopicTable;
 
     fn apply(partition: &mut Partition, command: &Command) {
         let context = Context {
@@ -146,7 +143,7 @@ mod tests {
     #[test]
     fn a_pass_moves_the_groups_that_no_snapshot_holds() {
         const GROUPS: usize = 20_000;
-        let (mut partition, policies, topics): (Partition, Policies, TopicTable) = Default::default();
+        let mut partition = Partition::default();
         let queue = create(&mut partition, "q", "");
         let entry = |number: usize| EnqueueEntry {
             message_id: MessageId::default(),
@@ -174,14 +171,14 @@ mod tests {
 
         let mut defragmenter = Defragmenter::default();
         defragmenter.hear(1, 1, Duration::ZERO);
-        let mut step = || defragmenter.step(&mut partition, &policies, &topics);
+        let mut step = || defragmenter.step(&mut partition, &|_| ());
         assert_eq!([step(), step()], [true, false]);
         assert_eq!((partition.state_hash(), unmoved()), (hash, 0));
     }
 
     #[test]
     fn a_pass_waits_for_a_snapshot_and_moves_topics_without_their_filters() {
-        let (mut partition, policies, topics): (Partition, Policies, TopicTable) = Default::default();
+        let (mut partition, topics): (Partition, TopicTable) = Default::default();
         let tenant = TenantId::DEV;
         apply(&mut partition, &Command::RaiseLevel { level: LEVEL });
         // Each counts as more than a step.
@@ -208,7 +205,11 @@ mod tests {
 
         let (snapshot, mut defragmenter) = (partition.snapshot(), Defragmenter::default());
         defragmenter.hear(1, 1, Duration::ZERO);
-        let mut step = || defragmenter.step(&mut partition, &policies, &topics);
+        let relocated = |moved: Relocated<'_>| match moved {
+            Relocated::Queue(_) => {}
+            Relocated::Topic(topic) => topics.relocate(topic),
+        };
+        let mut step = || defragmenter.step(&mut partition, &relocated);
         assert!((0..10).all(|_| step()));
         let hash = snapshot.hash();
         drop(snapshot);

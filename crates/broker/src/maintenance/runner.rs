@@ -2,24 +2,23 @@
 //!
 //! The commit thread does it between turns. Whatever takes long runs on a thread of its own, which hands its result back.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::mpsc::{Receiver, Sender, channel};
 use std::time::Duration;
 
-use journal::{ClockFile, ClockReading, Journal, JournalError, Prepared, SnapshotReceipt};
+use journal::{ClockFile, ClockReading, Journal, JournalError, Space};
 use queue_core::PartitionSnapshot;
 use tracing::{error, warn};
 use types::LogIndex;
 
-use crate::capacity::process_memory::REPORT_EVERY;
 use crate::capacity::room::{Fullness, LOOK_EVERY, Refused, Room};
-use crate::maintenance::cleaning::{Cleaning, ReadContents};
-use crate::maintenance::defragment::Defragmenter;
+use crate::capacity::{DiskSample, REPORT_EVERY, snapshot_bytes};
+use crate::maintenance::cleaning::Cleaning;
+use crate::maintenance::defragment::{Defragmenter, Relocated};
+use crate::maintenance::site::Site;
 use crate::maintenance::snapshots::Snapshots;
+use crate::maintenance::threads::{Finished, Threads};
 use crate::owner::agreement::Checkpoint;
 use crate::owner::state::{Now, Owner};
-use crate::partition::handle::PartitionHandle;
 use crate::protocol::forward::{MEMORY_LEVEL, encode_request};
 use crate::protocol::request::{ReplyTo, Request};
 
@@ -30,95 +29,6 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// How often a reading of the clock is kept, and how far it may be off before that is done at once.
 const KEEP_CLOCK_EVERY: Duration = Duration::from_secs(60);
 const CLOCK_STEP_MILLIS: u64 = 100;
-
-/// What is maintained.
-pub(crate) struct Site<'a> {
-    pub(crate) shared: &'a Arc<PartitionHandle>,
-    pub(crate) journal: &'a mut dyn Journal,
-    pub(crate) owner: &'a mut Owner<ReplyTo>,
-}
-
-impl Site<'_> {
-    pub(crate) fn now(&self) -> Duration {
-        self.shared.options.clock.monotonic()
-    }
-}
-
-/// What other threads hand back to the commit thread.
-pub(crate) enum Finished {
-    Prepared(Prepared),
-    Snapshot {
-        result: Result<SnapshotReceipt, JournalError>,
-        seconds: f64,
-    },
-    Read(ReadContents),
-    /// A state was hashed, to be compared with that of other nodes.
-    Hashed(Checkpoint),
-    /// A reading of the clock was kept, or that failed and was logged.
-    ClockKept,
-    /// The thread could not be started, or has panicked.
-    Lost,
-}
-
-/// Hands a result back when its thread ends, however that is.
-struct HandBack {
-    shared: Arc<PartitionHandle>,
-    finished: Sender<Finished>,
-    result: Finished,
-}
-
-impl HandBack {
-    fn fill(&mut self, result: Finished) {
-        self.result = result;
-    }
-}
-
-impl Drop for HandBack {
-    fn drop(&mut self) {
-        let result = std::mem::replace(&mut self.result, Finished::Lost);
-        // The receiver is gone only when the commit thread has ended, and then nobody needs the result.
-        if self.finished.send(result).is_ok() {
-            self.shared.inbox.nudge();
-        }
-    }
-}
-
-/// The threads that do what takes long.
-pub(crate) struct Threads {
-    finished: (Sender<Finished>, Receiver<Finished>),
-    /// Those that have not handed their result back.
-    running: usize,
-}
-
-impl Threads {
-    /// Runs work on a thread of its own. Returns whether it was started.
-    pub(crate) fn spawn(
-        &mut self,
-        shared: &Arc<PartitionHandle>,
-        name: &str,
-        work: impl FnOnce() -> Finished + Send + 'static,
-    ) -> bool {
-        let mut hand_back = HandBack {
-            shared: Arc::clone(shared),
-            finished: self.finished.0.clone(),
-            result: Finished::Lost,
-        };
-        let run = async move { hand_back.fill(work()) };
-        // One that could not be started hands back that it is lost.
-        self.running += 1;
-        let started = shared.options.process.spawn(name, Box::pin(run));
-        if let Err(failure) = &started {
-            warn!(error = %failure, name, "cannot start a thread");
-        }
-        started.is_ok()
-    }
-
-    fn next_finished(&mut self) -> Option<Finished> {
-        let finished = self.finished.1.try_recv().ok()?;
-        self.running -= 1;
-        Some(finished)
-    }
-}
 
 /// What is under way, and when to look at it again.
 pub(crate) struct Maintenance {
@@ -142,13 +52,10 @@ pub(crate) struct Maintenance {
 }
 
 impl Maintenance {
-    pub(crate) fn new(reserve_bytes: Option<u64>) -> Self {
+    pub(crate) fn new(threads: Threads, reserve_bytes: Option<u64>, snapshot_log_bytes: u64) -> Self {
         Self {
-            threads: Threads {
-                finished: channel(),
-                running: 0,
-            },
-            snapshots: Snapshots::default(),
+            threads,
+            snapshots: Snapshots::new(snapshot_log_bytes),
             cleaning: Cleaning::default(),
             room: Room::new(reserve_bytes),
             paused_until: Duration::ZERO,
@@ -186,25 +93,36 @@ impl Maintenance {
             .room
             .next_look(taken_bytes(journal, owner), journal.segment_bytes());
         // The first refusal of an account may be the last thing that happens.
-        let report = owner.footprints.refused.get().map(|_| now + LOOK_EVERY);
-        let replica = owner.unreplicated.delays_maintenance(now).then(|| now + PAUSE);
+        let report = owner
+            .capacity()
+            .disk()
+            .refuses_an_account()
+            .then(|| now + LOOK_EVERY);
+        let replica = owner.scheduler().delays_maintenance(now).then(|| now + PAUSE);
         let times = [seal, pause, room, report, replica, self.next_memory_look];
         let next = times.into_iter().flatten().min()?;
         Some(next.saturating_sub(now))
     }
 
-    /// Takes what other threads finished, starts what is due, seals an idle log.
-    pub(crate) fn run(&mut self, site: &mut Site<'_>) -> Result<(), JournalError> {
+    /// Takes what other threads finished, starts what is due, seals an idle log. `relocated` is told what has moved in memory.
+    pub(crate) fn run(
+        &mut self,
+        site: &mut Site<'_>,
+        relocated: &dyn Fn(Relocated<'_>),
+    ) -> Result<(), JournalError> {
         while let Some(finished) = self.threads.next_finished() {
             self.take(finished, site)?;
         }
-        let now = site.shared.now();
+        let now = Now {
+            monotonic: site.now(),
+            wall: site.clock.wall(),
+        };
         self.keep_clock(site, now);
         let now = now.monotonic;
-        let has_looked = self.look_for_room(site, now);
+        let has_sampled = self.sample(site, relocated, now);
         if now >= self.paused_until {
-            self.prepare(site.shared, site.journal);
-            self.free_space(site, has_looked, now)?;
+            self.prepare(site.journal);
+            self.free_space(site, has_sampled, now)?;
         }
         if self.unsealed_since.is_some_and(|since| now >= since + SEAL_AFTER) {
             self.unsealed_since = match site.journal.seal() {
@@ -221,11 +139,11 @@ impl Maintenance {
     fn free_space(
         &mut self,
         site: &mut Site<'_>,
-        has_looked: bool,
+        has_sampled: bool,
         now: Duration,
     ) -> Result<(), JournalError> {
         let headroom = self.room.headroom();
-        let waits_for_replica = site.owner.unreplicated.delays_maintenance(now);
+        let waits_for_replica = site.owner.scheduler().delays_maintenance(now);
         // Copies push entries out of the log that is kept in memory for a failover.
         self.cleaning
             .throttle(waits_for_replica && !headroom.is_running_out(), now);
@@ -234,7 +152,7 @@ impl Maintenance {
         }
         let is_short = self.room.is_short();
         let is_due =
-            self.snapshots.is_due(site) || (has_looked && self.snapshots.is_worthwhile(site, is_short));
+            self.snapshots.is_due(site) || (has_sampled && self.snapshots.is_worthwhile(site, is_short));
         if is_due
             && !self
                 .snapshots
@@ -243,7 +161,7 @@ impl Maintenance {
             self.pause(site.now());
         }
         // Old segments may be many: they are gone through now and then, and not with every turn.
-        if has_looked {
+        if has_sampled {
             // Before the largest account is refused for what others have deleted.
             let is_tight = self.room.fullness() != Fullness::Roomy || headroom.last_bytes().is_some();
             self.cleaning.begin(site, is_tight, &mut self.threads);
@@ -269,8 +187,8 @@ impl Maintenance {
             }
             Finished::Hashed(checkpoint) => {
                 self.is_hashing = false;
-                if let Some(leader) = &site.shared.options.peers {
-                    leader.compare(checkpoint);
+                if let Some(peers) = site.peers {
+                    peers.compare(checkpoint);
                 }
                 true
             }
@@ -291,14 +209,14 @@ impl Maintenance {
     }
 
     /// Has the next segment made, and old ones removed.
-    pub(crate) fn prepare(&mut self, shared: &Arc<PartitionHandle>, journal: &mut dyn Journal) {
+    pub(crate) fn prepare(&mut self, journal: &mut dyn Journal) {
         if let Some(preparation) = journal.take_preparation() {
             // Lost if no thread can be started: then segments are made while a proposal waits.
-            self.is_preparing = self.threads.spawn(shared, "journal-prepare", move || {
-                Finished::Prepared(preparation.run())
-            });
+            self.is_preparing = self
+                .threads
+                .spawn("journal-prepare", move || Finished::Prepared(preparation.run()));
         } else if !self.is_preparing {
-            self.snapshots.leaving_bytes = 0;
+            self.snapshots.forget_replaced();
         }
     }
 
@@ -315,89 +233,80 @@ impl Maintenance {
         }
         if let Some(file) = site.journal.clock_file() {
             self.clock = Some(reading);
-            self.threads.spawn(site.shared, "clock", move || {
+            self.threads.spawn("clock", move || {
                 keep_reading(&file, &reading);
                 Finished::ClockKept
             });
         }
     }
 
-    /// Looks now and then whether there is room for more messages. Returns whether it was time.
-    fn look_for_room(&mut self, site: &mut Site<'_>, now: Duration) -> bool {
+    /// Samples the replica's lag, the memory and the disk now and then. Returns whether it was time.
+    fn sample(&mut self, site: &mut Site<'_>, relocated: &dyn Fn(Relocated<'_>), now: Duration) -> bool {
         let taken_bytes = taken_bytes(site.journal, site.owner);
         if !self.room.is_due(now, taken_bytes, site.journal.segment_bytes()) {
             return false;
         }
         self.snapshots.follow(site.journal);
-        let options = &site.shared.options;
-        options.observer.cached(site.owner.contents.cached_bytes());
+        site.observer.cached(site.owner.contents().cached_bytes());
         let partition = site.owner.partition();
-        let remembered = partition.jobs_remembered(site.owner.clock.now(now));
-        options
-            .observer
+        let remembered = partition.jobs_remembered(site.owner.at(now));
+        site.observer
             .ledger(partition.ledger().memory_bytes(), remembered);
-        site.owner.unreplicated.look(site.journal.lag(), now);
-        self.next_memory_look = self.look_at_memory(site.shared, site.owner, now);
+        site.owner.scheduler_mut().record_lag(site.journal.lag(), now);
+        // The measurement is 0 if it fails, as when the process is out of files.
+        if let measured @ 1.. = site.process.resident_bytes() {
+            self.resident_bytes = measured;
+        }
+        let next_report = report_memory(site, self.resident_bytes, now);
+        let memory_bytes = site.owner.capacity().limits().process_memory_max;
+        self.defragmenter.hear(self.resident_bytes, memory_bytes, now);
+        let goes_on = self.defragmenter.step(site.owner.partition_mut(), relocated);
+        self.next_memory_look = goes_on.then(|| now + LOOK_EVERY).or(next_report);
         match site.journal.space() {
-            Ok(Some(space)) => {
-                self.room.look(space, self.snapshots.room(site.owner));
-                let is_short = self.room.is_short();
-                let leader = options.peers.as_deref();
-                let has_quorum = leader.is_none_or(|leader| leader.room(space, self.room.fullness()));
-                site.owner.refuse_sends(is_short || !has_quorum);
-                let of_quorum = leader
-                    .filter(|_| site.owner.leads)
-                    .and_then(|leader| leader.quorum_margin());
-                site.owner.headroom = self.room.headroom().at_most(of_quorum);
-                site.owner.measure_footprints(site.journal, now);
-                // A follower without space still forwards sends.
-                let is_follower = leader.is_some() && !site.owner.leads;
-                self.room.refused = match site.owner.footprints.refused.get() {
-                    _ if !has_quorum || (is_short && !is_follower) => Refused::All,
-                    Some(_) => Refused::Account,
-                    None => Refused::Nobody,
-                };
-                site.shared.resources.disk.refuse(self.room.refused);
-                options.observer.room(space, is_short, self.room.refused);
-            }
+            Ok(Some(space)) => self.sample_disk(site, space, now),
             Ok(None) => {}
             Err(failure) => warn!(error = %failure, "cannot read the free disk space"),
         }
         true
     }
 
-    /// Measures the process, and acts on the result. Returns when that is needed again.
-    fn look_at_memory(
-        &mut self,
-        shared: &PartitionHandle,
-        owner: &mut Owner<ReplyTo>,
-        now: Duration,
-    ) -> Option<Duration> {
-        // The measurement is 0 if it fails, as when the process is out of files.
-        self.resident_bytes = match shared.options.process.resident_bytes() {
-            0 => self.resident_bytes,
-            measured => measured,
+    fn sample_disk(&mut self, site: &mut Site<'_>, space: Space, now: Duration) {
+        self.room.look(space, self.snapshots.room(site.owner.partition()));
+        let (is_short, leads) = (self.room.is_short(), site.owner.leads());
+        let has_quorum = site
+            .peers
+            .is_none_or(|peers| peers.room(space, self.room.fullness()));
+        let of_quorum = site
+            .peers
+            .filter(|_| leads)
+            .and_then(|peers| peers.quorum_margin());
+        let sample = DiskSample {
+            journal: site.journal,
+            headroom: self.room.headroom().at_most(of_quorum),
+            is_full: is_short || !has_quorum,
+            leads,
+            cleaning_waits: site.owner.scheduler().delays_maintenance(now),
         };
-        let next_report = report_memory(shared, owner, self.resident_bytes, now);
-        self.defragmenter
-            .hear(self.resident_bytes, owner.held.process_memory_max, now);
-        let goes_on = self
-            .defragmenter
-            .step(&mut owner.partition, &shared.policies, &shared.topics);
-        goes_on.then(|| now + LOOK_EVERY).or(next_report)
+        let (capacity, state) = site.owner.capacity_mut();
+        capacity.sample_disk(state, sample, now);
+        // A follower without space still forwards sends.
+        let is_follower = site.peers.is_some() && !leads;
+        let refused = match capacity.disk().refuses_an_account() {
+            _ if !has_quorum || (is_short && !is_follower) => Refused::All,
+            true => Refused::Account,
+            false => Refused::Nobody,
+        };
+        self.room.set_refused(refused);
+        site.disk.refuse(refused);
+        site.observer.room(space, is_short, refused);
     }
 
     /// Hashes a state, to be compared with that of other nodes. One at a time: what is compared seldom may be left out.
-    pub(crate) fn hash_state(
-        &mut self,
-        shared: &Arc<PartitionHandle>,
-        index: LogIndex,
-        state: PartitionSnapshot,
-    ) {
-        if self.is_hashing || shared.options.peers.is_none() {
+    pub(crate) fn hash_state(&mut self, index: LogIndex, state: PartitionSnapshot) {
+        if self.is_hashing {
             return;
         }
-        self.is_hashing = self.threads.spawn(shared, "state-hash", move || {
+        self.is_hashing = self.threads.spawn("state-hash", move || {
             let hash = state.hash();
             let since = None;
             Finished::Hashed(Checkpoint { index, since, hash })
@@ -420,30 +329,24 @@ impl Maintenance {
 
     /// Waits for the threads that still run: whoever opens the directory next must be alone in it.
     pub(crate) fn wait(&mut self) {
-        while self.threads.running > 0 && self.threads.finished.1.recv().is_ok() {
-            self.threads.running -= 1;
-        }
+        self.threads.join();
     }
 }
 
 /// Returns a figure that grows by what requests take of the storage: the log, and the state in two snapshots. A publish to many queues
 /// writes little, and adds much to the state.
 fn taken_bytes(journal: &dyn Journal, owner: &Owner<ReplyTo>) -> u64 {
-    journal.counters().bytes_written + 2 * owner.state_bytes()
+    journal.counters().bytes_written + 2 * snapshot_bytes(owner.partition())
 }
 
-/// A follower whose memory runs short tells its leader, and returns when it has to do that again.
-fn report_memory(
-    shared: &PartitionHandle,
-    owner: &mut Owner<ReplyTo>,
-    resident_bytes: u64,
-    now: Duration,
-) -> Option<Duration> {
-    let reported = shared.follower_memory_left.swap(u64::MAX, Ordering::Relaxed);
-    let bytes = owner.look_at_memory(resident_bytes, reported, now)?;
-    let is_understood = owner.partition().level() >= MEMORY_LEVEL;
-    let leader = shared.options.forwarder.as_ref().filter(|_| is_understood)?;
-    leader.notify_leader(encode_request(&Request::MemoryLeft { bytes }).into());
+/// Records the memory of the process. A follower whose memory runs short notifies its leader, and returns when it has to do that again.
+fn report_memory(site: &mut Site<'_>, resident_bytes: u64, now: Duration) -> Option<Duration> {
+    let reported = site.follower_memory_left.swap(u64::MAX, Ordering::Relaxed);
+    let (capacity, state) = site.owner.capacity_mut();
+    let bytes = capacity.sample_memory(state, resident_bytes, reported, now)?;
+    let is_needed = !site.owner.leads() && site.owner.partition().level() >= MEMORY_LEVEL;
+    let forwarder = site.forwarder.filter(|_| is_needed)?;
+    forwarder.notify_leader(encode_request(&Request::MemoryLeft { bytes }).into());
     Some(now + REPORT_EVERY)
 }
 

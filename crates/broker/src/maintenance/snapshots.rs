@@ -6,13 +6,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use journal::{Journal, JournalError, SnapshotReceipt, SnapshotSink};
-use queue_core::Command;
+use queue_core::{Command, Partition};
 use tracing::{info, warn};
 use types::{LogIndex, WallTime};
 
 use crate::capacity::room::SnapshotRoom;
-use crate::maintenance::runner::{Finished, Site, Threads};
-use crate::owner::state::Owner;
+use crate::capacity::snapshot_bytes;
+use crate::maintenance::site::Site;
+use crate::maintenance::threads::{Finished, Threads};
 use crate::protocol::request::{Input, Request};
 use crate::store::contents::ContentsSnapshot;
 use crate::store::replay::write_snapshot;
@@ -23,6 +24,8 @@ const SNAPSHOTS_IN_APPLYING: u32 = 4;
 
 #[derive(Default)]
 pub(crate) struct Snapshots {
+    /// Bytes of log after which one is due, or more if the last one was larger.
+    after_log_bytes: u64,
     is_running: bool,
     /// How much the one that runs has written.
     written: Arc<AtomicU64>,
@@ -34,13 +37,25 @@ pub(crate) struct Snapshots {
     /// How long it was expected to be, if this process wrote it.
     expected_bytes: Option<u64>,
     /// How long the one before is, until its file has been removed.
-    pub(crate) leaving_bytes: u64,
+    leaving_bytes: u64,
     /// What the last one was begun with: the entry, and how many contents had been copied. Another one of the same would free
     /// nothing.
     of: Option<(LogIndex, u64)>,
 }
 
 impl Snapshots {
+    pub(crate) fn new(after_log_bytes: u64) -> Self {
+        Self {
+            after_log_bytes,
+            ..Self::default()
+        }
+    }
+
+    /// Records that the file of the one before the last has been removed.
+    pub(crate) fn forget_replaced(&mut self) {
+        self.leaving_bytes = 0;
+    }
+
     /// Asks how long the stored snapshot is. It may be from before a restart, from another node or from another instance.
     pub(crate) fn follow(&mut self, journal: &dyn Journal) {
         if !self.is_running && self.bytes != journal.snapshot_bytes() {
@@ -59,8 +74,8 @@ impl Snapshots {
         self.of = None;
     }
 
-    pub(crate) fn room<R>(&self, owner: &Owner<R>) -> SnapshotRoom {
-        let next = owner.state_bytes();
+    pub(crate) fn room(&self, partition: &Partition) -> SnapshotRoom {
+        let next = snapshot_bytes(partition);
         // It is written while the last one is still there, which may give back less than the one after it takes.
         let both = next + next.saturating_sub(self.bytes);
         SnapshotRoom {
@@ -78,7 +93,7 @@ impl Snapshots {
 
     fn log_bytes_max(&self, site: &Site<'_>) -> u64 {
         let latest = site.journal.snapshot_after_bytes().unwrap_or(u64::MAX);
-        site.shared.options.snapshot_log_bytes.min(latest).max(self.bytes)
+        self.after_log_bytes.min(latest).max(self.bytes)
     }
 
     /// Whether a snapshot would free enough: of the log, of segments that were emptied since the last one, and of that one itself.
@@ -86,16 +101,17 @@ impl Snapshots {
         let log_bytes = site.journal.log_bytes_since_snapshot();
         let kept = site.journal.kept().into_iter();
         let empty_bytes: u64 = kept
-            .filter(|kept| site.owner.contents.live(kept.segment).contents == 0)
+            .filter(|kept| site.owner.contents().live(kept.segment).contents == 0)
             .map(|kept| kept.bytes)
             .sum();
         let worthwhile = if is_short {
             2 * site.journal.segment_bytes()
         } else {
             // In time, before the log takes the last room for messages.
-            let headroom = site.owner.headroom;
-            let beside_jobs = headroom
-                .after(site.owner.job_growth())
+            let disk = site.owner.capacity().disk();
+            let headroom = disk.headroom();
+            let beside_jobs = disk
+                .headroom_beside_jobs(site.owner.partition())
                 .last_bytes()
                 .filter(|left| *left > 0);
             let last_room = beside_jobs
@@ -111,7 +127,7 @@ impl Snapshots {
         let shrunk_bytes = self
             .bytes
             .min(self.expected_bytes.unwrap_or(u64::MAX))
-            .saturating_sub(site.owner.state_bytes());
+            .saturating_sub(snapshot_bytes(site.owner.partition()));
         log_bytes > 0 && log_bytes + empty_bytes + shrunk_bytes >= worthwhile
     }
 
@@ -128,11 +144,11 @@ impl Snapshots {
         if self.is_running || is_elsewhere || site.owner.index().0 == 0 || self.of == of {
             return Ok(true);
         }
-        let clock = Arc::clone(&site.shared.options.clock);
+        let clock = Arc::clone(site.clock);
         let began = clock.monotonic();
         let begun = site
             .journal
-            .begin_snapshot(site.owner.index(), &site.owner.contents.segments());
+            .begin_snapshot(site.owner.index(), &site.owner.contents().segments());
         let mut sink = match begun {
             Ok(sink) => Box::new(Counted(sink, self.written.clone())),
             Err(JournalError::Full { file }) => {
@@ -147,8 +163,8 @@ impl Snapshots {
         };
         let (wall, (state, contents)) = (site.owner.last_wall(), site.owner.snapshot());
         let held = clock.monotonic().saturating_sub(began);
-        site.shared.options.observer.snapshot_begun(held);
-        self.is_running = threads.spawn(site.shared, "journal-snapshot", move || {
+        site.observer.snapshot_begun(held);
+        self.is_running = threads.spawn("journal-snapshot", move || {
             let started = clock.monotonic();
             let result = store_snapshot(&mut *sink, wall, &state, &contents).and_then(|()| sink.finish());
             Finished::Snapshot {
@@ -158,12 +174,14 @@ impl Snapshots {
         });
         self.of = of.filter(|_| self.is_running);
         self.applying = Duration::ZERO;
-        self.expected_bytes = Some(site.owner.state_bytes());
-        site.owner.footprints.begin_snapshot();
+        self.expected_bytes = Some(snapshot_bytes(site.owner.partition()));
+        site.owner.capacity_mut().0.disk_mut().begin_snapshot();
         // Once in a while is enough, and a snapshot stands for so much work anyway.
-        if site.shared.options.forwarder.is_some() && site.owner.leads {
+        if site.forwarder.is_some() && site.owner.leads() {
             let request = Request::Internal(Command::Compare);
-            site.owner.backlog.push(None, Input { request, reply: None });
+            site.owner
+                .scheduler_mut()
+                .push(None, Input { request, reply: None });
         }
         Ok(true)
     }
@@ -180,9 +198,9 @@ impl Snapshots {
         match result {
             Ok(receipt) => {
                 self.leaving_bytes = self.bytes;
-                site.owner.footprints.complete_snapshot();
+                site.owner.capacity_mut().0.disk_mut().complete_snapshot();
                 (self.bytes, self.took) = (receipt.bytes(), Duration::from_secs_f64(seconds));
-                site.shared.options.observer.snapshot(receipt.bytes(), seconds);
+                site.observer.snapshot(receipt.bytes(), seconds);
                 info!(index = %receipt.index(), bytes = receipt.bytes(), seconds, "snapshot");
                 site.journal.complete_snapshot(receipt)?;
                 Ok(true)

@@ -56,7 +56,7 @@ impl Broker {
                     continue;
                 };
                 let (queue, sequence, token) = (payload.queue, payload.sequence, LeaseToken(0));
-                match in_memory(&owner.contents, journal, slot, stored) {
+                match in_memory(owner.contents(), journal, slot, stored) {
                     Some(content) => copy.contents.set(slot, content, None),
                     None => lost.entry(queue).or_default().push(Handle {
                         queue,

@@ -1,8 +1,7 @@
 //! What this node came to, to be compared with what others came to. Which of two is right the nodes decide by majority.
 
+use queue_core::Partition;
 use types::LogIndex;
-
-use crate::owner::state::Owner;
 
 /// What was applied is compared once in so many entries.
 pub(crate) const COMPARED_EVERY: u64 = 1_000;
@@ -18,13 +17,13 @@ pub struct Checkpoint {
     pub hash: u64,
 }
 
-impl<R> Owner<R> {
+impl Checkpoint {
     /// Returns the hash of what was applied. None before all nodes have come to a level: they may have begun at different
     /// entries.
-    pub(crate) fn checkpoint(&self) -> Option<Checkpoint> {
-        let running = self.partition.running_hash();
-        (self.partition.level() > 0).then_some(Checkpoint {
-            index: self.index,
+    pub(crate) fn after(index: LogIndex, partition: &Partition) -> Option<Self> {
+        let running = partition.running_hash();
+        (partition.level() > 0).then_some(Self {
+            index,
             since: Some(running.since),
             hash: running.hash,
         })

@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use journal::{Place, ReplayError, Ticket};
 use queue_core::{Applied, Command, Effect, EnqueueEntry, Enqueued, Entry, Outcome, QueueError, entry_hash};
-use types::{LeaseToken, LogIndex, QueueKey, Timestamp};
+use types::{LogIndex, QueueKey, Timestamp};
 
 use crate::deliveries::waiters::Waiter;
-use crate::owner::agreement::COMPARED_EVERY;
+use crate::owner::agreement::{COMPARED_EVERY, Checkpoint};
 use crate::owner::batch::{Batch, Origin, Pending};
-use crate::owner::state::{Now, Owner, QUIET, Turn, missing};
+use crate::owner::state::{Now, Owner, Turn, missing};
 use crate::protocol::request::{Reply, Submitted, Taken, WaiterId};
 use crate::store::written::Written;
 
-/// Entries without a known outcome that are remembered. Few are on their way at a time.
-const UNANSWERED_MAX: usize = 64;
+/// How long the owner leaves a journal alone that refused a batch, with what it proposes by itself.
+const QUIET: Duration = Duration::from_millis(100);
 
 impl<R> Owner<R> {
     /// Names the batch that was made last: the journal has taken it.
@@ -59,7 +59,7 @@ impl<R> Owner<R> {
         self.quiet_until = Duration::ZERO;
         turn.commit.commands += batch.commands.len() as u64;
         turn.commit.entry_bytes += batch.entry_bytes;
-        self.applied.merge(batch.work);
+        self.scheduler.applied(batch.work);
         let is_compared = self.advance_to(index);
         self.last_wall = batch.wall;
         let times = (batch.at, batch.wall);
@@ -71,7 +71,6 @@ impl<R> Owner<R> {
             let newest = self.partition.last_lease();
             let applied = written.apply(&mut self.partition, &mut self.contents, times, &command);
             self.follow(&command, &applied, turn);
-            self.note_repeated(&applied.outcome, newest);
             turn.commit.count(&command, &applied.outcome);
             for effect in &applied.effects {
                 if let Effect::Job { row, event } = *effect {
@@ -79,28 +78,20 @@ impl<R> Owner<R> {
                         .report(&self.partition, (row, event), now.monotonic, &mut turn.jobs);
                 }
             }
-            self.await_confirmation(&command, &applied.outcome);
+            if let Ok(Outcome::Received(taken)) = &applied.outcome {
+                self.deliveries.taken(&command, taken, newest, &self.partition);
+            }
             if let Command::Receive { queue, .. } = command {
                 received_from.push(queue);
             }
             self.answer(&command, origin, applied.outcome, now, turn);
         }
-        self.reuse(commands);
-        self.park_the_idle();
-        self.wake_for_the_rest(received_from);
+        self.batches.reuse(commands);
+        self.deliveries.park_idle(&self.partition);
+        self.deliveries.wake_for_the_rest(received_from, &self.partition);
         self.settle(batch.at, batch.has_tick, turn);
         if is_compared {
-            turn.checkpoints.extend(self.checkpoint());
-        }
-    }
-
-    /// Lets those wait on who were woken for a message that a receive of the same batch took.
-    fn park_the_idle(&mut self) {
-        let is_idle = |waiter: &mut Waiter<R>| {
-            self.partition.queue(waiter.queue).is_some() && !self.partition.has_available(waiter.queue)
-        };
-        for waiter in self.woken.extract_if(.., is_idle) {
-            self.waiters.park(waiter);
+            turn.checkpoints.extend(Checkpoint::after(index, &self.partition));
         }
     }
 
@@ -120,18 +111,22 @@ impl<R> Owner<R> {
         // Its proposer counts it.
         let counted = turn.commit;
         let hash = entry_hash(bytes);
-        let unanswered = self.unanswered.iter().position(|own| *own == hash);
-        let is_unanswered = unanswered.and_then(|at| self.unanswered.remove(at)).is_some();
+        let is_unanswered = self.batches.take_unanswered(hash);
         let mut written = Written::begin(&mut self.partition, hash, (index, place), contents);
         for command in &entry.commands {
             let times = (entry.at, entry.wall);
             let newest = self.partition.last_lease();
             let applied = written.apply(&mut self.partition, &mut self.contents, times, command);
             self.follow(command, &applied, turn);
-            self.note_repeated(&applied.outcome, newest);
-            self.note_taken(command, &applied.outcome, now.monotonic);
-            if is_unanswered {
-                self.release_unanswered(command, applied.outcome);
+            if let (Command::Receive { name, .. }, Ok(Outcome::Received(taken))) = (command, &applied.outcome)
+            {
+                self.deliveries
+                    .taken_elsewhere(WaiterId(*name), taken, newest, now.monotonic);
+                // Its client was told that the outcome is unknown, so nobody has these messages.
+                if is_unanswered {
+                    let handles = taken.iter().map(|delivery| delivery.handle);
+                    self.deliveries.give_back(handles.collect());
+                }
             }
         }
         turn.commit = counted;
@@ -142,43 +137,9 @@ impl<R> Owner<R> {
             .any(|command| matches!(command, Command::Tick));
         self.settle(entry.at, has_tick, turn);
         if is_compared {
-            turn.checkpoints.extend(self.checkpoint());
+            turn.checkpoints.extend(Checkpoint::after(index, &self.partition));
         }
         Ok(())
-    }
-
-    /// Remembers what was taken for a client of another node than the proposer's: if that is lost with its answer, whoever leads
-    /// next gives it back.
-    fn note_taken(&mut self, command: &Command, outcome: &Result<Outcome, QueueError>, now: Duration) {
-        if let (Command::Receive { queue, name, .. }, Ok(Outcome::Received(deliveries))) = (command, outcome)
-            && let Some(forwarded) = &self.forwarded
-            && *name != 0
-            && !deliveries.is_empty()
-        {
-            let taken = deliveries.iter().map(|delivery| delivery.handle).collect();
-            let handles = forwarded.answered(WaiterId(*name), taken, now);
-            if !handles.is_empty() {
-                let queue = *queue;
-                self.releases.push(Command::GiveBack { queue, handles });
-            }
-        }
-    }
-
-    fn note_repeated(&mut self, outcome: &Result<Outcome, QueueError>, newest: LeaseToken) {
-        if let Ok(Outcome::Received(deliveries)) = outcome {
-            self.repeated.note(deliveries, newest);
-        }
-    }
-
-    /// Gives back what a receive took whose client was told that nobody knows.
-    fn release_unanswered(&mut self, command: &Command, outcome: Result<Outcome, QueueError>) {
-        if let (Command::Receive { queue, .. }, Ok(Outcome::Received(deliveries))) = (command, outcome) {
-            let handles: Vec<_> = deliveries.iter().map(|delivery| delivery.handle).collect();
-            if !handles.is_empty() {
-                let queue = *queue;
-                self.releases.push(Command::GiveBack { queue, handles });
-            }
-        }
     }
 
     /// Returns whether nodes compare what they came to after this entry.
@@ -227,17 +188,14 @@ impl<R> Owner<R> {
     fn give_up(&mut self, batch: Batch<R>, reply: &Reply, turn: &mut Turn<R>) {
         self.quiet_until = batch.monotonic + QUIET;
         if *reply == Reply::Unknown {
-            if self.unanswered.len() >= UNANSWERED_MAX {
-                self.unanswered.pop_front();
-            }
-            self.unanswered.push_back(batch.entry_hash);
+            self.batches.add_unanswered(batch.entry_hash);
         }
         let mut woken_for = Vec::new();
         for Pending { command, origin } in batch.commands {
             match (origin, command) {
                 // Tried again: a second time does nothing if the first one counts after all.
                 (Origin::Nobody, command @ (Command::GiveBack { .. } | Command::Withhold { .. })) => {
-                    self.releases.push(command);
+                    self.deliveries.release(command);
                 }
                 (Origin::Nobody, _) => {}
                 (Origin::Client(client), _) => {
@@ -250,7 +208,7 @@ impl<R> Owner<R> {
                         && self.partition.queue(waiter.queue).is_some()
                         && !self.partition.has_available(waiter.queue) =>
                 {
-                    self.waiters.park(waiter);
+                    self.deliveries.park(waiter);
                 }
                 (Origin::Waiter(waiter), _) => {
                     woken_for.push(waiter.queue);
@@ -259,7 +217,7 @@ impl<R> Owner<R> {
                 }
             }
         }
-        self.wake_for_the_rest(woken_for);
+        self.deliveries.wake_for_the_rest(woken_for, &self.partition);
         if batch.has_tick {
             for (_, client, _) in std::mem::take(&mut self.reads) {
                 turn.replies.push((client, self.refusal(reply, None)));
@@ -280,14 +238,14 @@ impl<R> Owner<R> {
     fn follow(&mut self, command: &Command, applied: &Applied, turn: &mut Turn<R>) {
         for effect in &applied.effects {
             match effect {
-                Effect::Available(queue) => self.woken.extend(self.waiters.wake(*queue)),
+                Effect::Available(queue) => self.deliveries.wake(*queue),
                 Effect::Freed { .. } | Effect::Stored { .. } | Effect::Shared { .. } | Effect::Job { .. } => {
                 }
                 Effect::DeadLettered { .. } => turn.commit.dead_lettered += 1,
                 Effect::QueueDeleted(queue) => {
                     turn.policies
                         .extend(self.with_policy.remove(queue).map(|key| (key, None)));
-                    while let Some(waiter) = self.waiters.wake(*queue) {
+                    while let Some(waiter) = self.deliveries.unpark(*queue) {
                         turn.replies.push((waiter.reply, missing()));
                     }
                 }
@@ -398,13 +356,13 @@ impl<R> Owner<R> {
 
     fn answer_waiter(&mut self, waiter: Waiter<R>, reply: Reply, now: Now, turn: &mut Turn<R>) {
         let found_nothing = matches!(&reply, Reply::Received(messages) if messages.is_empty());
-        if !found_nothing || self.polls_ended || waiter.deadline <= now.monotonic {
+        if !found_nothing || self.deliveries.polls_ended() || waiter.deadline <= now.monotonic {
             turn.replies.push((waiter.reply, reply));
         } else if !self.leads {
             let reply = self.refusal(&Reply::NotTaken, Some(&waiter));
             turn.replies.push((waiter.reply, reply));
         } else {
-            self.waiters.park(waiter);
+            self.deliveries.park(waiter);
         }
     }
 }

@@ -1,15 +1,27 @@
-//! The batches that were given to the journal and have no outcome yet.
+//! The batch that is being made, and those that were given to the journal and have no outcome yet.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use journal::Ticket;
-use queue_core::Command;
-use types::{TenantId, Timestamp, WallTime};
+use queue_core::{COMMAND_BYTES_MAX, Command};
+use types::{QueueId, TenantId, Timestamp, WallTime};
 
 use crate::deliveries::waiters::Waiter;
 use crate::protocol::request::WaiterId;
 use crate::scheduler::allowance::Work;
+
+/// A batch closes when its entry has so many bytes; one command always fits.
+pub(crate) const BATCH_BYTES: usize = 256 * 1024;
+/// Receives are taken along with the messages that they wait for until the entry has so many bytes.
+pub(crate) const WITH_RECEIVES_BYTES: usize = BATCH_BYTES + COMMAND_BYTES_MAX;
+/// An account has only one batch with more work than this on its way.
+const HEAVY_WORK: usize = 2 * BATCH_BYTES;
+/// Entries without a known outcome that are remembered. Few are on their way at a time.
+const UNANSWERED_MAX: usize = 64;
+
+// Whatever a batch is made of, the journal takes its entry: a receive and a tick have less than 1 KiB.
+const _: () = assert!(WITH_RECEIVES_BYTES + 1_024 <= journal::ENTRY_BYTES_MAX);
 
 /// A command of a batch, with who waits for its outcome.
 #[derive(Debug)]
@@ -47,21 +59,30 @@ pub(crate) struct Batch<R> {
     pub(crate) has_tick: bool,
 }
 
-/// Batches without an outcome, the oldest first.
+/// The commands that are not applied yet.
 #[derive(Debug)]
 pub(crate) struct Batches<R> {
+    /// The batch that is being made.
+    open: Vec<Pending<R>>,
+    /// Batches without an outcome, the oldest first.
     in_flight: VecDeque<Batch<R>>,
     max: usize,
+    /// The hashes of own entries whose clients were told that the outcome is unknown.
+    unanswered: VecDeque<u64>,
+}
+
+impl<R> Default for Batches<R> {
+    fn default() -> Self {
+        Self {
+            open: Vec::new(),
+            in_flight: VecDeque::new(),
+            max: 1,
+            unanswered: VecDeque::new(),
+        }
+    }
 }
 
 impl<R> Batches<R> {
-    pub(crate) fn new(max: usize) -> Self {
-        Self {
-            in_flight: VecDeque::new(),
-            max,
-        }
-    }
-
     pub(crate) fn set_max(&mut self, max: usize) {
         self.max = max.max(1);
     }
@@ -79,23 +100,64 @@ impl<R> Batches<R> {
         self.in_flight.iter().any(|batch| batch.has_tick)
     }
 
-    /// Returns the work of each account in each batch.
-    pub(crate) fn work(&self) -> impl Iterator<Item = (Option<TenantId>, usize)> {
-        self.in_flight.iter().flat_map(|batch| batch.work.parts())
+    /// Returns the accounts that have more than a whole batch of work in one that is on its way.
+    pub(crate) fn heavy_accounts(&self) -> impl Iterator<Item = Option<TenantId>> {
+        let parts = self.in_flight.iter().flat_map(|batch| batch.work.parts());
+        parts.filter_map(|(account, work)| (work > HEAVY_WORK).then_some(account))
     }
 
-    /// Whether such a command is on its way.
-    pub(crate) fn has(&self, is_it: impl Fn(&Command) -> bool) -> bool {
-        self.commands().any(|pending| is_it(&pending.command))
+    /// Returns the commands that are on their way, oldest first, and then those of the open batch.
+    pub(crate) fn unapplied(&self) -> impl Iterator<Item = &Command> {
+        let in_flight = self.in_flight.iter().flat_map(|batch| &batch.commands);
+        in_flight.chain(&self.open).map(|pending| &pending.command)
     }
 
-    /// Returns what is on its way, oldest first.
-    pub(crate) fn commands(&self) -> impl Iterator<Item = &Pending<R>> {
-        self.in_flight.iter().flat_map(|batch| &batch.commands)
+    pub(crate) fn has_receive_from(&self, id: QueueId) -> bool {
+        self.unapplied()
+            .any(|command| matches!(command, Command::Receive { queue, .. } if *queue == id))
     }
 
-    pub(crate) fn push(&mut self, batch: Batch<R>) {
-        self.in_flight.push_back(batch);
+    /// Whether a command that is proposed now will be applied at this feature level, or a higher one.
+    pub(crate) fn raises_level_to(&self, needed: u32) -> bool {
+        self.unapplied()
+            .any(|command| matches!(command, Command::RaiseLevel { level } if *level >= needed))
+    }
+
+    pub(crate) fn open(&self) -> &[Pending<R>] {
+        &self.open
+    }
+
+    pub(crate) fn add(&mut self, command: Command, origin: Origin<R>) {
+        self.open.push(Pending { command, origin });
+    }
+
+    /// Puts the open batch on its way. Returns false if it is empty.
+    pub(crate) fn close(&mut self, batch: impl FnOnce(Vec<Pending<R>>) -> Batch<R>) -> bool {
+        let has_commands = !self.open.is_empty();
+        if has_commands {
+            self.in_flight.push_back(batch(std::mem::take(&mut self.open)));
+        }
+        has_commands
+    }
+
+    /// Keeps the allocation of a batch that is done for the next one.
+    pub(crate) fn reuse(&mut self, commands: Vec<Pending<R>>) {
+        debug_assert!(commands.is_empty() && self.open.is_empty());
+        self.open = commands;
+    }
+
+    /// Remembers an entry whose clients were told that the outcome is unknown.
+    pub(crate) fn add_unanswered(&mut self, entry_hash: u64) {
+        if self.unanswered.len() >= UNANSWERED_MAX {
+            self.unanswered.pop_front();
+        }
+        self.unanswered.push_back(entry_hash);
+    }
+
+    /// Forgets an entry that was committed, and returns whether its clients were told that the outcome is unknown.
+    pub(crate) fn take_unanswered(&mut self, entry_hash: u64) -> bool {
+        let at = self.unanswered.iter().position(|own| *own == entry_hash);
+        at.and_then(|at| self.unanswered.remove(at)).is_some()
     }
 
     /// Names the newest batch.

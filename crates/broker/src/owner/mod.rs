@@ -11,3 +11,5 @@ pub(crate) mod receives;
 pub(crate) mod shown;
 pub(crate) mod state;
 pub(crate) mod state_clock;
+mod step;
+mod timers;

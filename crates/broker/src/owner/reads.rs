@@ -1,22 +1,25 @@
 //! What the owner answers from applied state, without an entry.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use job_core::JobId;
-use queue_core::{Delivery, Handle, JobAnswer, Queue, QueueError};
+use queue_core::{Delivery, Handle, JobAnswer, Queue, QueueError, QueueView};
 use types::{LeaseToken, QueueKey, QueueName, Slot, Timestamp, WallTime};
 
 use crate::owner::state::{Owner, Turn, missing};
-use crate::protocol::request::{Look, QueueDescription, QueuePage, Read, Reply, Taken};
+use crate::protocol::request::{Look, QueueDescription, QueuePage, Read, Reply, Shown, Taken};
 
 /// How long a look at all accounts waits for their timers. One account may have millions that are due.
 const SETTLE_MAX: Duration = Duration::from_millis(100);
 /// How many of a queue's messages the commit thread goes through for one page.
 const PAGE_ENTRIES_MAX: usize = 16_384;
+/// How many queues one commit turn describes.
+pub(crate) const PAGE_QUEUES: usize = 1_000;
 
 impl<R> Owner<R> {
     /// Answers a question about the state.
-    pub(crate) fn read(&mut self, read: Read, reply: R, at: Timestamp, turn: &mut Turn<R>) {
+    pub(super) fn read(&mut self, read: Read, reply: R, at: Timestamp, turn: &mut Turn<R>) {
         let answer = match read {
             Read::FindQueue { key } => match self.partition.queue_id(&key) {
                 Some(_) => Reply::Done,
@@ -75,7 +78,7 @@ impl<R> Owner<R> {
     }
 
     /// Answers a read that timers may change when none is due: puts it off until then.
-    pub(crate) fn answer_settled(&mut self, read: Read, reply: R, at: Timestamp, turn: &mut Turn<R>) {
+    pub(super) fn answer_settled(&mut self, read: Read, reply: R, at: Timestamp, turn: &mut Turn<R>) {
         if self.waits_for_timers(&read, at) {
             self.reads.push((read, reply, at));
             return;
@@ -133,7 +136,7 @@ impl<R> Owner<R> {
     }
 
     /// Shows what is asked for of the state.
-    pub(crate) fn look(&mut self, look: Look) -> Reply {
+    pub(super) fn look(&mut self, look: Look) -> Reply {
         match look {
             Look::Queues => {
                 // Time goes on also when nothing happens.
@@ -147,7 +150,11 @@ impl<R> Owner<R> {
                 self.shown.queues = last;
                 Reply::Queues(shown)
             }
-            Look::QueuesAfter(after) => Reply::Queues(self.queues_after(after.as_ref())),
+            Look::QueuesAfter(after) => {
+                let mut queues = self.partition.queue_views_after(after.as_ref(), PAGE_QUEUES);
+                self.complete_views(&mut queues);
+                Reply::Queues(Shown(Arc::new(queues)))
+            }
             Look::State => Reply::State(self.shown.state.at(self.index, || self.partition.snapshot())),
             Look::Messages(queue, options) => {
                 let Some(id) = queue.id(|key| self.partition.queue_id(key)) else {
@@ -187,6 +194,15 @@ impl<R> Owner<R> {
                     .and_then(|queue| self.partition.job(queue, &id));
                 Reply::Received(job.and_then(|(_, slot)| self.show(slot?)).into_iter().collect())
             }
+        }
+    }
+
+    /// Adds what the state does not know: who waits, and the time since its last entry.
+    fn complete_views(&self, queues: &mut [QueueView]) {
+        let since = self.clock.now(self.monotonic).since(self.partition.clock());
+        for queue in queues {
+            queue.oldest = queue.oldest.map(|age| age + since);
+            queue.listeners = self.leads.then(|| self.deliveries.parked().of_queue(queue.id));
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use journal::ClockReading;
-use types::Timestamp;
+use types::{Term, Timestamp};
 
 /// The most time that passes while nobody serves: beyond that leases and delays end late, and messages stay. What a stopped
 /// server kept of its clock may be older than it seems, as a directory can be copied and a machine be put back.
@@ -29,14 +29,6 @@ impl StateClock {
     pub(crate) fn new(last: Timestamp, monotonic: Duration) -> Self {
         let time = time_of(last);
         Self { time, monotonic }
-    }
-
-    /// Goes on from what was kept of it before the process began. In another run of the machine nothing has passed since.
-    pub(crate) fn recall(&mut self, kept: &ClockReading, monotonic: Duration) {
-        let mut recalled = Self::new(kept.at, kept.monotonic.unwrap_or(monotonic));
-        recalled.resume(monotonic);
-        self.time = self.time_at(monotonic).max(recalled.time);
-        self.monotonic = monotonic;
     }
 
     fn time_at(&self, monotonic: Duration) -> Duration {
@@ -66,21 +58,106 @@ impl StateClock {
             *self = Self::new(at, monotonic);
         }
     }
+}
 
-    /// Follows the clock of the node that leads, which shows this now.
-    pub(crate) fn follow(&mut self, at: Timestamp, monotonic: Duration) {
-        *self = Self::new(at, monotonic);
+/// The state clock of an owner: its own while it leads, and otherwise that of the leader.
+#[derive(Debug)]
+pub(super) struct OwnerClock {
+    clock: StateClock,
+    /// The term of the leader whose clock this one follows.
+    term: Term,
+    /// The readings that have come from the leader of a term.
+    heard: Option<(Term, HeardClock)>,
+    /// The clock as the entries of a later leader show it, until a reading has come from that one.
+    unheard: Option<StateClock>,
+    /// Whether the owner led in its last step.
+    serves: bool,
+}
+
+impl OwnerClock {
+    pub(super) fn new(last: Timestamp, monotonic: Duration) -> Self {
+        Self {
+            clock: StateClock::new(last, monotonic),
+            term: Term(0),
+            heard: None,
+            unheard: None,
+            serves: true,
+        }
     }
 
-    /// Moves the clock forward, for tests of time.
-    pub(crate) fn advance(&mut self, by: Duration) {
-        self.time = self.time.saturating_add(by);
+    pub(super) fn now(&self, monotonic: Duration) -> Timestamp {
+        self.clock.now(monotonic)
     }
 
     /// Returns the monotonic time at which the clock will show `at`.
-    pub(crate) fn monotonic_at(&self, at: Timestamp) -> Duration {
-        self.monotonic
-            .saturating_add(time_of(at).saturating_sub(self.time))
+    pub(super) fn monotonic_at(&self, at: Timestamp) -> Duration {
+        let wait = time_of(at).saturating_sub(self.clock.time);
+        self.clock.monotonic.saturating_add(wait)
+    }
+
+    /// Returns the clock that the owner serves by, or would if it began to lead.
+    pub(super) fn serving(&self) -> StateClock {
+        self.unheard.unwrap_or(self.clock)
+    }
+
+    /// Continues from a reading that was kept before the process began. After a reboot no time has passed since.
+    pub(super) fn recall(&mut self, kept: &ClockReading, monotonic: Duration) {
+        let mut recalled = StateClock::new(kept.at, kept.monotonic.unwrap_or(monotonic));
+        recalled.resume(monotonic);
+        self.clock.run_on(monotonic);
+        self.clock.time = self.clock.time.max(recalled.time);
+    }
+
+    /// Lets the clock run while the owner leads.
+    pub(super) fn step(&mut self, leads: bool, monotonic: Duration) {
+        match (std::mem::replace(&mut self.serves, leads), leads) {
+            (true, true) => self.clock.run_on(monotonic),
+            (false, true) => {
+                self.clock = self.unheard.take().unwrap_or(self.clock);
+                self.clock.resume(monotonic);
+            }
+            (_, false) => {}
+        }
+    }
+
+    /// Moves the clock forward, for tests of time.
+    pub(super) fn advance(&mut self, by: Duration) {
+        self.clock.time = self.clock.time.saturating_add(by);
+    }
+
+    /// Keeps the clock from being behind an entry of this time.
+    pub(super) fn reach(&mut self, at: Timestamp, monotonic: Duration) {
+        self.clock.reach(at, monotonic);
+    }
+
+    /// Continues with a state of this time that came from another node.
+    pub(super) fn replace(&mut self, at: Timestamp, monotonic: Duration) {
+        self.unheard = None;
+        self.reach(at, monotonic);
+    }
+
+    /// Records that the owner leads in this term, so that its own clock counts from here on.
+    pub(super) fn begin_term(&mut self, term: Term) {
+        debug_assert!(term >= self.term, "another node leads in a later term");
+        self.term = term;
+    }
+
+    /// Follows a reading of the leader of a term, but not back beyond the time of the last entry.
+    pub(super) fn follow(&mut self, term: Term, at: Timestamp, applied: Timestamp, monotonic: Duration) {
+        if term >= self.term {
+            let known = self.heard.filter(|(of, _)| *of == term);
+            let mut heard = known.map_or_else(|| HeardClock::new(at, monotonic), |(_, heard)| heard);
+            heard.hear(at, monotonic);
+            self.clock = StateClock::new(heard.now(monotonic).max(applied), monotonic);
+            (self.heard, self.term, self.unheard) = (Some((term, heard)), term, None);
+        }
+    }
+
+    /// Records the time of an entry that has just come from the leader of a term.
+    pub(super) fn follow_entry(&mut self, term: Term, at: Timestamp, monotonic: Duration) {
+        if term > self.term {
+            self.unheard = Some(StateClock::new(at, monotonic));
+        }
     }
 }
 
@@ -156,7 +233,7 @@ mod tests {
 
     /// Restarts at 500 s of the machine, when the last entry was of second 5, with what was kept; returns the time then.
     fn restarted(kept_monotonic: Option<u64>, kept_at: u64) -> Timestamp {
-        let mut clock = StateClock::new(AT(5_000), seconds(500));
+        let mut clock = OwnerClock::new(AT(5_000), seconds(500));
         let kept = ClockReading {
             monotonic: kept_monotonic.map(seconds),
             at: AT(kept_at),
@@ -189,12 +266,12 @@ mod tests {
 
     #[test]
     fn it_never_goes_back_but_to_the_clock_of_the_leader() {
-        let mut clock = StateClock::new(AT(1_000), seconds(0));
+        let mut clock = OwnerClock::new(AT(1_000), seconds(0));
         clock.reach(AT(2_900), seconds(2));
         assert_eq!(clock.now(seconds(2)), AT(3_000));
         clock.reach(AT(5_000), seconds(2));
         assert_eq!(clock.now(seconds(3)), AT(6_000));
-        clock.follow(AT(2_000), seconds(3));
+        clock.follow(Term(1), AT(2_000), AT(0), seconds(3));
         assert_eq!(clock.now(seconds(4)), AT(3_000));
         assert_eq!(clock.monotonic_at(AT(4_000)), seconds(5));
     }

@@ -15,7 +15,9 @@ use journal::{Event, Journal, JournalError, ProposeError, Source};
 use tracing::{error, info, warn};
 use types::Term;
 
-use crate::maintenance::runner::{Maintenance, Site};
+use crate::maintenance::defragment::Relocated;
+use crate::maintenance::runner::Maintenance;
+use crate::maintenance::site::Site;
 use crate::owner::state::{Now, Owner, Turn};
 use crate::partition::handle::PartitionHandle;
 use crate::protocol::forward::{BEHIND_LEVEL, encode_request};
@@ -70,7 +72,9 @@ impl Committer {
     pub(crate) fn turn(&mut self) -> Result<(), JournalError> {
         self.hear()?;
         if self.inputs.is_empty() && self.owner.may_step() {
-            self.shared.inbox.take(&mut self.inputs, self.owner.waiting());
+            self.shared
+                .inbox
+                .take(&mut self.inputs, self.owner.scheduler().waiting());
         }
         // Only now: if this thread were held up in between, a lease would count from before its request.
         let now = self.shared.now();
@@ -200,7 +204,7 @@ impl Committer {
     /// Tells the owner that entries were applied between these times, and a follower's leader if that took long.
     fn keep_pace(&mut self, began: Duration, now: Duration) {
         if self.shared.is_follower_behind.swap(false, Ordering::Relaxed) {
-            self.owner.pace.take_care(now);
+            self.owner.scheduler_mut().follower_is_behind(now);
         }
         self.owner.applying_took(began, now);
         if let Some(leader) = &self.shared.options.forwarder
@@ -217,12 +221,7 @@ impl Committer {
         info!(term = term.map(|term| term.0), "the term has changed");
         self.term = term;
         if let Some(term) = term {
-            debug_assert!(
-                term >= self.owner.clock_term,
-                "another node leads in a later term"
-            );
-            // Its own clock counts from here on.
-            self.owner.clock_term = term;
+            self.owner.begin_term(term);
         }
         self.is_initialised = false;
         // Whoever waited did so in the term before, which is over in any case.
@@ -234,6 +233,7 @@ impl Committer {
 
     /// Hands out what the turn came to: first what requests are judged by, then the answers. A receive whose client has gone is undone.
     fn answer(&mut self) {
+        self.owner.publish_totals();
         self.publish();
         for (reply_to, mut reply) in self.output.replies.drain(..) {
             if let Reply::Received(taken) = &mut reply {
@@ -321,8 +321,12 @@ impl Committer {
     /// Does what is due for the log and the disk. Not for a reactor: its clients wait meanwhile.
     pub(crate) fn maintain(&mut self) {
         self.watched(|committer| {
+            let shared = committer.shared.clone();
             let (maintenance, mut site) = committer.maintained();
-            maintenance.run(&mut site)
+            maintenance.run(&mut site, &|moved| match moved {
+                Relocated::Queue(key) => shared.policies.relocate(key),
+                Relocated::Topic(topic) => shared.topics.relocate(topic),
+            })
         });
     }
 
@@ -338,10 +342,17 @@ impl Committer {
 
     /// Returns the maintenance, and what it works on.
     pub(crate) fn maintained(&mut self) -> (&mut Maintenance, Site<'_>) {
+        let options = &self.shared.options;
         let site = Site {
-            shared: &self.shared,
             journal: &mut *self.journal,
             owner: &mut self.owner,
+            clock: &options.clock,
+            process: &*options.process,
+            observer: &*options.observer,
+            forwarder: options.forwarder.as_deref(),
+            peers: options.peers.as_deref(),
+            disk: &self.shared.resources.disk,
+            follower_memory_left: &self.shared.follower_memory_left,
         };
         (&mut self.maintenance, site)
     }

@@ -18,6 +18,7 @@ use journal::{Journal, JournalError};
 use tokio::task::yield_now;
 use tracing::{debug, error};
 
+use crate::capacity::backup_room::Hold;
 use crate::maintenance::process::Work;
 use crate::owner::state::Owner;
 use crate::partition::commit::Committer;
@@ -63,6 +64,12 @@ impl Driven {
     /// Returns the owner, and the journal that keeps its contents.
     pub(crate) fn parts(&self) -> (&Owner<ReplyTo>, &dyn Journal) {
         (&self.committer.owner, &*self.committer.journal)
+    }
+
+    /// Counts the disk space that a backup of the present state holds, for as long as the result lives.
+    pub(crate) fn begin_backup(&mut self) -> Hold {
+        let (capacity, state) = self.committer.owner.capacity_mut();
+        capacity.disk_mut().begin_backup(state.contents)
     }
 
     /// Takes a turn, and decides by its sync who takes the next.

@@ -20,7 +20,7 @@ impl Committer {
                 self.initialise();
             }
         }
-        self.shared.set_leads(self.owner.leads);
+        self.shared.set_leads(self.owner.leads());
     }
 
     /// Proposes the first seal key of a new partition, and limits that were changed.
@@ -73,7 +73,7 @@ impl Committer {
 
     /// Whether this version understands a higher level than the cluster is of.
     pub(crate) fn awaits_level(&self) -> bool {
-        self.owner.leads && self.owner.partition().level() < level_max()
+        self.owner.leads() && self.owner.partition().level() < level_max()
     }
 
     /// Tells the other nodes what this one came to, and has states hashed that are to be compared.
@@ -91,7 +91,9 @@ impl Committer {
             }
         }
         for (index, state) in std::mem::take(&mut self.output.states) {
-            self.maintenance.hash_state(&self.shared, index, state);
+            if self.shared.options.peers.is_some() {
+                self.maintenance.hash_state(index, state);
+            }
         }
     }
 }

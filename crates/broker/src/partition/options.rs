@@ -5,10 +5,11 @@ use std::sync::Arc;
 use admission::Meters;
 use journal::{Journal, JournalError};
 
+use crate::capacity::HeldLimits;
 use crate::maintenance::peers::Peers;
 use crate::maintenance::process::Process;
 use crate::owner::observer::Observer;
-use crate::owner::state::{HeldLimits, Limits};
+use crate::owner::state::Limits;
 use crate::partition::contents_pool::BudgetLimits;
 use crate::partition::inbox::InboxLimits;
 use crate::protocol::clock::Clock;

@@ -7,6 +7,7 @@ use tokio::sync::Notify;
 use turns::Turns;
 use types::{NodeId, TenantId};
 
+use crate::capacity::Totals;
 use crate::capacity::room::Found;
 use crate::partition::contents_pool::{BudgetLimits, ContentsPool};
 use crate::partition::drain::Drain;
@@ -32,6 +33,8 @@ pub(crate) struct Resources {
     /// Walks through all messages of a partition.
     pub(crate) scans: Turns,
     pub(crate) disk: Found,
+    /// What the accounts of all partitions store.
+    pub(crate) totals: Arc<Totals>,
     pub(crate) right_changes: Arc<RightChanges>,
     pub(crate) drain: Drain,
     /// Notified when a partition has ended, in order or not.
@@ -49,6 +52,7 @@ impl Resources {
             taps: Taps::new(budget.bytes_max),
             scans: Turns::new(1),
             disk: Found::default(),
+            totals: Arc::default(),
             right_changes: Arc::default(),
             drain: Drain::default(),
             ended: Notify::new(),

@@ -7,7 +7,10 @@ use std::time::Duration;
 use journal::JournalError;
 use tracing::{error, info, warn};
 
+use crate::capacity::Capacity;
+use crate::deliveries::tracker::Deliveries;
 use crate::maintenance::runner::{Maintenance, keep_reading};
+use crate::maintenance::threads::Threads;
 use crate::owner::state::{Now, Owner, Turn};
 use crate::partition::commit::Committer;
 use crate::partition::handle::PartitionHandle;
@@ -30,10 +33,17 @@ impl Committer {
         let began = shared.now().monotonic;
         let mut journal = opener(&mut recovered)?;
         let now = shared.now();
-        let mut owner = Owner::new(recovered, shared.options.limits, now);
-        owner.unconfirmed = Some(shared.unconfirmed.clone());
-        owner.forwarded = Some(shared.forwarded.clone());
-        owner.held = shared.options.held;
+        let options = &shared.options;
+        let capacity = Capacity::new(
+            options.held,
+            shared.resources.totals.clone(),
+            options.meters.clone(),
+        );
+        let deliveries = Deliveries::new(Some(shared.unconfirmed.clone()), Some(shared.forwarded.clone()));
+        let mut owner = Owner::with(recovered, options.limits, now, capacity, deliveries);
+        owner.set_cache_bytes(options.cache_bytes);
+        // Before this partition serves, the others must not give its share away.
+        owner.publish_totals();
         if let Some(mut kept) = journal.clock_file().and_then(|file| file.read()) {
             if journal.commits_by_itself() {
                 kept.at = kept.at.minus(AHEAD_MAX);
@@ -48,7 +58,9 @@ impl Committer {
         } else {
             journal.term()
         };
-        let (reserve_bytes, cache_bytes) = (shared.options.reserve_bytes, shared.options.cache_bytes);
+        let woken = shared.clone();
+        let threads = Threads::new(options.process.clone(), Arc::new(move || woken.inbox.nudge()));
+        let maintenance = Maintenance::new(threads, options.reserve_bytes, options.snapshot_log_bytes);
         let mut thread = Self {
             shared,
             counted: journal.counters(),
@@ -60,11 +72,10 @@ impl Committer {
             entry: Vec::new(),
             events: Vec::new(),
             output: Turn::default(),
-            maintenance: Maintenance::new(reserve_bytes),
+            maintenance,
             parked: 0,
             synced: None,
         };
-        thread.owner.contents.set_cache_bytes(cache_bytes);
         // The next start would take as long again.
         let replayed = now.monotonic.saturating_sub(began);
         thread.maintenance.applied(now.monotonic, replayed);
@@ -89,8 +100,7 @@ impl Committer {
         thread.shared.options.observer.operated(operations);
         thread.shared.rights.follow(operations, thread.owner.index());
         thread.shared.rights.apply(thread.owner.index());
-        let (maintenance, site) = thread.maintained();
-        maintenance.prepare(site.shared, site.journal);
+        thread.maintenance.prepare(&mut *thread.journal);
         Ok(thread)
     }
 
@@ -148,9 +158,7 @@ impl Committer {
         info!(index = %recovered.index, "the state was replaced by a snapshot of another node");
         self.shared.rights.rewind(recovered.index);
         self.owner.replace(recovered, now, &mut self.output);
-        self.owner
-            .contents
-            .set_cache_bytes(self.shared.options.cache_bytes);
+        self.owner.set_cache_bytes(self.shared.options.cache_bytes);
         let (maintenance, mut site) = self.maintained();
         maintenance.begin_anew();
         match maintenance.store_pinned(&mut site) {

@@ -1,19 +1,23 @@
-//! What found no room in the last batch: a line for each account, and they take turns. So nobody waits until all that another
-//! account has sent at once is written.
+//! Requests that did not fit into the last batch, in a queue for each account. Accounts are served round robin, so nobody waits until all
+//! that another account has sent at once is written.
 //!
-//! A line is bounded in time too. An account that brings work faster than it can be applied gets refusals, not an ever longer wait.
+//! A queue is bounded in time too. An account that brings work faster than it can be applied gets refusals, not an ever longer wait.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use admission::FairQueue;
+use journal::Lag;
 use queue_core::Partition;
 use types::TenantId;
 
 use crate::protocol::request::{Input, Request};
-use crate::scheduler::allowance::{COMMAND_WORK, Work};
+use crate::scheduler::allowance::{Allowance, COMMAND_WORK, Work};
+use crate::scheduler::pace::Pace;
+use crate::scheduler::unreplicated::Unreplicated;
 
-/// An account gives so many bytes before it is the next one's turn; one request always goes.
-const TURN_BYTES: u64 = 16 * 1024;
+/// How many bytes an account adds to batches in one round; one request always goes.
+const QUANTUM_BYTES: u64 = 16 * 1024;
 /// A request that brings work is refused once earlier requests of its account have taken so long to apply.
 const WAIT_MAX: Duration = Duration::from_secs(1);
 
@@ -43,38 +47,55 @@ impl Waiting {
     }
 }
 
-/// Requests in the order in which they become commands.
+/// Decides which requests go into the next batch, and how much work that may hold. `None` stands for ticks and operators.
 #[derive(Debug)]
-pub(crate) struct Backlog<R> {
-    lines: BTreeMap<Option<TenantId>, Line<R>>,
-    /// The accounts that have a line, the next one first.
-    turns: VecDeque<Option<TenantId>>,
-    /// What the first of them has given in its turn.
-    given_bytes: u64,
+pub(crate) struct Scheduler<R> {
+    /// Each request with the `applying` of its account when it came.
+    backlog: FairQueue<Option<TenantId>, (Duration, Input<R>)>,
+    /// The accounts that have requests in the backlog.
+    accounts: BTreeMap<Option<TenantId>, Queued>,
+    allowance: Allowance,
+    pace: Pace,
+    unreplicated: Unreplicated,
+    /// The work that was applied since the last call of `applying_took`.
+    applied: Work,
 }
 
-#[derive(Debug)]
-struct Line<R> {
-    /// Each with what `applied` was when it came.
-    inputs: VecDeque<(Duration, Input<R>)>,
+#[derive(Debug, Default)]
+struct Queued {
     waiting: Waiting,
-    /// The time that applying has taken for this line. Time spent waiting for the disk is not in it.
-    applied: Duration,
+    /// The time that applying has taken for this account. Time spent waiting for the disk is not in it.
+    applying: Duration,
 }
 
-impl<R> Default for Backlog<R> {
+impl<R> Default for Scheduler<R> {
     fn default() -> Self {
         Self {
-            lines: BTreeMap::new(),
-            turns: VecDeque::new(),
-            given_bytes: 0,
+            backlog: FairQueue::new(QUANTUM_BYTES),
+            accounts: BTreeMap::new(),
+            allowance: Allowance::default(),
+            pace: Pace::default(),
+            unreplicated: Unreplicated::default(),
+            applied: Work::default(),
         }
     }
 }
 
-impl<R> Backlog<R> {
+impl<R> Scheduler<R> {
     pub(crate) fn is_empty(&self) -> bool {
-        self.turns.is_empty()
+        self.backlog.is_empty()
+    }
+
+    pub(crate) fn allowance(&self) -> &Allowance {
+        &self.allowance
+    }
+
+    /// Returns what each account has in the backlog.
+    pub(crate) fn waiting(&self) -> BTreeMap<Option<TenantId>, Waiting> {
+        let accounts = self.accounts.iter();
+        accounts
+            .map(|(account, queued)| (*account, queued.waiting))
+            .collect()
     }
 
     /// Adds each request behind those of its account.
@@ -85,69 +106,29 @@ impl<R> Backlog<R> {
     }
 
     pub(crate) fn push(&mut self, account: Option<TenantId>, input: Input<R>) {
-        let turns = &mut self.turns;
-        let line = self.lines.entry(account).or_insert_with(|| {
-            turns.push_back(account);
-            Line {
-                inputs: VecDeque::new(),
-                waiting: Waiting::default(),
-                applied: Duration::ZERO,
-            }
-        });
-        line.waiting.add(&input.request);
-        line.inputs.push_back((line.applied, input));
+        let queued = self.accounts.entry(account).or_default();
+        queued.waiting.add(&input.request);
+        self.backlog.push(account, (queued.applying, input));
     }
 
-    /// Returns where the first account stands that is not held back.
-    pub(crate) fn next_turn(&self, held_back: &BTreeSet<TenantId>) -> Option<usize> {
-        let may_go = |account: &Option<TenantId>| account.is_none_or(|account| !held_back.contains(&account));
-        self.turns.iter().position(may_go)
+    /// Whether an account that is not paused has a request.
+    pub(crate) fn has_ready(&self, paused: &BTreeSet<TenantId>) -> bool {
+        self.backlog.any_front(|account, _| is_ready(account, paused))
     }
 
-    /// Takes the next request out. Accounts that are held back miss their turn.
-    pub(crate) fn pop(&mut self, held_back: &BTreeSet<TenantId>) -> Option<Input<R>> {
-        let missed = self.next_turn(held_back)?;
-        if missed > 0 {
-            self.turns.rotate_left(missed);
-            self.given_bytes = 0;
-        }
-        let account = *self.turns.front()?;
-        let line = self.lines.get_mut(&account)?;
-        let (_, input) = line.inputs.pop_front()?;
-        line.waiting.remove(&input.request);
-        self.given_bytes += turn_bytes(account, &input.request);
-        let is_over = line.inputs.is_empty();
-        if is_over || self.given_bytes >= TURN_BYTES {
-            self.given_bytes = 0;
-            self.turns.pop_front();
-            if is_over {
-                self.lines.remove(&account);
-            } else {
-                self.turns.push_back(account);
-            }
-        }
-        Some(input)
-    }
-
-    /// Hears how long this work took to apply. Each line counts its own part; all of it if the server is stopping, so that many
-    /// lines take no longer than one.
-    pub(crate) fn applied(&mut self, work: &Work, took: Duration, is_stopping: bool) {
-        for (account, line) in &mut self.lines {
-            line.applied += match account {
-                None => Duration::ZERO,
-                Some(_) if is_stopping => took,
-                Some(account) => took.mul_f64(work.of(*account) as f64 / work.total() as f64),
-            };
-        }
+    /// Takes the next request out. Accounts that are paused skip the round.
+    pub(crate) fn pop(&mut self, paused: &BTreeSet<TenantId>) -> Option<Input<R>> {
+        let (account, (_, input)) = self.backlog.pop(|account, _| is_ready(account, paused))?;
+        self.backlog.charge(account, cost(account, &input.request));
+        Some(self.uncount(account, input))
     }
 
     /// Takes the requests out that bring work and have waited too long. Deletes, receives and reads stay.
     pub(crate) fn take_overdue(&mut self) -> Vec<Input<R>> {
-        let is_long = |line: &Line<R>| {
-            let first = line.inputs.front();
-            first.is_some_and(|(came, _)| line.applied - *came > WAIT_MAX)
-        };
-        if !self.lines.values().any(is_long) {
+        if !self
+            .backlog
+            .any_front(|account, (came, _)| self.accounts[&account].applying - *came > WAIT_MAX)
+        {
             return Vec::new();
         }
         self.take_if(|waited, Input { request, .. }| {
@@ -157,47 +138,92 @@ impl<R> Backlog<R> {
 
     /// Takes requests out, by how long they have waited and what they are.
     pub(crate) fn take_if(&mut self, goes: impl Fn(Duration, &Input<R>) -> bool) -> Vec<Input<R>> {
-        let mut taken = Vec::new();
-        self.lines.retain(|_, line| {
-            for (came, input) in std::mem::take(&mut line.inputs) {
-                if goes(line.applied - came, &input) {
-                    line.waiting.remove(&input.request);
-                    taken.push(input);
-                } else {
-                    line.inputs.push_back((came, input));
-                }
-            }
-            !line.inputs.is_empty()
-        });
-        self.turns.retain(|account| self.lines.contains_key(account));
+        let accounts = &self.accounts;
+        let taken = self
+            .backlog
+            .extract_if(|account, (came, input)| goes(accounts[&account].applying - *came, input));
+        let taken = taken.into_iter();
         taken
+            .map(|(account, (_, input))| self.uncount(account, input))
+            .collect()
     }
 
-    /// Returns what each account has in it.
-    pub(crate) fn waiting(&self) -> BTreeMap<Option<TenantId>, Waiting> {
-        let lines = self.lines.iter();
-        lines.map(|(account, line)| (*account, line.waiting)).collect()
+    fn uncount(&mut self, account: Option<TenantId>, input: Input<R>) -> Input<R> {
+        if self.backlog.front(account).is_none() {
+            self.accounts.remove(&account);
+        } else if let Some(queued) = self.accounts.get_mut(&account) {
+            queued.waiting.remove(&input.request);
+        }
+        input
+    }
+
+    /// Returns who is paused, for its work or for a replica, and until when.
+    pub(crate) fn pauses(&self, now: Duration) -> impl Iterator<Item = (Option<TenantId>, Duration)> {
+        let for_replica = self.unreplicated.pauses(now);
+        self.pace
+            .pauses(now)
+            .chain(for_replica.map(|(account, end)| (Some(account), end)))
+    }
+
+    pub(crate) fn ticks_paused_until(&self) -> Duration {
+        self.pace.paused_until(None)
+    }
+
+    /// Whether snapshots and cleaning should wait for a replica.
+    pub(crate) fn delays_maintenance(&self, now: Duration) -> bool {
+        self.unreplicated.delays_maintenance(now)
+    }
+
+    /// Records that an account has added so many bytes to a batch.
+    pub(crate) fn wrote(&mut self, account: Option<TenantId>, bytes: u64, now: Duration) {
+        self.unreplicated.wrote(account, bytes, now);
+    }
+
+    /// Records how far a replica of the journal is behind.
+    pub(crate) fn record_lag(&mut self, lag: Option<Lag>, now: Duration) {
+        self.unreplicated.sample(lag, now);
+    }
+
+    /// Records that a follower cannot apply entries as fast as they come.
+    pub(crate) fn follower_is_behind(&mut self, now: Duration) {
+        self.pace.follower_is_behind(now);
+    }
+
+    /// Records the work of a batch that was applied.
+    pub(crate) fn applied(&mut self, work: Work) {
+        self.applied.merge(work);
+    }
+
+    /// Records between which times that work was applied. Each account that waits is charged its own part; all of it if the server is
+    /// stopping, so that many accounts take no longer than one.
+    pub(crate) fn applying_took(&mut self, began: Duration, now: Duration, is_stopping: bool) {
+        let work = std::mem::take(&mut self.applied);
+        let (total @ 1.., took) = (work.total(), now.saturating_sub(began)) else {
+            return;
+        };
+        self.allowance.took(total, took);
+        self.pace.applied(&work, began, now);
+        for (account, queued) in &mut self.accounts {
+            queued.applying += match account {
+                None => Duration::ZERO,
+                Some(_) if is_stopping => took,
+                Some(account) => took.mul_f64(work.of(*account) as f64 / total as f64),
+            };
+        }
     }
 }
 
-/// Returns how much of its line's turn a request takes.
-fn turn_bytes(account: Option<TenantId>, request: &Request) -> u64 {
+fn is_ready(account: Option<TenantId>, paused: &BTreeSet<TenantId>) -> bool {
+    account.is_none_or(|account| !paused.contains(&account))
+}
+
+/// Returns how much of its account's quantum a request takes. A large one takes one round and no more: its time is charged by the pace.
+fn cost(account: Option<TenantId>, request: &Request) -> u64 {
     // These are cheap, any account can cause thousands, and operators and readiness checks wait behind them. A release has no
     // account once its queue is deleted.
-    let is_free = account.is_none() && matches!(request, Request::Read(_) | Request::Release(_));
-    if is_free {
-        0
-    } else {
-        (COMMAND_WORK + request.weight()) as u64
-    }
-}
-
-/// Takes everything out, in its order.
-impl<R> Iterator for Backlog<R> {
-    type Item = Input<R>;
-
-    fn next(&mut self) -> Option<Input<R>> {
-        self.pop(&BTreeSet::new())
+    match account.is_none() && matches!(request, Request::Read(_) | Request::Release(_)) {
+        true => 0,
+        false => QUANTUM_BYTES.min((COMMAND_WORK + request.weight()) as u64),
     }
 }
 
@@ -209,6 +235,10 @@ mod tests {
 
     use super::*;
     use crate::protocol::request::{Read, Write};
+
+    fn drain(scheduler: &mut Scheduler<u64>) -> impl Iterator<Item = Input<u64>> {
+        std::iter::from_fn(|| scheduler.pop(&BTreeSet::new()))
+    }
 
     /// A send of an account, with a number to know it by.
     fn send(account: u64, number: u64, bytes: usize) -> Input<u64> {
@@ -240,13 +270,16 @@ mod tests {
 
     #[test]
     fn thousands_of_reads_of_the_last_entry_go_in_one_turn() {
-        let mut backlog = Backlog::default();
+        let mut backlog = Scheduler::default();
         for _ in 0..5_000 {
             let request = Request::Read(Read::LastEntry);
             backlog.push(None, Input { request, reply: None });
         }
         backlog.push(Some(TenantId::DEV), send(0, 0, 0));
-        assert_eq!(backlog.position(|input| input.reply.is_some()), Some(5_000));
+        assert_eq!(
+            drain(&mut backlog).position(|input| input.reply.is_some()),
+            Some(5_000)
+        );
     }
 
     proptest! {
@@ -254,7 +287,7 @@ mod tests {
         fn each_account_keeps_its_order_and_none_waits_for_all_of_another(
             sends in prop::collection::vec((1_u64..5, 0_usize..40_000), 1..60),
         ) {
-            let mut backlog = Backlog::default();
+            let mut backlog = Scheduler::default();
             for (number, (account, bytes)) in sends.iter().enumerate() {
                 let input = send(*account, number as u64, *bytes);
                 backlog.push(input.request.tenant(), input);
@@ -262,7 +295,7 @@ mod tests {
             let waiting = backlog.waiting().into_values().fold(Waiting::default(), Waiting::plus);
             prop_assert_eq!(waiting.requests, sends.len() as u64);
             prop_assert_eq!(waiting.bytes, sends.iter().map(|(_, bytes)| *bytes as u64).sum::<u64>());
-            let order: Vec<_> = backlog.by_ref().filter_map(|input| input.reply).collect();
+            let order: Vec<_> = drain(&mut backlog).filter_map(|input| input.reply).collect();
             prop_assert!(backlog.is_empty());
             prop_assert_eq!(order.len(), sends.len());
             for account in 1..5 {
@@ -276,7 +309,7 @@ mod tests {
                     let (other, bytes) = sends[*number as usize];
                     *given.entry(other).or_default() += bytes as u64;
                 }
-                prop_assert!(given.values().all(|bytes| *bytes < TURN_BYTES + 40_000), "{:?}", given);
+                prop_assert!(given.values().all(|bytes| *bytes < QUANTUM_BYTES + 40_000), "{:?}", given);
             }
         }
     }

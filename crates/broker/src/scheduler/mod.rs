@@ -3,4 +3,4 @@
 pub(crate) mod allowance;
 pub(crate) mod backlog;
 pub(crate) mod pace;
-pub(crate) mod unreplicated;
+mod unreplicated;

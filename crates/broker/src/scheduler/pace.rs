@@ -1,14 +1,14 @@
 //! Shares the time that applying takes between accounts, and keeps it within what followers can do.
 //!
 //! One request can take a tenth of a second to apply, such as ten jobs published to a thousand queues. Taking turns is not enough then:
-//! each commit of the others would wait for one. So an account rests in proportion to the time that it took, and the others go on.
+//! each commit of the others would wait for one. So an account pauses in proportion to the time that it took, and the others go on.
 //!
 //! Raft waits for a follower's disk, never for its state machine. A leader that is busy applying leaves its followers ever further
-//! behind, and with them every request that needs their state. So a follower says when it is behind, and rests get longer.
+//! behind, and with them every request that needs their state. So a follower says when it is behind, and pauses get longer.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
+use admission::RateLimits;
 use types::TenantId;
 
 use crate::scheduler::allowance::Work;
@@ -19,31 +19,40 @@ pub(crate) const BEHIND: Duration = Duration::from_millis(50);
 const REMEMBERED: Duration = Duration::from_secs(5);
 /// While several accounts are active, each gets at most one part in so many of the time.
 const PARTS_SHARED: u32 = 2;
-/// While a follower is behind, the accounts that rest get one part in so many together.
-const PARTS_CAREFUL: u32 = 4;
-/// How far an account may be ahead of that without a rest.
-const AHEAD: Duration = Duration::from_millis(20);
-/// The longest rest.
-const REST_MAX: Duration = Duration::from_secs(1);
+/// While a follower is behind, the accounts that are paused get one part in so many together.
+const PARTS_BEHIND: u32 = 4;
+/// How far an account may be ahead of that without a pause.
+const BURST: Duration = Duration::from_millis(20);
+/// The longest pause.
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// Who has to wait before the next batch. Times are monotonic; `None` stands for ticks.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Pace {
-    careful_until: Duration,
+    behind_until: Duration,
     shared_until: Duration,
     /// The account that had work last, and when.
     last: Option<(TenantId, Duration)>,
-    /// When all that was applied for each has had its rest.
-    rested_at: BTreeMap<Option<TenantId>, Duration>,
+    limits: RateLimits<Option<TenantId>>,
+}
+
+impl Default for Pace {
+    fn default() -> Self {
+        Self {
+            behind_until: Duration::ZERO,
+            shared_until: Duration::ZERO,
+            last: None,
+            limits: RateLimits::new(BURST, PAUSE_MAX),
+        }
+    }
 }
 
 impl Pace {
-    /// Hears that a follower is behind.
-    pub(crate) fn take_care(&mut self, now: Duration) {
-        self.careful_until = now + REMEMBERED;
+    pub(crate) fn follower_is_behind(&mut self, now: Duration) {
+        self.behind_until = now + REMEMBERED;
     }
 
-    /// Hears that this work was applied between these times.
+    /// Records that this work was applied between these times.
     pub(crate) fn applied(&mut self, work: &Work, began: Duration, now: Duration) {
         for account in work.parts().filter_map(|(account, _)| account) {
             let last = self.last.replace((account, now));
@@ -51,35 +60,33 @@ impl Pace {
                 self.shared_until = now + REMEMBERED;
             }
         }
-        self.rested_at.retain(|_, at| *at > began);
-        let is_careful = now < self.careful_until;
-        if !is_careful && now >= self.shared_until {
+        self.limits.expire(began);
+        let is_behind = now < self.behind_until;
+        if !is_behind && now >= self.shared_until {
             return;
         }
-        let (total, resting) = (work.total() as f64, self.rests(now).fold(0, |count, _| count + 1));
+        let (total, paused) = (
+            work.total() as f64,
+            self.pauses(now).fold(0, |count, _| count + 1),
+        );
         for (account, part) in work.parts() {
-            let parts = match (is_careful, account) {
-                (true, _) => PARTS_CAREFUL * (resting + u32::from(self.rest_end(account) <= now)).max(1),
+            let parts = match (is_behind, account) {
+                (true, _) => PARTS_BEHIND * (paused + u32::from(self.paused_until(account) <= now)).max(1),
                 (false, Some(_)) => PARTS_SHARED,
                 (false, None) => continue,
             };
             let took = now.saturating_sub(began).mul_f64(part as f64 / total);
-            let rested_at = self.rested_at.entry(account).or_insert(began);
-            *rested_at = (*rested_at + parts * took).min(now + AHEAD + REST_MAX);
+            self.limits.charge(account, began, now, parts * took);
         }
     }
 
-    /// Returns when the rest of an account, or of ticks, ends. It may be over.
-    pub(crate) fn rest_end(&self, account: Option<TenantId>) -> Duration {
-        let rested_at = self.rested_at.get(&account);
-        rested_at.map_or(Duration::ZERO, |at| at.saturating_sub(AHEAD))
+    pub(crate) fn paused_until(&self, account: Option<TenantId>) -> Duration {
+        self.limits.paused_until(account)
     }
 
-    /// Returns who rests now, and until when.
-    pub(crate) fn rests(&self, now: Duration) -> impl Iterator<Item = (Option<TenantId>, Duration)> {
-        let ends = self.rested_at.iter();
-        ends.map(|(account, at)| (*account, at.saturating_sub(AHEAD)))
-            .filter(move |(_, end)| *end > now)
+    /// Returns who is paused now, and until when.
+    pub(crate) fn pauses(&self, now: Duration) -> impl Iterator<Item = (Option<TenantId>, Duration)> {
+        self.limits.paused(now)
     }
 }
 
@@ -88,18 +95,18 @@ mod tests {
     use super::*;
 
     /// Returns for how many of 4,000 ms the batches of each account are applied. An account has a batch of so many milliseconds
-    /// whenever it does not rest; 0 is a short one.
-    fn shares<const N: usize>(is_careful: bool, millis: [u32; N]) -> [u32; N] {
+    /// whenever it does not pause; 0 is a short one.
+    fn shares<const N: usize>(is_behind: bool, millis: [u32; N]) -> [u32; N] {
         let (mut pace, mut now, mut shares) = (Pace::default(), Duration::ZERO, [0; N]);
-        if is_careful {
-            pace.take_care(now);
+        if is_behind {
+            pace.follower_is_behind(now);
         }
         while now < Duration::from_secs(4) {
             now += Duration::from_millis(1);
             for (number, millis) in millis.into_iter().enumerate() {
                 let account = Some(format!("{number:012}").parse().unwrap());
-                if pace.rest_end(account) > now {
-                    assert!(millis > 0, "short batches never rest");
+                if pace.paused_until(account) > now {
+                    assert!(millis > 0, "short batches never pause");
                     continue;
                 }
                 let (mut work, began) = (Work::default(), now);
@@ -122,13 +129,13 @@ mod tests {
     }
 
     #[test]
-    fn a_rest_is_short_and_the_care_ends() {
+    fn a_pause_is_short_and_ends_when_followers_keep_up() {
         let (mut pace, mut tick) = (Pace::default(), Work::default());
         tick.add(None, 1);
-        pace.take_care(Duration::ZERO);
-        pace.applied(&tick, Duration::ZERO, REST_MAX);
-        assert_eq!(pace.rest_end(None), 2 * REST_MAX);
-        pace.applied(&tick, REMEMBERED, REMEMBERED + REST_MAX);
-        assert_eq!(pace.rests(REMEMBERED).count(), 0);
+        pace.follower_is_behind(Duration::ZERO);
+        pace.applied(&tick, Duration::ZERO, PAUSE_MAX);
+        assert_eq!(pace.paused_until(None), 2 * PAUSE_MAX);
+        pace.applied(&tick, REMEMBERED, REMEMBERED + PAUSE_MAX);
+        assert_eq!(pace.pauses(REMEMBERED).count(), 0);
     }
 }

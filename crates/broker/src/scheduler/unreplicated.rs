@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use admission::RateLimits;
 use journal::Lag;
 use tracing::warn;
 use types::TenantId;
@@ -13,8 +14,8 @@ const BYTES_PER_SECOND: f64 = 256.0 * 1024.0;
 const STEADY_BYTES_PER_SECOND: f64 = 1024.0 * 1024.0;
 /// How long snapshots and cleaning wait for a replica. The log grows meanwhile, and a copy may never end.
 const MAINTENANCE_WAIT_MAX: Duration = Duration::from_secs(600);
-/// How soon the commit thread looks again whether the replica has caught up.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// How soon the commit thread polls whether the replica has caught up.
+const POLL_EVERY: Duration = Duration::from_millis(100);
 
 /// Each account's part of a replica's lag. It is an estimate: all parts shrink alike as the replica catches up.
 #[derive(Debug, Default)]
@@ -23,18 +24,18 @@ pub(crate) struct Unreplicated {
     by_account: Option<BTreeMap<TenantId, u64>>,
     /// How much of the lag one account may have; none while the replica is near.
     share: Option<u64>,
-    /// Until when the accounts wait that are beyond their share, in monotonic time: each by itself during a copy, else all under `None`.
-    rest_ends: BTreeMap<Option<TenantId>, Duration>,
+    /// Limits the accounts that are beyond their share: each by itself during a copy, else all under `None`.
+    limits: RateLimits<Option<TenantId>>,
     is_copying: bool,
     /// When the lag was last reported, in monotonic time.
-    looked_at: Duration,
+    sampled_at: Duration,
     /// Since when the replica has been far behind or copying, in monotonic time.
     behind_since: Option<Duration>,
 }
 
 impl Unreplicated {
-    /// Hears how far the replica is behind.
-    pub(crate) fn look(&mut self, lag: Option<Lag>, now: Duration) {
+    /// Records how far the replica is behind.
+    pub(crate) fn sample(&mut self, lag: Option<Lag>, now: Duration) {
         let Some(lag) = lag else {
             *self = Self::default();
             return;
@@ -42,7 +43,7 @@ impl Unreplicated {
         self.is_copying = lag.is_copying;
         let is_behind = lag.is_copying || lag.exceeds.is_some();
         self.behind_since = is_behind.then(|| self.behind_since.unwrap_or(now));
-        let passed = now.saturating_sub(std::mem::replace(&mut self.looked_at, now));
+        let passed = now.saturating_sub(std::mem::replace(&mut self.sampled_at, now));
         let parts = self.by_account.get_or_insert_default();
         if lag.is_copying {
             let steady = (passed.as_secs_f64() * STEADY_BYTES_PER_SECOND) as u64;
@@ -62,7 +63,7 @@ impl Unreplicated {
             .exceeds
             .map(|max| share_of(max, parts.values().copied().collect()));
         if self.share.is_none() {
-            self.rest_ends.clear();
+            self.limits.expire(Duration::MAX);
         }
     }
 
@@ -72,7 +73,7 @@ impl Unreplicated {
             .is_some_and(|since| now < since + MAINTENANCE_WAIT_MAX)
     }
 
-    /// Hears that an account has added so many bytes to a batch.
+    /// Records that an account has added so many bytes to a batch.
     pub(crate) fn wrote(&mut self, account: Option<TenantId>, bytes: u64, now: Duration) {
         let (Some(parts), Some(account)) = (&mut self.by_account, account) else {
             return;
@@ -80,28 +81,21 @@ impl Unreplicated {
         let part = parts.entry(account).or_default();
         *part += bytes;
         if self.share.is_some_and(|share| *part > share) {
-            let rest = Duration::from_secs_f64(bytes as f64 / BYTES_PER_SECOND);
-            if self.is_copying && !self.rest_ends.contains_key(&Some(account)) {
+            if self.is_copying && self.limits.paused_until(Some(account)).is_zero() {
                 warn!(%account, "an account is slowed down until the replica has copied the data set");
             }
-            let end = self
-                .rest_ends
-                .entry(self.is_copying.then_some(account))
-                .or_default();
-            *end = now.max(*end) + rest;
+            let cost = Duration::from_secs_f64(bytes as f64 / BYTES_PER_SECOND);
+            self.limits
+                .charge(self.is_copying.then_some(account), now, now, cost);
         }
     }
 
-    /// Returns who rests now, and when to look again.
-    pub(crate) fn rests(&self, now: Duration) -> impl Iterator<Item = (TenantId, Duration)> {
-        let parts = self
-            .by_account
-            .iter()
-            .filter(|_| !self.rest_ends.is_empty())
-            .flatten();
-        parts.filter_map(move |(account, part)| {
-            let end = *self.rest_ends.get(&self.is_copying.then_some(*account))?;
-            (*part > self.share? && end > now).then(|| (*account, end.min(now + LOOK_EVERY)))
+    /// Returns who is paused now, and when to poll again.
+    pub(crate) fn pauses(&self, now: Duration) -> impl Iterator<Item = (TenantId, Duration)> {
+        let parts = self.by_account.iter().filter(|_| self.share.is_some());
+        parts.flatten().filter_map(move |(account, part)| {
+            let end = self.limits.paused_until(self.is_copying.then_some(*account));
+            (*part > self.share? && end > now).then(|| (*account, end.min(now + POLL_EVERY)))
         })
     }
 }
@@ -139,12 +133,12 @@ mod tests {
     }
 
     #[test]
-    fn during_a_long_copy_a_flood_stays_slow_and_a_steady_writer_never_rests() {
+    fn during_a_long_copy_a_flood_stays_slow_and_a_steady_writer_never_pauses() {
         let (flood, steady) = ("000000000001".parse().unwrap(), "000000000002".parse().unwrap());
         let (mut unreplicated, mut bytes, mut flooded) = (Unreplicated::default(), 0, 0);
-        for now in (0..3_000).map(|tenths| LOOK_EVERY * tenths) {
+        for now in (0..3_000).map(|tenths| POLL_EVERY * tenths) {
             let exceeds = Some(32 * MIB).filter(|max| bytes > *max);
-            unreplicated.look(
+            unreplicated.sample(
                 Some(Lag {
                     bytes,
                     exceeds,
@@ -152,9 +146,9 @@ mod tests {
                 }),
                 now,
             );
-            let resting = Vec::from_iter(unreplicated.rests(now).map(|(account, _)| account));
-            assert!(!resting.contains(&steady), "{now:?}");
-            if resting.is_empty() {
+            let paused = Vec::from_iter(unreplicated.pauses(now).map(|(account, _)| account));
+            assert!(!paused.contains(&steady), "{now:?}");
+            if paused.is_empty() {
                 unreplicated.wrote(Some(flood), 2 * MIB, now);
                 (bytes, flooded) = (bytes + 2 * MIB, flooded + 2 * MIB);
             }
@@ -167,10 +161,10 @@ mod tests {
     }
 
     #[test]
-    fn during_a_copy_an_account_rests_only_for_its_own_writes() {
+    fn during_a_copy_an_account_pauses_only_for_its_own_writes() {
         let (flood, busy) = ("000000000001".parse().unwrap(), "000000000002".parse().unwrap());
         let (mut unreplicated, at) = (Unreplicated::default(), Duration::from_secs);
-        unreplicated.look(
+        unreplicated.sample(
             Some(Lag {
                 bytes: 2 * MIB,
                 exceeds: Some(MIB),
@@ -180,17 +174,17 @@ mod tests {
         );
         unreplicated.wrote(Some(flood), 20 * MIB, at(0));
         unreplicated.wrote(Some(busy), 2 * MIB, at(0));
-        let resting = |now| Vec::from_iter(unreplicated.rests(now).map(|(account, _)| account));
-        assert_eq!(resting(at(7)), [flood, busy]);
-        assert_eq!(resting(at(8)), [flood]);
+        let paused = |now| Vec::from_iter(unreplicated.pauses(now).map(|(account, _)| account));
+        assert_eq!(paused(at(7)), [flood, busy]);
+        assert_eq!(paused(at(8)), [flood]);
     }
 
     #[test]
-    fn only_the_account_that_caused_the_lag_rests_and_only_while_the_replica_is_far() {
+    fn only_the_account_that_caused_the_lag_pauses_and_only_while_the_replica_is_far() {
         let (heavy, light) = ("000000000001".parse().unwrap(), "000000000002".parse().unwrap());
         let (mut unreplicated, at) = (Unreplicated::default(), Duration::from_secs);
-        let mut resting = |bytes, exceeds, written: &[(TenantId, u64)], now| {
-            unreplicated.look(
+        let mut paused = |bytes, exceeds, written: &[(TenantId, u64)], now| {
+            unreplicated.sample(
                 Some(Lag {
                     bytes,
                     exceeds,
@@ -201,22 +195,22 @@ mod tests {
             for (account, bytes) in written {
                 unreplicated.wrote(Some(*account), *bytes, now);
             }
-            Vec::from_iter(unreplicated.rests(now).map(|(account, _)| account))
+            Vec::from_iter(unreplicated.pauses(now).map(|(account, _)| account))
         };
         let far = Some(16 * MIB);
-        assert_eq!(resting(0, None, &[(light, 500 * MIB)], at(0)), []);
-        assert_eq!(resting(MIB, None, &[(heavy, 20 * MIB)], at(1)), []);
+        assert_eq!(paused(0, None, &[(light, 500 * MIB)], at(0)), []);
+        assert_eq!(paused(MIB, None, &[(heavy, 20 * MIB)], at(1)), []);
         assert_eq!(
-            resting(21 * MIB, far, &[(heavy, MIB), (light, MIB)], at(2)),
+            paused(21 * MIB, far, &[(heavy, MIB), (light, MIB)], at(2)),
             [heavy]
         );
-        assert_eq!(resting(23 * MIB, far, &[], at(5)), [heavy]);
-        assert_eq!(resting(23 * MIB, far, &[], at(6)), [], "it is slow, not stopped");
-        assert_eq!(resting(23 * MIB, far, &[(heavy, MIB)], at(6)), [heavy]);
-        assert_eq!(resting(15 * MIB, None, &[(heavy, MIB)], at(7)), []);
-        assert_eq!(resting(15 * MIB, None, &[(light, 15 * MIB)], at(8)), []);
+        assert_eq!(paused(23 * MIB, far, &[], at(5)), [heavy]);
+        assert_eq!(paused(23 * MIB, far, &[], at(6)), [], "it is slow, not stopped");
+        assert_eq!(paused(23 * MIB, far, &[(heavy, MIB)], at(6)), [heavy]);
+        assert_eq!(paused(15 * MIB, None, &[(heavy, MIB)], at(7)), []);
+        assert_eq!(paused(15 * MIB, None, &[(light, 15 * MIB)], at(8)), []);
         assert_eq!(
-            resting(31 * MIB, far, &[(heavy, MIB)], at(9)),
+            paused(31 * MIB, far, &[(heavy, MIB)], at(9)),
             [heavy, light],
             "heavy writers share one rate"
         );

@@ -1,0 +1,105 @@
+//! Reads the contents that are still needed out of an old segment, a piece at a time.
+
+use std::sync::Arc;
+
+use journal::File;
+use queue_core::PartitionSnapshot;
+use tracing::error;
+
+use crate::store::contents::{ContentsSnapshot, Stored, Unread};
+use crate::store::copies::{self, Sharers};
+use crate::store::sparse::PIECE_BYTES;
+
+/// A segment that is being emptied.
+#[derive(Debug)]
+pub(crate) struct Segment {
+    segment: u32,
+    file: Arc<dyn File>,
+    /// What is left, the last first.
+    left: Vec<Sharers<Stored>>,
+    damaged: u64,
+}
+
+/// A content that was read.
+pub(crate) type ReadContent = Sharers<Vec<u8>>;
+
+/// What one piece of work came to.
+#[derive(Debug)]
+pub(crate) enum ReadContents {
+    /// Some contents, and perhaps there are more.
+    Some {
+        rest: Segment,
+        contents: Vec<ReadContent>,
+    },
+    /// There is nothing more; so many contents could not be read.
+    End { segment: u32, damaged: u64 },
+}
+
+impl Segment {
+    /// Finds what the segment holds. `state` and `contents` are of the same moment.
+    pub(crate) fn begin(
+        segment: u32,
+        file: Arc<dyn File>,
+        state: &PartitionSnapshot,
+        contents: &ContentsSnapshot,
+    ) -> Self {
+        let slots = contents.slots_in(segment).filter_map(|(slot, place, crc)| {
+            let (id, bytes) = state.content(slot)?;
+            Some((slot, id, Stored { place, bytes, crc }))
+        });
+        let mut left = copies::group(slots);
+        left.sort_by_key(|sharers| std::cmp::Reverse(sharers.source.place));
+        Self {
+            segment,
+            file,
+            left,
+            damaged: 0,
+        }
+    }
+
+    pub(crate) fn segment(&self) -> u32 {
+        self.segment
+    }
+
+    /// Reads the next contents.
+    pub(crate) fn read(mut self) -> ReadContents {
+        let mut contents = Vec::new();
+        while contents.is_empty() && !self.left.is_empty() {
+            let (mut piece, mut piece_bytes) = (Vec::new(), 0);
+            while let Some(next) = self.left.pop_if(|_| piece_bytes < PIECE_BYTES) {
+                piece_bytes += next.source.bytes as usize + next.slots.len() * copies::SLOT_BYTES;
+                piece.push(next);
+            }
+            let read = Stored::read_all(
+                &*self.file,
+                &Vec::from_iter(piece.iter().map(|sharers| sharers.source)),
+            );
+            for (Sharers { id, slots, source }, read) in piece.into_iter().zip(read) {
+                match read {
+                    Ok(source) => contents.push(Sharers { id, slots, source }),
+                    Err(Unread::Damaged(reason)) => self.report(source, &reason),
+                    // The segment is cleaned another time.
+                    Err(Unread::Away) => self.left.clear(),
+                }
+            }
+        }
+        if contents.is_empty() {
+            return ReadContents::End {
+                segment: self.segment,
+                damaged: self.damaged,
+            };
+        }
+        ReadContents::Some { rest: self, contents }
+    }
+
+    fn report(&mut self, stored: Stored, reason: &str) {
+        self.damaged += 1;
+        error!(
+            segment = stored.place.segment,
+            offset = stored.place.offset,
+            bytes = stored.bytes,
+            reason,
+            "a message body is damaged: its segment is kept"
+        );
+    }
+}

@@ -1,0 +1,37 @@
+//! What maintenance works on, and whom it reports to.
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::time::Duration;
+
+use journal::Journal;
+
+use crate::capacity::room::Found;
+use crate::maintenance::peers::Peers;
+use crate::maintenance::process::Process;
+use crate::owner::observer::Observer;
+use crate::owner::state::Owner;
+use crate::protocol::clock::Clock;
+use crate::protocol::forwarder::Forwarder;
+use crate::protocol::request::ReplyTo;
+
+/// The arguments of one round of maintenance.
+pub(crate) struct Site<'a> {
+    pub(crate) journal: &'a mut dyn Journal,
+    pub(crate) owner: &'a mut Owner<ReplyTo>,
+    pub(crate) clock: &'a Arc<dyn Clock>,
+    pub(crate) process: &'a dyn Process,
+    pub(crate) observer: &'a dyn Observer,
+    pub(crate) forwarder: Option<&'a dyn Forwarder>,
+    pub(crate) peers: Option<&'a dyn Peers>,
+    /// Where readiness checks read whose sends are refused.
+    pub(crate) disk: &'a Found,
+    /// The least free memory that a follower has reported since the last sample; `u64::MAX` if none has.
+    pub(crate) follower_memory_left: &'a AtomicU64,
+}
+
+impl Site<'_> {
+    pub(crate) fn now(&self) -> Duration {
+        self.clock.monotonic()
+    }
+}
