@@ -18,8 +18,10 @@ mod protocol;
 mod scheduler;
 mod store;
 
-pub use capacity::room::{Fullness, Margin, Refused, Writable, reserve_bytes, segment_bytes_max};
-pub use capacity::{ConfiguredAccounts, HeldLimits, has_room_for_queue};
+pub use capacity::{
+    ConfiguredAccounts, Fullness, HeldLimits, Margin, Refused, Writable, has_room_for_queue, reserve_bytes,
+    segment_bytes_max,
+};
 pub use handle::broker::Broker;
 pub use handle::dry_run::dry_run;
 pub use handle::find_message::FoundMessages;
@@ -32,8 +34,7 @@ pub use handle::permitted::Right;
 pub use handle::receive::{ReceiveOptions, Received};
 pub use handle::retry::Retry;
 pub use handle::take::Take;
-pub use maintenance::peers::Peers;
-pub use maintenance::process::{OsProcess, Process, Work};
+pub use maintenance::{OsProcess, Peers, Process, Work};
 pub use offline::convert::convert;
 pub use offline::export::{Export, ExportIndex, ExportedContents};
 pub use offline::import::Import;
@@ -41,9 +42,7 @@ pub use offline::inspect::{Inspection, StateInspection, inspect};
 pub use offline::repair::{Dropped, Repair, repair};
 pub use offline::restore::{Incomplete, Restoration};
 pub use offline::salvage::Salvage;
-pub use owner::agreement::Checkpoint;
-pub use owner::observer::{Commit, JobCount, NoObserver, Observer};
-pub use owner::state::{Limits, Now, Owner, Turn};
+pub use owner::{Checkpoint, Commit, JobCount, Limits, NoObserver, Now, Observer, Owner, Turn};
 pub use partition::contents_pool::BudgetLimits;
 pub use partition::handle::Status;
 pub use partition::inbox::InboxLimits;
@@ -64,6 +63,6 @@ pub use protocol::request::{
 };
 pub use protocol::share::Pool;
 pub use queue_core::{LEVEL, level_max};
-pub use store::contents::{Contents, ContentsSnapshot, Held, Stored};
-pub use store::progress::Progress;
-pub use store::replay::{Recovered, Restoring, recover, write_snapshot};
+pub use store::{
+    Contents, ContentsSnapshot, Held, Progress, Recovered, Restoring, Stored, recover, write_snapshot,
+};

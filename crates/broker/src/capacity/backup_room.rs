@@ -11,8 +11,7 @@ use journal::Journal;
 use types::TenantId;
 
 use crate::capacity::peaks::RETURNS_WITHIN;
-use crate::store::contents::Contents;
-use crate::store::sparse::is_sparse;
+use crate::store::{Contents, is_sparse};
 
 /// Lives as long as a backup holds its segments.
 pub(crate) type Hold = Arc<()>;

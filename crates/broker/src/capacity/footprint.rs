@@ -16,7 +16,7 @@ use crate::capacity::backup_room::{BackupRoom, Hold};
 use crate::capacity::peaks::Peaks;
 use crate::capacity::room::{Headroom, WARN_EVERY};
 use crate::capacity::shares::{Shares, State, snapshot_bytes, snapshot_bytes_of};
-use crate::store::contents::Contents;
+use crate::store::Contents;
 
 /// What a job adds to the last snapshot and the next with a few attempts, an error and a short result. It can add six times as much.
 const JOB_GROWTH_BYTES: u64 = 2 << 10;

@@ -4,16 +4,19 @@
 //! account takes of the disk (`footprint.rs`) and of the process (`memory.rs`).
 
 mod admit;
-pub(crate) mod backup_room;
+mod backup_room;
 mod footprint;
 mod limits;
 mod memory;
 mod peaks;
-pub(crate) mod room;
+mod room;
 mod shares;
 
 pub(crate) use admit::Capacity;
+pub(crate) use backup_room::Hold;
 pub(crate) use footprint::DiskSample;
 pub use limits::{ConfiguredAccounts, HeldLimits, has_room_for_queue};
 pub(crate) use memory::REPORT_EVERY;
+pub(crate) use room::{Found, LOOK_EVERY, Room, SnapshotRoom};
+pub use room::{Fullness, Margin, Refused, Writable, reserve_bytes, segment_bytes_max};
 pub(crate) use shares::{State, Totals, snapshot_bytes};

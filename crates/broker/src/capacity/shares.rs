@@ -11,7 +11,7 @@ use queue_core::{Held, Partition};
 use types::{TenantId, Timestamp};
 
 use crate::capacity::limits::HeldLimits;
-use crate::store::contents::Contents;
+use crate::store::Contents;
 
 /// What is reserved for each job that retention can still quarantine, as nobody can refuse that.
 pub(super) const QUARANTINE_BYTES: u64 = 128;

@@ -14,11 +14,11 @@ use queue_core::{AttributeChange, Command, EnqueueEntry, Enqueued, Handle, MoveT
 use tokio::time::{Instant, sleep_until};
 use types::{LogIndex, MessageId, QueueId, QueueKey, QueueName, TenantId, Term, Timestamp, WallTime, limits};
 
-use crate::capacity::room::Writable;
+use crate::capacity::Writable;
 use crate::handle::forwarded::Asker;
 use crate::handle::receive::{ReceiveOptions, Received};
 use crate::handle::route::Route;
-use crate::maintenance::process::Work;
+use crate::maintenance::Work;
 use crate::partition::driver::Driver;
 use crate::partition::handle::{PartitionHandle, Status};
 use crate::partition::options::{BrokerOptions, JournalOpener};
@@ -26,7 +26,7 @@ use crate::partition::policies::QueuePolicy;
 use crate::partition::resources::Resources;
 use crate::protocol::error::BrokerError;
 use crate::protocol::request::{Answer, QueueDescription, QueuePage, Read, Request};
-use crate::store::progress::Progress;
+use crate::store::Progress;
 
 /// How often a node that starts checks whether it has caught up.
 const CATCH_UP_POLL: Duration = Duration::from_millis(100);

@@ -13,7 +13,7 @@ use turns::spawn_waiting;
 use crate::partition::contents_pool::ContentsPool;
 use crate::protocol::error::BrokerError;
 use crate::protocol::request::{ReceivedMessage, Taken};
-use crate::store::contents::{Held, Stored, Unread};
+use crate::store::{Held, Stored, Unread};
 
 /// What became of the messages of one receive.
 #[derive(Debug, Default)]

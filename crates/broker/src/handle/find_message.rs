@@ -12,7 +12,7 @@ use types::{MessageId, QueueKey, Sequence, Slot};
 use crate::handle::broker::Broker;
 use crate::protocol::error::BrokerError;
 use crate::protocol::request::{Look, Taken};
-use crate::store::contents::Held;
+use crate::store::Held;
 
 /// Messages that the commit thread looks up in one step.
 const BATCH: usize = 512;

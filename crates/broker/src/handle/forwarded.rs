@@ -17,7 +17,7 @@ use crate::protocol::forward::{
     EMPTY_BYTES_MAX, RIGHTS_LEVEL, decode_request, delivery_bytes_max, encode_reply, share_level,
 };
 use crate::protocol::request::{Receive, ReceivedMessage, Reply, Request, Taken};
-use crate::store::contents::Held;
+use crate::store::Held;
 
 /// The node that has sent a request on.
 #[derive(Debug, Clone, Copy)]

@@ -11,14 +11,13 @@ use queue_core::{PartitionSnapshot, PayloadId};
 use tokio::time::Instant;
 use types::{LogIndex, Slot, WallTime};
 
-use crate::capacity::backup_room::Hold;
+use crate::capacity::Hold;
 use crate::handle::broker::Broker;
 use crate::partition::driver::Driver;
 use crate::partition::handle::Status;
 use crate::protocol::error::BrokerError;
 use crate::protocol::request::{Read, Request};
-use crate::store::contents::{ContentsSnapshot, Held, Stored};
-use crate::store::replay::write_state;
+use crate::store::{ContentsSnapshot, Held, Stored, write_state};
 
 /// How long a node may take to come to what the one that leads has applied.
 const CATCH_UP: Duration = Duration::from_secs(10);

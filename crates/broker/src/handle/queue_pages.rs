@@ -8,7 +8,7 @@ use tokio::time::timeout;
 use types::QueueKey;
 
 use crate::handle::broker::Broker;
-use crate::owner::reads::PAGE_QUEUES;
+use crate::owner::PAGE_QUEUES;
 use crate::protocol::error::BrokerError;
 use crate::protocol::request::{Look, Shown};
 

@@ -12,8 +12,7 @@ use tracing::warn;
 use crate::maintenance::segment::{ReadContent, ReadContents, Segment};
 use crate::maintenance::site::Site;
 use crate::maintenance::threads::{Finished, Threads};
-use crate::store::copies::{self, Sharers};
-use crate::store::sparse::{copied_bytes, is_sparse};
+use crate::store::{Sharers, copied_bytes, copies, is_sparse};
 
 /// Bytes of contents that are written from memory at a time.
 const PINNED_PIECE_BYTES: usize = 1 << 20;

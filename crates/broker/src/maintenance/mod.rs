@@ -1,11 +1,19 @@
 //! What the commit thread does between turns: snapshots, cleaning, defragmentation.
 
-pub(crate) mod cleaning;
-pub(crate) mod defragment;
-pub(crate) mod peers;
-pub(crate) mod process;
-pub(crate) mod runner;
+mod cleaning;
+mod defragment;
+mod peers;
+mod process;
+mod runner;
 mod segment;
-pub(crate) mod site;
-pub(crate) mod snapshots;
-pub(crate) mod threads;
+mod site;
+mod snapshots;
+mod threads;
+
+pub(crate) use defragment::Relocated;
+pub use peers::Peers;
+pub use process::{OsProcess, Process, Work};
+pub(crate) use runner::{Maintenance, keep_reading};
+pub(crate) use site::Site;
+pub(crate) use snapshots::store;
+pub(crate) use threads::Threads;

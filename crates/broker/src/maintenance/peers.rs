@@ -4,8 +4,8 @@ use std::fmt::Debug;
 
 use journal::Space;
 
-use crate::capacity::room::{Fullness, Margin};
-use crate::owner::agreement::Checkpoint;
+use crate::capacity::{Fullness, Margin};
+use crate::owner::Checkpoint;
 
 /// The other nodes. No method may block.
 pub trait Peers: Debug + Send + Sync {

@@ -10,15 +10,13 @@ use queue_core::PartitionSnapshot;
 use tracing::{error, warn};
 use types::LogIndex;
 
-use crate::capacity::room::{Fullness, LOOK_EVERY, Refused, Room};
-use crate::capacity::{DiskSample, REPORT_EVERY, snapshot_bytes};
+use crate::capacity::{DiskSample, Fullness, LOOK_EVERY, REPORT_EVERY, Refused, Room, snapshot_bytes};
 use crate::maintenance::cleaning::Cleaning;
 use crate::maintenance::defragment::{Defragmenter, Relocated};
 use crate::maintenance::site::Site;
 use crate::maintenance::snapshots::Snapshots;
 use crate::maintenance::threads::{Finished, Threads};
-use crate::owner::agreement::Checkpoint;
-use crate::owner::state::{Now, Owner};
+use crate::owner::{Checkpoint, Now, Owner};
 use crate::protocol::forward::{MEMORY_LEVEL, encode_request};
 use crate::protocol::request::{ReplyTo, Request};
 

@@ -6,9 +6,7 @@ use journal::File;
 use queue_core::PartitionSnapshot;
 use tracing::error;
 
-use crate::store::contents::{ContentsSnapshot, Stored, Unread};
-use crate::store::copies::{self, Sharers};
-use crate::store::sparse::PIECE_BYTES;
+use crate::store::{ContentsSnapshot, PIECE_BYTES, Sharers, Stored, Unread, copies};
 
 /// A segment that is being emptied.
 #[derive(Debug)]

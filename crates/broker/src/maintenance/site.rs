@@ -6,11 +6,10 @@ use std::time::Duration;
 
 use journal::Journal;
 
-use crate::capacity::room::Found;
+use crate::capacity::Found;
 use crate::maintenance::peers::Peers;
 use crate::maintenance::process::Process;
-use crate::owner::observer::Observer;
-use crate::owner::state::Owner;
+use crate::owner::{Observer, Owner};
 use crate::protocol::clock::Clock;
 use crate::protocol::forwarder::Forwarder;
 use crate::protocol::request::ReplyTo;

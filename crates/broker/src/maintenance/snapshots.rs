@@ -10,13 +10,11 @@ use queue_core::{Command, Partition};
 use tracing::{info, warn};
 use types::{LogIndex, WallTime};
 
-use crate::capacity::room::SnapshotRoom;
-use crate::capacity::snapshot_bytes;
+use crate::capacity::{SnapshotRoom, snapshot_bytes};
 use crate::maintenance::site::Site;
 use crate::maintenance::threads::{Finished, Threads};
 use crate::protocol::request::{Input, Request};
-use crate::store::contents::ContentsSnapshot;
-use crate::store::replay::write_snapshot;
+use crate::store::{ContentsSnapshot, write_snapshot};
 
 /// A start applies the log since the last snapshot again. It is to take no longer than this, or than a few snapshots if those take long.
 const APPLYING_MAX: Duration = Duration::from_secs(5);

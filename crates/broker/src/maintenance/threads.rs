@@ -8,7 +8,7 @@ use tracing::warn;
 
 use crate::maintenance::process::Process;
 use crate::maintenance::segment::ReadContents;
-use crate::owner::agreement::Checkpoint;
+use crate::owner::Checkpoint;
 
 /// What other threads hand back to the commit thread.
 pub(crate) enum Finished {

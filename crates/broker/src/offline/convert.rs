@@ -6,7 +6,7 @@ use journal::{Disk, JournalError, LocalJournal, LocalOptions, Lock, RaftSnapshot
 use types::LogIndex;
 
 use crate::offline::rewrite::store_whole;
-use crate::store::replay::recover;
+use crate::store::recover;
 
 /// Converts a directory whose lock the caller holds; `describe` says, for the last entry, what the snapshot of the node is
 /// and what its log begins with. A crash leaves the directory as it was, or converted. Returns the last entry; none if there

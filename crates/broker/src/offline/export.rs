@@ -11,9 +11,7 @@ use queue_core::PayloadId;
 use types::{LogIndex, Slot};
 
 use crate::handle::frozen::{DamagedContent, read_stored};
-use crate::store::contents::{Contents, Held};
-use crate::store::copies;
-use crate::store::replay::{recover, write_state};
+use crate::store::{Contents, Held, copies, recover, write_state};
 
 /// A state that is sent to other nodes, with what its contents are read from. As long as it lives, no segment of it is used
 /// for anything else.

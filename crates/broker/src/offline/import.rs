@@ -7,10 +7,8 @@ use journal::{File, JournalError, Place, Replay, ReplayError, SnapshotReceipt, S
 use queue_core::PayloadId;
 use types::{LogIndex, Slot};
 
-use crate::maintenance::snapshots::store;
-use crate::store::contents::{Contents, Stored};
-use crate::store::copies::{self, Copies};
-use crate::store::replay::recover;
+use crate::maintenance::store;
+use crate::store::{Contents, Copies, Stored, copies, recover};
 
 /// What was received so far. The state is kept in memory until it takes the place of this node's own; contents lie where
 /// they were written as they came.

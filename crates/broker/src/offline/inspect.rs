@@ -8,8 +8,7 @@ use journal::{Corruption, Discarding, Disk, File, Journal, JournalError, Layout,
 use queue_core::{Handle, Queue};
 use types::{LeaseToken, QueueKey, Slot};
 
-use crate::store::contents::{Held, Stored};
-use crate::store::replay::{Recovered, Restoring, recover};
+use crate::store::{Held, Recovered, Restoring, Stored, recover};
 
 /// What a data directory holds.
 #[derive(Debug)]

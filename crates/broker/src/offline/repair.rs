@@ -17,8 +17,7 @@ use types::{LogIndex, QueueId, QueueKey};
 
 use crate::offline::inspect::{messages, read_contents, read_stored, slots};
 use crate::offline::rewrite::{COPIES_BYTES, DISCARD_MAX, entry_of, store_whole, write_copies};
-use crate::store::copies::{self, Sharers};
-use crate::store::replay::{Recovered, recover};
+use crate::store::{Recovered, Sharers, copies, recover};
 
 /// What a repair found and did.
 #[derive(Debug, Default)]

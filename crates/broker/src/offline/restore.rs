@@ -10,8 +10,7 @@ use types::{LogIndex, QueueKey, Slot};
 
 use crate::offline::inspect::{StateInspection, contradiction, messages, slots};
 use crate::offline::rewrite::{COPIES_BYTES, store_whole, write_copies, write_whole};
-use crate::store::copies;
-use crate::store::replay::{Recovered, recover};
+use crate::store::{Recovered, copies, recover};
 
 /// What is written before it is made durable: without a limit one sync at the end would stop the machine for a while.
 const SYNC_BYTES: u64 = 32 << 20;

@@ -5,9 +5,8 @@ use std::io;
 use journal::{Journal, JournalError, SnapshotReceipt, SnapshotSink};
 use queue_core::{Command, EntryEncoder};
 
-use crate::maintenance::snapshots::store;
-use crate::store::copies::{self, Copies};
-use crate::store::replay::{Recovered, write_snapshot};
+use crate::maintenance::store;
+use crate::store::{Copies, Recovered, copies, write_snapshot};
 
 /// Messages that one command discards.
 pub(super) const DISCARD_MAX: usize = 10_000;

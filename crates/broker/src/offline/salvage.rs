@@ -11,8 +11,7 @@ use types::{LeaseToken, LogIndex, QueueId, QueueKey, Slot};
 use crate::handle::broker::Broker;
 use crate::offline::inspect::{messages, slots};
 use crate::offline::rewrite::{DISCARD_MAX, entry_of, write_whole};
-use crate::store::contents::{Contents, Held, Stored};
-use crate::store::replay::{Recovered, recover, write_snapshot};
+use crate::store::{Contents, Held, Recovered, Stored, recover, write_snapshot};
 
 /// A state that needs nothing of what was lost.
 #[derive(Debug)]

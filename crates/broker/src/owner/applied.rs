@@ -7,12 +7,12 @@ use journal::{Place, ReplayError, Ticket};
 use queue_core::{Applied, Command, Effect, EnqueueEntry, Enqueued, Entry, Outcome, QueueError, entry_hash};
 use types::{LogIndex, QueueKey, Timestamp};
 
-use crate::deliveries::waiters::Waiter;
+use crate::deliveries::Waiter;
 use crate::owner::agreement::{COMPARED_EVERY, Checkpoint};
 use crate::owner::batch::{Batch, Origin, Pending};
 use crate::owner::state::{Now, Owner, Turn, missing};
 use crate::protocol::request::{Reply, Submitted, Taken, WaiterId};
-use crate::store::written::Written;
+use crate::store::Written;
 
 /// How long the owner leaves a journal alone that refused a batch, with what it proposes by itself.
 const QUIET: Duration = Duration::from_millis(100);

@@ -7,9 +7,9 @@ use journal::Ticket;
 use queue_core::{COMMAND_BYTES_MAX, Command};
 use types::{QueueId, TenantId, Timestamp, WallTime};
 
-use crate::deliveries::waiters::Waiter;
+use crate::deliveries::Waiter;
 use crate::protocol::request::WaiterId;
-use crate::scheduler::allowance::Work;
+use crate::scheduler::Work;
 
 /// A batch closes when its entry has so many bytes; one command always fits.
 pub(crate) const BATCH_BYTES: usize = 256 * 1024;

@@ -12,8 +12,8 @@ use crate::owner::shown::LastShown;
 use crate::owner::state::{Now, Owner, Turn, queues_with_policy};
 use crate::owner::state_clock::StateClock;
 use crate::protocol::request::{Input, Reply, Request};
-use crate::scheduler::backlog::Scheduler;
-use crate::store::replay::Recovered;
+use crate::scheduler::Scheduler;
+use crate::store::Recovered;
 
 impl<R> Owner<R> {
     /// Begins to lead, or goes on after a while in which this process was not sure of it.

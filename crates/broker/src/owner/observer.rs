@@ -6,7 +6,7 @@ use std::time::Duration;
 use journal::Space;
 use queue_core::{Command, Enqueued, Operations, Outcome, QueueError};
 
-use crate::capacity::room::Refused;
+use crate::capacity::Refused;
 
 /// One commit of a batch.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -6,12 +6,11 @@ use std::time::Duration;
 use queue_core::{Command, EntryEncoder, JOBS_LEVEL, NAMED_LEVEL, Queue, QueueError};
 use types::{QueueId, TenantId, Timestamp};
 
-use crate::deliveries::tracker::PEEK_PATIENCE;
-use crate::deliveries::waiters::Waiter;
+use crate::deliveries::{PEEK_PATIENCE, Waiter};
 use crate::owner::batch::{BATCH_BYTES, Origin, Pending, WITH_RECEIVES_BYTES};
 use crate::owner::state::{Now, Owner, Turn, missing};
 use crate::protocol::request::{Receive, Reply};
-use crate::scheduler::allowance::{COMMAND_WORK, Work};
+use crate::scheduler::{COMMAND_WORK, Work};
 
 impl<R> Owner<R> {
     /// Takes a receive: makes it a command if it may find something, and otherwise lets it wait or answers it.

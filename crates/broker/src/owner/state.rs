@@ -16,7 +16,7 @@ use queue_core::{Command, EntryEncoder, Partition, PartitionSnapshot, PayloadId,
 use types::{LogIndex, QueueId, QueueKey, Slot, TenantId, Timestamp, TopicKey, WallTime, limits};
 
 use crate::capacity::{Capacity, HeldLimits, State};
-use crate::deliveries::tracker::Deliveries;
+use crate::deliveries::Deliveries;
 use crate::owner::agreement::Checkpoint;
 use crate::owner::batch::{Batches, Origin};
 use crate::owner::job_log::JobLog;
@@ -24,10 +24,8 @@ use crate::owner::observer::{Commit, JobCount};
 use crate::owner::shown::LastShown;
 use crate::owner::state_clock::OwnerClock;
 use crate::protocol::request::{Read, Reply, Taken};
-use crate::scheduler::backlog::Scheduler;
-use crate::store::contents::{Contents, ContentsSnapshot};
-use crate::store::copies::Copies;
-use crate::store::replay::Recovered;
+use crate::scheduler::Scheduler;
+use crate::store::{Contents, ContentsSnapshot, Copies, Recovered};
 
 /// A reading of both clocks of the machine.
 #[derive(Debug, Clone, Copy)]

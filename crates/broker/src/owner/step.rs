@@ -10,7 +10,7 @@ use types::Timestamp;
 use crate::owner::batch::{BATCH_BYTES, Batch, Origin};
 use crate::owner::state::{Now, Owner, Turn, missing};
 use crate::protocol::request::{Input, Reply, Request, WaiterId, Write};
-use crate::scheduler::allowance::COMMAND_WORK;
+use crate::scheduler::COMMAND_WORK;
 
 impl<R> Owner<R> {
     /// Turns requests into a batch and writes its entry to `entry`; answers what needs no entry. Returns whether

@@ -7,7 +7,7 @@ use types::Timestamp;
 
 use crate::owner::batch::Origin;
 use crate::owner::state::Owner;
-use crate::scheduler::allowance::{TICK_WORK, Work};
+use crate::scheduler::{TICK_WORK, Work};
 
 /// Jobs that ended more recently are never forgotten to free memory.
 const JOBS_KEPT: Duration = Duration::from_secs(3_600);

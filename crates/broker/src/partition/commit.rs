@@ -15,15 +15,13 @@ use journal::{Event, Journal, JournalError, ProposeError, Source};
 use tracing::{error, info, warn};
 use types::Term;
 
-use crate::maintenance::defragment::Relocated;
-use crate::maintenance::runner::Maintenance;
-use crate::maintenance::site::Site;
-use crate::owner::state::{Now, Owner, Turn};
+use crate::maintenance::{Maintenance, Relocated, Site};
+use crate::owner::{Now, Owner, Turn};
 use crate::partition::handle::PartitionHandle;
 use crate::protocol::forward::{BEHIND_LEVEL, encode_request};
 use crate::protocol::request::{Input, Reply, ReplyTo, Request, Taken};
-use crate::scheduler::pace::BEHIND;
-use crate::store::contents::Held;
+use crate::scheduler::BEHIND;
+use crate::store::Held;
 
 /// Longest that the commit thread sleeps.
 const SLEEP_MAX: Duration = Duration::from_secs(60);

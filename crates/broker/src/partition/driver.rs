@@ -18,9 +18,9 @@ use journal::{Journal, JournalError};
 use tokio::task::yield_now;
 use tracing::{debug, error};
 
-use crate::capacity::backup_room::Hold;
-use crate::maintenance::process::Work;
-use crate::owner::state::Owner;
+use crate::capacity::Hold;
+use crate::maintenance::Work;
+use crate::owner::Owner;
 use crate::partition::commit::Committer;
 use crate::partition::handle::{PartitionHandle, Status};
 use crate::partition::inbox::KICK_REQUESTS;

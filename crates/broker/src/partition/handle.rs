@@ -10,10 +10,8 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep_until, timeout};
 use types::{LogIndex, QueueId, Timestamp};
 
-use crate::deliveries::forwarded::{Arrived, ForwardedReceives};
-use crate::deliveries::unconfirmed::Unconfirmed;
-use crate::owner::state::Now;
-use crate::owner::state_clock::SharedClock;
+use crate::deliveries::{Arrived, ForwardedReceives, Unconfirmed};
+use crate::owner::{Now, SharedClock};
 use crate::partition::inbox::Inbox;
 use crate::partition::options::BrokerOptions;
 use crate::partition::policies::Policies;
@@ -25,7 +23,7 @@ use crate::partition::topic_table::TopicTable;
 use crate::protocol::forward::{CONFIRMED_LEVEL, encode_request};
 use crate::protocol::forwarder::Forwarder;
 use crate::protocol::request::{Input, ReplyTo, Request, WaiterId};
-use crate::store::progress::Progress;
+use crate::store::Progress;
 
 /// How long a follower collects confirmations of answers before it sends them to the leader.
 const CONFIRMED_EVERY: Duration = Duration::from_millis(5);

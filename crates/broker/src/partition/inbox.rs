@@ -13,7 +13,7 @@ use types::TenantId;
 use crate::protocol::error::BrokerError;
 use crate::protocol::request::{Input, Reply};
 use crate::protocol::share::Pool;
-use crate::scheduler::backlog::Waiting;
+use crate::scheduler::Waiting;
 
 /// How much may wait for the commit thread; beyond it clients are told to come back later.
 #[derive(Debug, Clone, Copy)]

@@ -6,16 +6,14 @@ use admission::Meters;
 use journal::{Journal, JournalError};
 
 use crate::capacity::HeldLimits;
-use crate::maintenance::peers::Peers;
-use crate::maintenance::process::Process;
-use crate::owner::observer::Observer;
-use crate::owner::state::Limits;
+use crate::maintenance::{Peers, Process};
+use crate::owner::{Limits, Observer};
 use crate::partition::contents_pool::BudgetLimits;
 use crate::partition::inbox::InboxLimits;
 use crate::protocol::clock::Clock;
 use crate::protocol::forwarder::Forwarder;
 use crate::protocol::random::Random;
-use crate::store::replay::Recovered;
+use crate::store::Recovered;
 
 /// Opens the journal and replays it into the state; runs on the commit thread.
 pub type JournalOpener = Box<dyn FnOnce(&mut Recovered) -> Result<Box<dyn Journal>, JournalError> + Send>;

@@ -7,8 +7,7 @@ use tokio::sync::Notify;
 use turns::Turns;
 use types::{NodeId, TenantId};
 
-use crate::capacity::Totals;
-use crate::capacity::room::Found;
+use crate::capacity::{Found, Totals};
 use crate::partition::contents_pool::{BudgetLimits, ContentsPool};
 use crate::partition::drain::Drain;
 use crate::partition::rights::RightChanges;

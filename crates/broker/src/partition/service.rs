@@ -8,15 +8,14 @@ use journal::JournalError;
 use tracing::{error, info, warn};
 
 use crate::capacity::Capacity;
-use crate::deliveries::tracker::Deliveries;
-use crate::maintenance::runner::{Maintenance, keep_reading};
-use crate::maintenance::threads::Threads;
-use crate::owner::state::{Now, Owner, Turn};
+use crate::deliveries::Deliveries;
+use crate::maintenance::{Maintenance, Threads, keep_reading};
+use crate::owner::{Now, Owner, Turn};
 use crate::partition::commit::Committer;
 use crate::partition::handle::PartitionHandle;
 use crate::partition::options::JournalOpener;
 use crate::protocol::request::{Input, Reply, Request};
-use crate::store::replay::recover;
+use crate::store::recover;
 
 /// How far the clock of a node that follows may have been ahead of the leader's when it was kept: leases are of the leader's.
 const AHEAD_MAX: Duration = Duration::from_millis(500);

@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 use types::{LogIndex, QueueId, QueueKey, QueueName, TenantId, Term, Timestamp, WallTime, limits};
 
 use crate::protocol::share::{Pool, Shortage};
-use crate::store::contents::Held;
+use crate::store::Held;
 
 /// Names one receive, so that it can be cancelled while it waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]

@@ -1,6 +1,10 @@
 //! Decides which of the waiting requests go into the next batch.
 
-pub(crate) mod allowance;
-pub(crate) mod backlog;
-pub(crate) mod pace;
+mod allowance;
+mod backlog;
+mod pace;
 mod unreplicated;
+
+pub(crate) use allowance::{COMMAND_WORK, TICK_WORK, Work};
+pub(crate) use backlog::{Scheduler, Waiting};
+pub(crate) use pace::BEHIND;

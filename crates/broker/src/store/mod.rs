@@ -1,9 +1,18 @@
 //! Where the contents of messages lie, and how a state is rebuilt from the log.
 
-pub(crate) mod cache;
-pub(crate) mod contents;
+mod cache;
+mod contents;
 pub(crate) mod copies;
-pub(crate) mod progress;
-pub(crate) mod replay;
-pub(crate) mod sparse;
-pub(crate) mod written;
+mod progress;
+mod replay;
+mod sparse;
+mod written;
+
+pub(crate) use contents::Unread;
+pub use contents::{Contents, ContentsSnapshot, Held, Stored};
+pub(crate) use copies::{Copies, Sharers};
+pub use progress::Progress;
+pub(crate) use replay::write_state;
+pub use replay::{Recovered, Restoring, recover, write_snapshot};
+pub(crate) use sparse::{PIECE_BYTES, copied_bytes, is_sparse};
+pub(crate) use written::Written;

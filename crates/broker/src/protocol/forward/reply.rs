@@ -16,7 +16,7 @@ use crate::protocol::forward::fields::{
 use crate::protocol::forward::refusal::{error, put_error};
 use crate::protocol::request::{QueueDescription, QueuePage, Reply, Submitted, Taken};
 use crate::protocol::share::Pool;
-use crate::store::contents::Held;
+use crate::store::Held;
 
 mod kind {
     pub(super) const DONE: u8 = 1;
