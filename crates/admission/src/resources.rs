@@ -151,8 +151,16 @@ const TABLE: &[Row] = &[
         option: Some("broker.state_memory_max"),
         limit: "three quarters of the [memory](#memory)",
         when_full: THROTTLED,
-        // The reserve also takes growth that cannot be refused.
-        rule: |bytes| Rule::shared(bytes).with_reserve(bytes / 8, bytes / 64),
+        // The reserve also takes growth that cannot be refused. With a small limit, one queue is more than a small account holds.
+        rule: |bytes| Rule {
+            reserve: Reserve {
+                amount: bytes / 8,
+                holding: bytes / 64,
+                leave_times: 0,
+                admits_crossing: true,
+            },
+            ..Rule::shared(bytes)
+        },
     },
     Row {
         resource: Resource::SnapshotMemory,
@@ -307,6 +315,7 @@ const TABLE: &[Row] = &[
                 amount: bytes / 4,
                 holding: 2 << 20,
                 leave_times: 4,
+                admits_crossing: false,
             },
             ..Rule::shared(bytes)
         },

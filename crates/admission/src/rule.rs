@@ -39,6 +39,8 @@ pub(crate) struct Reserve {
     pub(crate) holding: u64,
     /// Those accounts leave so many times what they hold of it, or a dozen of them would take all of it.
     pub(crate) leave_times: u64,
+    /// Whether the request that takes an account beyond `holding` still gets some of it.
+    pub(crate) admits_crossing: bool,
 }
 
 impl Rule {
@@ -74,7 +76,7 @@ impl Rule {
         let reserve = Reserve {
             amount,
             holding,
-            leave_times: 0,
+            ..Reserve::default()
         };
         Self { reserve, ..self }
     }
@@ -137,7 +139,8 @@ impl Reserve {
     /// Returns what must stay free when an account grows from `own` to `wanted`.
     #[inline]
     fn kept_from(self, own: u64, wanted: u64) -> u64 {
-        match wanted > self.holding {
+        let held = if self.admits_crossing { own } else { wanted };
+        match held > self.holding {
             true => self.amount,
             false => self.amount.min(own * self.leave_times),
         }

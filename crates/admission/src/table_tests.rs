@@ -85,8 +85,9 @@ fn take_and_release_at_random(resource: Resource, mut seed: u64) {
                 !rule.has_shares || own <= free + u64::from(rule.rounds_up),
                 "{name}"
             );
+            let held = own - if rule.reserve.admits_crossing { amount } else { 0 };
             assert!(
-                own <= rule.reserve.holding || free >= rule.reserve.amount,
+                held <= rule.reserve.holding || free >= rule.reserve.amount,
                 "{name}"
             );
         }
@@ -144,7 +145,7 @@ fn the_state_of_large_accounts_fits_twice() {
 #[test]
 fn large_accounts_stop_at_the_reserve() {
     let taken = |rule, step| step * greedy::<5>(rule, step).iter().sum::<u64>();
-    assert_eq!(taken(Resource::StateMemory.rule(64 * MIB), MIB), (56 + 2) * MIB);
+    assert_eq!(taken(Resource::StateMemory.rule(64 * MIB), MIB), (56 + 4) * MIB);
     assert_eq!(taken(Resource::RequestBodies.rule(256 * MIB), 4 * MIB), 192 * MIB);
     assert_eq!(taken(Resource::Contents.rule(32 * MIB), 4 * MIB), 24 * MIB);
 }
