@@ -401,3 +401,83 @@ fn has_id(entries: &[queue_core::EnqueueEntry]) -> bool {
         .iter()
         .any(|entry| entry.deduplication.is_some() || entry.job.is_some())
 }
+
+#[cfg(test)]
+mod tests {
+    use queue_core::Context;
+    use types::{LogIndex, QueueKey, WallTime};
+
+    use super::*;
+    use crate::store::Contents;
+
+    #[test]
+    fn the_meters_show_what_is_used_and_count_a_refusal_for_the_resource_that_is_short() {
+        let limits = HeldLimits {
+            queues_max: 6,
+            ..HeldLimits::NONE
+        };
+        let (meters, contents, at) = (Meters::default(), &Contents::default(), Timestamp::ZERO);
+        let (mut capacity, mut partition) = (
+            Capacity::new(limits, Arc::default(), meters.clone()),
+            Partition::default(),
+        );
+        let admitted = ["a", "b", "c", "d"].map(|name| {
+            let create = Command::CreateQueue {
+                key: QueueKey {
+                    tenant: TenantId::DEV,
+                    name: name.parse().unwrap(),
+                },
+                attributes: Vec::new(),
+                tags: Vec::new(),
+                deleted_name_wait_seconds: 0,
+            };
+            capacity.admit(
+                State {
+                    partition: &partition,
+                    contents,
+                },
+                &create,
+                at,
+            )?;
+            let context = Context {
+                at,
+                wall: WallTime::default(),
+                index: LogIndex(1),
+                ordinal: 0,
+            };
+            partition
+                .apply(context, &create)
+                .outcome
+                .map(drop)
+                .map_err(Reply::Refused)
+        });
+        assert_eq!(admitted, [Ok(()), Ok(()), Ok(()), Err(TOO_MANY_QUEUES)]);
+        capacity.publish(
+            State {
+                partition: &partition,
+                contents,
+            },
+            0,
+            at,
+        );
+        let [queues, names] = [Resource::Queues, Resource::QueueNames].map(|resource| meters.read(resource));
+        assert_eq!((queues.used, queues.capacity, queues.refusals), (3, Some(6), 1));
+        assert_eq!((names.used, names.capacity, names.refusals), (3, Some(2_000), 0));
+        assert_eq!(
+            meters.read(Resource::StateMemory).used,
+            partition.held_by_all().memory
+        );
+    }
+
+    #[test]
+    fn an_account_leaves_long_polls_for_the_others() {
+        let capacity = Capacity::new(HeldLimits::NONE, Arc::default(), Meters::default());
+        let half = admission::LONG_POLLS_MAX / 2;
+        assert_eq!(capacity.admit_poll(half - 1, half - 1), Ok(()));
+        assert_eq!(
+            capacity.admit_poll(half, half),
+            Err(Reply::Throttled(Pool::Polls))
+        );
+        assert_eq!(capacity.admit_poll(half, 0), Ok(()));
+    }
+}

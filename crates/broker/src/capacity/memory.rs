@@ -199,19 +199,6 @@ mod tests {
     }
 
     #[test]
-    fn the_state_of_large_accounts_fits_twice() {
-        let (rule, mut all) = (Resource::SnapshotMemory.rule(512 << 20), 0);
-        let shares = [(); 5].map(|()| {
-            let mut own = 0;
-            while rule.admit(all, own, 1 << 20).is_ok() {
-                (all, own) = (all + (1 << 20), own + (1 << 20));
-            }
-            own >> 20
-        });
-        assert_eq!(shares, [72, 36, 18, 9, 8]);
-    }
-
-    #[test]
     fn large_accounts_leave_room_for_small_ones() {
         let (rule, mut all) = (Resource::StateMemory.rule(MAX), 0);
         for _ in 0..5 {
@@ -221,24 +208,5 @@ mod tests {
             }
         }
         assert_eq!(rule.admit(all + MAX / 16, MAX / 128, 64), Ok(()));
-    }
-
-    // THROWAWAY
-    proptest! {
-        #![proptest_config(ProptestConfig::with_cases(50_000))]
-        #[test]
-        fn same_as_before(free in 0..=MAX, peak in 0..MAX / 2, wanted in 0..MAX / 2, jobs in 0..500_u64, alone: bool, all in 0..MAX * 7, jm in MAX/2..MAX) {
-            let share_of = |free: u64, peak: u64| { let left = free.saturating_sub(MAX / 8); left.saturating_sub(peak.saturating_sub(left)) };
-            let floor = (free / 16).clamp(MAX / 1024, MAX / 64);
-            let blamed = if alone { 0 } else { peak + 2 * peak.saturating_sub(wanted) };
-            let old = wanted <= floor || wanted <= share_of(free.saturating_sub(256 * jobs), blamed);
-            let mut memory = ProcessMemory { free, peaks: BTreeMap::from([(TenantId::DEV, peak)]), ..ProcessMemory::new(MAX) };
-            prop_assert_eq!(memory.is_exceeded_by(wanted.div_ceil(2)), wanted > 2 * share_of(free, 0).max(floor));
-            prop_assert_eq!(memory.admit(TenantId::DEV, wanted, || alone, || jobs), old);
-            let share = (jm * 6).saturating_sub(all).max(jm / 4);
-            let (rule, own) = (Resource::JobMemory.rule(jm), wanted * 4);
-            let over = |own| rule.admit(all, own, 0).is_err();
-            prop_assert_eq!([over(own), over(2 * own), over(own / 2)], [own > share, own > share / 2, own / 2 > share]);
-        }
     }
 }

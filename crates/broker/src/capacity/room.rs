@@ -424,17 +424,6 @@ mod tests {
         }
     }
 
-    // THROWAWAY
-    proptest! {
-        #![proptest_config(ProptestConfig::with_cases(50_000))]
-        #[test]
-        fn same_as_before(left in size(), reserve in size(), own in size(), others in size()) {
-            let headroom = Headroom { left, reserve, snapshot: 0 };
-            let (percent, left) = ((own * 100 / others.max(1)).clamp(25, 100), headroom.left_for(own));
-            prop_assert_eq!(headroom.is_short_for(own, others), own > left && left < (reserve - headroom.kept_from(own)) / 100 * percent);
-        }
-    }
-
     #[test]
     fn the_largest_account_is_refused_first() {
         let refused = |left| {

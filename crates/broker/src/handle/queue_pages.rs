@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use queue_core::QueueView;
 use tokio::time::timeout;
-use types::QueueKey;
 
 use crate::handle::broker::Broker;
 use crate::owner::PAGE_QUEUES;
