@@ -4,13 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use api_router::Api;
 use broker::Broker;
 use cluster::Cluster;
 use instances::Instance;
 use queue_core::{Note, Operations, OperatorChange};
 use serde_json::{Map, Value};
-use sns_api::SnsApi;
-use sqs_api::Api;
 use telemetry::Metrics;
 use tokio::sync::Semaphore;
 use types::{QueueKey, QueueName, Region, TenantId, WallTime};
@@ -29,8 +28,8 @@ const NOTED_EVERY_MILLIS: u64 = 60_000;
 pub struct AdminApi {
     /// The way to the state, for requests that no reactor carries.
     pub broker: Broker,
-    /// The actions of SQS.
-    pub sqs: Api,
+    /// The APIs of the data port.
+    pub apis: Api,
     /// Who may pass.
     pub gate: Gate,
     /// Accounts and keys.
@@ -153,7 +152,8 @@ impl AdminApi {
         let name: QueueName = queue.parse().map_err(|_| not_found("queue", queue, None))?;
         let tenant = self.tenant(tenant)?;
         let key = self
-            .sqs
+            .apis
+            .core
             .queue_in_region(QueueKey { tenant, name }, self.region.as_ref())
             .await;
         key.map_err(|error| refused(&error))
@@ -169,8 +169,11 @@ impl AdminApi {
         let form = form_urlencoded::Serializer::new(String::new())
             .extend_pairs(input)
             .finish();
-        let sns = SnsApi::new(self.sqs.clone());
-        let output = sns.act_for(tenant, &self.host, action, form.as_bytes()).await;
+        let output = self
+            .apis
+            .sns
+            .act_for(tenant, &self.host, action, form.as_bytes())
+            .await;
         let output = output.map_err(|refusal| refused_action(&refusal))?;
         Ok(serde_json::from_slice(&output).unwrap_or_default())
     }
@@ -184,6 +187,7 @@ impl AdminApi {
     ) -> Result<Value, AdminAnswer> {
         let input = input.to_string();
         let output = self
+            .apis
             .sqs
             .act_for(tenant, &self.host, action, input.as_bytes())
             .await;

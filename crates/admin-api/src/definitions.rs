@@ -137,7 +137,7 @@ impl AdminApi {
     /// Returns the definition of a queue. It does not ask the broker: each request would wait behind those of the queue's account.
     pub(crate) fn defined_queue(&self, queue: &QueueView) -> DefinedQueue {
         let key = queue.key();
-        let attributes = self.sqs.shown_attributes(queue.attributes()).into_iter();
+        let attributes = self.apis.sqs.shown_attributes(queue.attributes()).into_iter();
         // The name says whether it is a FIFO queue.
         let settable = attributes.filter(|(name, _)| *name != "FifoQueue");
         DefinedQueue {

@@ -25,7 +25,7 @@ pub(crate) fn of(table: &[Entry]) -> Value {
         let path = paths.entry(entry.path).or_insert_with(|| json!({}));
         path[entry.method.as_str().to_lowercase()] = operation(entry, schemas, &named);
     }
-    for [name, method, path, summary] in sqs_api::job_calls() {
+    for [name, method, path, summary] in rest_api::job_calls() {
         let path = format!("{}{path}", crate::jobs::PREFIX);
         let operation = job_operation(name, method, &path, summary);
         paths.entry(path).or_insert_with(|| json!({}))[method.to_lowercase()] = operation;

@@ -84,7 +84,11 @@ async fn call(
         "api" => noted_group(&head, &body),
         _ => noted(method, [root, rest], query).map(|(action, target)| (action, target.to_owned())),
     };
-    let (status, body) = api.sqs.call_jobs_for(tenant, (method, &path, query), &body).await;
+    let (status, body) = api
+        .apis
+        .rest
+        .call_jobs_for(tenant, (method, &path, query), &body)
+        .await;
     if let Some((action, target)) = noted.filter(|_| status.is_success()) {
         let said = Said {
             action,
@@ -162,7 +166,11 @@ impl AdminApi {
     /// Returns one job with its timeline, if it exists and a leader answers.
     pub(crate) async fn job(&self, tenant: TenantId, queue: &str, id: &str) -> Option<Value> {
         let path = format!("/jobs/{queue}/{id}");
-        let (status, body) = self.sqs.call_jobs_for(tenant, ("GET", &path, None), &[]).await;
+        let (status, body) = self
+            .apis
+            .rest
+            .call_jobs_for(tenant, ("GET", &path, None), &[])
+            .await;
         serde_json::from_slice(&body).ok().filter(|_| status.is_success())
     }
 }

@@ -32,7 +32,7 @@ pub(crate) enum Detail {
 impl AdminApi {
     /// Describes a message as a receive from its queue would show it, in the envelope of its topic if it has one.
     pub(crate) fn message(&self, queue: &QueueKey, peeked: &Peeked, detail: Detail) -> Message {
-        let (message, options) = (&peeked.message, self.sqs.options());
+        let (message, options) = (&peeked.message, self.apis.core.options());
         let receiver = Recipient {
             queue: &queue.name,
             base: &options.base_url(&self.host),

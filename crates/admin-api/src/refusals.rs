@@ -1,12 +1,12 @@
 //! Why something was not done, in the form of every other refusal.
 
+use api_core::OperatorRefusal;
 use axum::body::Bytes;
 use broker::BrokerError;
 use cluster::TokenError;
 use http::StatusCode;
 use queue_core::QueueError;
 use serde::de::DeserializeOwned;
-use sqs_api::OperatorRefusal;
 
 use crate::answer::{AdminAnswer, AdminError};
 

@@ -70,7 +70,7 @@ impl AdminApi {
     pub(crate) fn session(&self, caller: &Caller) -> Session {
         let managed = self.directory.said().tenants;
         let named = caller.accounts().cloned().unwrap_or_else(|| {
-            let only = self.sqs.options().emulation.account;
+            let only = self.apis.core.options().emulation.account;
             let default = self.gate.is_dev.then(|| only.unwrap_or(TenantId::DEV));
             let known = managed.keys().take(TENANTS_MAX).chain(&*self.configured_accounts);
             BTreeSet::from_iter(known.copied().chain(default))

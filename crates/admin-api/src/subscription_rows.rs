@@ -109,7 +109,7 @@ impl<'a> SubscriptionRows<'a> {
             Some("MessageBody") => FilterScope::Body,
             Some(_) | None => FilterScope::Attributes,
         };
-        let region = &self.api.sqs.options().region;
+        let region = &self.api.apis.core.options().region;
         SubscriptionRow {
             arn: sees_secrets.then(|| format!("{}:{}", topic.key.arn(region), topic.subscription_id(number))),
             subscriber: Subscriber::of(topic, number, one, sees_secrets),

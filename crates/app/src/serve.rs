@@ -14,7 +14,7 @@ use crate::allocator;
 
 /// Whatever clients can ask for, as metrics name it.
 static CALLS: LazyLock<Vec<&str>> =
-    LazyLock::new(|| [sqs_api::ACTIONS, sqs_api::CALLS, sns_api::ACTIONS].concat());
+    LazyLock::new(|| [sqs_api::ACTIONS, rest_api::CALLS, sns_api::ACTIONS].concat());
 
 /// Describes the verb.
 pub(crate) fn command() -> Command {

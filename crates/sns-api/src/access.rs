@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
+use api_core::topic_policy;
 use auth::{Decision, Requester};
 use broker::KnownTopic;
 use queue_core::TopicError;
-use sqs_api::topic_policy;
 use types::{MessageId, QueueKey, TenantId, TopicKey};
 
 use crate::arn;

@@ -1,53 +1,41 @@
-//! The way of one request: choose the service, authenticate, run the action, write the answer.
+//! The way of one request: authenticate, run the action, write the answer.
 
-use std::pin::Pin;
-
+use api_core::{Answer, ApiCore, ApiError, Exchange, OperatorRefusal, Pending, THROTTLED};
 use auth::{AuthError, ClaimedRegion};
 use bytes::Bytes;
 use http::StatusCode;
-use sqs_api::shared::ApiError;
-use sqs_api::{Answer, Api, OperatorRefusal, Refusal, UNKNOWN_ACTION};
 use types::TenantId;
 use wire::{Dialect, Parameters, Protocol, Request, RequestId};
 
 use crate::actions::{Entry, GET_CERTIFICATE};
+use crate::arn;
 use crate::context::{Access, Caller, Context};
 use crate::error::{Code, SnsError};
-use crate::{arn, service};
 
 /// Longest query and body that are parsed for a request without a signature.
 const UNSIGNED_BYTES_MAX: usize = 4096;
 
-/// The SNS API of one server, in front of its SQS API.
+/// The SNS API of one server.
 #[derive(Debug, Clone)]
 pub struct SnsApi {
-    sqs: Api,
+    core: ApiCore,
 }
 
 impl SnsApi {
     /// Makes the API. It has no state of its own.
-    pub fn new(sqs: Api) -> Self {
-        Self { sqs }
+    pub fn new(core: ApiCore) -> Self {
+        Self { core }
     }
 
-    /// Answers a request to any service of the data port.
-    pub async fn call(&self, request: &Request<'_>, body: &[u8]) -> Answer {
-        match self.own_call(request, body) {
-            Some(call) => call.await,
-            None => self.sqs.call(request, body).await,
-        }
-    }
-
-    /// Begins to answer a request, unless it is for the SQS API. Boxed, so that SQS connections need no memory for it.
-    pub fn own_call<'a>(
+    /// Answers a request to SNS or STS. Boxed, so that connections of SQS clients need no memory for it.
+    pub fn call<'a>(
         &'a self,
+        dialect: Dialect,
+        protocol: Protocol,
         request: &'a Request<'a>,
         body: &'a [u8],
-    ) -> Option<Pin<Box<dyn Future<Output = Answer> + Send + 'a>>> {
-        match service::of(request, body) {
-            Dialect::Sqs => None,
-            dialect @ (Dialect::Sns | Dialect::Sts) => Some(Box::pin(self.answer(dialect, request, body))),
-        }
+    ) -> Pending<'a, Answer> {
+        Box::pin(self.answer(dialect, Exchange::new(protocol, body), request, body))
     }
 
     /// Runs an action for an operator within one account, whatever its keys and policies allow. Takes a form and returns JSON.
@@ -61,7 +49,7 @@ impl SnsApi {
         let result = async {
             let entry = find_action(Dialect::Sns, Some(action))?;
             let context = Context {
-                api: &self.sqs,
+                api: &self.core,
                 caller: Caller::Operator(tenant),
                 action: entry.name,
                 access: entry.access,
@@ -89,32 +77,38 @@ impl SnsApi {
         )
     }
 
-    async fn answer(&self, dialect: Dialect, request: &Request<'_>, body: &[u8]) -> Answer {
-        let mut exchange = Exchange::of(dialect, request, body);
-        let (content_type, result) = match service::certificate_id(request) {
+    async fn answer(
+        &self,
+        dialect: Dialect,
+        mut exchange: Exchange,
+        request: &Request<'_>,
+        body: &[u8],
+    ) -> Answer {
+        let (content_type, result) = match certificate_id(request) {
             Some(id) => {
-                exchange.label = GET_CERTIFICATE;
+                exchange.action = GET_CERTIFICATE;
                 ("application/x-pem-file", self.certificate(id).await)
             }
             None => (
                 exchange.protocol.content_type(),
-                self.carry_out(&mut exchange, request, body).await,
+                self.carry_out(dialect, &mut exchange, request, body).await,
             ),
         };
         match result {
             Ok(body) => exchange.answer(content_type, body),
-            Err(error) => exchange.failure(&error),
+            Err(error) => error_answer(dialect, &exchange, &error),
         }
     }
 
     async fn certificate(&self, id: &str) -> Result<Bytes, SnsError> {
-        let pem = self.sqs.publisher().signer().certificate(id).await?;
+        let pem = self.core.publisher().signer().certificate(id).await?;
         pem.map(Bytes::from)
             .ok_or_else(|| Code::NotFound.with("Certificate does not exist"))
     }
 
     async fn carry_out(
         &self,
+        dialect: Dialect,
         exchange: &mut Exchange,
         request: &Request<'_>,
         body: &[u8],
@@ -123,21 +117,15 @@ impl SnsApi {
             return Err(ApiError::MethodNotAllowed(request.method.to_owned()).into());
         }
         let bytes = body.len() + request.query.map_or(0, str::len);
-        let admitted = self.sqs.admit(
-            exchange.dialect,
-            exchange.protocol,
-            request,
-            body,
-            &mut exchange.tenant,
-        );
-        match admitted.await {
-            Ok((principal, _at_work)) => {
+        match self.core.admit(dialect, exchange, request, body).await {
+            Ok((principal, _in_progress)) => {
                 let account = principal.tenant;
-                let call = Box::pin(self.run(exchange, Caller::Key(principal), request, body));
-                self.sqs.long_work().begin(account, bytes, call).await
+                let call = Box::pin(self.run(dialect, exchange, Caller::Key(principal), request, body));
+                self.core.long_work().begin(account, bytes, call).await
             }
             Err(ApiError::Auth(AuthError::MissingAuthenticationToken)) if bytes <= UNSIGNED_BYTES_MAX => {
-                self.run(exchange, Caller::Anonymous, request, body).await
+                self.run(dialect, exchange, Caller::Anonymous, request, body)
+                    .await
             }
             Err(error) => Err(error.into()),
         }
@@ -145,21 +133,22 @@ impl SnsApi {
 
     async fn run(
         &self,
+        dialect: Dialect,
         exchange: &mut Exchange,
         caller: Caller,
         request: &Request<'_>,
         body: &[u8],
     ) -> Result<Bytes, SnsError> {
         let parameters = Parameters::of(request, body)?;
-        let entry = find_action(exchange.dialect, parameters.get("Action"))?;
-        exchange.label = entry.label;
+        let entry = find_action(dialect, parameters.get("Action"))?;
+        exchange.action = entry.label;
         let mut context = Context {
-            api: &self.sqs,
+            api: &self.core,
             caller,
             action: entry.name,
             access: entry.access,
             parameters,
-            dialect: exchange.dialect,
+            dialect,
             protocol: exchange.protocol,
             request_id: exchange.request_id,
             host: request.host(),
@@ -175,14 +164,13 @@ impl SnsApi {
     }
 }
 
-/// Returns the answer to a request that the server itself refuses, in the form of its service. `body` is empty if it was not read.
-pub fn refusal(request: &Request<'_>, body: &[u8], kind: Refusal) -> Answer {
-    match service::of(request, body) {
-        Dialect::Sqs => sqs_api::refusal(request, kind),
-        dialect @ (Dialect::Sns | Dialect::Sts) => {
-            Exchange::of(dialect, request, body).failure(&ApiError::from(kind).into())
-        }
-    }
+/// Returns the id of the signing certificate that a request asks for.
+pub fn certificate_id<'a>(request: &Request<'a>) -> Option<&'a str> {
+    let (_, id) = request
+        .path
+        .strip_suffix(".pem")?
+        .rsplit_once("/SimpleNotificationService-")?;
+    ["GET", "HEAD"].contains(&request.method).then_some(id)
 }
 
 fn find_action(dialect: Dialect, name: Option<&str>) -> Result<&'static Entry, ApiError> {
@@ -191,65 +179,34 @@ fn find_action(dialect: Dialect, name: Option<&str>) -> Result<&'static Entry, A
     entry.ok_or_else(|| ApiError::InvalidAction(name.to_owned()))
 }
 
-/// What an answer needs to know of its request.
-struct Exchange {
-    dialect: Dialect,
-    protocol: Protocol,
-    request_id: RequestId,
-    request_bytes: usize,
-    label: &'static str,
-    tenant: Option<TenantId>,
+/// Returns the answer to a refused request, in the form of SNS or STS.
+pub fn failure(dialect: Dialect, exchange: &Exchange, error: ApiError) -> Answer {
+    error_answer(dialect, exchange, &error.into())
 }
 
-impl Exchange {
-    fn of(dialect: Dialect, request: &Request<'_>, body: &[u8]) -> Self {
-        Self {
-            dialect,
-            protocol: Protocol::with_body(request, body),
-            request_id: RequestId::fresh(),
-            request_bytes: body.len(),
-            label: UNKNOWN_ACTION,
-            tenant: None,
-        }
+fn error_answer(dialect: Dialect, exchange: &Exchange, error: &SnsError) -> Answer {
+    let (request_id, action, code) = (exchange.request_id.as_str(), exchange.action, error.code);
+    if error.is(Code::InternalError) {
+        tracing::warn!(request_id, action, "request failed");
+    } else {
+        tracing::debug!(request_id, action, code, "request refused");
     }
-
-    fn answer(&self, content_type: &'static str, body: Bytes) -> Answer {
-        let mut answer = Answer::new(self.label, self.request_id, content_type, body);
-        (answer.tenant, answer.request_bytes) = (self.tenant, self.request_bytes);
-        answer
-    }
-
-    fn failure(&self, error: &SnsError) -> Answer {
-        let (request_id, action, code) = (self.request_id.as_str(), self.label, error.code);
-        if error.is(Code::InternalError) {
-            tracing::warn!(request_id, action, "request failed");
-        } else {
-            tracing::debug!(request_id, action, code, "request refused");
+    let protocol = exchange.protocol;
+    let fault = if error.status < 500 { "Sender" } else { "Receiver" };
+    let body = wire::error_body(dialect, protocol, code, fault, code, &error.message, request_id);
+    let mut answer = exchange.answer(protocol.content_type(), body);
+    answer.status = StatusCode::from_u16(error.status).expect("the tables hold valid statuses");
+    // The server counts and slows down throttled accounts by this one label, whatever the service.
+    answer.code = if error.is(Code::Throttled) {
+        THROTTLED
+    } else {
+        code
+    };
+    match answer.status {
+        StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
+            answer.with_header("retry-after", "1")
         }
-        let fault = if error.status < 500 { "Sender" } else { "Receiver" };
-        let body = wire::error_body(
-            self.dialect,
-            self.protocol,
-            code,
-            fault,
-            code,
-            &error.message,
-            request_id,
-        );
-        let mut answer = self.answer(self.protocol.content_type(), body);
-        answer.status = StatusCode::from_u16(error.status).expect("the tables hold valid statuses");
-        // The server counts and slows down throttled accounts by this one label, whatever the service.
-        answer.code = if error.is(Code::Throttled) {
-            sqs_api::THROTTLED
-        } else {
-            code
-        };
-        match answer.status {
-            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => {
-                answer.with_header("retry-after", "1")
-            }
-            StatusCode::METHOD_NOT_ALLOWED => answer.with_header("allow", "GET, POST"),
-            _ => answer,
-        }
+        StatusCode::METHOD_NOT_ALLOWED => answer.with_header("allow", "GET, POST"),
+        _ => answer,
     }
 }

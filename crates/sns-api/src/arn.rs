@@ -1,7 +1,6 @@
 //! The ARNs of topics, subscriptions and their queues.
 
-use sqs_api::ApiOptions;
-use sqs_api::shared::Aliases;
+use api_core::{Aliases, ApiOptions};
 use types::{Arn, MessageId, QueueArn, QueueKey, TenantId, TopicKey};
 
 use crate::context::{Caller, Context};

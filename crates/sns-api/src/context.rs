@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
+use api_core::{ApiCore, ApiError, RegionalNames};
 use auth::{AuthError, ClaimedRegion, Principal};
 use broker::{Broker, KnownTopic};
 use bytes::Bytes;
 use queue_core::{TopicError, TopicStep};
 use serde::{Deserialize, Serialize};
-use sqs_api::Api;
-use sqs_api::shared::{ApiError, RegionalNames};
 use topics::{Arns, Resource};
 use types::{Region, TenantId, TopicKey, TopicName};
 use wire::{Dialect, Parameters, Protocol, Request, RequestId};
@@ -23,7 +22,7 @@ pub(crate) type Reply = Result<Bytes, SnsError>;
 
 /// What an action knows of its request.
 pub(crate) struct Context<'a> {
-    pub(crate) api: &'a Api,
+    pub(crate) api: &'a ApiCore,
     pub(crate) caller: Caller,
     pub(crate) action: &'static str,
     pub(crate) access: Access,

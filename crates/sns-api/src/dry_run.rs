@@ -3,8 +3,8 @@
 //! It is an action, and no parameter of the real one, so that a server that does not know it changes nothing either. It is not in the
 //! table of actions: policies and scopes apply to what it runs.
 
+use api_core::no_dry_run;
 use auth::ClaimedRegion;
-use sqs_api::shared::ApiError;
 use wire::{Dialect, Parameters};
 
 use crate::actions::{self, Doc, Entry};
@@ -27,7 +27,7 @@ pub(crate) fn find_action(name: &str) -> Option<&'static Entry> {
 
 static ENTRY: Entry = Entry {
     name: "DryRun",
-    label: sqs_api::UNKNOWN_ACTION,
+    label: api_core::UNKNOWN_ACTION,
     dialect: Dialect::Sns,
     access: Access::AnyKey,
     doc: Doc {
@@ -43,7 +43,7 @@ static ENTRY: Entry = Entry {
 async fn run<'a>(context: &'a Context<'a>) -> Reply {
     let name = context.required("Call")?;
     let action = actions::find(name).filter(|action| SUPPORTED.contains(&action.name));
-    let action = action.ok_or_else(|| ApiError::InvalidAction(format!("DryRun of {name:.80}")))?;
+    let action = action.ok_or_else(|| no_dry_run(name))?;
     let mut inner = Context {
         caller: match &context.caller {
             Caller::Key(principal) => Caller::Key(principal.clone()),

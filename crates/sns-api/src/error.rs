@@ -2,10 +2,9 @@
 
 use std::fmt::Display;
 
+use api_core::{ApiError, OperatorRefusal};
 use broker::BrokerError;
 use queue_core::{QueueError, Quota, TopicError};
-use sqs_api::OperatorRefusal;
-use sqs_api::shared::ApiError;
 use types::limits;
 use wire::QueryError;
 
@@ -166,7 +165,7 @@ impl From<ApiError> for SnsError {
             "InvalidParameterValue" | "InvalidMessageContents" | "MissingParameter" | "OverLimit" => {
                 invalid(message.trim_end())
             }
-            sqs_api::THROTTLED => Code::Throttled.with(message),
+            api_core::THROTTLED => Code::Throttled.with(message),
             _ => Self {
                 status,
                 code,

@@ -1,6 +1,6 @@
 //! The SNS API, on the same port as SQS, and the one action of STS that tools call first.
 //!
-//! [`SnsApi::call`] tells the services apart and passes everything else on to `sqs-api`, whose authentication and limits it shares.
+//! Authentication, limits and the rules for messages, tags and policies are those of `api-core`.
 //! Matching, signing and delivery are in `topics`. Start reading at `api.rs`, then `actions/mod.rs` and one action.
 
 #![forbid(unsafe_code)]
@@ -18,17 +18,14 @@ mod level;
 mod message;
 mod message_attributes;
 mod new_topic;
-mod other_service;
 mod pages;
 mod reference;
-mod service;
 mod subscription;
 mod subscription_check;
 mod tags;
 mod topic_attributes;
 
-pub use actions::ACTIONS;
-pub use api::{SnsApi, refusal};
+pub use actions::{ACTIONS, service_of};
+pub use api::{SnsApi, certificate_id, failure};
 pub use new_topic::check_topic;
-pub use other_service::explain_other_service;
 pub use reference::reference;

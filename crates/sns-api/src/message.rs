@@ -4,10 +4,11 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use api_core::ApiError;
+use api_core::message::{self, AttributeInput, Checked};
 use broker::KnownTopic;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
-use sqs_api::shared::{self, ApiError, AttributeInput, Checked};
 use topics::{Message, PublishError};
 use types::{TopicKey, TopicName, limits};
 use wire::Pairs;
@@ -129,9 +130,9 @@ impl Outgoing<'_> {
             group: self.draft.message_group_id,
             deduplication_id: self.draft.message_deduplication_id,
             delay_seconds: None,
-            trace_header: trace_header.filter(shared::is_trace_header),
+            trace_header: trace_header.filter(message::is_trace_header),
             sender: context.user(),
-            job: shared::named_job(&self.attributes, for_queues.map_or(&*self.body, |(_, body)| body))?,
+            job: message::named_job(&self.attributes, for_queues.map_or(&*self.body, |(_, body)| body))?,
         })
     }
 }
@@ -193,11 +194,11 @@ pub(crate) async fn publish(
 fn is_subject(subject: &str) -> bool {
     (1..=SUBJECT_CHARACTERS_MAX).contains(&subject.chars().count())
         && !subject.contains(char::is_control)
-        && shared::first_refused(subject).is_none()
+        && message::first_refused(subject).is_none()
 }
 
 fn check_id(id: &str, parameter: &str) -> Result<(), SnsError> {
-    shared::check_id(id, parameter).map_err(|_| {
+    message::check_id(id, parameter).map_err(|_| {
         invalid(format!(
             "The {parameter} parameter can only include alphanumeric and punctuation characters. 1 to {} in length",
             limits::GROUP_ID_BYTES_MAX
@@ -207,7 +208,7 @@ fn check_id(id: &str, parameter: &str) -> Result<(), SnsError> {
 
 /// A character that XML cannot carry would fail the MD5 check of a receiver, and with it every receive that includes the message.
 fn check_characters(body: &str) -> Result<(), SnsError> {
-    match shared::first_refused(body) {
+    match message::first_refused(body) {
         Some(character) => Err(ApiError::InvalidMessageContents(character).into()),
         None => Ok(()),
     }

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use sqs_api::shared::{self, AttributeInput, Checked};
+use api_core::message::{self, AttributeInput, Checked};
 use types::limits;
 use wire::{Pairs, Text};
 
@@ -109,7 +109,7 @@ fn check_attribute<'a>(
                     "Invalid attribute value was passed in for message attribute {name}"
                 )));
             }
-            shared::check_attribute(name.into(), input.clone(), "Message")
+            message::check_attribute(name.into(), input.clone(), "Message")
                 .map_err(|error| bad_value(error.to_string()))
         }
         (false, true) => refuse(&format!("with type '{data_type}' must use field '{field}'")),

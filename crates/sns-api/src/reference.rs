@@ -1,6 +1,6 @@
 //! The page `docs/reference/sns.md`, generated from the table of actions.
 
-use sqs_api::topic_policy::SUBSCRIBE;
+use api_core::topic_policy::SUBSCRIBE;
 
 use crate::actions::{Entry, TABLE};
 use crate::context::Access;

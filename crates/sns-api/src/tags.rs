@@ -1,8 +1,8 @@
 //! The tags of a topic. Keys and values have the same bounds as those of a queue.
 
+use api_core::tags;
 use queue_core::{Texts, TopicError};
 use serde::{Deserialize, Serialize};
-use sqs_api::shared;
 use types::limits;
 
 use crate::error::{SnsError, invalid};
@@ -48,7 +48,7 @@ impl<'a> Tags<'a> {
 }
 
 pub(crate) fn check_tag(key: &str, value: &str) -> Result<(), SnsError> {
-    shared::check_tag(key, value).map_err(|error| invalid(format!("Tags Reason: {error}")))
+    tags::check_tag(key, value).map_err(|error| invalid(format!("Tags Reason: {error}")))
 }
 
 pub(crate) fn check_count(count: usize) -> Result<(), TopicError> {

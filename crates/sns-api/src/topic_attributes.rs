@@ -2,10 +2,10 @@
 
 use std::ops::RangeInclusive;
 
+use api_core::topic_policy::POLICY;
 use auth::Policy;
 use queue_core::{Texts, Topic, TopicStep};
 use serde_json::{Map, Value, json};
-use sqs_api::topic_policy::POLICY;
 use topics::{LARGE_MESSAGE_PROTOCOLS, LARGE_MESSAGE_SUBSCRIPTIONS_MAX, MAXIMUM_MESSAGE_SIZE};
 use types::{TopicName, limits};
 

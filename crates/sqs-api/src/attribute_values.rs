@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 
+use api_core::{ApiError, ApiOptions};
 use queue_core::attributes::{
     AttributeChange, AttributeName, DeduplicationScope, FifoAttributes, FifoThroughputLimit, QueueAttributes,
 };
@@ -9,7 +10,7 @@ use topics::Arns;
 use types::{QueueKey, limits};
 use wire::{Pairs, Text};
 
-use crate::{ApiError, ApiOptions, policy_text, redrive};
+use crate::{policy_text, redrive};
 
 /// The attribute that a queue is created with and that no change can have.
 pub(crate) const FIFO_QUEUE: &str = "FifoQueue";
@@ -66,11 +67,6 @@ pub(crate) fn unknown(name: &str) -> ApiError {
     ApiError::InvalidAttributeName(format!("Unknown Attribute {name}."))
 }
 
-/// Returns the error for a value that an attribute cannot have.
-pub(crate) fn invalid(name: &str) -> ApiError {
-    ApiError::InvalidAttributeValue(format!("Invalid value for the parameter {name}."))
-}
-
 fn find(name: &str) -> Result<AttributeName, ApiError> {
     let found = SETTABLE.into_iter().find(|settable| settable.as_str() == name);
     found.ok_or_else(|| unknown(name))
@@ -109,7 +105,7 @@ fn parse_one(
             AttributeChange::RedriveAllowPolicy(Some(redrive::parse_allow_policy(value, options)?.into()))
         }
         AttributeName::KmsMasterKeyId if value.len() > limits::KMS_KEY_ID_BYTES_MAX => {
-            return Err(invalid(name.as_str()));
+            return Err(ApiError::invalid_attribute(name.as_str()));
         }
         AttributeName::KmsMasterKeyId => AttributeChange::KmsMasterKeyId(optional(value)),
         AttributeName::KmsDataKeyReusePeriodSeconds => {
@@ -129,18 +125,18 @@ fn parse_one(
                 "You can specify the {name} only when FifoQueue is set to true."
             )));
         }
-        AttributeName::DeduplicationScope => {
-            AttributeChange::DeduplicationScope(scope_of(value).ok_or_else(|| invalid(name.as_str()))?)
-        }
+        AttributeName::DeduplicationScope => AttributeChange::DeduplicationScope(
+            scope_of(value).ok_or_else(|| ApiError::invalid_attribute(name.as_str()))?,
+        ),
         AttributeName::FifoThroughputLimit => AttributeChange::FifoThroughputLimit(
-            throughput_limit_of(value).ok_or_else(|| invalid(name.as_str()))?,
+            throughput_limit_of(value).ok_or_else(|| ApiError::invalid_attribute(name.as_str()))?,
         ),
     })
 }
 
 fn number(name: AttributeName, value: &str, allowed: RangeInclusive<u32>) -> Result<u32, ApiError> {
     let number = value.parse().ok().filter(|number| allowed.contains(number));
-    number.ok_or_else(|| invalid(name.as_str()))
+    number.ok_or_else(|| ApiError::invalid_attribute(name.as_str()))
 }
 
 fn boolean(name: &str, value: &str) -> Result<bool, ApiError> {
@@ -149,7 +145,7 @@ fn boolean(name: &str, value: &str) -> Result<bool, ApiError> {
     } else if value.eq_ignore_ascii_case("false") {
         Ok(false)
     } else {
-        Err(invalid(name))
+        Err(ApiError::invalid_attribute(name))
     }
 }
 

@@ -3,13 +3,12 @@
 use std::fmt;
 use std::marker::PhantomData;
 
+use api_core::{ApiError, Context, Subject};
 use queue_core::QueueError;
 use serde::de::{IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize};
 use types::{QueueKey, limits};
 use wire::Text;
-
-use crate::{ApiError, Context, Subject};
 
 /// The entries of a request. As many as a batch may have are kept, and all are counted: a body has room for a million.
 #[derive(Debug, PartialEq)]
@@ -165,44 +164,43 @@ impl<'a> BatchResponse<'a, Succeeded<'a>> {
     }
 }
 
-impl Context<'_> {
-    /// Reads a receipt handle of a queue; a text that is none is the client's mistake. Handles are sealed for the
-    /// queue's owner, so that those of other accounts that may use the queue are good.
-    pub(crate) fn open_handle(
-        &self,
-        key: &QueueKey,
-        text: Option<&Text<'_>>,
-    ) -> Result<queue_core::Handle, ApiError> {
-        let text = text.map_or("", Text::as_str);
-        if text.is_empty() {
-            return Err(ApiError::missing("ReceiptHandle"));
-        }
-        self.broker.knows_handles()?;
-        self.broker
-            .open(key.tenant, text)
-            .ok_or_else(|| ApiError::no_handle(text))
+/// Reads a receipt handle of a queue; a text that is none is the client's mistake. Handles are sealed for the
+/// queue's owner, so that those of other accounts that may use the queue are good.
+pub(crate) fn open_handle(
+    context: &Context<'_>,
+    key: &QueueKey,
+    text: Option<&Text<'_>>,
+) -> Result<queue_core::Handle, ApiError> {
+    let text = text.map_or("", Text::as_str);
+    if text.is_empty() {
+        return Err(ApiError::missing("ReceiptHandle"));
     }
+    context.broker.knows_handles()?;
+    context
+        .broker
+        .open(key.tenant, text)
+        .ok_or_else(|| ApiError::no_handle(text))
+}
 
-    /// Does so for a call about one message. A queue that is missing goes before anything that is wrong with the handle.
-    pub(crate) async fn open_only_handle(
-        &self,
-        key: &QueueKey,
-        text: Option<&Text<'_>>,
-    ) -> Result<queue_core::Handle, ApiError> {
-        self.missing_queue_first(key, self.open_handle(key, text)).await
-    }
+/// Does so for a call about one message. A queue that is missing goes before anything that is wrong with the handle.
+pub(crate) async fn open_only_handle(
+    context: &Context<'_>,
+    key: &QueueKey,
+    text: Option<&Text<'_>>,
+) -> Result<queue_core::Handle, ApiError> {
+    missing_queue_first(context, key, open_handle(context, key, text)).await
+}
 
-    /// Returns the result of a check, unless that has failed and the queue is missing: AWS looks for the queue first.
-    pub(crate) async fn missing_queue_first<T>(
-        &self,
-        key: &QueueKey,
-        checked: Result<T, ApiError>,
-    ) -> Result<T, ApiError> {
-        if checked.is_err() {
-            self.broker.find_queue(key.clone()).await?;
-        }
-        checked
+/// Returns the result of a check, unless that has failed and the queue is missing: AWS looks for the queue first.
+pub(crate) async fn missing_queue_first<T>(
+    context: &Context<'_>,
+    key: &QueueKey,
+    checked: Result<T, ApiError>,
+) -> Result<T, ApiError> {
+    if checked.is_err() {
+        context.broker.find_queue(key.clone()).await?;
     }
+    checked
 }
 
 #[cfg(test)]

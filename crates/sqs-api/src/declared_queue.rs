@@ -2,11 +2,12 @@
 //!
 //! One that is missing is made, as CreateQueue makes it. One that is there is never changed: it is said in what it differs.
 
+use api_core::ApiOptions;
 use broker::{BrokerError, QueueDescription};
 use queue_core::{AttributeChange, QueueError};
 use types::QueueKey;
 
-use crate::{Api, ApiOptions, attribute_values};
+use crate::{SqsApi, attribute_values};
 
 /// A queue as it should be.
 #[derive(Debug, Clone)]
@@ -48,7 +49,7 @@ pub struct DeclareError {
     pub is_retryable: bool,
 }
 
-impl Api {
+impl SqsApi {
     /// Makes a queue if it is missing, and says otherwise in what it differs.
     pub async fn declare_queue(&self, queue: &DeclaredQueue) -> Result<Declaration, DeclareError> {
         let DeclaredQueue {
@@ -56,12 +57,15 @@ impl Api {
             attributes,
             tags,
         } = queue;
-        match self.broker.describe_queue(key.clone()).await {
-            Ok(stored) => Ok(Declaration::Found(queue.differences(&stored, &self.options))),
+        match self.core.broker().describe_queue(key.clone()).await {
+            Ok(stored) => Ok(Declaration::Found(
+                queue.differences(&stored, self.core.options()),
+            )),
             Err(BrokerError::Queue(QueueError::NoSuchQueue)) => {
                 self.check_dead_letters(queue).await?;
                 let created = self
-                    .broker
+                    .core
+                    .broker()
                     .create_queue(key.clone(), attributes.clone(), tags.clone());
                 created.await.map(|()| Declaration::Created).map_err(failed)
             }
@@ -82,7 +86,12 @@ impl Api {
         let Some(policy) = policy else {
             return Ok(());
         };
-        match self.broker.describe_queue(policy.dead_letter_queue.clone()).await {
+        match self
+            .core
+            .broker()
+            .describe_queue(policy.dead_letter_queue.clone())
+            .await
+        {
             Ok(dead) if !dead.attributes.admits(&queue.key) => {
                 let name = &policy.dead_letter_queue.name;
                 Err(DeclareError {

@@ -5,7 +5,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value, json};
 use wire::{Input, Parameters};
 
-use crate::actions::Action;
+use crate::action::Action;
 use crate::actions::testing::{
     AddPermission, CancelMessageMoveTask, ChangeMessageVisibilityBatch, CreateQueue,
     ListDeadLetterSourceQueues, ListMessageMoveTasks, ListQueueTags, ReceiveMessage, RemovePermission,

@@ -3,42 +3,14 @@
 //! Behind the feature `fuzzing`, and no part of the API: it changes whenever the decoders do. Nothing here carries a
 //! request out, and nothing checks it further than its types do.
 
+use api_core::ApiOptions;
 use queue_core::RedrivePolicy;
 use types::{QueueKey, Region};
 use wire::{Input, Parameters};
 
-use crate::ApiOptions;
-use crate::actions::Action;
 use crate::actions::testing::READERS;
+use crate::reader::Reader;
 use crate::redrive;
-
-/// How the request of one action is read.
-pub(crate) struct Reader {
-    action: &'static str,
-    read: fn(&Input<'_>) -> Result<(), String>,
-    read_both: fn(&Input<'_>, &Input<'_>) -> Result<bool, String>,
-}
-
-impl Reader {
-    pub(crate) const fn of<A: Action>() -> Self
-    where
-        for<'a> A::Request<'a>: PartialEq,
-    {
-        Self {
-            action: A::NAME,
-            read: |input| match input.decode::<A::Request<'_>>() {
-                Ok(_) => Ok(()),
-                Err(error) => Err(error.to_string()),
-            },
-            read_both: |one, other| {
-                let one = one.decode::<A::Request<'_>>();
-                let other = other.decode::<A::Request<'_>>();
-                let (one, other) = (one.map_err(|e| e.to_string())?, other.map_err(|e| e.to_string())?);
-                Ok(one == other)
-            },
-        }
-    }
-}
 
 fn reader(action: &str) -> Result<&'static Reader, String> {
     let reader = READERS.iter().find(|reader| reader.action == action);

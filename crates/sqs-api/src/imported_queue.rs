@@ -6,14 +6,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_core::tags::{self, Tags};
+use api_core::{ApiError, ApiOptions, Context, OperatorRefusal, UNKNOWN_ACTION};
 use queue_core::{AttributeChange, QueueAttributes};
 use types::{QueueKey, QueueName, TenantId};
 use wire::{Pairs, Protocol, Text};
 
 use crate::actions::create_queue::{check_redrive, parse_name};
 use crate::attribute_values::{self, FIFO_QUEUE};
-use crate::tags::{self, Tags};
-use crate::{Api, ApiError, ApiOptions, Context, OperatorRefusal, UNKNOWN_ACTION, redrive};
+use crate::{SqsApi, redrive};
 
 type Texts = BTreeMap<String, String>;
 
@@ -32,7 +33,7 @@ impl ImportMode<'_> {
     }
 }
 
-impl Api {
+impl SqsApi {
     /// Creates a queue of the kind that its name says. Returns the rules of the SQS API that it breaks.
     pub async fn import_queue(
         &self,
@@ -42,7 +43,7 @@ impl Api {
         tags: &Texts,
         mode: ImportMode<'_>,
     ) -> Result<Vec<String>, OperatorRefusal> {
-        let context = self.operator_context(tenant, "", Protocol::Json, UNKNOWN_ACTION);
+        let context = Context::of_operator(&self.core, tenant, "", Protocol::Json, UNKNOWN_ACTION);
         let created = async {
             let mut import = Import::new(&context, name, mode)?;
             let defaults = QueueAttributes::defaults(import.key.name.is_fifo());
@@ -50,7 +51,7 @@ impl Api {
             let tags = import.tags(tags)?;
             if let ImportMode::Apply = mode {
                 context.note_policy(&import.key, &changes);
-                self.broker.create_queue(import.key, changes, tags).await?;
+                context.broker.create_queue(import.key, changes, tags).await?;
             }
             Ok::<_, ApiError>(import.warnings)
         };
@@ -65,12 +66,18 @@ impl Api {
         attributes: &Texts,
         mode: ImportMode<'_>,
     ) -> Result<Vec<String>, OperatorRefusal> {
-        let context = self.operator_context(tenant, "", Protocol::Json, UNKNOWN_ACTION);
+        let context = Context::of_operator(&self.core, tenant, "", Protocol::Json, UNKNOWN_ACTION);
         let changed = async {
             let mut import = Import::new(&context, name, mode)?;
             let present = match mode.assumes(&import.key) {
                 true => QueueAttributes::defaults(import.key.name.is_fifo()),
-                false => self.broker.describe_queue(import.key.clone()).await?.attributes,
+                false => {
+                    context
+                        .broker
+                        .describe_queue(import.key.clone())
+                        .await?
+                        .attributes
+                }
             };
             let mut changes = import.changes(attributes, present).await?;
             let names_key = attributes.contains_key("KmsMasterKeyId");
@@ -80,7 +87,7 @@ impl Api {
             }
             if let ImportMode::Apply = mode {
                 context.note_policy(&import.key, &changes);
-                self.broker.set_queue_attributes(import.key, changes).await?;
+                context.broker.set_queue_attributes(import.key, changes).await?;
             }
             Ok::<_, ApiError>(import.warnings)
         };

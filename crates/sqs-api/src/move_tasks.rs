@@ -1,5 +1,6 @@
 //! What the actions on message move tasks share: the handle of a task, and the ARNs that name its queues.
 
+use api_core::{ApiError, Context, Subject, queue_url};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use broker::BrokerError;
@@ -7,8 +8,6 @@ use queue_core::{QueueError, TaskId};
 use serde::{Deserialize, Serialize};
 use types::QueueKey;
 use wire::Text;
-
-use crate::{ApiError, Context, Subject, queue_url};
 
 /// The parameter that names the dead-letter queue of a task.
 pub(crate) const SOURCE_ARN: &str = "SourceArn";
@@ -52,23 +51,28 @@ impl TaskHandle {
     }
 }
 
-impl Context<'_> {
-    /// Returns the queue of the account that an ARN names.
-    pub(crate) async fn arn_queue(&self, arn: &str, parameter: &'static str) -> Result<QueueKey, ApiError> {
-        queue_url::own_queue(
-            &self.without_aliases(arn).await?,
-            self.principal.tenant,
-            self.options,
-        )
-        .ok_or(ApiError::ResourceNotFound(parameter))
-    }
+/// Returns the queue of the account that an ARN names.
+pub(crate) async fn arn_queue(
+    context: &Context<'_>,
+    arn: &str,
+    parameter: &'static str,
+) -> Result<QueueKey, ApiError> {
+    queue_url::own_queue(
+        &context.without_aliases(arn).await?,
+        context.principal.tenant,
+        context.options,
+    )
+    .ok_or(ApiError::ResourceNotFound(parameter))
+}
 
-    /// Returns the source that a request names by its ARN, which has to be there.
-    pub(crate) async fn source_queue(&self, arn: Option<&Text<'_>>) -> Result<QueueKey, ApiError> {
-        match arn.filter(|arn| !arn.is_empty()) {
-            Some(arn) => self.arn_queue(arn, SOURCE_ARN).await,
-            None => Err(ApiError::missing(SOURCE_ARN)),
-        }
+/// Returns the source that a request names by its ARN, which has to be there.
+pub(crate) async fn source_queue(
+    context: &Context<'_>,
+    arn: Option<&Text<'_>>,
+) -> Result<QueueKey, ApiError> {
+    match arn.filter(|arn| !arn.is_empty()) {
+        Some(arn) => arn_queue(context, arn, SOURCE_ARN).await,
+        None => Err(ApiError::missing(SOURCE_ARN)),
     }
 }
 

@@ -1,10 +1,9 @@
 //! Lists of queue names in pages: the bounds of `MaxResults`, and the tokens that lead from page to page.
 
+use api_core::ApiError;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use types::{QueueName, limits};
-
-use crate::ApiError;
 
 /// About how many bytes of an answer the URL of a queue takes.
 pub(crate) const QUEUE_URL_BYTES: usize = 100;

@@ -1,5 +1,6 @@
 //! LocalStack's `/_aws/sqs/messages`: the messages of a queue as ReceiveMessage shows them, without receiving them.
 
+use api_core::{ApiError, Context, Reply};
 use queue_core::{Content, MessageState, MessageView, PeekOptions};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
@@ -7,8 +8,7 @@ use topics::Recipient;
 use types::{QueueKey, Sequence};
 use wire::{Input, Parameters, Protocol, Text};
 
-use crate::message::{Message, Wanted};
-use crate::{ApiError, Context, Reply};
+use crate::received_message::{Message, Wanted};
 
 /// The path. `/REGION/ACCOUNT/NAME` may follow in place of the parameter `QueueUrl`.
 pub(crate) const PATH: &str = "/_aws/sqs/messages";

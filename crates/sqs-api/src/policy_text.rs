@@ -3,14 +3,13 @@
 
 use std::collections::BTreeSet;
 
+use api_core::{ApiError, QUEUE_ACTIONS};
 use queue_core::AttributeName;
 use serde_json::{Map, Value};
 use types::{TenantId, limits};
 
-use crate::{ApiError, actions, attribute_values};
-
 /// Most actions of a statement.
-pub(crate) const ACTIONS_MAX: usize = 7;
+const ACTIONS_MAX: usize = 7;
 /// Most conditions of a statement.
 const CONDITIONS_MAX: usize = 10;
 /// Most principals of a statement.
@@ -22,8 +21,8 @@ const STATEMENT: &str = "Statement";
 /// its ARN, and everything else as it was written.
 pub(crate) fn parse(text: &str) -> Result<Box<str>, ApiError> {
     check_length(text)?;
-    let policy: Map<String, Value> =
-        serde_json::from_str(text).map_err(|_| attribute_values::invalid(AttributeName::Policy.as_str()))?;
+    let policy: Map<String, Value> = serde_json::from_str(text)
+        .map_err(|_| ApiError::invalid_attribute(AttributeName::Policy.as_str()))?;
     let mut policy = Value::Object(policy);
     let mut has_digits = false;
     for statement in statements(&mut policy) {
@@ -37,6 +36,16 @@ pub(crate) fn parse(text: &str) -> Result<Box<str>, ApiError> {
     } else {
         text.into()
     })
+}
+
+/// Checks the number of actions of a permission.
+pub(crate) fn check_action_count(count: usize) -> Result<(), ApiError> {
+    if count <= ACTIONS_MAX {
+        return Ok(());
+    }
+    Err(ApiError::PolicyOverLimit(format!(
+        "{count} Actions were found, maximum allowed is {ACTIONS_MAX}. "
+    )))
 }
 
 /// Checks the length of a policy.
@@ -127,7 +136,7 @@ fn is_action(action: &str) -> bool {
         .split_once(':')
         .filter(|(service, _)| service.eq_ignore_ascii_case("sqs"));
     let is_known = |name: &str| {
-        let mut known = actions::ACTIONS.iter().filter(|known| !known.ends_with("Batch"));
+        let mut known = QUEUE_ACTIONS.iter().filter(|known| !known.ends_with("Batch"));
         name == "*" || known.any(|known| known.eq_ignore_ascii_case(name))
     };
     name.is_some_and(|(_, name)| is_known(name))

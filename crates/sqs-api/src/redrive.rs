@@ -5,12 +5,11 @@
 
 use std::borrow::Cow;
 
+use api_core::{ApiError, ApiOptions};
 use queue_core::{RedrivePolicy, attributes::AttributeName};
 use serde::{Deserialize, Serialize};
 use topics::Arns;
 use types::{QueueArn, QueueKey, limits};
-
-use crate::{ApiError, ApiOptions};
 
 /// Most queues that a RedriveAllowPolicy can name.
 const SOURCE_QUEUES_MAX: usize = 10;

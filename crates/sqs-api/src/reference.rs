@@ -2,8 +2,10 @@
 
 use std::fmt::Write;
 
-use crate::actions::{Entry, TABLE};
-use crate::{Access, Code};
+use api_core::{Access, Code};
+
+use crate::action::Entry;
+use crate::actions::TABLE;
 
 /// The errors that every action can answer with.
 const COMMON: [Code; 17] = [

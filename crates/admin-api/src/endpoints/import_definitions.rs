@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_core::OperatorRefusal;
 use queue_core::{OperatorChange, Quotas};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
-use sns_api::SnsApi;
-use sqs_api::{ImportMode, OperatorRefusal};
+use sqs_api::ImportMode;
 use types::QueueKey;
 
 use crate::accounts::account_number;
@@ -242,13 +242,11 @@ impl Import<'_> {
     async fn topics(&mut self, wanted: &Definitions, keys: &Keys) -> Result<(), AdminAnswer> {
         for (topic, key) in wanted.topics.iter().zip(&keys.topics) {
             let old = self.api.broker.topics().get(key);
-            let arn = key.arn(&self.api.sqs.options().region);
+            let arn = key.arn(&self.api.apis.core.options().region);
             let steps = topic.steps(&arn, old.as_deref().map(|known| &**known));
             if self.is_dry
                 && !steps.is_empty()
-                && let Err(cause) = topic
-                    .check(&SnsApi::new(self.api.sqs.clone()), key.tenant, &arn)
-                    .await
+                && let Err(cause) = topic.check(&self.api.apis.sns, key.tenant, &arn).await
             {
                 self.refused.entry(key.to_string()).or_insert(cause);
             }
@@ -276,7 +274,7 @@ impl Import<'_> {
             let queues = wanted.queues.iter().zip(&keys.queues);
             queues.map(|(queue, key)| (queue, key, there.get(&(&queue.account, &queue.name))))
         };
-        let (sqs, mut created) = (&self.api.sqs, BTreeSet::new());
+        let (sqs, mut created) = (&self.api.apis.sqs, BTreeSet::new());
         for (queue, key, _) in queues().filter(|(_, _, old)| old.is_none()) {
             let mut attributes = queue.attributes.clone();
             attributes.remove(REDRIVE);

@@ -153,7 +153,7 @@ fn shown(api: &AdminApi, topic: &KnownTopic, sample: &Sample, tenants: &Tenants)
         account: key.tenant.to_string(),
         tenant: name_of(tenants, key.tenant),
         name: key.name.to_string(),
-        arn: key.arn(&api.sqs.options().region),
+        arn: key.arn(&api.apis.core.options().region),
         kind: if key.name.is_fifo() {
             QueueType::Fifo
         } else {

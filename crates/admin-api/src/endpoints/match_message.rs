@@ -74,7 +74,7 @@ impl Endpoint for MatchMessage {
 
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<Matches, AdminAnswer> {
         let (topic, queues) = api.topic(&call.path).await?;
-        let (publisher, sees_secrets) = (api.sqs.publisher().clone(), sees_secrets(&api.caller));
+        let (publisher, sees_secrets) = (api.apis.core.publisher().clone(), sees_secrets(&api.caller));
         // Compiling a thousand filters would hold up the control port.
         let matched =
             spawn_blocking(move || matches(&publisher, &topic, &queues, &call.body, sees_secrets)).await;

@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
-use sqs_api::Trust;
+use api_core::Trust;
 use telemetry::{Metrics, RefusalReason};
 use tracing::debug;
 use types::TenantId;

@@ -8,8 +8,8 @@ use std::pin::Pin;
 use std::sync::OnceLock;
 use std::task::{Context, Poll, ready};
 
+use api_core::LongPoll;
 use broker::Broker;
-use sqs_api::LongPoll;
 use tokio::task::yield_now;
 use types::QueueKey;
 

@@ -5,7 +5,8 @@ use std::io;
 use std::pin::pin;
 use std::task::Poll;
 
-use sqs_api::{Answer, Api, EventStream};
+use api_core::{Answer, EventStream};
+use api_router::Api;
 use tokio::task::yield_now;
 
 use crate::net::http1::{Asked, Next, Socket, Stream, encode_part, encode_stream_head};
@@ -28,7 +29,7 @@ pub(crate) async fn write<Room>(
     loop {
         // The watchdog times a client only while it does not read.
         socket.connection().begin_work();
-        let mut next = pin!(api.next_event(events));
+        let mut next = pin!(api.rest.next_event(events));
         let event = poll_fn(|context| {
             match socket.connection().order() > Order::Serve || socket.poll_gone(context).is_ready() {
                 true => Poll::Ready(None),

@@ -9,9 +9,9 @@ use std::sync::OnceLock;
 use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
 
+use api_core::{Answer, Refusal, Request, Sequel, Trust};
+use api_router::{explain_other_service, refusal};
 use http::StatusCode;
-use sns_api::{explain_other_service, refusal};
-use sqs_api::{Answer, Refusal, Request, Sequel, Trust};
 use telemetry::{LastAccount, RefusalReason};
 use tokio::net::TcpStream;
 use tokio::task::yield_now;
@@ -236,7 +236,7 @@ impl DataPlane {
         *room = self.bodies.begin_head();
         room.grow(head.len, connection, || {
             let (account, trust) = (
-                self.api.claimed_account(&head.request()),
+                self.api.core.claimed_account(&head.request()),
                 connection.meter().trust(),
             );
             self.standing(account, connection.client(), trust).with(trust)
@@ -251,7 +251,7 @@ impl DataPlane {
         };
         // A query can carry a signature and a whole call.
         let is_short = head.len <= PROBE_BYTES_MAX && head.request().query.is_none();
-        let payer = match self.api.claimed_account(&request) {
+        let payer = match self.api.core.claimed_account(&request) {
             Some(account) => Payer::Client(self.trust(account, connection.client())),
             None if is_short && matches!(head.framing, Framing::Length(0)) => self.newcomer(connection),
             None => Payer::Client(Trust::None),
@@ -312,7 +312,7 @@ impl DataPlane {
         let is_stranger = answer.tenant.is_none() && is_wrong;
         let is_denied = answer.tenant.is_some() && answer.status == StatusCode::FORBIDDEN;
         socket.is_refused =
-            is_denied || answer.code == sqs_api::THROTTLED || (is_stranger && self.asks_for_keys());
+            is_denied || answer.code == api_core::THROTTLED || (is_stranger && self.asks_for_keys());
         socket.connection().show_key(answer.tenant.is_some());
     }
 
@@ -346,7 +346,7 @@ impl DataPlane {
     ) -> io::Result<Next> {
         self.refused.wait(None).await;
         let started = Instant::now();
-        let mut answer = explain_other_service(request, &[], self.sns.call(request, &[]).await);
+        let mut answer = explain_other_service(request, &[], self.api.call(request, &[]).await);
         self.note(socket, &answer, started, last);
         let next = socket.cut_off(true);
         self.deliver(socket, asked, &mut answer, next).await
@@ -385,16 +385,13 @@ impl DataPlane {
     ) -> Option<Answer> {
         let connection = socket.connection();
         if !connection.has_known_key() {
-            connection.show_key(self.api.knows_key_of(request));
+            connection.show_key(self.api.core.knows_key_of(request));
         }
         let is_stranger = self.asks_for_keys() && !connection.has_known_key();
         let mut call = pin!(async {
             if is_stranger {
                 // Boxed, as connections that wait need no memory for it.
                 Box::pin(self.refused.wait(None)).await;
-            }
-            if let Some(call) = self.sns.own_call(request, body) {
-                return call.await;
             }
             self.api.call(request, body).await
         });
@@ -404,7 +401,7 @@ impl DataPlane {
             Poll::Pending if body.len() > CANCELLED_BYTES_MAX => Poll::Pending,
             Poll::Pending => {
                 let poll = request.poll.and_then(OnceLock::get);
-                ready!(departure.poll(context, socket, poll, self.api.broker()));
+                ready!(departure.poll(context, socket, poll, self.api.core.broker()));
                 self.observe_abandoned(request, body);
                 Poll::Ready(None)
             }
@@ -465,7 +462,7 @@ impl DataPlane {
         if let Some(sequel) = answer.sequel.take()
             && let Sequel::Settle(consumed) = *sequel
         {
-            Box::pin(consumed.delivered(self.api.broker())).await;
+            Box::pin(consumed.delivered(self.api.core.broker())).await;
         }
         socket.end_request();
         Ok(next)
@@ -486,10 +483,10 @@ impl DataPlane {
         trust: Trust,
         after: &'b [u8],
     ) -> Result<(Cow<'b, [u8]>, Held<'_>), BodyError> {
-        let has_known_key = || self.api.knows_key_of(&head.request());
+        let has_known_key = || self.api.core.knows_key_of(&head.request());
         let client = socket.connection().client();
         let standing = move || {
-            self.standing(self.api.claimed_account(&head.request()), client, trust)
+            self.standing(self.api.core.claimed_account(&head.request()), client, trust)
                 .with(trust)
         };
         if let Some(body) = whole(head.framing, after) {

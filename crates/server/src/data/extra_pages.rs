@@ -1,8 +1,8 @@
 //! The pages that the data port has only with a preset or with `--dev`.
 
+use api_core::Request;
 use config::{Options, Preset};
 use http::StatusCode;
-use sqs_api::Request;
 use telemetry::Metrics;
 
 use super::localstack::LocalStack;

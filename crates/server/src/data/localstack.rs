@@ -5,11 +5,11 @@ use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Instant;
 
+use api_core::{LOCALSTACK_DOMAIN, Request};
 use http::StatusCode;
 use serde::Serialize;
 use serde_json::json;
 use serde_json::ser::{Formatter, Serializer};
-use sqs_api::{LOCALSTACK_DOMAIN, Request};
 
 use super::own_page::OwnPage;
 use crate::node::{Health, PROCESS_ID};

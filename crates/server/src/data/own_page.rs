@@ -39,7 +39,7 @@ impl From<AdminAnswer> for OwnPage {
 }
 
 /// Tells a browser that opens the root of the data port where the console is. Programs get SQS's `MissingAction`, with the same status.
-pub(crate) fn directions(request: &sqs_api::Request<'_>, endpoints: &Endpoints) -> Option<OwnPage> {
+pub(crate) fn directions(request: &api_core::Request<'_>, endpoints: &Endpoints) -> Option<OwnPage> {
     let header = |name| request.headers.text(name).unwrap_or_default();
     let is_browser =
         header("user-agent").starts_with("Mozilla/") && header("accept").starts_with("text/html");

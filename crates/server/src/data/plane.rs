@@ -6,9 +6,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use api_core::{Answer, Request};
+use api_router::Api;
 use linger::Lingering;
-use sns_api::SnsApi;
-use sqs_api::{Answer, Api, Request};
 use telemetry::{ActionLabel, LastAccount, Metrics, OK, RefusalReason, RequestKind, TracedRequest, Traces};
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
@@ -42,7 +42,6 @@ const LAST_LOOKS: Duration = Duration::from_secs(1);
 #[derive(Debug)]
 pub(crate) struct DataPlane {
     pub(crate) api: Api,
-    pub(crate) sns: SnsApi,
     pub(crate) health: Health,
     pub(crate) extra_pages: ExtraPages,
     pub(crate) metrics: Arc<Metrics>,
@@ -239,7 +238,7 @@ impl DataPlane {
     /// Tells the collector of traces about a request that was answered.
     pub(crate) fn trace(&self, request: &Request<'_>, body: &[u8], answer: &Answer, started: Instant) {
         let Some(traces) = &self.traces else { return };
-        let queue = sqs_api::queue_named(request, body);
+        let queue = api_core::queue_named(request, body);
         traces.request(&TracedRequest {
             action: answer.action,
             code: answer.code,
@@ -271,9 +270,9 @@ fn kind(answer: &Answer) -> RequestKind {
         }
         (OK, "ReceiveMessage" | "ClaimJobs" | "ConsumeMessages" | "ConsumeOne") => RequestKind::Receive,
         (OK, _) => RequestKind::Other,
-        (sqs_api::THROTTLED, _) => RequestKind::Throttled,
+        (api_core::THROTTLED, _) => RequestKind::Throttled,
         // A tool that looks which port this is.
-        (_, sqs_api::UNKNOWN_ACTION) => RequestKind::Other,
+        (_, api_core::UNKNOWN_ACTION) => RequestKind::Other,
         (_, _) => RequestKind::Refused,
     }
 }

@@ -3,7 +3,7 @@
 //! A proxy sends the requests of many clients over one connection. So for each request the connection takes on the client's address,
 //! and forgets the key that the last one showed.
 
-use sqs_api::Request;
+use api_core::Request;
 
 use super::plane::DataPlane;
 use crate::net::http1::Head;

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use admin_api::Gate;
+use api_core::ApiOptions;
+use api_router::Api;
 use auth::{Mode, Verifier};
 use broker::{
     Broker, BrokerOptions, BudgetLimits, HeldLimits, InboxLimits, Limits, ManualClock, NoObserver,
@@ -11,7 +13,6 @@ use broker::{
 };
 use journal::{LocalJournal, LocalOptions};
 use simulator::SimDisk;
-use sqs_api::{Api, ApiOptions};
 use telemetry::Metrics;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::task::yield_now;
@@ -85,7 +86,6 @@ fn plane(broker: &Broker) -> DataPlane {
     let verifier = Verifier::new(Mode::Dev, options.region.clone(), []);
     let api = Api::new(broker.clone(), Arc::new(verifier), options);
     DataPlane {
-        sns: sns_api::SnsApi::new(api.clone()),
         api,
         health: Health {
             broker: broker.clone(),

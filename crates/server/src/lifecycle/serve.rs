@@ -8,11 +8,12 @@ use std::time::{Duration, Instant};
 
 use ::cluster::Cluster;
 use admin_api::{AdminApi, Directory, Gate, Sampler, SecretBox};
+use api_core::ApiOptions;
+use api_router::Api;
 use auth::{Mode, Verifier};
 use broker::{Broker, BudgetLimits, Clock, InboxLimits, JournalOpener, OsRandom};
 use config::Options;
 use journal::{Disk, Fsync, Journal, JournalError, LocalJournal, LocalOptions, Lock, TornTail};
-use sqs_api::{Api, ApiOptions};
 use telemetry::{Metrics, Traces};
 use tokio::runtime::{Builder, Runtime};
 use tokio::signal::unix::{SignalKind, signal};
@@ -218,7 +219,7 @@ fn control_plane(
 ) -> ControlPlane {
     let admin_api = AdminApi {
         broker: health.broker.for_operators(),
-        sqs: api.for_operators(),
+        apis: api.for_operators(),
         gate: health.gate.clone(),
         caller: admin_api::Caller::default(),
         configured_accounts: options.auth.keys.iter().map(|key| key.tenant).collect(),
@@ -518,7 +519,6 @@ fn data_plane(
         extra_pages: ExtraPages::default(),
         idle_timeout: options.server.idle_timeout,
         tries: Default::default(),
-        sns: sns_api::SnsApi::new(api.clone()),
         api,
         health,
         labels: Labels::new(&metrics, actions),

@@ -40,8 +40,8 @@ pub(crate) fn task(
     };
     let options = SenderOptions {
         broker: plane.health.broker.for_operators(),
-        publisher: plane.api.publisher().for_operators(),
-        vault: plane.api.options().topics.vault.clone(),
+        publisher: plane.api.core.publisher().for_operators(),
+        vault: plane.api.core.options().topics.vault.clone(),
         verifier,
         metrics: plane.metrics.clone(),
         region: options.server.region.clone(),

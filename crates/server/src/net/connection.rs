@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use sqs_api::Trust;
+use api_core::Trust;
 use tracing::debug;
 use types::TenantId;
 

@@ -15,7 +15,7 @@ use std::task::ready;
 use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
-use sqs_api::Trust;
+use api_core::Trust;
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::yield_now;
 use tokio::time::timeout;

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use api_router::Api;
 use broker::{Broker, BrokerError};
 use config::{DeclaredTopic, Options, QueueOptions};
 use queue_core::{AttributeChange, QueueError, RedrivePolicy};
-use sqs_api::{Api, Declaration, DeclaredQueue};
+use sqs_api::{Declaration, DeclaredQueue};
 use tokio::time::{MissedTickBehavior, interval};
 use tracing::{error, info, warn};
 use types::QueueKey;
@@ -99,7 +100,7 @@ async fn make_later(mut left: Left) {
 async fn make_some(api: &Api, left: &mut VecDeque<DeclaredQueue>) -> Option<String> {
     while let Some(queue) = left.pop_front() {
         let key = &queue.key;
-        match api.declare_queue(&queue).await {
+        match api.sqs.declare_queue(&queue).await {
             Ok(Declaration::Created) => info!(queue = %key, "created a queue from the configuration file"),
             Ok(Declaration::Found(differences)) => {
                 for difference in differences {

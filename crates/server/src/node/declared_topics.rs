@@ -1,10 +1,10 @@
 //! The topics and subscriptions of the configuration file: created at startup if they are missing, and never changed.
 
+use api_router::Api;
 use broker::{Broker, BrokerError};
 use config::{ConfigError, DeclaredSubscription, DeclaredTopic, Options};
 use queue_core::{Subscription, Texts};
 use serde_json::{Value, json};
-use sqs_api::Api;
 use topics::{FILTER_POLICY, FILTER_POLICY_SCOPE, Filter};
 use tracing::{info, warn};
 use types::{QueueArn, TopicKey};
@@ -46,7 +46,7 @@ pub(crate) async fn declare(api: &Api, broker: &Broker, declared: &DeclaredTopic
                     .as_deref()
                     .map(|value| (DEDUPLICATION.into(), value.into())),
             );
-            let topic = api.publisher().create(key, attributes, Texts::new()).await?;
+            let topic = api.core.publisher().create(key, attributes, Texts::new()).await?;
             info!(topic = %key, "created a topic from the configuration file");
             topic
         }
@@ -63,7 +63,7 @@ pub(crate) async fn declare(api: &Api, broker: &Broker, declared: &DeclaredTopic
         let queue = &subscription.queue;
         let wanted = subscription_of(api, key, subscription);
         let Some(number) = topic.find(&wanted) else {
-            api.publisher().subscribe(key, &wanted, None).await?;
+            api.core.publisher().subscribe(key, &wanted, None).await?;
             info!(topic = %key, %queue, "created a subscription from the configuration file");
             continue;
         };
@@ -89,7 +89,7 @@ pub(crate) async fn declare(api: &Api, broker: &Broker, declared: &DeclaredTopic
 fn subscription_of(api: &Api, key: &TopicKey, subscription: &DeclaredSubscription) -> Subscription {
     let queue = &subscription.queue;
     let arn = |queue| QueueArn {
-        region: api.options().region.clone(),
+        region: api.core.options().region.clone(),
         key: key.queue(queue),
     };
     let mut attributes = filter_attributes(subscription);

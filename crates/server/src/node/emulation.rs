@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use api_core::{Emulation, LOCALSTACK_DOMAIN, QueueTemplate, QueueUrls, RegionIn};
 use config::{EndpointStrategy, Options, Preset};
-use sqs_api::{Emulation, LOCALSTACK_DOMAIN, QueueTemplate, QueueUrls, RegionIn};
 use topics::{Regions, Resource};
 
 use super::declared_queues::declared;

@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use admin_api::{AdminAnswer, AdminError};
+use api_router::Api;
 use broker::BrokerError;
 use config::{DeclaredTopic, Options};
 use futures_util::future::join_all;
 use http::StatusCode;
 use queue_core::{QueueError, TopicError, TopicStep};
 use serde::Serialize;
-use sqs_api::{Api, DeclaredQueue};
+use sqs_api::DeclaredQueue;
 use types::TenantId;
 
 use super::{declared_queues, declared_topics};
@@ -88,7 +89,7 @@ impl Reset {
 
     /// Topics go first, and take the queues of their webhooks with them.
     async fn delete(&self, is_meant: &impl Fn(TenantId) -> bool) -> Result<Deleted, BrokerError> {
-        let broker = self.api.broker();
+        let broker = self.api.core.broker();
         let mut topics = broker.current_topics().await?.all();
         topics.retain(|topic| is_meant(topic.key.tenant));
         for batch in topics.chunks(BATCH) {
@@ -114,14 +115,14 @@ impl Reset {
     async fn declare(&self, is_meant: &impl Fn(TenantId) -> bool) -> Result<(), String> {
         for queue in self.queues.iter() {
             if is_meant(queue.key.tenant) {
-                let declared = self.api.declare_queue(queue).await;
+                let declared = self.api.sqs.declare_queue(queue).await;
                 declared
                     .map_err(|error| format!("cannot create the queue {}: {}", queue.key, error.reason))?;
             }
         }
         for topic in self.topics.iter() {
             if is_meant(topic.key.tenant) {
-                let declared = declared_topics::declare(&self.api, self.api.broker(), topic).await;
+                let declared = declared_topics::declare(&self.api, self.api.core.broker(), topic).await;
                 declared.map_err(|error| format!("cannot create the topic {}: {error}", topic.key))?;
             }
         }

@@ -1,7 +1,7 @@
 //! AddPermission: adds a statement to a topic's policy that allows actions to other accounts.
 
+use api_core::permissions;
 use serde::Deserialize;
-use sqs_api::shared;
 
 use super::{Action, Doc, TOPIC_ARN, required};
 use crate::context::{Context, Reply};
@@ -46,7 +46,7 @@ impl Action for AddPermission {
             action_name: actions,
         } = context.decode()?;
         let label = context.required("Label")?;
-        shared::check_label(label)?;
+        permissions::check_label(label)?;
         if accounts.is_empty() {
             return Err(missing("AWSAccountId"));
         }
@@ -57,7 +57,7 @@ impl Action for AddPermission {
             return Err(invalid("Policy statement action out of service scope!"));
         }
         let accounts: Result<_, _> = accounts.into_iter().map(str::parse).collect();
-        let permission = shared::Permission {
+        let permission = permissions::Permission {
             label,
             accounts: accounts.map_err(|_| invalid("A provided account ID is not valid"))?,
             actions,
@@ -65,10 +65,10 @@ impl Action for AddPermission {
         let arn = context.arn(&key);
         let added = context.change(&key, |topic| {
             let policy = topic_attributes::policy(topic, &arn);
-            if shared::has_label(&policy, label)? {
+            if permissions::has_label(&policy, label)? {
                 return Err(invalid("Statement already exists"));
             }
-            let policy = shared::with_permission_at_most(Some(&policy), &permission, &arn, STATEMENTS_MAX)?;
+            let policy = permissions::with_at_most(Some(&policy), &permission, &arn, STATEMENTS_MAX)?;
             topic_attributes::replace_policy(topic, &policy).map(Some)
         });
         added.await?;

@@ -1,8 +1,8 @@
 //! GetTopicAttributes: returns the attributes of a topic.
 
+use api_core::topic_policy::GET_ATTRIBUTES;
 use queue_core::Texts;
 use serde::Serialize;
-use sqs_api::topic_policy::GET_ATTRIBUTES;
 
 use super::{Action, Doc, TOPIC_ARN};
 use crate::context::{Access, Context, Reply};

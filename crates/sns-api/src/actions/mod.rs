@@ -23,9 +23,7 @@ mod tag_resource;
 mod unsubscribe;
 mod untag_resource;
 
-use std::pin::Pin;
-
-use sqs_api::shared::{Parameter, optional, required};
+use api_core::{Parameter, Pending, optional, required};
 use wire::Dialect;
 
 use crate::context::{Access, Context, Reply};
@@ -66,10 +64,8 @@ pub(crate) struct Entry {
     pub(crate) dialect: Dialect,
     pub(crate) access: Access,
     pub(crate) doc: Doc,
-    pub(crate) call: for<'a> fn(&'a Context<'a>) -> Pending<'a>,
+    pub(crate) call: for<'a> fn(&'a Context<'a>) -> Pending<'a, Reply>,
 }
-
-type Pending<'a> = Pin<Box<dyn Future<Output = Reply> + Send + 'a>>;
 
 impl Entry {
     const fn of<A: Action>(name: &'static str, label: &'static str) -> Self {
@@ -117,6 +113,11 @@ actions! {
     "sns" tag_resource::TagResource,
     "sns" unsubscribe::Unsubscribe,
     "sns" untag_resource::UntagResource,
+}
+
+/// Returns the service that has an action of this name, if SNS or STS has.
+pub fn service_of(action: &str) -> Option<Dialect> {
+    find(action).map(|entry| entry.dialect)
 }
 
 pub(crate) fn find(name: &str) -> Option<&'static Entry> {

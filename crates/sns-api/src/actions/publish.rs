@@ -1,6 +1,6 @@
 //! Publish: sends a message to every subscription whose filter it passes.
 
-use sqs_api::topic_policy::PUBLISH;
+use api_core::topic_policy::PUBLISH;
 use types::TopicKey;
 
 use super::{Action, Doc, optional, required};

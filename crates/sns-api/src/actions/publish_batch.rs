@@ -1,7 +1,7 @@
 //! PublishBatch: publishes up to ten messages in order.
 
+use api_core::topic_policy::PUBLISH;
 use serde::{Deserialize, Serialize};
-use sqs_api::topic_policy::PUBLISH;
 use types::{TopicName, limits};
 
 use super::{Action, Doc, TOPIC_ARN, required};

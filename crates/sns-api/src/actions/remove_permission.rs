@@ -1,6 +1,6 @@
 //! RemovePermission: removes a statement from a topic's policy.
 
-use sqs_api::shared;
+use api_core::permissions;
 
 use super::{Action, Doc, TOPIC_ARN, required};
 use crate::context::{Context, Reply};
@@ -24,10 +24,10 @@ impl Action for RemovePermission {
         let label = context.required("Label")?;
         let removed = context.change(&key, |topic| {
             let policy = topic_attributes::policy(topic, &context.arn(&key));
-            if !shared::has_label(&policy, label)? {
+            if !permissions::has_label(&policy, label)? {
                 return Ok(None);
             }
-            let policy = shared::without_permission(Some(&policy), label)?;
+            let policy = permissions::without(Some(&policy), label)?;
             topic_attributes::replace_policy(topic, &policy.unwrap_or_default()).map(Some)
         });
         removed.await?;

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use api_core::may_tell;
+use api_core::topic_policy::SUBSCRIBE;
 use broker::KnownTopic;
 use http::Uri;
 use queue_core::{Subscription, Topic, TopicStep};
 use serde::{Deserialize, Serialize};
-use sqs_api::shared;
-use sqs_api::topic_policy::SUBSCRIBE;
 use topics::{CONFIRMATION_ROUND, Cancellation, Filter, SUBSCRIBER_REGION};
 use types::{Arn, TopicKey};
 use wire::Pairs;
@@ -102,7 +102,7 @@ impl Action for Subscribe {
                 "Attributes Reason: Subscription already exists with different attributes",
             ));
         }
-        if known.queue.is_none() && shared::may_tell() {
+        if known.queue.is_none() && may_tell() {
             tracing::warn!(topic = %key, protocol = request.protocol, "this protocol is not delivered: the subscription gets no messages");
         }
         let subscription_arn = match known.is_pending && !context.is_set("ReturnSubscriptionArn") {

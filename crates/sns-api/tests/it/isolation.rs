@@ -53,6 +53,7 @@ async fn to_others_a_topic_looks_missing_and_stays_unchanged() {
         let form = form(name, &real);
         let operated = world
             .api
+            .sns
             .act_for(OTHER.parse().unwrap(), "localhost", name, form.as_bytes())
             .await;
         assert_eq!(

@@ -5,9 +5,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 
+use api_core::Request;
 use auth::Header;
 use serde_json::{Map, Value, json};
-use sqs_api::Request;
 
 use crate::world::{OWNER, QUEUES, TOPICS, World, credential, head};
 
@@ -242,6 +242,7 @@ async fn an_operator_can_import_what_earlier_versions_stored() {
         let form = crate::world::form(action, &input);
         let imported = world
             .api
+            .sns
             .act_for(OWNER.parse().unwrap(), "localhost", action, form.as_bytes());
         imported.await.unwrap();
     }

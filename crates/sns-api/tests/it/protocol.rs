@@ -1,8 +1,8 @@
 //! The XML of answers, the choice of the service, and the refusals of the server itself.
 
+use api_core::{Answer, Refusal, Request};
 use auth::{Header, Mode};
 use serde_json::json;
-use sqs_api::{Answer, Refusal, Request};
 
 use crate::world::{OWNER, QUEUES, TOPICS, World, api, credential, head, post};
 
@@ -82,12 +82,15 @@ async fn the_target_then_the_scope_then_the_action_selects_the_service() {
 async fn refusals_for_load_have_the_form_of_sns() {
     let (world, signed) = (World::new().await, credential(OWNER, "sns"));
     let busy = post(&api(&world.broker, Mode::Dev, Some(0)), &[], "Action=ListTopics").await;
-    assert_eq!((busy.code, busy.tenant), (sqs_api::THROTTLED, OWNER.parse().ok()));
+    assert_eq!(
+        (busy.code, busy.tenant),
+        (api_core::THROTTLED, OWNER.parse().ok())
+    );
     let headers = [Header {
         name: "authorization",
         value: signed.as_bytes(),
     }];
-    let refuse = |kind| sns_api::refusal(&head(&headers), b"", kind);
+    let refuse = |kind| api_router::refusal(&head(&headers), b"", kind);
     for (answer, status, code) in [
         (busy, 429, "Throttled"),
         (refuse(Refusal::Overloaded), 503, "ServiceUnavailable"),

@@ -1,7 +1,7 @@
 //! How a request is read: its body decides the protocol, and without `--dev` an ARN means the account that it names.
 
+use api_core::Request;
 use serde_json::json;
-use sqs_api::Request;
 
 use crate::world::{OWNER, QUEUES, TOPICS, World, head, post};
 

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use api_core::{Answer, ApiOptions, Request, Trust};
+use api_router::Api;
 use auth::{Header, Headers, Key, ManagedKey, Mode, Secret, Verifier};
 use broker::{Broker, BrokerOptions, Commit, HeldLimits, Limits, ManualClock, Observer, SeededRandom};
 use journal::{LocalJournal, LocalOptions};
 use serde_json::{Value, json};
 use simulator::SimDisk;
-use sns_api::SnsApi;
-use sqs_api::{Answer, Api, ApiOptions, Request, Trust};
 use types::{TenantId, TopicKey, WallTime};
 
 pub(crate) const OWNER: &str = "000000000000";
@@ -26,7 +26,7 @@ const KEYS: [(&str, &str); 4] = [
 pub(crate) type Outcome = Result<Value, String>;
 
 pub(crate) struct World {
-    pub(crate) api: SnsApi,
+    pub(crate) api: Api,
     pub(crate) broker: Broker,
 }
 
@@ -124,7 +124,7 @@ pub(crate) fn credential(key: &str, service: &str) -> String {
     format!("AWS4-HMAC-SHA256 Credential={key}/20231114/us-east-1/{service}/aws4_request")
 }
 
-pub(crate) async fn post(api: &SnsApi, headers: &[(&str, &str)], body: &str) -> Answer {
+pub(crate) async fn post(api: &Api, headers: &[(&str, &str)], body: &str) -> Answer {
     let headers = Vec::from_iter(headers.iter().map(|(name, value)| Header {
         name,
         value: value.as_bytes(),
@@ -175,7 +175,7 @@ fn flatten(path: &str, value: &Value, pairs: &mut Vec<(String, String)>) {
     }
 }
 
-pub(crate) fn api(broker: &Broker, mode: Mode, requests_per_tenant_max: Option<u32>) -> SnsApi {
+pub(crate) fn api(broker: &Broker, mode: Mode, requests_per_tenant_max: Option<u32>) -> Api {
     let options = ApiOptions {
         region: "us-east-1".parse().unwrap(),
         public_url: None,
@@ -197,7 +197,7 @@ pub(crate) fn api(broker: &Broker, mode: Mode, requests_per_tenant_max: Option<u
         expires: None,
     });
     verifier.direct([], keys);
-    SnsApi::new(Api::new(broker.clone(), Arc::new(verifier), options))
+    Api::new(broker.clone(), Arc::new(verifier), options)
 }
 
 fn start() -> Broker {

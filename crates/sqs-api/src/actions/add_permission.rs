@@ -1,12 +1,13 @@
 //! AddPermission: lets other accounts use a queue, by a statement of its policy.
 
+use api_core::permissions::{self, Permission};
+use api_core::{ApiError, Code, Context, Reply};
 use serde::Deserialize;
 use types::TenantId;
 use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL, TABLE, required};
-use crate::permissions::{self, Permission};
-use crate::{ApiError, Code, Context, Reply, policy_text};
+use crate::policy_text;
 
 pub(crate) struct AddPermission;
 
@@ -58,7 +59,7 @@ impl Action for AddPermission {
         let accounts = accounts.ok_or_else(|| ApiError::missing("AWSAccountIds"))?;
         let actions = request.actions.filter(|actions| !actions.is_empty());
         let actions = actions.ok_or_else(|| ApiError::missing("Actions"))?;
-        permissions::check_action_count(actions.len())?;
+        policy_text::check_action_count(actions.len())?;
         actions.iter().try_for_each(|action| check_action(action))?;
         let permission = Permission {
             label: &label,

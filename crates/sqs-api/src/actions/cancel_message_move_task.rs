@@ -1,11 +1,11 @@
 //! CancelMessageMoveTask: stops a move task that runs.
 
+use api_core::{ApiError, Code, Context, Reply};
 use serde::{Deserialize, Serialize};
 use wire::Text;
 
 use super::{Action, Doc, required};
 use crate::move_tasks::{self, SOURCE_ARN, TaskHandle};
-use crate::{ApiError, Code, Context, Reply};
 
 pub(crate) struct CancelMessageMoveTask;
 
@@ -36,7 +36,7 @@ impl Action for CancelMessageMoveTask {
         let text = request.task_handle.filter(|text| !text.is_empty());
         let text = text.ok_or_else(|| ApiError::missing("TaskHandle"))?;
         let handle = TaskHandle::parse(&text)?;
-        let source = context.arn_queue(handle.source_arn(), SOURCE_ARN).await?;
+        let source = move_tasks::arn_queue(context, handle.source_arn(), SOURCE_ARN).await?;
         context
             .broker
             .find_queue(source.clone())

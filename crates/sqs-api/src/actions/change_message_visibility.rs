@@ -1,11 +1,12 @@
 //! ChangeMessageVisibility: says how long a received message stays invisible, from now on.
 
+use api_core::{Access, ApiError, Code, Context, Reply, Subject};
 use serde::Deserialize;
 use types::limits;
 use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL, required};
-use crate::{Access, ApiError, Code, Context, Reply, Subject};
+use crate::batch;
 
 pub(crate) struct ChangeMessageVisibility;
 
@@ -46,9 +47,7 @@ impl Action for ChangeMessageVisibility {
     async fn run<'a>(context: &'a Context<'a>, request: Request<'a>) -> Result<Reply, ApiError> {
         let key = context.queue(request.queue_url.as_ref()).await?;
         let seconds = visibility_seconds(request.visibility_timeout)?;
-        let handle = context
-            .open_only_handle(&key, request.receipt_handle.as_ref())
-            .await?;
+        let handle = batch::open_only_handle(context, &key, request.receipt_handle.as_ref()).await?;
         let mut results = context
             .broker
             .change_visibility(key, vec![(handle, seconds)])

@@ -1,12 +1,12 @@
 //! ChangeMessageVisibilityBatch: says how long up to ten received messages stay invisible, from now on.
 
+use api_core::{Access, ApiError, Code, Context, Reply, Subject};
 use serde::Deserialize;
 use wire::Text;
 
 use super::change_message_visibility::visibility_seconds;
 use super::{Action, Doc, QUEUE_URL, required};
 use crate::batch::{self, BatchResponse, Entries};
-use crate::{Access, ApiError, Code, Context, Reply, Subject};
 
 const ENTRY_NAME: &str = "ChangeMessageVisibilityBatchRequestEntry";
 
@@ -60,7 +60,7 @@ impl Action for ChangeMessageVisibilityBatch {
     async fn run<'a>(context: &'a Context<'a>, request: Request<'a>) -> Result<Reply, ApiError> {
         let key = context.queue(request.queue_url.as_ref()).await?;
         let entries = batch::checked(request.entries, ENTRY_NAME, |entry| entry.id.as_ref());
-        let entries = context.missing_queue_first(&key, entries).await?;
+        let entries = batch::missing_queue_first(context, &key, entries).await?;
         let mut changes = Vec::with_capacity(entries.len());
         let mut checked = Vec::with_capacity(entries.len());
         for entry in &entries {
@@ -71,7 +71,7 @@ impl Action for ChangeMessageVisibilityBatch {
                 ..Subject::default()
             };
             let change = seconds.and_then(|seconds| {
-                let handle = context.open_handle(&key, entry.receipt_handle.as_ref())?;
+                let handle = batch::open_handle(context, &key, entry.receipt_handle.as_ref())?;
                 Ok((handle, seconds))
             });
             let refused = change.map(|change| changes.push(change)).err();

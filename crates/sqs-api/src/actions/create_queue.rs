@@ -1,5 +1,7 @@
 //! CreateQueue: creates a queue, or finds the one that has this name and these attributes.
 
+use api_core::tags::{self, Tags};
+use api_core::{ApiError, Code, Context, Reply};
 use broker::{BrokerError, QueueDescription};
 use queue_core::{AttributeChange, AttributeName, QueueAttributes, QueueError};
 use serde::{Deserialize, Serialize};
@@ -8,8 +10,7 @@ use wire::{Pairs, Text};
 
 use super::{Action, Doc, optional, required};
 use crate::attribute_values::{self, FIFO_QUEUE, Passed};
-use crate::tags::{self, Tags};
-use crate::{ApiError, Code, Context, Reply, policy_text};
+use crate::policy_text;
 
 pub(crate) struct CreateQueue;
 

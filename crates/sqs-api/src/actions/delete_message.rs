@@ -1,10 +1,11 @@
 //! DeleteMessage: takes a received message out of its queue.
 
+use api_core::{Access, ApiError, Code, Context, Reply, Subject};
 use serde::Deserialize;
 use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL, required};
-use crate::{Access, ApiError, Code, Context, Reply, Subject};
+use crate::batch;
 
 pub(crate) struct DeleteMessage;
 
@@ -39,9 +40,7 @@ impl Action for DeleteMessage {
 
     async fn run<'a>(context: &'a Context<'a>, request: Request<'a>) -> Result<Reply, ApiError> {
         let key = context.queue(request.queue_url.as_ref()).await?;
-        let handle = context
-            .open_only_handle(&key, request.receipt_handle.as_ref())
-            .await?;
+        let handle = batch::open_only_handle(context, &key, request.receipt_handle.as_ref()).await?;
         let mut results = context.broker.delete(key, vec![handle]).await?;
         let result = results.pop().expect("the broker gives a result for every handle");
         result.map_err(|error| {

@@ -1,11 +1,11 @@
 //! DeleteMessageBatch: takes up to ten received messages out of their queue.
 
+use api_core::{Access, ApiError, Code, Context, Reply, Subject};
 use serde::Deserialize;
 use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL, required};
 use crate::batch::{self, BatchResponse, Entries};
-use crate::{Access, ApiError, Code, Context, Reply, Subject};
 
 const ENTRY_NAME: &str = "DeleteMessageBatchRequestEntry";
 
@@ -59,11 +59,11 @@ impl Action for DeleteMessageBatch {
     async fn run<'a>(context: &'a Context<'a>, request: Request<'a>) -> Result<Reply, ApiError> {
         let key = context.queue(request.queue_url.as_ref()).await?;
         let entries = batch::checked(request.entries, ENTRY_NAME, |entry| entry.id.as_ref());
-        let entries = context.missing_queue_first(&key, entries).await?;
+        let entries = batch::missing_queue_first(context, &key, entries).await?;
         let mut handles = Vec::with_capacity(entries.len());
         let mut checked = Vec::with_capacity(entries.len());
         for entry in &entries {
-            let opened = context.open_handle(&key, entry.receipt_handle.as_ref());
+            let opened = batch::open_handle(context, &key, entry.receipt_handle.as_ref());
             let refused = opened.map(|handle| handles.push(handle)).err();
             let subject = Subject {
                 receipt_handle: entry.receipt_handle.as_deref().unwrap_or_default(),

@@ -1,10 +1,10 @@
 //! DeleteQueue: deletes a queue with all that is in it.
 
+use api_core::{ApiError, Code, Context, Reply};
 use serde::Deserialize;
 use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL};
-use crate::{ApiError, Code, Context, Reply};
 
 pub(crate) struct DeleteQueue;
 

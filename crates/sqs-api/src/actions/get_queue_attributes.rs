@@ -1,11 +1,12 @@
 //! GetQueueAttributes: what a queue is set to, and how many messages it has.
 
+use api_core::{Access, ApiError, Code, Context, Reply};
 use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize, Serializer};
 use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL, optional};
-use crate::{Access, ApiError, Code, Context, Reply, attribute_values};
+use crate::attribute_values;
 
 const ALL: &str = "All";
 const QUEUE_ARN: &str = "QueueArn";

@@ -1,10 +1,10 @@
 //! GetQueueUrl: finds a queue by its name.
 
+use api_core::{Access, ApiError, Code, Context, Reply};
 use serde::{Deserialize, Serialize};
 use wire::Text;
 
 use super::{Action, Doc, optional, required};
-use crate::{Access, ApiError, Code, Context, Reply};
 
 pub(crate) struct GetQueueUrl;
 

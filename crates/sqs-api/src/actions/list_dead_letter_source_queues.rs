@@ -1,11 +1,12 @@
 //! ListDeadLetterSourceQueues: the queues that have a queue as their dead-letter queue, by name.
 
+use api_core::{ApiError, Code, Context, Reply};
 use serde::{Deserialize, Serialize};
 use types::{QueueKey, limits};
 use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL, optional};
-use crate::{ApiError, Code, Context, Reply, pages};
+use crate::pages;
 
 pub(crate) struct ListDeadLetterSourceQueues;
 

@@ -1,5 +1,6 @@
 //! ListMessageMoveTasks: the move tasks of a dead-letter queue, and how far they are.
 
+use api_core::{ApiError, Code, Context, Reply};
 use queue_core::{MoveTask, TaskFailure, TaskStatus};
 use serde::{Deserialize, Serialize};
 use types::QueueKey;
@@ -7,7 +8,6 @@ use wire::Text;
 
 use super::{Action, Doc, optional, required};
 use crate::move_tasks::{self, TaskHandle};
-use crate::{ApiError, Code, Context, Reply};
 
 /// Most tasks of an answer.
 const RESULTS_MAX: usize = 10;
@@ -64,7 +64,7 @@ impl Action for ListMessageMoveTasks {
     type Request<'a> = Request<'a>;
 
     async fn run<'a>(context: &'a Context<'a>, request: Request<'a>) -> Result<Reply, ApiError> {
-        let source = context.source_queue(request.source_arn.as_ref()).await?;
+        let source = move_tasks::source_queue(context, request.source_arn.as_ref()).await?;
         let max = max_results(request.max_results)?;
         let tasks = context.broker.move_tasks(source.clone(), max).await;
         let tasks = tasks.map_err(move_tasks::refusal)?;

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use api_core::{ApiError, Code, Context, Reply};
 use serde::{Deserialize, Serialize};
 use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL};
-use crate::{ApiError, Code, Context, Reply};
 
 pub(crate) struct ListQueueTags;
 

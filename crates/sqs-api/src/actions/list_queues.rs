@@ -1,11 +1,12 @@
 //! ListQueues: the queues of the account, by name.
 
+use api_core::{ApiError, Context, Reply};
 use serde::{Deserialize, Serialize};
 use types::{QueueKey, limits};
 use wire::Text;
 
 use super::{Action, Doc, optional};
-use crate::{ApiError, Context, Reply, pages};
+use crate::pages;
 
 pub(crate) struct ListQueues;
 

@@ -27,108 +27,15 @@ mod start_message_move_task;
 mod tag_queue;
 mod untag_queue;
 
-use std::pin::Pin;
+use api_core::{Parameter, optional, required};
 
-use serde::Deserialize;
-use wire::Input;
-
-use crate::{Access, ApiError, Code, Context, Reply};
-
-/// One operation of the SQS API.
-pub(crate) trait Action {
-    /// The name on the wire.
-    const NAME: &'static str;
-    /// Whether the action is about one queue, so that it can be called at that queue's URL.
-    const IS_FOR_QUEUE: bool = true;
-    /// Whether SQS has no such action.
-    const IS_BEYOND_SQS: bool = false;
-    /// Longest body of a request; any that the server reads if it says nothing else.
-    const BODY_BYTES_MAX: usize = usize::MAX;
-    /// Who may call it.
-    const ACCESS: Access = Access::Owner;
-    /// What the reference page says.
-    const DOC: Doc;
-    /// The typed input, the same from both protocols.
-    type Request<'a>: Deserialize<'a> + Send;
-
-    /// Carries the action out.
-    fn run<'a>(
-        context: &'a Context<'a>,
-        request: Self::Request<'a>,
-    ) -> impl Future<Output = Result<Reply, ApiError>> + Send + 'a;
-}
-
-/// What the reference page says of an action.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Doc {
-    pub(crate) summary: &'static str,
-    pub(crate) parameters: &'static [Parameter],
-    /// The errors that are its own; those that every action has stand once on the page.
-    pub(crate) errors: &'static [Code],
-    /// How it differs from AWS, or what is easily misread.
-    pub(crate) notes: &'static [&'static str],
-}
-
-/// A parameter of an action.
-#[derive(Debug, Clone, Copy)]
-pub struct Parameter {
-    pub name: &'static str,
-    pub is_required: bool,
-    pub meaning: &'static str,
-}
-
-/// Describes a parameter that must be given.
-pub const fn required(name: &'static str, meaning: &'static str) -> Parameter {
-    Parameter {
-        name,
-        is_required: true,
-        meaning,
-    }
-}
-
-/// Describes a parameter that can be left out.
-pub const fn optional(name: &'static str, meaning: &'static str) -> Parameter {
-    Parameter {
-        name,
-        is_required: false,
-        meaning,
-    }
-}
+use crate::action::{Action, Doc, Entry};
 
 /// The parameter that every action about a queue has.
 const QUEUE_URL: Parameter = required(
     "QueueUrl",
     "The queue: a URL with any host, a path, or the bare name. At the queue's own URL it can be left out.",
 );
-
-/// A line of the table.
-#[derive(Debug)]
-pub(crate) struct Entry {
-    pub(crate) name: &'static str,
-    pub(crate) is_for_queue: bool,
-    pub(crate) is_beyond_sqs: bool,
-    pub(crate) body_bytes_max: usize,
-    pub(crate) access: Access,
-    pub(crate) doc: Doc,
-    pub(crate) call: for<'a> fn(&'a Context<'a>, &'a Input<'a>) -> Pending<'a>,
-}
-
-/// An action under way. Boxed, so that the answer to a short action does not carry the room of the longest.
-pub(crate) type Pending<'a> = Pin<Box<dyn Future<Output = Result<Reply, ApiError>> + Send + 'a>>;
-
-impl Entry {
-    const fn of<A: Action>() -> Self {
-        Self {
-            name: A::NAME,
-            is_for_queue: A::IS_FOR_QUEUE,
-            is_beyond_sqs: A::IS_BEYOND_SQS,
-            body_bytes_max: A::BODY_BYTES_MAX,
-            access: A::ACCESS,
-            doc: A::DOC,
-            call: |context, input| Box::pin(async move { A::run(context, input.decode()?).await }),
-        }
-    }
-}
 
 /// Makes the table of actions, and every other list of them.
 macro_rules! actions {
@@ -142,7 +49,7 @@ macro_rules! actions {
         /// The actions, for what reads requests without carrying them out.
         #[cfg(any(test, feature = "fuzzing"))]
         pub(crate) mod testing {
-            use crate::fuzzing::Reader;
+            use crate::reader::Reader;
 
             $(pub(crate) use super::$file::$action;)+
 
@@ -233,5 +140,10 @@ mod tests {
         assert!(TABLE.is_sorted_by(|a, b| a.name < b.name));
         assert!(TABLE.iter().all(|entry| find(entry.name).is_some()));
         assert!(find("sendmessage").is_none());
+    }
+
+    #[test]
+    fn a_policy_can_name_every_action() {
+        assert_eq!(ACTIONS, api_core::QUEUE_ACTIONS);
     }
 }

@@ -1,10 +1,10 @@
 //! PurgeQueue: removes every message of a queue.
 
+use api_core::{Access, ApiError, Code, Context, Reply, Subject};
 use serde::Deserialize;
 use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL};
-use crate::{Access, ApiError, Code, Context, Reply, Subject};
 
 pub(crate) struct PurgeQueue;
 

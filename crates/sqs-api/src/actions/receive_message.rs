@@ -1,5 +1,7 @@
 //! ReceiveMessage: takes messages that are due, and waits for them if it is asked to.
 
+use api_core::message::check_id;
+use api_core::{Access, ApiError, Code, Context, Reply, Subject};
 use broker::{BrokerError, ReceiveOptions, Received, ReceivedMessage};
 use queue_core::Content;
 use serde::{Deserialize, Serialize};
@@ -9,8 +11,7 @@ use wire::{Protocol, Text};
 
 use super::change_message_visibility::check_visibility;
 use super::{Action, Doc, QUEUE_URL, optional};
-use crate::message::{Message, Wanted, check_id};
-use crate::{Access, ApiError, Code, Context, Reply, Subject};
+use crate::received_message::{Message, Wanted};
 
 /// Most names in each list of attribute names. A message has at most ten attributes.
 const NAMES_MAX: usize = 100;

@@ -1,10 +1,10 @@
 //! RemovePermission: takes a statement out of a queue's policy.
 
+use api_core::{ApiError, Code, Context, Reply, permissions};
 use serde::Deserialize;
 use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL, required};
-use crate::{ApiError, Code, Context, Reply, permissions};
 
 pub(crate) struct RemovePermission;
 

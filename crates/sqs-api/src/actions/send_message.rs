@@ -1,11 +1,11 @@
 //! SendMessage: puts one message into a queue.
 
+use api_core::message::{AttributeInput, Draft};
+use api_core::{Access, ApiError, Code, Context, Reply};
 use serde::Deserialize;
 use wire::{Pairs, Text};
 
 use super::{Action, Doc, Parameter, QUEUE_URL, optional, required};
-use crate::message::{AttributeInput, Draft};
-use crate::{Access, ApiError, Code, Context, Reply};
 
 pub(crate) struct SendMessage;
 

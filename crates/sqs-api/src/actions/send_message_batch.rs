@@ -1,5 +1,7 @@
 //! SendMessageBatch: puts up to ten messages into a queue, each with its own outcome.
 
+use api_core::message::{AttributeInput, Draft, Sent};
+use api_core::{Access, ApiError, Code, Context, Reply};
 use queue_core::QueueError;
 use serde::Deserialize;
 use types::{QueueKey, limits};
@@ -7,8 +9,6 @@ use wire::{Pairs, Text};
 
 use super::{Action, Doc, QUEUE_URL, required};
 use crate::batch::{self, BatchResponse, Entries, Failed};
-use crate::message::{AttributeInput, Draft, Sent};
-use crate::{Access, ApiError, Code, Context, Reply};
 
 const ENTRY_NAME: &str = "SendMessageBatchRequestEntry";
 
@@ -73,11 +73,9 @@ impl Action for SendMessageBatch {
     async fn run<'a>(context: &'a Context<'a>, request: Request<'a>) -> Result<Reply, ApiError> {
         let key = context.queue(request.queue_url.as_ref()).await?;
         let entries = batch::checked(request.entries, ENTRY_NAME, |entry| entry.id.as_ref());
-        let entries = context.missing_queue_first(&key, entries).await?;
+        let entries = batch::missing_queue_first(context, &key, entries).await?;
         let (ids, drafts): (Vec<_>, Vec<_>) = entries.into_iter().map(RequestEntry::into_draft).unzip();
-        context
-            .missing_queue_first(&key, check_whole(&drafts, &key))
-            .await?;
+        batch::missing_queue_first(context, &key, check_whole(&drafts, &key)).await?;
 
         let mut to_store = Vec::with_capacity(drafts.len());
         let mut checked = Vec::with_capacity(drafts.len());
@@ -89,7 +87,7 @@ impl Action for SendMessageBatch {
             };
             // What comes after a message that is refused must not overtake it when its sender tries again.
             if is_fifo && let Err(error) = &outgoing {
-                return context.missing_queue_first(&key, Err(whole(error))).await;
+                return batch::missing_queue_first(context, &key, Err(whole(error))).await;
             }
             checked.push(outgoing.map(|outgoing| {
                 let (entry, sent) = outgoing.into_entry(context, &key);

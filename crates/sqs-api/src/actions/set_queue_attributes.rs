@@ -1,5 +1,6 @@
 //! SetQueueAttributes: changes the attributes that are named, and no others.
 
+use api_core::{ApiError, Code, Context, Reply};
 use queue_core::{AttributeChange, AttributeName};
 use serde::Deserialize;
 use wire::{Pairs, Text};
@@ -7,7 +8,6 @@ use wire::{Pairs, Text};
 use super::create_queue::check_redrive;
 use super::{Action, Doc, QUEUE_URL, required};
 use crate::attribute_values::{self, FIFO_QUEUE, Passed};
-use crate::{ApiError, Code, Context, Reply};
 
 pub(crate) struct SetQueueAttributes;
 

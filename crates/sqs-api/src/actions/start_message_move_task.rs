@@ -1,11 +1,11 @@
 //! StartMessageMoveTask: begins to move what a dead-letter queue holds.
 
+use api_core::{ApiError, Code, Context, Reply};
 use serde::{Deserialize, Serialize};
 use wire::Text;
 
 use super::{Action, Doc, optional, required};
 use crate::move_tasks::{self, TaskHandle};
-use crate::{ApiError, Code, Context, Reply};
 
 /// Most messages a second that a client can ask for.
 const RATE_MAX: i64 = 500;
@@ -55,13 +55,13 @@ impl Action for StartMessageMoveTask {
     type Request<'a> = Request<'a>;
 
     async fn run<'a>(context: &'a Context<'a>, request: Request<'a>) -> Result<Reply, ApiError> {
-        let source = context.source_queue(request.source_arn.as_ref()).await?;
+        let source = move_tasks::source_queue(context, request.source_arn.as_ref()).await?;
         let rate = request
             .max_number_of_messages_per_second
             .map(check_rate)
             .transpose()?;
         let destination = match request.destination_arn.filter(|arn| !arn.is_empty()) {
-            Some(arn) => Some(context.arn_queue(&arn, DESTINATION_ARN).await?),
+            Some(arn) => Some(move_tasks::arn_queue(context, &arn, DESTINATION_ARN).await?),
             None => None,
         };
         if destination.as_ref() == Some(&source) {

@@ -1,10 +1,10 @@
 //! TagQueue: sets tags of a queue.
 
+use api_core::{ApiError, Code, Context, Reply, tags};
 use serde::Deserialize;
 use wire::{Pairs, Text};
 
 use super::{Action, Doc, QUEUE_URL, required};
-use crate::{ApiError, Code, Context, Reply, tags};
 
 pub(crate) struct TagQueue;
 

@@ -1,10 +1,10 @@
 //! UntagQueue: takes tags off a queue.
 
+use api_core::{ApiError, Code, Context, Reply, tags};
 use serde::Deserialize;
 use wire::Text;
 
 use super::{Action, Doc, QUEUE_URL, required};
-use crate::{ApiError, Code, Context, Reply, tags};
 
 pub(crate) struct UntagQueue;
 

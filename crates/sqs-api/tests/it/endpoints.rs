@@ -1,9 +1,9 @@
 //! Addresses, headers, content negotiation and accounts: what a case file cannot say.
 
+use api_core::Refusal;
 use auth::Mode;
 use http::Request;
 use serde_json::{Value, json};
-use sqs_api::Refusal;
 
 use crate::world::{HOST, Response, World, refuse};
 

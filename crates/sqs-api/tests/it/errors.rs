@@ -3,10 +3,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_core::Refusal;
 use auth::Mode;
 use http::Request;
 use serde_json::{Value, json};
-use sqs_api::Refusal;
 
 use crate::flat;
 use crate::world::{Response, World, refuse};

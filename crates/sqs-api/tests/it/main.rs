@@ -18,5 +18,4 @@ mod long_answers;
 mod long_polls;
 mod neighbours;
 mod policies;
-mod rest_pages;
 mod world;

@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use api_core::{Answer, ApiOptions, Refusal};
+use api_router::Api;
 use auth::{Header, Headers, Mode, Verifier};
 use broker::{
     Broker, BrokerOptions, Commit, HeldLimits, InboxLimits, Limits, ManualClock, Observer, SeededRandom,
@@ -14,7 +16,6 @@ use http::request::Parts;
 use journal::{Disk, LocalJournal, LocalOptions};
 use queue_core::{OperatorChange, Quotas};
 use simulator::SimDisk;
-use sqs_api::{Answer, Api, ApiOptions, Refusal};
 use types::{Region, WallTime};
 
 /// The address that clients of a world use.
@@ -138,7 +139,7 @@ impl World {
         let mut world = Self::new();
         let options = ApiOptions {
             is_dev: false,
-            ..world.api.options().clone()
+            ..world.api.core.options().clone()
         };
         let verifier = Verifier::new(Mode::Dev, options.region.clone(), []);
         world.api = Api::new(world.broker.clone(), Arc::new(verifier), options);
@@ -411,7 +412,7 @@ pub(crate) async fn call(api: &Api, request: Request<Vec<u8>>) -> Response {
 /// Has a request refused by the server.
 pub(crate) fn refuse(request: &Request<()>, kind: Refusal) -> Response {
     let (parts, ()) = request.clone().into_parts();
-    response(sqs_api::refusal(&head(&parts, &headers(&parts)), kind))
+    response(api_router::refusal(&head(&parts, &headers(&parts)), b"", kind))
 }
 
 fn headers(parts: &Parts) -> Vec<Header<'_>> {
@@ -424,14 +425,14 @@ fn headers(parts: &Parts) -> Vec<Header<'_>> {
         .collect()
 }
 
-fn head<'a>(parts: &'a Parts, headers: &'a [Header<'a>]) -> sqs_api::Request<'a> {
-    sqs_api::Request {
+fn head<'a>(parts: &'a Parts, headers: &'a [Header<'a>]) -> api_core::Request<'a> {
+    api_core::Request {
         method: parts.method.as_str(),
         path: parts.uri.path(),
         query: parts.uri.query(),
         authority: parts.uri.authority().map(http::uri::Authority::as_str),
         client: None,
-        trust: sqs_api::Trust::None,
+        trust: api_core::Trust::None,
         sender: None,
         poll: None,
         is_https: None,

@@ -2,9 +2,9 @@
 
 use std::mem::MaybeUninit;
 
+use api_core::{Request, Trust};
 use auth::{Header, Headers};
 use http::StatusCode;
-use sqs_api::{Request, Trust};
 
 use super::target::Target;
 
@@ -103,7 +103,7 @@ impl<'a> Head<'a> {
             return Err(HeadError::Malformed);
         };
         // To sort many for a signature takes long, and nobody has shown a key yet.
-        if target.bytes().filter(|byte| *byte == b'&').count() >= sqs_api::PARAMETERS_MAX {
+        if target.bytes().filter(|byte| *byte == b'&').count() >= api_core::PARAMETERS_MAX {
             return Err(HeadError::TargetTooLong);
         }
         let target = Target::parse(target).ok_or(HeadError::Malformed)?;

@@ -1,0 +1,186 @@
+//! The state that all APIs of a server share, and the authentication of their requests.
+
+use std::sync::Arc;
+
+use auth::{AuthError, ClaimedRegion, Principal, SignedRequest, Verifier};
+use broker::Broker;
+use topics::Publisher;
+use turns::LongWork;
+use types::TenantId;
+use wire::{Dialect, Protocol, Request, Trust};
+
+use crate::tenant_requests::{AtWork, TenantRequests};
+use crate::{ApiError, ApiOptions, Entrance, Exchange, forwarded_host};
+
+/// What the APIs of one server share. Clones share the limits, so an account has its quota once, not once in each API.
+#[derive(Debug, Clone)]
+pub struct ApiCore {
+    broker: Broker,
+    verifier: Arc<Verifier>,
+    options: Arc<ApiOptions>,
+    tenant_requests: Arc<TenantRequests>,
+    long_work: Arc<LongWork>,
+    publisher: Publisher,
+}
+
+impl ApiCore {
+    /// Makes it over a broker.
+    pub fn new(broker: Broker, verifier: Arc<Verifier>, options: ApiOptions) -> Self {
+        let long_work = Arc::new(LongWork::default());
+        Self {
+            publisher: Publisher::new(
+                broker.clone(),
+                long_work.clone(),
+                options.region.clone(),
+                options.topics.clone(),
+            ),
+            broker,
+            verifier,
+            tenant_requests: Arc::new(TenantRequests::new(
+                options.requests_per_tenant_max,
+                options.requests_max,
+            )),
+            options: Arc::new(options),
+            long_work,
+        }
+    }
+
+    /// Returns what publishes to topics.
+    pub fn publisher(&self) -> &Publisher {
+        &self.publisher
+    }
+
+    /// Returns the broker behind it.
+    pub fn broker(&self) -> &Broker {
+        &self.broker
+    }
+
+    /// Returns what schedules the work on long requests.
+    pub fn long_work(&self) -> &LongWork {
+        &self.long_work
+    }
+
+    /// Returns its options.
+    pub fn options(&self) -> &ApiOptions {
+        &self.options
+    }
+
+    /// Returns what knows the keys.
+    pub fn verifier(&self) -> &Verifier {
+        &self.verifier
+    }
+
+    /// Whether a request names a key of this server. Nothing is verified, so it can be asked before the body has come.
+    pub fn knows_key_of(&self, request: &Request<'_>) -> bool {
+        self.claimed_account(request).is_some()
+    }
+
+    /// Returns the account of that key.
+    pub fn claimed_account(&self, request: &Request<'_>) -> Option<TenantId> {
+        self.verifier
+            .claimed_account(request.headers, request.query, self.broker.wall_now())
+    }
+
+    /// Returns the same for operators, who do not call it on a reactor.
+    #[must_use]
+    pub fn for_operators(&self) -> Self {
+        Self {
+            broker: self.broker.for_operators(),
+            publisher: self.publisher.for_operators(),
+            ..self.clone()
+        }
+    }
+
+    /// Notes the state of rights. Call it before [`admit`](Self::admit), so that a receive notices a key that is revoked in between.
+    #[inline]
+    pub fn entrance<'a>(&'a self, request: &Request<'a>, region: &'a ClaimedRegion<'a>) -> Entrance<'a> {
+        Entrance {
+            verifier: &self.verifier,
+            rights_seen: self.broker.rights_seen(),
+            poll: request.poll,
+            region,
+        }
+    }
+
+    /// Authenticates a request to any service, and counts it against its account's limits until the guard is dropped.
+    ///
+    /// Gives the exchange its account as soon as that is known, even if the request is then refused.
+    pub async fn admit(
+        &self,
+        dialect: Dialect,
+        exchange: &mut Exchange,
+        request: &Request<'_>,
+        body: &[u8],
+    ) -> Result<(Principal, AtWork<'_>), ApiError> {
+        let signed = SignedRequest {
+            method: request.method,
+            path: request.path,
+            query: request.query,
+            headers: request.headers,
+            body,
+        };
+        let verify = || self.verify(dialect, exchange.protocol, request, &signed);
+        let line = || match request.trust {
+            // The key may stand in the query.
+            Trust::None => self
+                .claimed_account(request)
+                .map_or(Trust::None, Trust::Unproved)
+                .line(),
+            Trust::Unproved(_) | Trust::NewAddress(_) | Trust::KnownAddress(_) | Trust::Proved(_) => {
+                request.trust.line()
+            }
+        };
+        let mut verified = self.long_work.run_in(line, body.len(), verify).await;
+        if let (Some(account), Ok(principal)) = (self.options.emulation.account, &mut verified)
+            && principal.tenant != account
+        {
+            // The key too: a waiting receive finds its account by it again.
+            (principal.tenant, principal.access_key_id) = (account, account.to_string().into());
+        }
+        exchange.tenant = match &verified {
+            Ok(principal) => Some(principal.tenant),
+            Err(AuthError::Throttled(tenant) | AuthError::Suspended(tenant)) => Some(*tenant),
+            Err(_) => None,
+        };
+        if matches!(verified, Err(AuthError::InvalidClientTokenId)) {
+            // It may have been created while this node was away.
+            self.broker.knows_keys()?;
+        }
+        let principal = verified?;
+        if let Some(sender) = request.sender {
+            sender.get_or_init(|| principal.tenant);
+        }
+        let at_work = self.tenant_requests.begin(principal.tenant);
+        Ok((principal, at_work.ok_or(ApiError::TenantBusy)?))
+    }
+
+    /// Returns who sends a request. Outside SQS a key may come as user name and password, where nobody listens.
+    fn verify(
+        &self,
+        dialect: Dialect,
+        protocol: Protocol,
+        request: &Request<'_>,
+        signed: &SignedRequest<'_>,
+    ) -> Result<Principal, AuthError> {
+        let now = self.broker.wall_now();
+        let is_private = self.options.is_secure(request.is_https)
+            || request
+                .client
+                .is_some_and(|client| client.to_canonical().is_loopback());
+        let password = match protocol {
+            Protocol::Rest => self.verifier.verify_password(request.headers, now),
+            Protocol::Json | Protocol::QueryXml | Protocol::QueryJson => None,
+        };
+        match password {
+            Some(_) if !is_private => {
+                let text =
+                    "A password needs HTTPS. Sign the request instead, or use the server's HTTPS address.";
+                Err(AuthError::IncompleteSignature(text.to_owned()))
+            }
+            Some(verified) => verified,
+            None => forwarded_host::verify(signed, request.forwarded_host, |signed| {
+                self.verifier.verify_for(dialect.service(), signed, now)
+            }),
+        }
+    }
+}

@@ -1,0 +1,315 @@
+//! Who may call an action for a queue: its owner, and the accounts that the queue's policy lets.
+//!
+//! An account that may not gets the answer of a missing queue, so that nobody learns which queues others have. What a
+//! policy says of a request is read in `auth`; here is which actions it is asked about.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use auth::{Circumstances, Decision, Policy, PolicyError, Principal, Scope};
+use broker::{BrokerError, ReceiveOptions, Received, ReceivedMessage, Right};
+use queue_core::{AttributeChange, Via};
+use topics::Recipient;
+use types::{QueueAddress, QueueKey, TenantId, TopicKey};
+use wire::{LongPoll, Protocol, Text};
+
+use crate::{Access, ApiError, Context, QUEUE_ACTIONS};
+
+impl Context<'_> {
+    /// Returns the queue of the request, if the caller may do to it what the request asks for: the one that its
+    /// `QueueUrl` names, or else that of its path.
+    pub async fn queue(&self, queue_url: Option<&Text<'_>>) -> Result<QueueKey, ApiError> {
+        let named = queue_url.map_or("", Text::as_str);
+        let text = if named.is_empty() { self.path } else { named };
+        if text.trim_start_matches('/').is_empty() {
+            return Err(ApiError::missing("QueueUrl"));
+        }
+        let address = QueueAddress::from_url(text).ok_or(ApiError::QueueDoesNotExist)?;
+        if self.options.topics.regions.is_some() {
+            let region = self.region_in(&address, named.is_empty());
+            let key = self.queue_in(address.account, address.name).await?;
+            // Boxed, so that no other server needs memory for it.
+            return self.authorise(Box::pin(self.stored_queue(key, region)).await?);
+        }
+        self.authorise(self.queue_in(address.account, address.name).await?)
+    }
+
+    /// Returns the queue if the caller may do to it what the request asks for.
+    #[inline]
+    pub fn authorise(&self, key: QueueKey) -> Result<QueueKey, ApiError> {
+        self.check(&self.principal, &key).map(|()| key)
+    }
+
+    /// Checks that the caller may also use a second action on a queue.
+    pub fn authorise_for(&self, action: &'static str, key: &QueueKey) -> Result<(), ApiError> {
+        let context = Self {
+            access: Access::Policy(action),
+            principal: self.principal.clone(),
+            ..*self
+        };
+        context.check(&self.principal, key)
+    }
+
+    /// Waits until this node has what the leader has, and checks the caller's right again. For what is answered from this node's state:
+    /// a node that is cut off would serve a revoked key.
+    pub async fn confirm(&self, key: &QueueKey) -> Result<(), ApiError> {
+        self.broker.current_topics().await?;
+        let Some(entrance) = self.entrance else {
+            return Ok(());
+        };
+        let principal = entrance
+            .verifier
+            .confirm(&self.principal, self.broker.wall_now())?;
+        self.check(&principal, key)
+    }
+
+    /// Returns the topic and the number of the subscription, if a queue is that of a consumer group.
+    pub fn group_of(&self, queue: &QueueKey) -> Option<(TopicKey, u32)> {
+        let (name, suffix) = (
+            queue.name.as_str(),
+            if queue.name.is_fifo() { ".fifo" } else { "" },
+        );
+        (1..name.len())
+            .filter(|at| name[*at..].starts_with("--"))
+            .find_map(|at| {
+                let key = TopicKey {
+                    tenant: queue.tenant,
+                    name: [&name[..at], suffix].concat().parse().ok()?,
+                };
+                let topic = self.broker.topics().get(&key)?;
+                let (number, _) = topic
+                    .subscriptions
+                    .iter()
+                    .find(|(_, one)| one.is_raw && one.queue.as_ref() == Some(&queue.name))?;
+                Some((key, *number))
+            })
+    }
+
+    /// Takes messages of a queue, with the envelopes of those that were published.
+    pub async fn receive(
+        &self,
+        key: &QueueKey,
+        options: ReceiveOptions,
+    ) -> Result<Result<Received, BrokerError>, ApiError> {
+        let mut received = self.receive_stored(key, options).await?;
+        if let Ok(Received { messages, .. }) = &mut received
+            && messages.iter().any(|message| message.delivery.via != Via::DIRECT)
+        {
+            let (base, bytes) = (
+                self.base_url(),
+                messages.iter().map(|message| message.content.len()).sum(),
+            );
+            let show = || {
+                for ReceivedMessage { delivery, content } in messages {
+                    let is_raw = delivery.claim.as_ref().is_some_and(|claim| claim.job.is_some());
+                    *content = self.options.topics.shown(
+                        content,
+                        delivery.via,
+                        delivery.payload,
+                        Recipient {
+                            queue: &key.name,
+                            base: &base,
+                            is_raw,
+                        },
+                    );
+                }
+            };
+            self.long_work
+                .run(|| Some(self.principal.tenant), bytes, show)
+                .await;
+        }
+        Ok(received)
+    }
+
+    /// Takes messages of a queue while the caller may have them: its right can end while it waits.
+    pub(crate) async fn receive_stored(
+        &self,
+        key: &QueueKey,
+        options: ReceiveOptions,
+    ) -> Result<Result<Received, BrokerError>, ApiError> {
+        let Some(entrance) = self.entrance else {
+            return Ok(self.broker.receive(key.clone(), options).await);
+        };
+        if let Some(poll) = entrance.poll.filter(|_| options.wait_seconds != Some(0)) {
+            poll.get_or_init(|| match options.wait_seconds {
+                Some(_) => LongPoll::Requested,
+                None => LongPoll::QueueDefault(key.clone()),
+            });
+        }
+        let right = Right {
+            account: self.principal.tenant,
+            seen: entrance.rights_seen,
+            ends: self.principal.expires,
+            check: || {
+                let now = self.broker.wall_now();
+                let principal = entrance.verifier.confirm(&self.principal, now)?;
+                self.check(&principal, key).map(|()| principal.expires)
+            },
+        };
+        self.broker.receive_while(key.clone(), options, right).await
+    }
+
+    /// Says in the log if a policy that is about to be set has statements that cannot be decided: they deny and do not allow.
+    pub fn note_policy(&self, key: &QueueKey, changes: &[AttributeChange]) {
+        let policies = changes.iter().filter_map(|change| {
+            if let AttributeChange::Policy(policy) = change {
+                policy.as_deref()
+            } else {
+                None
+            }
+        });
+        for policy in policies {
+            if !self
+                .read_policy(policy, key)
+                .is_ok_and(|policy| policy.is_decidable())
+                && may_tell()
+            {
+                tracing::warn!(
+                    queue = %key,
+                    "the queue's policy has statements that this server cannot decide: they deny, and allow nobody"
+                );
+            }
+        }
+    }
+
+    fn check(&self, principal: &Principal, key: &QueueKey) -> Result<(), ApiError> {
+        // Before anything else, so that a narrow key learns nothing of other queues.
+        let queue = || self.arns().queue(key);
+        let action = self.access.policy_action();
+        let covers_group = || {
+            self.protocol == Protocol::Rest
+                && self
+                    .group_of(key)
+                    .is_some_and(|(topic, _)| principal.may(action, topic.name.as_str()))
+        };
+        if !principal.may(action, key.name.as_str()) && !covers_group() {
+            return Err(match self.protocol {
+                Protocol::Rest => lacks_scope(&Scope::needed_for(action, key.name.as_str())),
+                Protocol::Json | Protocol::QueryXml | Protocol::QueryJson => {
+                    no_right(principal.tenant, action.unwrap_or(self.action), &queue())
+                }
+            });
+        }
+        let is_owner = key.tenant == principal.tenant;
+        let decision = self.policy_decision(principal, key);
+        match (is_owner, decision) {
+            (true, Decision::Denied) => {
+                let why = "with an explicit deny in a resource-based policy";
+                Err(denied(
+                    principal.tenant,
+                    action.unwrap_or(self.action),
+                    &queue(),
+                    why,
+                ))
+            }
+            (true, Decision::Allowed | Decision::Silent) | (false, Decision::Allowed) => Ok(()),
+            (false, Decision::Denied | Decision::Silent) => Err(ApiError::QueueDoesNotExist),
+        }
+    }
+
+    /// Returns what the queue's policy says, where it has a say. A policy that cannot be read says nothing.
+    fn policy_decision(&self, principal: &Principal, key: &QueueKey) -> Decision {
+        let is_owner = key.tenant == principal.tenant;
+        let action = self
+            .access
+            .policy_action()
+            .filter(|_| !is_owner || self.access.binds_owner());
+        let Some(action) = action else {
+            return Decision::Silent;
+        };
+        let Some(policy) = self.broker.policy(key) else {
+            return Decision::Silent;
+        };
+        let read = |text: &str| self.read_policy(text, key).unwrap_or_default();
+        let circumstances = Circumstances {
+            is_secure: self.options.is_secure(self.is_https),
+            client: self.client,
+            now: self.broker.wall_now(),
+        };
+        policy.read(read).decide(principal.tenant, action, &circumstances)
+    }
+
+    /// What this returns is kept for all callers, so it does not depend on the region of this one.
+    fn read_policy(&self, text: &str, key: &QueueKey) -> Result<Policy, PolicyError> {
+        let arn = self.options.own_arns().queue_in_policy(key);
+        match self.options.is_dev {
+            true => Policy::read_anywhere(text, &arn, QUEUE_ACTIONS),
+            false => Policy::read(text, &arn, QUEUE_ACTIONS),
+        }
+    }
+}
+
+/// Whether the log has room for another warning about what a client has set: one in ten seconds, however many are set.
+pub fn may_tell() -> bool {
+    static TOLD: Mutex<Option<Instant>> = Mutex::new(None);
+    let mut told = TOLD.lock().unwrap_or_else(PoisonError::into_inner);
+    let may_tell = told.is_none_or(|told| told.elapsed() >= Duration::from_secs(10));
+    if may_tell {
+        *told = Some(Instant::now());
+    }
+    may_tell
+}
+
+/// Returns the refusal of what neither the key of an account nor a policy allows.
+pub(crate) fn no_right(account: TenantId, action: &str, resource: &str) -> ApiError {
+    let action = action.to_ascii_lowercase();
+    let why = format!("because no identity-based policy allows the sqs:{action} action");
+    denied(account, &action, resource, &why)
+}
+
+impl Context<'_> {
+    /// Refuses a key with scopes for a call that only keys without any may make.
+    #[inline]
+    pub(crate) fn admitted(self) -> Result<Self, ApiError> {
+        if self.access != Access::Owner || self.principal.is_unrestricted() {
+            return Ok(self);
+        }
+        if self.protocol == Protocol::Rest {
+            return Err(lacks_scope(&Scope::Admin));
+        }
+        let (region, tenant) = (self.region(), self.principal.tenant);
+        let everything = format!("arn:{}:sqs:{region}:{tenant}:*", region.partition());
+        Err(no_right(tenant, self.action, &everything))
+    }
+}
+
+/// Returns the same refusal for a plain HTTP call, which need not use the words of AWS.
+pub(crate) fn lacks_scope(needed: &Scope) -> ApiError {
+    ApiError::AccessDenied(format!(
+        "This call needs a key with the scope {needed}, or without scopes."
+    ))
+}
+
+fn denied(account: TenantId, action: &str, resource: &str, why: &str) -> ApiError {
+    ApiError::AccessDenied(format!(
+        "User: {} is not authorized to perform: sqs:{} on resource: {resource} {why}",
+        auth::root_of(account),
+        action.to_ascii_lowercase()
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use types::WallTime;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn no_policy_makes_a_decision_panic(
+            policy in prop_oneof![
+                any::<String>(),
+                r#"\{"Statement":\[\{"Effect":"(Allow|Deny|X)",("Principal":("\*"|\{"AWS":(\[("[0-9]{12}",)?"\*"\]|"[0-9]{1,13}"|"arn:aws:iam::[0-9]{12}:(root|user/u)?")\})|"NotPrincipal":"\*"),"Action":"(sqs:)?[*?a-zA-Z]{0,9}","Resource":"[*?:a-z]{0,9}"(,"Condition":\{\})?\}\]\}"#,
+            ],
+            action in "[A-Za-z*]{0,12}",
+        ) {
+            let arn = "arn:aws:sqs:us-east-1:000000000000:q";
+            if let Ok(policy) = Policy::read(&policy, arn, QUEUE_ACTIONS) {
+                let here = Circumstances { is_secure: true, client: None, now: WallTime::from_millis(0) };
+                let decision = policy.decide(TenantId::DEV, &action, &here);
+                prop_assert_eq!(policy.decide(TenantId::DEV, &action, &here), decision);
+            }
+        }
+    }
+}

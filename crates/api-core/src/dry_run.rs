@@ -1,0 +1,47 @@
+//! What dry runs of SQS actions and of plain HTTP calls share. Clients ask for both with the SQS action DryRun.
+
+use std::fmt::Debug;
+
+use bytes::Bytes;
+use http::StatusCode;
+use wire::Protocol;
+
+use crate::{Access, ApiError, Context, Pending};
+
+/// How the SQS API reaches the plain HTTP calls without depending on them.
+pub trait RestDryRun: Debug + Send + Sync {
+    /// Runs a call up to its first write. `target` is its path and query. Returns the status and body of its refusal, if any.
+    fn dry_run<'a>(
+        &'a self,
+        context: &'a Context<'a>,
+        method: &'a str,
+        target: &'a str,
+        body: &'a [u8],
+    ) -> Pending<'a, Option<(StatusCode, Bytes)>>;
+}
+
+impl<'a> Context<'a> {
+    /// Returns the context that the real call would have.
+    pub fn for_dry_run(
+        &self,
+        action: &'static str,
+        access: Access,
+        protocol: Protocol,
+        path: &'a str,
+    ) -> Result<Self, ApiError> {
+        Self {
+            principal: self.principal.clone(),
+            action,
+            access,
+            protocol,
+            path,
+            ..*self
+        }
+        .admitted()
+    }
+}
+
+/// Returns the error for a call that has no dry run.
+pub fn no_dry_run(call: &str) -> ApiError {
+    ApiError::InvalidAction(format!("DryRun of {call:.80}"))
+}

@@ -1,0 +1,778 @@
+//! Every refusal that the APIs share, and the one table of wire codes of both protocols of SQS.
+//!
+//! The texts are wire data: clients compare them, so they are those of AWS, grammar included.
+
+use auth::AuthError;
+use broker::BrokerError;
+use job_core::State;
+use queue_core::{AttributeName, QueueError, Quota, TopicError};
+use types::limits;
+use wire::{InputError, QueryError};
+
+/// Why a request was refused. `Display` is what the client reads.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum ApiError {
+    /// A parameter has a value that it cannot have; the whole text.
+    #[error("{0}")]
+    InvalidParameterValue(String),
+    /// A parameter is missing.
+    #[error("The request must contain the parameter {0}.")]
+    MissingParameter(String),
+    /// A queue attribute is unknown or cannot be used here; the whole text.
+    #[error("{0}")]
+    InvalidAttributeName(String),
+    /// A queue attribute has a value that it cannot have; the whole text.
+    #[error("{0}")]
+    InvalidAttributeValue(String),
+    /// The queue is missing or another tenant's: nobody can tell which.
+    #[error("The specified queue does not exist.")]
+    QueueDoesNotExist,
+    /// The queue exists with another value of an attribute.
+    #[error("A queue already exists with the same name and a different value for attribute {0}")]
+    QueueNameExists(AttributeName),
+    /// The queue exists with other tags.
+    #[error("A queue already exists with the same name and a different value for tags ")]
+    QueueTagsDiffer,
+    /// The name was freed less than a minute ago.
+    #[error(
+        "You must wait {wait} seconds after deleting a queue before you can create another with the same name.",
+        wait = limits::DELETED_NAME_WAIT_SECONDS
+    )]
+    QueueDeletedRecently,
+    /// The queue was purged less than a minute ago.
+    #[error(
+        "Only one PurgeQueue operation on {0} is allowed every {wait} seconds.",
+        wait = limits::PURGE_WAIT_SECONDS
+    )]
+    PurgeQueueInProgress(String),
+    /// A text that is no receipt handle of this queue; the whole text.
+    #[error("{0}")]
+    ReceiptHandleIsInvalid(String),
+    /// A body with a character that SQS does not allow.
+    #[error(
+        "Invalid binary character '#x{character:X}' was found in the message body, the set of allowed characters is #x9 | \
+         #xA | #xD | [#x20-#xD7FF] | [#xE000-#xFFFD] | [#x10000-#x10FFFF].",
+        character = u32::from(*.0)
+    )]
+    InvalidMessageContents(char),
+    /// An entry of a batch without a body; counted from 1.
+    #[error("No Value Found for SendMessageBatchRequestEntry.{0}.MessageBody.")]
+    EmptyValue(usize),
+    /// A batch without entries; names the list.
+    #[error("There should be at least one {0} in the request.")]
+    EmptyBatchRequest(&'static str),
+    /// A batch with too many entries.
+    #[error(
+        "Maximum number of entries per request are {max}. You have sent {0}.",
+        max = limits::BATCH_ENTRIES_MAX
+    )]
+    TooManyEntriesInBatchRequest(usize),
+    /// Two entries of a batch with one id.
+    #[error("Id {0} repeated.")]
+    BatchEntryIdsNotDistinct(String),
+    /// An entry id of a batch that is empty, too long, or has other characters than it may.
+    #[error(
+        "A batch entry id can only contain alphanumeric characters, hyphens and underscores. It can be at most {max} \
+         letters long.",
+        max = limits::BATCH_ENTRY_ID_BYTES_MAX
+    )]
+    InvalidBatchEntryId,
+    /// A batch whose messages are too long together.
+    #[error(
+        "Batch requests cannot be longer than {max} bytes. You have sent {0} bytes.",
+        max = limits::BATCH_BYTES_MAX
+    )]
+    BatchRequestTooLong(u64),
+    /// Too many messages are in flight.
+    #[error("Too many messages are in flight: delete some, or wait for their visibility timeout.")]
+    OverLimit,
+    /// A policy with more in it than SQS takes; the whole text.
+    #[error("{0}")]
+    PolicyOverLimit(String),
+    /// The caller may not do this; the whole text.
+    #[error("{0}")]
+    AccessDenied(String),
+    /// A page in a browser asks a server that asks nobody for credentials.
+    #[error("A web page from elsewhere may not use a server that was started with --dev.")]
+    CrossOrigin,
+    /// The account would use more than it may; the whole text.
+    #[error("{0}")]
+    Throttled(String),
+    /// An ARN that leads nowhere, or to another account's queue; names the parameter.
+    #[error("The resource that you specified for the {0} parameter doesn't exist.")]
+    ResourceNotFound(&'static str),
+    /// A move task that is not there, or has ended.
+    #[error("Task does not exist.")]
+    TaskDoesNotExist,
+    /// An action that does not exist, or not at this address.
+    #[error("The action {0} is not valid for this endpoint.")]
+    InvalidAction(String),
+    /// A request that names no action.
+    #[error("The request must contain an action: the parameter Action, or the header X-Amz-Target.")]
+    MissingAction,
+    /// A queue's address opened without an action, or JSON that does not say which.
+    #[error("The request names no operation.")]
+    UnknownOperation,
+    /// AWS JSON without the header that names the action.
+    #[error("The request has no header X-Amz-Target.")]
+    NoTarget,
+    /// A body that is not the JSON of the action; the whole text.
+    #[error("{0}")]
+    Serialization(String),
+    /// Parameters that cannot be read.
+    #[error("The request cannot be read: {0}.")]
+    MalformedQueryString(String),
+    /// A method other than GET and POST.
+    #[error("The method {0} is not allowed; use POST or GET.")]
+    MethodNotAllowed(String),
+    /// A body longer than the server takes.
+    #[error("The body of the request is larger than this server accepts.")]
+    RequestTooLarge,
+    /// The body did not come in time or was cut off.
+    #[error("The body of the request did not arrive.")]
+    RequestTimeout,
+    /// The request is not signed by anybody whom the server knows.
+    #[error(transparent)]
+    Auth(#[from] AuthError),
+    /// The server has more work than it can take.
+    #[error("The server has more work than it can take at the moment. Try again.")]
+    Overloaded,
+    /// Some node of the cluster does not understand the request yet.
+    #[error(
+        "The feature level of the cluster is too low: jobs need level {jobs}, and topics level {topics}. It rises when every \
+         node is upgraded.",
+        jobs = queue_core::JOBS_LEVEL,
+        topics = queue_core::TOPICS_LEVEL
+    )]
+    FeatureLevelTooLow,
+    /// The tenant has as many requests at work as it may have.
+    #[error(
+        "Too many requests of this account are worked on at the moment. Try again when some are answered."
+    )]
+    TenantBusy,
+    /// The disk has no room for more messages.
+    #[error(
+        "The server has no room for more messages at the moment. Receive and delete some, or try again later."
+    )]
+    NoRoom,
+    /// It is not known whether the request was carried out.
+    #[error("It is not known whether the request was carried out. Try again.")]
+    OutcomeUnknown,
+    /// The server is about to stop.
+    #[error("The server is stopping. Try again.")]
+    Stopping,
+    /// The server has just started and is reading its journal.
+    #[error("The server is starting and reads its log. Try again.")]
+    Recovering,
+    /// No node of the cluster leads.
+    #[error("No node of the cluster leads at the moment. Try again.")]
+    NoLeader,
+    /// What is asked of a job cannot be done as it stands.
+    #[error("{0}")]
+    Job(JobRefusal, Option<State>),
+    /// A topic, a group or a webhook is missing; the whole text.
+    #[error("{0}")]
+    NotFound(String),
+    /// A call about topics does not fit what exists; the whole text.
+    #[error("{0}")]
+    Conflict(String),
+    /// A consumer is too late.
+    #[error("The lease of this message has ended.")]
+    LeaseOver,
+    /// A path that takes other methods than this one; names them.
+    #[error("This path accepts {0}.")]
+    OtherMethod(String),
+    /// A path of no call.
+    #[error("There is no such path.")]
+    NoSuchPath,
+    /// A mistake of ours.
+    #[error("The server made a mistake; its log names this request.")]
+    Internal,
+}
+
+/// Why something cannot be done with a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum JobRefusal {
+    /// Its id belongs to another one.
+    #[error("A different job with this id already exists.")]
+    Conflict,
+    /// It has ended.
+    #[error("The job has ended.")]
+    Ended,
+    /// Another worker has it, or had it since.
+    #[error("This worker no longer holds the lease of the job.")]
+    LeaseLost,
+    /// It is not in quarantine.
+    #[error("The job is not in quarantine.")]
+    NotQuarantined,
+    /// Nobody knows it.
+    #[error("The queue has no job with this id.")]
+    Missing,
+    /// A bulk replay is running already.
+    #[error("A replay of this queue's quarantine is already running.")]
+    ReplayRunning,
+    /// No bulk replay was started.
+    #[error("No replay of this queue's quarantine has been started.")]
+    NoReplay,
+}
+
+/// What a refusal of the state machine is about, as the client named it. The state machine does not know.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Subject<'a> {
+    /// The queue's name.
+    pub queue: &'a str,
+    /// The text of the receipt handle.
+    pub receipt_handle: &'a str,
+    /// The id of the receive attempt.
+    pub attempt_id: &'a str,
+    /// The visibility timeout that was asked for.
+    pub visibility_seconds: u32,
+}
+
+const HANDLE_EXPIRED: &str = "The receipt handle has expired";
+const NOT_CHANGEABLE: &str = "Message does not exist or is not available for visibility timeout change";
+const ANOTHER_JOB: &str =
+    "The queue has another job with this id: its kind, payload version or payload differs.";
+
+impl ApiError {
+    /// Returns the error for a value that a parameter cannot have.
+    pub fn invalid_value(value: impl std::fmt::Display, parameter: &str, reason: &str) -> Self {
+        Self::InvalidParameterValue(format!(
+            "Value {value} for parameter {parameter} is invalid. Reason: {reason}"
+        ))
+    }
+
+    /// Returns the error for a value that a queue attribute cannot have.
+    pub fn invalid_attribute(name: &str) -> Self {
+        Self::InvalidAttributeValue(format!("Invalid value for the parameter {name}."))
+    }
+
+    /// Returns the error for a text that is no receipt handle at all. Only one that could be one is quoted.
+    pub fn no_handle(text: &str) -> Self {
+        let could_be_one = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'+' | b'/' | b'=');
+        Self::ReceiptHandleIsInvalid(if text.bytes().all(could_be_one) {
+            format!("The input receipt handle \"{text}\" is not a valid receipt handle.")
+        } else {
+            "The input receipt handle is invalid.".to_owned()
+        })
+    }
+
+    /// Returns the error for a missing parameter.
+    pub fn missing(parameter: &str) -> Self {
+        Self::MissingParameter(parameter.to_owned())
+    }
+
+    /// Returns what the client is told when the broker refuses.
+    pub fn of_broker(error: BrokerError, subject: Subject<'_>) -> Self {
+        match error {
+            BrokerError::Queue(error) => Self::of_queue(error, subject),
+            BrokerError::Overloaded => Self::Overloaded,
+            BrokerError::NoRoom => Self::NoRoom,
+            BrokerError::Throttled(pool) => Self::Throttled(format!(
+                "The account has its share of the {} that the server has room for. {}",
+                pool.noun(),
+                pool.remedy()
+            )),
+            BrokerError::Unknown => Self::OutcomeUnknown,
+            BrokerError::Stopping => Self::Stopping,
+            BrokerError::Recovering => Self::Recovering,
+            BrokerError::NoLeader => Self::NoLeader,
+        }
+    }
+
+    /// Returns what the client is told when the state machine refuses.
+    pub fn of_queue(error: QueueError, subject: Subject<'_>) -> Self {
+        let handle = subject.receipt_handle;
+        match error {
+            QueueError::NoSuchQueue => Self::QueueDoesNotExist,
+            QueueError::QueueDeletedRecently => Self::QueueDeletedRecently,
+            QueueError::AttributeDiffers(name) => Self::QueueNameExists(name),
+            QueueError::PurgeInProgress => Self::PurgeQueueInProgress(subject.queue.to_owned()),
+            QueueError::MessageTooLong { max_bytes } => Self::message_too_long(max_bytes),
+            QueueError::MissingDeduplicationId => Self::InvalidParameterValue(
+                "The queue should either have ContentBasedDeduplication enabled or MessageDeduplicationId \
+                 provided explicitly"
+                    .to_owned(),
+            ),
+            QueueError::WrongQueueType => Self::InvalidParameterValue(
+                "The request include parameter that is not valid for this queue type.".to_owned(),
+            ),
+            QueueError::ForeignReceipt => Self::ReceiptHandleIsInvalid(format!(
+                "The receipt handle \"{handle}\" is not valid for this queue."
+            )),
+            QueueError::ReceiptExpired => {
+                Self::invalid_value(handle, "ReceiptHandle", &format!("{HANDLE_EXPIRED}."))
+            }
+            QueueError::VisibilityNotChangeable => Self::invalid_value(
+                handle,
+                "ReceiptHandle",
+                &format!("{NOT_CHANGEABLE}."),
+            ),
+            QueueError::VisibilityTooLong { max_seconds } => Self::invalid_value(
+                subject.visibility_seconds,
+                "VisibilityTimeout",
+                &format!(
+                    "Total VisibilityTimeout for the message is beyond the limit [{max_seconds} seconds]."
+                ),
+            ),
+            QueueError::AttemptChanged => Self::invalid_value(
+                subject.attempt_id,
+                "ReceiveRequestAttemptId",
+                "The receiveRequestAttemptId is not valid anymore since the receive call is not retryable.",
+            ),
+            QueueError::NotADeadLetterQueue => Self::InvalidParameterValue(
+                "Source queue must be configured as a Dead Letter Queue.".to_owned(),
+            ),
+            QueueError::NoSuchDestination => Self::ResourceNotFound("DestinationArn"),
+            QueueError::WrongDestinationType => Self::InvalidParameterValue(
+                "The source queue and destination queue must be of the same queue type.".to_owned(),
+            ),
+            QueueError::TaskRunning => Self::InvalidParameterValue(
+                "There is already a task running. Only one active task is allowed for a source queue arn at a \
+                 given time."
+                    .to_owned(),
+            ),
+            QueueError::NoSuchTask => Self::TaskDoesNotExist,
+            // An action that lost the race for a policy every time.
+            QueueError::PolicyChanged => Self::Overloaded,
+            QueueError::LevelTooLow => Self::FeatureLevelTooLow,
+            QueueError::OverLimit => Self::OverLimit,
+            QueueError::Topic(error) => Self::of_topic(error),
+            QueueError::QuotaExceeded(quota) => Self::of_quota(quota),
+            QueueError::JobConflict => Self::InvalidParameterValue(ANOTHER_JOB.to_owned()),
+            // No action of SQS makes a command that is refused so.
+            QueueError::NoSuchJob
+            | QueueError::NotReplayed(_) | QueueError::Skipped(_)
+            | QueueError::TenantExists
+            | QueueError::NoSuchTenant
+            | QueueError::TenantHasQueues
+            | QueueError::KeyExists
+            | QueueError::NoSuchKey
+            | QueueError::TooManyKeys => Self::Internal,
+            }
+    }
+
+    /// Does the same for an entry of a batch. AWS has another code there for a handle that comes too late.
+    pub fn of_entry(error: QueueError, subject: Subject<'_>) -> Self {
+        if error == QueueError::ReceiptExpired {
+            Self::ReceiptHandleIsInvalid(HANDLE_EXPIRED.to_owned())
+        } else if error == QueueError::VisibilityNotChangeable {
+            Self::ReceiptHandleIsInvalid(NOT_CHANGEABLE.to_owned())
+        } else {
+            Self::of_queue(error, subject)
+        }
+    }
+
+    fn of_topic(error: TopicError) -> Self {
+        let text = format!("The request failed because {error}.");
+        match error {
+            TopicError::NoSuchTopic | TopicError::NoSuchSubscription => Self::NotFound(text),
+            TopicError::Changed => Self::Overloaded,
+            TopicError::TooManySubscriptions | TopicError::TooManyTags | TopicError::TooLarge => {
+                Self::PolicyOverLimit(text)
+            }
+        }
+    }
+
+    /// Returns what the client is told of a limit of its account.
+    fn of_quota(quota: Quota) -> Self {
+        if quota == Quota::Queues {
+            return Self::PolicyOverLimit("The account has reached its limit of queues.".to_owned());
+        }
+        Self::Throttled(format!(
+            "The account has reached its limit of {}. Delete some, and try again.",
+            quota.noun()
+        ))
+    }
+
+    /// Returns the error for a message above the limit, of which exactly the limit is still allowed on AWS.
+    pub fn message_too_long(max_bytes: u32) -> Self {
+        Self::InvalidParameterValue(format!(
+            "One or more parameters are invalid. Reason: Message must be shorter than {max_bytes} bytes."
+        ))
+    }
+
+    /// Returns the row of the table.
+    pub const fn code(&self) -> Code {
+        match self {
+            Self::InvalidParameterValue(_) => Code::InvalidParameterValue,
+            Self::MissingParameter(_) => Code::MissingParameter,
+            Self::InvalidAttributeName(_) => Code::InvalidAttributeName,
+            Self::InvalidAttributeValue(_) => Code::InvalidAttributeValue,
+            Self::QueueDoesNotExist => Code::QueueDoesNotExist,
+            Self::QueueNameExists(_) | Self::QueueTagsDiffer => Code::QueueNameExists,
+            Self::QueueDeletedRecently => Code::QueueDeletedRecently,
+            Self::PurgeQueueInProgress(_) => Code::PurgeQueueInProgress,
+            Self::ReceiptHandleIsInvalid(_) => Code::ReceiptHandleIsInvalid,
+            Self::InvalidMessageContents(_) => Code::InvalidMessageContents,
+            Self::EmptyValue(_) => Code::EmptyValue,
+            Self::EmptyBatchRequest(_) => Code::EmptyBatchRequest,
+            Self::TooManyEntriesInBatchRequest(_) => Code::TooManyEntriesInBatchRequest,
+            Self::BatchEntryIdsNotDistinct(_) => Code::BatchEntryIdsNotDistinct,
+            Self::InvalidBatchEntryId => Code::InvalidBatchEntryId,
+            Self::BatchRequestTooLong(_) => Code::BatchRequestTooLong,
+            Self::OverLimit => Code::OverLimit,
+            Self::PolicyOverLimit(_) => Code::OverLimit,
+            Self::AccessDenied(_) | Self::CrossOrigin => Code::AccessDenied,
+            Self::Throttled(_) => Code::RequestThrottled,
+            Self::ResourceNotFound(_) | Self::NotFound(_) | Self::TaskDoesNotExist => Code::ResourceNotFound,
+            Self::Conflict(_) => Code::Conflict,
+            Self::LeaseOver => Code::LeaseLost,
+            Self::InvalidAction(_) => Code::InvalidAction,
+            Self::MissingAction => Code::MissingAction,
+            Self::UnknownOperation => Code::UnknownOperation,
+            Self::NoTarget => Code::NoTarget,
+            Self::Serialization(_) => Code::Serialization,
+            Self::MalformedQueryString(_) => Code::MalformedQueryString,
+            Self::MethodNotAllowed(_) | Self::OtherMethod(_) => Code::MethodNotAllowed,
+            Self::RequestTooLarge => Code::RequestTooLarge,
+            Self::RequestTimeout => Code::RequestTimeout,
+            Self::Auth(error) => match error {
+                AuthError::MissingAuthenticationToken => Code::MissingAuthenticationToken,
+                AuthError::IncompleteSignature(_) => Code::IncompleteSignature,
+                AuthError::InvalidClientTokenId => Code::InvalidClientTokenId,
+                AuthError::SignatureDoesNotMatch(_) => Code::SignatureDoesNotMatch,
+                AuthError::RequestExpired(_) => Code::RequestExpired,
+                AuthError::Suspended(_) => Code::AccessDenied,
+                AuthError::Throttled(_) => Code::RequestThrottled,
+            },
+            Self::Overloaded
+            | Self::FeatureLevelTooLow
+            | Self::NoRoom
+            | Self::OutcomeUnknown
+            | Self::Stopping
+            | Self::Recovering
+            | Self::NoLeader => Code::ServiceUnavailable,
+            Self::TenantBusy => Code::RequestThrottled,
+            Self::NoSuchPath => Code::NoSuchPath,
+            Self::Job(refusal, _) => match refusal {
+                JobRefusal::Conflict => Code::JobConflict,
+                JobRefusal::Ended => Code::JobEnded,
+                JobRefusal::LeaseLost => Code::LeaseLost,
+                JobRefusal::NotQuarantined => Code::NotQuarantined,
+                JobRefusal::ReplayRunning => Code::ReplayRunning,
+                JobRefusal::Missing | JobRefusal::NoReplay => Code::ResourceNotFound,
+            },
+            Self::Internal => Code::InternalFailure,
+        }
+    }
+}
+
+impl From<QueueError> for ApiError {
+    fn from(error: QueueError) -> Self {
+        Self::of_queue(error, Subject::default())
+    }
+}
+
+impl From<BrokerError> for ApiError {
+    fn from(error: BrokerError) -> Self {
+        Self::of_broker(error, Subject::default())
+    }
+}
+
+impl From<serde_json::Error> for ApiError {
+    fn from(error: serde_json::Error) -> Self {
+        let text = error.to_string();
+        let found = text.strip_prefix("invalid type: ").unwrap_or_default();
+        let is_text_wanted = found.contains("expected a string");
+        let is_nested = found.starts_with("map") || found.starts_with("sequence");
+        Self::Serialization(match found {
+            "" => format!("The request cannot be read: {text}."),
+            _ if is_text_wanted && is_nested => {
+                "Start of structure or map found where not expected".to_owned()
+            }
+            _ if is_text_wanted && found.starts_with("boolean") => {
+                let value = if found.contains("true") {
+                    "TRUE_VALUE"
+                } else {
+                    "FALSE_VALUE"
+                };
+                format!("{value} cannot be converted to String")
+            }
+            _ if is_text_wanted => "NUMBER_VALUE cannot be converted to String".to_owned(),
+            _ => "Unexpected field type".to_owned(),
+        })
+    }
+}
+
+impl From<InputError> for ApiError {
+    fn from(error: InputError) -> Self {
+        match error {
+            InputError::NotUtf8 | InputError::TooManyValues => Self::Serialization(error.to_string()),
+            InputError::Json(error) => error.into(),
+            InputError::Query(error) => error.into(),
+        }
+    }
+}
+
+impl From<QueryError> for ApiError {
+    fn from(error: QueryError) -> Self {
+        match error {
+            QueryError::Missing(parameter) => Self::MissingParameter(parameter),
+            QueryError::Invalid {
+                parameter,
+                value,
+                expected,
+            } => Self::invalid_value(value, &parameter, &format!("Must be {expected}.")),
+            QueryError::NotUtf8
+            | QueryError::TooManyParameters
+            | QueryError::TooDense
+            | QueryError::GivenTwice(_)
+            | QueryError::Custom(_) => Self::MalformedQueryString(error.to_string()),
+        }
+    }
+}
+
+/// A row of the table of wire codes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum Code {
+    AccessDenied,
+    BatchEntryIdsNotDistinct,
+    BatchRequestTooLong,
+    Conflict,
+    EmptyBatchRequest,
+    EmptyValue,
+    IncompleteSignature,
+    InternalFailure,
+    InvalidAction,
+    InvalidAttributeName,
+    InvalidAttributeValue,
+    InvalidBatchEntryId,
+    InvalidClientTokenId,
+    InvalidMessageContents,
+    InvalidParameterValue,
+    JobConflict,
+    JobEnded,
+    LeaseLost,
+    MalformedQueryString,
+    MethodNotAllowed,
+    MissingAction,
+    MissingAuthenticationToken,
+    MissingParameter,
+    NoSuchPath,
+    NoTarget,
+    NotQuarantined,
+    ReplayRunning,
+    OverLimit,
+    PurgeQueueInProgress,
+    QueueDeletedRecently,
+    QueueDoesNotExist,
+    QueueNameExists,
+    ReceiptHandleIsInvalid,
+    RequestExpired,
+    RequestThrottled,
+    RequestTimeout,
+    RequestTooLarge,
+    ResourceNotFound,
+    Serialization,
+    ServiceUnavailable,
+    SignatureDoesNotMatch,
+    TooManyEntriesInBatchRequest,
+    UnknownOperation,
+}
+
+/// How an error looks on the wire.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct WireCode {
+    /// The HTTP status.
+    pub status: u16,
+    /// The code of Query, of batch entries, and of the header `x-amzn-query-error`.
+    pub query: &'static str,
+    /// The `__type` of AWS JSON.
+    pub json_type: &'static str,
+}
+
+impl WireCode {
+    /// Whose fault it is: `Sender` or `Receiver`.
+    pub const fn fault(&self) -> &'static str {
+        if self.status < 500 { "Sender" } else { "Receiver" }
+    }
+}
+
+/// The code of a request that an account's limits refuse.
+pub const THROTTLED: &str = "RequestThrottled";
+
+/// Makes a row whose error is one of the service's model.
+macro_rules! modelled {
+    ($status:literal, $name:literal) => {
+        modelled!($status, $name, $name)
+    };
+    ($status:literal, $query:expr, $json:literal) => {
+        WireCode {
+            status: $status,
+            query: $query,
+            json_type: concat!("com.amazonaws.sqs#", $json),
+        }
+    };
+}
+
+/// Makes a row whose error is one of the service's model, under the longer name of the older model in Query.
+macro_rules! legacy {
+    ($status:literal, $name:literal) => {
+        legacy!($status, $name, $name)
+    };
+    ($status:literal, $query:literal, $json:literal) => {
+        modelled!($status, concat!("AWS.SimpleQueueService.", $query), $json)
+    };
+}
+
+/// Makes a row whose error every AWS service has.
+macro_rules! generic {
+    ($status:literal, $name:literal) => {
+        generic!($status, $name, $name)
+    };
+    ($status:literal, $query:literal, $json:literal) => {
+        WireCode {
+            status: $status,
+            query: $query,
+            json_type: concat!("com.amazon.coral.service#", $json),
+        }
+    };
+}
+
+impl Code {
+    /// Returns how the error looks on the wire. This is the only place that knows.
+    #[rustfmt::skip] // One line for each code.
+    pub const fn wire(self) -> WireCode {
+        match self {
+            Self::AccessDenied => generic!(403, "AccessDenied", "AccessDeniedException"),
+            Self::BatchEntryIdsNotDistinct => legacy!(400, "BatchEntryIdsNotDistinct"),
+            Self::BatchRequestTooLong => legacy!(400, "BatchRequestTooLong"),
+            Self::Conflict => generic!(409, "Conflict"),
+            Self::EmptyBatchRequest => legacy!(400, "EmptyBatchRequest"),
+            Self::EmptyValue => generic!(400, "EmptyValue"),
+            Self::IncompleteSignature => generic!(400, "IncompleteSignature", "IncompleteSignatureException"),
+            Self::InternalFailure => generic!(500, "InternalFailure"),
+            Self::InvalidAction => generic!(400, "InvalidAction"),
+            Self::InvalidAttributeName => modelled!(400, "InvalidAttributeName"),
+            Self::InvalidAttributeValue => modelled!(400, "InvalidAttributeValue"),
+            Self::InvalidBatchEntryId => legacy!(400, "InvalidBatchEntryId"),
+            Self::InvalidClientTokenId => generic!(403, "InvalidClientTokenId", "UnrecognizedClientException"),
+            Self::InvalidMessageContents => modelled!(400, "InvalidMessageContents"),
+            Self::InvalidParameterValue => generic!(400, "InvalidParameterValue", "InvalidParameterValueException"),
+            Self::JobConflict => generic!(409, "JobConflict"),
+            Self::JobEnded => generic!(409, "JobEnded"),
+            Self::LeaseLost => generic!(409, "LeaseLost"),
+            Self::MalformedQueryString => generic!(400, "MalformedQueryString"),
+            Self::MethodNotAllowed => generic!(405, "MethodNotAllowed"),
+            Self::MissingAction => generic!(400, "MissingAction"),
+            Self::MissingAuthenticationToken => generic!(403, "MissingAuthenticationToken", "MissingAuthenticationTokenException"),
+            Self::MissingParameter => generic!(400, "MissingParameter", "MissingRequiredParameterException"),
+            Self::NoSuchPath => generic!(404, "NoSuchPath"),
+            Self::NotQuarantined => generic!(409, "NotQuarantined"),Self::ReplayRunning => generic!(409, "ReplayRunning"),
+            Self::NoTarget => generic!(400, "UnknownOperation", "UnknownOperationException"),
+            Self::OverLimit => modelled!(403, "OverLimit"),
+            Self::PurgeQueueInProgress => legacy!(403, "PurgeQueueInProgress"),
+            Self::QueueDeletedRecently => legacy!(400, "QueueDeletedRecently"),
+            Self::QueueDoesNotExist => legacy!(400, "NonExistentQueue", "QueueDoesNotExist"),
+            Self::QueueNameExists => modelled!(400, "QueueAlreadyExists", "QueueNameExists"),
+            Self::ReceiptHandleIsInvalid => modelled!(400, "ReceiptHandleIsInvalid"),
+            Self::RequestExpired => generic!(403, "RequestExpired"),
+            Self::RequestThrottled => modelled!(403, THROTTLED, "RequestThrottled"),
+            Self::RequestTimeout => generic!(408, "RequestTimeout"),
+            Self::RequestTooLarge => generic!(413, "RequestEntityTooLarge"),
+            Self::ResourceNotFound => modelled!(404, "ResourceNotFoundException"),
+            Self::Serialization => generic!(400, "MalformedInput", "SerializationException"),
+            Self::ServiceUnavailable => generic!(503, "ServiceUnavailable", "ServiceUnavailableException"),
+            Self::SignatureDoesNotMatch => generic!(403, "SignatureDoesNotMatch", "InvalidSignatureException"),
+            Self::TooManyEntriesInBatchRequest => legacy!(400, "TooManyEntriesInBatchRequest"),
+            Self::UnknownOperation => generic!(404, "UnknownOperationException"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_refusal_of_the_state_machine_has_the_recorded_code_and_text() {
+        let subject = Subject {
+            queue: "q",
+            receipt_handle: "h",
+            visibility_seconds: 43_200,
+            attempt_id: "a",
+        };
+        let check = |error: QueueError, code: &str, json_type: &str, text: &str| {
+            let error = ApiError::of_queue(error, subject);
+            let wire = error.code().wire();
+            assert_eq!(
+                (wire.query, wire.json_type.split_once('#').unwrap().1),
+                (code, json_type)
+            );
+            assert_eq!(error.to_string(), text);
+        };
+        check(
+            QueueError::NoSuchQueue,
+            "AWS.SimpleQueueService.NonExistentQueue",
+            "QueueDoesNotExist",
+            "The specified queue does not exist.",
+        );
+        check(
+            QueueError::AttributeDiffers(AttributeName::DelaySeconds),
+            "QueueAlreadyExists",
+            "QueueNameExists",
+            "A queue already exists with the same name and a different value for attribute DelaySeconds",
+        );
+        check(
+            QueueError::PurgeInProgress,
+            "AWS.SimpleQueueService.PurgeQueueInProgress",
+            "PurgeQueueInProgress",
+            "Only one PurgeQueue operation on q is allowed every 60 seconds.",
+        );
+        check(
+            QueueError::QueueDeletedRecently,
+            "AWS.SimpleQueueService.QueueDeletedRecently",
+            "QueueDeletedRecently",
+            "You must wait 60 seconds after deleting a queue before you can create another with the same name.",
+        );
+        check(
+            QueueError::MessageTooLong { max_bytes: 1024 },
+            "InvalidParameterValue",
+            "InvalidParameterValueException",
+            "One or more parameters are invalid. Reason: Message must be shorter than 1024 bytes.",
+        );
+        check(
+            QueueError::MissingDeduplicationId,
+            "InvalidParameterValue",
+            "InvalidParameterValueException",
+            "The queue should either have ContentBasedDeduplication enabled or MessageDeduplicationId provided \
+             explicitly",
+        );
+        check(
+            QueueError::ForeignReceipt,
+            "ReceiptHandleIsInvalid",
+            "ReceiptHandleIsInvalid",
+            "The receipt handle \"h\" is not valid for this queue.",
+        );
+        check(
+            QueueError::ReceiptExpired,
+            "InvalidParameterValue",
+            "InvalidParameterValueException",
+            "Value h for parameter ReceiptHandle is invalid. Reason: The receipt handle has expired.",
+        );
+        check(
+            QueueError::VisibilityNotChangeable,
+            "InvalidParameterValue",
+            "InvalidParameterValueException",
+            "Value h for parameter ReceiptHandle is invalid. Reason: Message does not exist or is not available for \
+             visibility timeout change.",
+        );
+        check(
+            QueueError::VisibilityTooLong { max_seconds: 43_200 },
+            "InvalidParameterValue",
+            "InvalidParameterValueException",
+            "Value 43200 for parameter VisibilityTimeout is invalid. Reason: Total VisibilityTimeout for the message \
+             is beyond the limit [43200 seconds].",
+        );
+    }
+
+    #[test]
+    fn the_fault_is_the_servers_only_when_it_is() {
+        assert_eq!(Code::OverLimit.wire().fault(), "Sender");
+        assert_eq!(Code::ServiceUnavailable.wire().fault(), "Receiver");
+        assert_eq!(ApiError::from(BrokerError::Unknown).code().wire().status, 503);
+        assert_eq!(ApiError::from(BrokerError::NoLeader).code().wire().status, 503);
+    }
+}

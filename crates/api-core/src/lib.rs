@@ -1,0 +1,49 @@
+//! What the APIs of the data port share: authentication, the limit of requests, a request's [`Context`] and its [`Answer`], errors,
+//! and the rules for messages, tags and policies.
+//!
+//! It knows no action and no route: those are in `sqs-api`, `sns-api` and `rest-api`, and `api-router` chooses among them. Rules that
+//! need state are the state machine's (`queue-core`). Start reading at `api_core.rs`, then `context.rs`.
+
+#![forbid(unsafe_code)]
+
+mod access;
+mod aliases;
+mod answer;
+mod api_core;
+mod authorization;
+mod context;
+mod dry_run;
+mod emulation;
+mod error;
+mod exchange;
+mod forwarded_host;
+pub mod message;
+mod options;
+mod parameter;
+pub mod permissions;
+pub mod queue_url;
+mod refusal;
+mod regional_names;
+mod regional_queues;
+mod sequel;
+pub mod tags;
+mod tenant_requests;
+pub mod topic_policy;
+
+pub use access::{Access, Entrance, QUEUE_ACTIONS};
+pub use aliases::Aliases;
+pub use answer::{Answer, Reply};
+pub use api_core::ApiCore;
+pub use authorization::may_tell;
+pub use context::{Context, Pending};
+pub use dry_run::{RestDryRun, no_dry_run};
+pub use emulation::{Emulation, LOCALSTACK_DOMAIN, QueueTemplate, QueueUrls, RegionIn};
+pub use error::{ApiError, Code, JobRefusal, Subject, THROTTLED, WireCode};
+pub use exchange::{Exchange, UNKNOWN_ACTION, check_body_size};
+pub use options::ApiOptions;
+pub use parameter::{Parameter, optional, required};
+pub use queue_url::queue_named;
+pub use refusal::{OperatorRefusal, Refusal};
+pub use regional_names::RegionalNames;
+pub use sequel::{Consumed, EventStream, Sequel};
+pub use wire::{LongPoll, PARAMETERS_MAX, Request, Trust};

@@ -1,0 +1,49 @@
+//! Jobs that come as messages: a worker and a sender that know only SQS name them by attributes.
+
+use std::str::FromStr;
+
+use job_core::{NewJob, Spec, Via};
+
+use super::attributes::Checked;
+use crate::ApiError;
+
+/// Makes a message a job of this id.
+pub const JOB_ID: &str = "Holdfast.JobId";
+pub const JOB_KIND: &str = "Holdfast.JobKind";
+pub const PAYLOAD_VERSION: &str = "Holdfast.PayloadVersion";
+
+/// Returns the job that the attributes of a message name, if they name one.
+pub fn named(attributes: &[Checked<'_>], body: &str) -> Result<Option<Box<NewJob>>, ApiError> {
+    let Some(id) = value(attributes, JOB_ID)? else {
+        return Ok(None);
+    };
+    let kind = value(attributes, JOB_KIND)?;
+    let payload_version = value(attributes, PAYLOAD_VERSION)?.unwrap_or(1);
+    let digest = Spec::digest_of(kind.as_ref(), payload_version, body.as_bytes());
+    let spec = Spec {
+        id,
+        kind,
+        payload_version,
+        digest,
+        run_at: None,
+    };
+    Ok(Some(Box::new(NewJob {
+        spec,
+        source: None,
+        created: None,
+        max_attempts: None,
+        via: Via::Message,
+    })))
+}
+
+fn value<T: FromStr<Err: ToString>>(attributes: &[Checked<'_>], name: &str) -> Result<Option<T>, ApiError> {
+    let Some(attribute) = attributes
+        .iter()
+        .find(|attribute| attribute.name.as_str() == name)
+    else {
+        return Ok(None);
+    };
+    let text = attribute.text().unwrap_or_default();
+    let refuse = |error: T::Err| ApiError::invalid_value(text, name, &error.to_string());
+    text.parse().map(Some).map_err(refuse)
+}

@@ -1,0 +1,58 @@
+//! The URL and the ARN of a queue. What clients write is read by [`QueueAddress`].
+
+use serde::Deserialize;
+use topics::Arns;
+use types::{QueueAddress, QueueArn, QueueKey, QueueName, Region, TenantId};
+use wire::{Input, Protocol, Request, Text};
+
+use crate::ApiOptions;
+
+/// Returns the name of the queue that a request is about, whoever may do so: for whoever traces requests.
+pub fn queue_named(request: &Request<'_>, body: &[u8]) -> Option<QueueName> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct Named<'a> {
+        #[serde(borrow)]
+        queue_url: Option<Text<'a>>,
+        #[serde(borrow)]
+        queue_name: Option<Text<'a>>,
+    }
+    let input = Input::of(Protocol::with_body(request, body), request, body).ok()?;
+    let named: Named<'_> = input.decode().ok()?;
+    let text = named.queue_url.or(named.queue_name);
+    let text = text.as_deref().unwrap_or(request.path);
+    QueueAddress::from_url(text).map(|address| address.name)
+}
+
+/// Returns the URL of a queue below the address at which clients reach the server.
+pub fn of(base: &str, key: &QueueKey) -> String {
+    format!("{}/{}/{}", base.trim_end_matches('/'), key.tenant, key.name)
+}
+
+/// Returns the queue that an ARN names, if it is one of `tenant` and of this server.
+pub fn own_queue(arn: &str, tenant: TenantId, options: &ApiOptions) -> Option<QueueKey> {
+    let arn: QueueArn = arn.parse().ok()?;
+    let is_ours = arn.key.tenant == tenant && options.is_here(&arn.region);
+    is_ours.then_some(arn.key)
+}
+
+/// Returns the ARN of a queue.
+pub fn arn(region: &Region, key: &QueueKey) -> String {
+    Arns::from(region).queue(key)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_url_is_made_below_the_base() {
+        let key = QueueKey {
+            tenant: TenantId::DEV,
+            name: "q".parse().unwrap(),
+        };
+        for base in ["http://h:1/mq", "http://h:1/mq/"] {
+            assert_eq!(of(base, &key), "http://h:1/mq/000000000000/q");
+        }
+    }
+}

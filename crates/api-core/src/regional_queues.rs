@@ -1,0 +1,101 @@
+//! The queue that a request means where regions have their own, and the queue that is created because a request names it.
+
+use broker::{BrokerError, QueuePage};
+use queue_core::{AttributeChange, QueueError};
+use types::{QueueAddress, QueueKey, QueueName, Region, TenantId};
+
+use crate::regional_names::RegionalNames;
+use crate::{ApiCore, ApiError, Context};
+
+impl Context<'_> {
+    /// Returns what finds stored names; `None` if the caller uses those, as operators do.
+    pub fn regional_names(&self) -> Option<RegionalNames<'_>> {
+        let regions = self.options.topics.regions.as_deref();
+        regions
+            .filter(|_| self.entrance.is_some())
+            .map(|regions| RegionalNames {
+                broker: self.broker,
+                regions,
+                caller: self.region(),
+            })
+    }
+
+    /// Returns the region that a queue's URL names, or the host of a request to the queue's path.
+    pub(crate) fn region_in(&self, address: &QueueAddress<'_>, is_path: bool) -> Option<Region> {
+        let by_host = || QueueAddress::from_url(&format!("http://{}{}", self.host, self.path))?.region();
+        address.region().or_else(|| is_path.then(by_host)?)
+    }
+
+    /// Returns the stored queue of this name, which is created first if the server does that. Checks no rights.
+    pub async fn stored_queue(&self, key: QueueKey, named: Option<Region>) -> Result<QueueKey, ApiError> {
+        let Some(names) = self.regional_names() else {
+            return Ok(key);
+        };
+        let stored = names.queue(key.clone(), named.as_ref()).await?;
+        let Some(template) = &self.options.emulation.auto_create else {
+            return Ok(stored);
+        };
+        if names.exists(&stored).await? {
+            return Ok(stored);
+        }
+        let is_fifo = key.name.is_fifo();
+        let fits = |change: &&AttributeChange| {
+            if let AttributeChange::RedrivePolicy(Some(policy)) = change {
+                return policy.dead_letter_queue.name.is_fifo() == is_fifo && policy.dead_letter_queue != key;
+            }
+            is_fifo || !matches!(change, AttributeChange::ContentBasedDeduplication(_))
+        };
+        let attributes = template.attributes.iter().filter(fits).cloned().collect();
+        // Under the plain name: a producer and a consumer that sign for different regions would silently get a queue each.
+        let created = self
+            .broker
+            .create_queue(key.clone(), attributes, template.tags.clone());
+        match created.await {
+            Ok(()) | Err(BrokerError::Queue(QueueError::AttributeDiffers(_))) => Ok(key),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Returns a page of the caller's queues by their stored names, and the name after which the next one begins.
+    pub async fn list_queues(
+        &self,
+        tenant: TenantId,
+        prefix: &str,
+        after: Option<QueueName>,
+        max: usize,
+    ) -> Result<(Vec<QueueName>, Option<QueueName>), ApiError> {
+        let Some(names) = self.regional_names() else {
+            let page = self.broker.list_queues(tenant, prefix.to_owned(), after, max);
+            let QueuePage { names, has_more } = page.await?;
+            let last = names.last().filter(|_| has_more).cloned();
+            return Ok((names, last));
+        };
+        let mut listed = names.listed(tenant).await?;
+        listed.retain(|(name, _)| name.as_str().starts_with(prefix) && Some(name) > after.as_ref());
+        let has_more = listed.len() > max;
+        listed.truncate(max);
+        let last = listed.last().filter(|_| has_more).map(|(name, _)| name.clone());
+        Ok((listed.into_iter().map(|(_, stored)| stored).collect(), last))
+    }
+}
+
+impl ApiCore {
+    /// Returns the queue that an operator means: the one that has this name in the operator's region, or else is stored under it.
+    pub async fn queue_in_region(
+        &self,
+        key: QueueKey,
+        region: Option<&Region>,
+    ) -> Result<QueueKey, BrokerError> {
+        let (Some(regions), Some(caller)) = (self.options().topics.regions.as_deref(), region) else {
+            return Ok(key);
+        };
+        let broker = self.broker();
+        let names = RegionalNames {
+            broker,
+            regions,
+            caller,
+        };
+        let stored = names.queue(key.clone(), None).await?;
+        Ok(if names.exists(&stored).await? { stored } else { key })
+    }
+}

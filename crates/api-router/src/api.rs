@@ -1,0 +1,72 @@
+//! The three APIs over one core, and the choice among them.
+
+use std::sync::Arc;
+
+use api_core::{Answer, ApiCore, ApiOptions, Exchange, Refusal};
+use auth::Verifier;
+use broker::Broker;
+use rest_api::RestApi;
+use sns_api::SnsApi;
+use sqs_api::SqsApi;
+use wire::{Dialect, Protocol, Request};
+
+use crate::service;
+
+/// All that the data port of one server answers.
+#[derive(Debug, Clone)]
+pub struct Api {
+    /// What the three share.
+    pub core: ApiCore,
+    /// Queues.
+    pub sqs: SqsApi,
+    /// Topics, and the one action of STS.
+    pub sns: SnsApi,
+    /// Jobs and topics over plain HTTP.
+    pub rest: RestApi,
+}
+
+impl Api {
+    /// Makes the APIs over a broker.
+    pub fn new(broker: Broker, verifier: Arc<Verifier>, options: ApiOptions) -> Self {
+        let core = ApiCore::new(broker, verifier, options);
+        Self::of(RestApi::new(core.clone()), core)
+    }
+
+    /// Returns the same APIs for operators, who do not call them on a reactor.
+    #[must_use]
+    pub fn for_operators(&self) -> Self {
+        Self::of(self.rest.for_operators(), self.core.for_operators())
+    }
+
+    fn of(rest: RestApi, core: ApiCore) -> Self {
+        Self {
+            sqs: SqsApi::new(core.clone(), Arc::new(rest.clone())),
+            sns: SnsApi::new(core.clone()),
+            rest,
+            core,
+        }
+    }
+
+    /// Answers a request. A long poll answers when it is over; dropping the future ends it.
+    pub async fn call(&self, request: &Request<'_>, body: &[u8]) -> Answer {
+        let protocol = Protocol::with_body(request, body);
+        match service::of(protocol, request, body) {
+            Dialect::Sqs if protocol == Protocol::Rest => self.rest.call(request, body).await,
+            Dialect::Sqs => self.sqs.call(protocol, request, body).await,
+            dialect @ (Dialect::Sns | Dialect::Sts) => self.sns.call(dialect, protocol, request, body).await,
+        }
+    }
+}
+
+/// Returns the answer to a request that the server itself refuses, in the form of its API. `body` is empty if it was not read.
+pub fn refusal(request: &Request<'_>, body: &[u8], kind: Refusal) -> Answer {
+    let protocol = Protocol::with_body(request, body);
+    let by_head = Exchange::new(Protocol::of(request), &[]);
+    match service::of(protocol, request, body) {
+        Dialect::Sqs if protocol == Protocol::Rest => rest_api::failure(&by_head, request.path, &kind.into()),
+        Dialect::Sqs => sqs_api::failure(&by_head, &kind.into()),
+        dialect @ (Dialect::Sns | Dialect::Sts) => {
+            sns_api::failure(dialect, &Exchange::new(protocol, body), kind.into())
+        }
+    }
+}

@@ -1,0 +1,10 @@
+//! Chooses the API of a request to the data port: SQS, SNS or plain HTTP. No other code knows all three. Start reading at `api.rs`.
+
+#![forbid(unsafe_code)]
+
+mod api;
+mod other_service;
+mod service;
+
+pub use api::{Api, refusal};
+pub use other_service::explain_other_service;

@@ -1,0 +1,90 @@
+//! The answer to a client of an AWS service that this server does not have, in the form that this service's SDKs read.
+
+use api_core::{Answer, THROTTLED, UNKNOWN_ACTION};
+use bytes::Bytes;
+use http::StatusCode;
+use wire::{Dialect, Parameters, Protocol, Request, RequestId};
+
+const CODE: &str = "NotImplemented";
+/// Longest name of a service that is repeated.
+const NAME_BYTES_MAX: usize = 40;
+
+/// Replaces the refusal of a request that is signed for another service, and asks for nothing that this server has.
+///
+/// It is asked afterwards, so that no call that succeeds pays for it. `body` is empty if it was not read.
+pub fn explain_other_service(request: &Request<'_>, body: &[u8], answer: Answer) -> Answer {
+    if !answer.status.is_client_error() || answer.action != UNKNOWN_ACTION || answer.code == THROTTLED {
+        return answer;
+    }
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
+    let service = auth::claimed_service(request.headers, request.query).filter(|name| {
+        (1..=NAME_BYTES_MAX).contains(&name.len())
+            && name.bytes().all(is_plain)
+            && !["sqs", "sns", "sts"].contains(&name.as_str())
+    });
+    let Some(service) = service else {
+        return answer;
+    };
+    let parameters = Parameters::of(request, body).ok();
+    let action = parameters
+        .as_ref()
+        .and_then(|parameters| parameters.get("Action"));
+    let is_ours = |name: &str| sqs_api::ACTIONS.contains(&name) || sns_api::service_of(name).is_some();
+    if action
+        .or(Protocol::json_action(request.headers))
+        .is_some_and(is_ours)
+    {
+        return answer;
+    }
+    let request_id = RequestId::fresh();
+    let (content_type, body) = error_body(request, &service, action.is_some(), request_id.as_str());
+    let mut own =
+        Answer::new(UNKNOWN_ACTION, request_id, content_type, body).with_header("x-amzn-errortype", CODE);
+    (own.status, own.code) = (StatusCode::NOT_IMPLEMENTED, CODE);
+    (own.tenant, own.request_bytes) = (answer.tenant, answer.request_bytes);
+    match request.headers.text("smithy-protocol") {
+        Some(protocol) => own.with_header("smithy-protocol", protocol),
+        None => own,
+    }
+}
+
+fn error_body(request: &Request<'_>, service: &str, is_query: bool, id: &str) -> (&'static str, Bytes) {
+    let message = format!(
+        "This server is Holdfast, which has SQS and SNS but not the service '{service}'. \
+         Set AWS_ENDPOINT_URL_SQS and AWS_ENDPOINT_URL_SNS only, instead of AWS_ENDPOINT_URL."
+    );
+    let error = format!("<Code>{CODE}</Code><Message>{message}</Message>");
+    let usual = |protocol| wire::error_body(Dialect::Sns, protocol, CODE, "Sender", CODE, &message, id);
+    let content_type = request.headers.text("content-type").unwrap_or_default();
+    let xml = |text: String| ("application/xml", text.into());
+    match service {
+        "s3" | "s3express" => xml(format!("<Error>{error}<RequestId>{id}</RequestId></Error>")),
+        "ec2" => xml(format!(
+            "<Response><Errors><Error>{error}</Error></Errors><RequestID>{id}</RequestID></Response>"
+        )),
+        _ if content_type.contains("cbor") => {
+            ("application/cbor", cbor(&["__type", CODE, "message", &message]))
+        }
+        _ if is_query || ["route53", "cloudfront"].contains(&service) => {
+            ("text/xml", usual(Protocol::QueryXml))
+        }
+        _ => (Protocol::Json.content_type(), usual(Protocol::Json)),
+    }
+}
+
+/// Writes a map of two pairs of texts in CBOR (RFC 8949).
+fn cbor(texts: &[&str; 4]) -> Bytes {
+    const MAP_OF_TWO: u8 = 0xa2;
+    const TEXT_WITH_16_BIT_LENGTH: u8 = 0x79;
+    let mut bytes = vec![MAP_OF_TWO];
+    for text in texts {
+        bytes.push(TEXT_WITH_16_BIT_LENGTH);
+        bytes.extend(
+            u16::try_from(text.len())
+                .expect("the texts are short")
+                .to_be_bytes(),
+        );
+        bytes.extend(text.as_bytes());
+    }
+    bytes.into()
+}

@@ -1,0 +1,151 @@
+//! The way of one request through the plain HTTP API.
+
+use std::sync::Arc;
+
+use api_core::{
+    Answer, ApiCore, ApiError, Context, EventStream, Exchange, Pending, Reply, RestDryRun, UNKNOWN_ACTION,
+    check_body_size, no_dry_run,
+};
+use auth::ClaimedRegion;
+use broker::Take;
+use bytes::Bytes;
+use http::StatusCode;
+use types::TenantId;
+use wire::{Dialect, Protocol, Request};
+
+use crate::pictures::Pictures;
+use crate::refusal::{error_body, status_of};
+use crate::routes::{family_of, find};
+use crate::topics::stream;
+
+/// The calls that have a dry run: they change things by writes alone, which is where a dry run stops.
+const DRY_RUNS: [&str; 8] = [
+    "AddGroup",
+    "CancelJob",
+    "DiscardJob",
+    "RemoveGroup",
+    "ReplayJob",
+    "StartReplay",
+    "StopReplay",
+    "SubmitJob",
+];
+
+/// The plain HTTP API of one server.
+#[derive(Debug, Clone)]
+pub struct RestApi {
+    core: ApiCore,
+    pictures: Arc<Pictures>,
+}
+
+impl RestApi {
+    /// Makes the API.
+    pub fn new(core: ApiCore) -> Self {
+        let pictures = Arc::new(Pictures::new());
+        Self { core, pictures }
+    }
+
+    /// Returns the same API for operators, who do not call it on a reactor.
+    #[must_use]
+    pub fn for_operators(&self) -> Self {
+        Self {
+            core: self.core.for_operators(),
+            pictures: self.pictures.clone(),
+        }
+    }
+
+    /// Answers a request.
+    pub async fn call(&self, request: &Request<'_>, body: &[u8]) -> Answer {
+        let mut exchange = Exchange::new(Protocol::Rest, body);
+        match self.carry_out(&mut exchange, request, body).await {
+            Ok(reply) => exchange.success(reply),
+            Err(error) => failure(&exchange, request.path, &error),
+        }
+    }
+
+    /// Waits for the next event of a streamed answer; `None` if the stream has ended.
+    pub async fn next_event(&self, stream: &EventStream) -> Option<String> {
+        let context = Context::of_operator(
+            &self.core,
+            stream.topic.tenant,
+            "",
+            Protocol::Rest,
+            UNKNOWN_ACTION,
+        );
+        stream::next_event(context, self.core.verifier(), stream).await
+    }
+
+    /// Makes a call for an operator as its account would, whatever its keys and policies allow. Returns the status and the body of
+    /// the answer or refusal.
+    pub async fn call_jobs_for(
+        &self,
+        tenant: TenantId,
+        (method, path, query): (&str, &str, Option<&str>),
+        body: &[u8],
+    ) -> (StatusCode, Bytes) {
+        let called = async {
+            let (route, place) = find(method, path, query, &self.pictures)?;
+            let context = Context::of_operator(&self.core, tenant, "", Protocol::Rest, route.name);
+            (route.run)(&context, place, body).await
+        };
+        match called.await {
+            Ok(reply) => {
+                reply.take.into_iter().for_each(Take::delivered);
+                (reply.status, reply.body)
+            }
+            Err(error) => status_and_body(path, &error),
+        }
+    }
+
+    async fn carry_out(
+        &self,
+        exchange: &mut Exchange,
+        request: &Request<'_>,
+        body: &[u8],
+    ) -> Result<Reply, ApiError> {
+        let (core, region) = (&self.core, ClaimedRegion::new(request.headers, request.query));
+        let entrance = core.entrance(request, &region);
+        let (principal, _in_progress) = core.admit(Dialect::Sqs, exchange, request, body).await?;
+        let (route, mut place) = find(request.method, request.path, request.query, &self.pictures)?;
+        place.headers = request.headers;
+        exchange.action = route.name;
+        check_body_size(body, route.body_bytes_max)?;
+        let (caller, action) = ((principal, entrance), (route.name, route.access));
+        let context = Context::of_client(core, exchange, request, caller, action)?;
+        let call = (route.run)(&context, place, body);
+        core.long_work()
+            .begin(context.principal.tenant, body.len(), call)
+            .await
+    }
+}
+
+impl RestDryRun for RestApi {
+    fn dry_run<'a>(
+        &'a self,
+        context: &'a Context<'a>,
+        method: &'a str,
+        target: &'a str,
+        body: &'a [u8],
+    ) -> Pending<'a, Option<(StatusCode, Bytes)>> {
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let checked = async move {
+            let (route, place) = find(method, path, Some(query), &self.pictures)?;
+            if !DRY_RUNS.contains(&route.name) {
+                return Err(no_dry_run(route.name));
+            }
+            let inner = context.for_dry_run(route.name, route.access, Protocol::Rest, path)?;
+            let output = broker::dry_run((route.run)(&inner, place, body)).await;
+            output.transpose().map(drop)
+        };
+        Box::pin(async move { checked.await.err().map(|error| status_and_body(path, &error)) })
+    }
+}
+
+/// Returns the answer to a refused request for this path.
+pub fn failure(exchange: &Exchange, path: &str, error: &ApiError) -> Answer {
+    let (status, body) = status_and_body(path, error);
+    exchange.failure(error, status, Protocol::Rest.content_type(), body)
+}
+
+fn status_and_body(path: &str, error: &ApiError) -> (StatusCode, Bytes) {
+    (status_of(error.code()), error_body(family_of(path), error))
+}

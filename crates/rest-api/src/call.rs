@@ -1,0 +1,163 @@
+//! What a call is, and its line in the table of calls.
+
+use api_core::{Access, ApiError, Context, Pending, Reply};
+use auth::Headers;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+
+use crate::pictures::Pictures;
+use crate::shape::Shape;
+
+/// One thing that can be asked about jobs or topics.
+pub(crate) trait Call {
+    const METHOD: &'static str;
+    /// Its path, with `{queue}` or `{topic}`, and `{id}` where they stand.
+    const PATH: &'static str;
+    /// What it does, subject and verb first.
+    const SUMMARY: &'static str;
+    /// The fields of its body or, after a leading `?`, of its query. OpenAPI gets the names in backticks outside parentheses.
+    const TAKES: &'static str;
+    const ACCESS: Access;
+    /// Longest body. It is held while the call waits, and thousands of calls may wait.
+    const BODY_BYTES_MAX: usize = 16 * 1024;
+    /// Whether its body is any bytes, and not JSON.
+    const TAKES_BYTES: bool = false;
+    const ANSWER_TYPE: &'static str = "application/json";
+    /// The types of its input and answer, for OpenAPI.
+    const SHAPE: Option<Shape> = None;
+    type Body<'a>: Deserialize<'a> + Send;
+
+    fn read(body: &[u8]) -> Result<Self::Body<'_>, ApiError> {
+        read(body)
+    }
+
+    fn run<'a>(
+        context: &'a Context<'a>,
+        path: Place<'a>,
+        body: Self::Body<'a>,
+    ) -> impl Future<Output = Result<Reply, ApiError>> + Send + 'a;
+}
+
+/// What a path names, and what else a call needs beside its context and its body.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Place<'a> {
+    /// The queue or topic.
+    pub(crate) queue: &'a str,
+    /// Empty if the path names no job or message.
+    pub(crate) id: &'a str,
+    /// The headers of the request; none if an operator asks.
+    pub(crate) headers: Headers<'a>,
+    pub(crate) pictures: &'a Pictures,
+    query: &'a str,
+}
+
+impl Place<'_> {
+    /// Reads the query string, in which a parameter without a value counts as not given.
+    pub(crate) fn options<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
+        let given = self
+            .query
+            .split('&')
+            .filter(|pair| !matches!(pair.split_once('='), Some((_, ""))));
+        Place {
+            query: &Vec::from_iter(given).join("&"),
+            ..*self
+        }
+        .query()
+    }
+
+    /// Reads the query string, without the parameters of a presigned URL.
+    pub(crate) fn query<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
+        let own: Vec<_> = self
+            .query
+            .split('&')
+            .filter(|pair| !pair.starts_with("X-Amz-"))
+            .collect();
+        serde_urlencoded::from_str(&own.join("&")).map_err(|error| unreadable("query", &error))
+    }
+}
+
+/// A line of the table.
+#[derive(Debug)]
+pub(crate) struct Route {
+    pub(crate) name: &'static str,
+    pub(crate) method: &'static str,
+    pub(crate) path: &'static str,
+    pub(crate) summary: &'static str,
+    pub(crate) takes: &'static str,
+    pub(crate) answer_type: &'static str,
+    pub(crate) takes_bytes: bool,
+    pub(crate) shape: Option<Shape>,
+    pub(crate) access: Access,
+    pub(crate) body_bytes_max: usize,
+    pub(crate) run: for<'a> fn(&'a Context<'a>, Place<'a>, &'a [u8]) -> Pending<'a>,
+}
+
+impl Route {
+    pub(crate) const fn of<C: Call>(name: &'static str) -> Self {
+        Self {
+            name,
+            method: C::METHOD,
+            path: C::PATH,
+            summary: C::SUMMARY,
+            takes: C::TAKES,
+            answer_type: C::ANSWER_TYPE,
+            takes_bytes: C::TAKES_BYTES,
+            shape: C::SHAPE,
+            access: C::ACCESS,
+            body_bytes_max: C::BODY_BYTES_MAX,
+            run: |context, path, body| Box::pin(async move { C::run(context, path, C::read(body)?).await }),
+        }
+    }
+
+    /// Returns what a path names, if it is one of this call.
+    pub(crate) fn place<'a>(
+        &self,
+        path: &'a str,
+        query: &'a str,
+        pictures: &'a Pictures,
+    ) -> Option<Place<'a>> {
+        let mut place = Place {
+            queue: "",
+            id: "",
+            headers: Headers::default(),
+            pictures,
+            query,
+        };
+        // The name of a topic can have slashes.
+        if let Some((before, after)) = self.path.split_once("{topic}") {
+            let rest = path.strip_prefix(before)?;
+            (place.queue, place.id) = if after.is_empty() {
+                (rest, "")
+            } else {
+                rest.rsplit_once('/')?
+            };
+            return Some(place);
+        }
+        let (mut own, mut given) = (self.path.split('/'), path.split('/'));
+        loop {
+            match (own.next(), given.next()) {
+                (None, None) => return Some(place),
+                (Some("{queue}"), Some(queue)) => place.queue = queue,
+                (Some("{id}"), Some(id)) => place.id = id,
+                (Some(own), Some(given)) if own == given => {}
+                _ => return None,
+            }
+        }
+    }
+}
+
+/// Reads a JSON object.
+pub(crate) fn read<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, ApiError> {
+    let body = if body.is_empty() { b"{}" } else { body };
+    let text = std::str::from_utf8(body).map_err(|error| unreadable("body", &error))?;
+    // serde would take an array for the fields in their order.
+    if !text.trim_start().starts_with('{') {
+        return Err(unreadable("body", &"expected a JSON object"));
+    }
+    serde_json::from_str(text).map_err(|error| unreadable("body", &error))
+}
+
+fn unreadable(part: &str, reason: &impl ToString) -> ApiError {
+    // The reason may quote a value of any length.
+    ApiError::Serialization(format!("The {part} is not valid: {:.400}.", reason.to_string()))
+}

@@ -1,0 +1,119 @@
+//! Gives jobs to a worker.
+
+use broker::{ReceiveOptions, ReceivedMessage};
+use job_core::Word;
+use queue_core::Content;
+use serde::{Deserialize, Serialize};
+use types::{QueueKey, limits};
+use wire::Text;
+
+use super::{
+    Access, ApiError, Call, Context, JobView, MessageView, Place, Reply, Time, check_seconds, invalid, queue,
+    word,
+};
+use crate::view::ClaimView;
+
+/// Gives jobs to a worker.
+pub(crate) struct ClaimJobs;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Body<'a> {
+    #[serde(borrow)]
+    worker: Option<Text<'a>>,
+    max: Option<u32>,
+    wait_seconds: Option<u32>,
+    lease_seconds: Option<u32>,
+}
+
+#[derive(Serialize)]
+struct Claimed<'a> {
+    jobs: Vec<ClaimView<'a>>,
+}
+
+impl Call for ClaimJobs {
+    const METHOD: &'static str = "POST";
+    const PATH: &'static str = "/claims/{queue}";
+    const SUMMARY: &'static str = "Leases the next jobs to a worker, each with its payload and a `lease`. If a lease expires, the worker \
+         counts as crashed and the job runs again; the third crash in a row quarantines it.";
+    const TAKES: &'static str =
+        "`worker` (its name), `max` (1 to 10), `wait_seconds` (up to 20), `lease_seconds`";
+    const ACCESS: Access = Access::Policy("ReceiveMessage");
+    type Body<'a> = Body<'a>;
+
+    async fn run<'a>(context: &'a Context<'a>, path: Place<'a>, body: Body<'a>) -> Result<Reply, ApiError> {
+        let key = queue(context, path)?;
+        check_seconds("lease_seconds", body.lease_seconds, 1)?;
+        let (max, wait_seconds) = (body.max.unwrap_or(1), body.wait_seconds.unwrap_or(0));
+        if !(1..=limits::RECEIVE_MESSAGES_MAX).contains(&max) || !limits::WAIT_SECONDS.contains(&wait_seconds)
+        {
+            return Err(invalid(
+                "max must be from 1 to 10, and wait_seconds from 0 to 20.",
+            ));
+        }
+        let worker = body
+            .worker
+            .as_deref()
+            .map(|name| word("worker", name))
+            .transpose()?;
+        let options = ReceiveOptions {
+            max,
+            visibility_timeout_seconds: body.lease_seconds,
+            wait_seconds: Some(wait_seconds),
+            attempt: None,
+            worker: Some(worker.unwrap_or_else(|| Word::known("worker"))),
+        };
+        let received = context.receive(&key, options).await??;
+        let write = || {
+            let jobs = received
+                .messages
+                .iter()
+                .filter_map(|message| claimed(context, &key, message));
+            context.reply(&Claimed { jobs: jobs.collect() })
+        };
+        let bytes = received
+            .messages
+            .iter()
+            .map(|message| message.content.len())
+            .sum();
+        let reply = context.long_work.run(|| Some(key.tenant), bytes, write).await;
+        Ok(reply.with_take(received.take)?)
+    }
+}
+
+fn claimed<'a>(
+    context: &Context<'_>,
+    key: &'a QueueKey,
+    message: &'a ReceivedMessage,
+) -> Option<ClaimView<'a>> {
+    let (delivery, queue) = (&message.delivery, key.name.as_str());
+    let content = match Content::decode(&message.content) {
+        Ok(content) => content,
+        Err(error) => {
+            tracing::error!(queue = %key, sequence = delivery.handle.sequence.0, %error, "unreadable message");
+            return None;
+        }
+    };
+    let claim = delivery.claim.as_ref()?;
+    let job = claim.job.as_ref();
+    let plain = || {
+        let id = delivery.message_id.unwrap_or(content.message_id).to_text();
+        let id = String::from_utf8_lossy(&id).into_owned();
+        let attempt = delivery.receive_count;
+        MessageView {
+            attempt,
+            ..MessageView::of(&id, queue)
+        }
+    };
+    Some(ClaimView {
+        job: job.map(|job| JobView::new(queue, job)),
+        message: job.is_none().then(plain),
+        payload: content.body.into(),
+        lease: context.broker.seal(key.tenant, &delivery.handle),
+        lease_until: Time(claim.lease_until),
+        checkpoint: job
+            .and_then(|job| job.checkpoint.as_ref())
+            .map(|checkpoint| &*checkpoint.0),
+        cancel: job.is_some_and(|job| job.is_cancel_requested),
+    })
+}

@@ -1,0 +1,33 @@
+//! Gives a job up.
+
+use queue_core::JobStep;
+use serde::Deserialize;
+use wire::Text;
+
+use super::{Access, ApiError, Call, Context, Place, Reply, decide, queue, show, word};
+
+/// Gives a job up.
+pub(crate) struct DiscardJob;
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Body<'a> {
+    #[serde(borrow)]
+    code: Option<Text<'a>>,
+}
+
+impl Call for DiscardJob {
+    const METHOD: &'static str = "POST";
+    const PATH: &'static str = "/jobs/{queue}/{id}/discard";
+    const SUMMARY: &'static str = "Discards the job and deletes its message.";
+    const TAKES: &'static str = "`code`";
+    const ACCESS: Access = Access::Owner;
+    type Body<'a> = Body<'a>;
+
+    async fn run<'a>(context: &'a Context<'a>, path: Place<'a>, body: Body<'a>) -> Result<Reply, ApiError> {
+        let code = word("code", body.code.as_deref().unwrap_or("discarded"))?;
+        let step = JobStep::Discard { code };
+        let (answer, key) = decide(context, queue(context, path)?, path.id, step).await?;
+        show(context, &key, path.id, &answer)
+    }
+}

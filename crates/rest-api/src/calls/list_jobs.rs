@@ -1,0 +1,99 @@
+//! Lists the jobs of a queue.
+
+use std::collections::BTreeMap;
+
+use job_core::{Search, State};
+use serde::{Deserialize, Serialize};
+use types::WallTime;
+
+use super::{
+    Access, ApiError, Call, Context, JobView, Nothing, Place, READER, Reply, Time, filter, invalid, queue,
+};
+
+pub(crate) struct ListJobs;
+
+/// Most jobs of one page.
+const JOBS_MAX: usize = 100;
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Query {
+    state: Option<String>,
+    kind: Option<String>,
+    code: Option<String>,
+    payload_version: Option<u32>,
+    #[serde(default)]
+    prefix: String,
+    #[serde(default)]
+    after: String,
+    max: Option<usize>,
+}
+
+#[derive(Serialize)]
+struct Page<'a> {
+    jobs: Vec<JobView<'a>>,
+    counts: BTreeMap<&'static str, u64>,
+    next: Option<&'a str>,
+    remembers_since: Time,
+}
+
+impl Call for ListJobs {
+    const METHOD: &'static str = "GET";
+    const PATH: &'static str = "/jobs/{queue}";
+    const SUMMARY: &'static str = "Lists `jobs` by id, with `counts` by state for the whole queue. Pass `next` as `after` for the next page. \
+         Jobs that ended before `remembers_since` are forgotten.";
+    const TAKES: &'static str =
+        "`?state`, `kind`, `code`, `payload_version`, `prefix` (of the id), `after`, `max` (1 to 100)";
+    const ACCESS: Access = READER;
+    type Body<'a> = Nothing;
+
+    async fn run<'a>(context: &'a Context<'a>, path: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
+        let key = queue(context, path)?;
+        let query: Query = path.query()?;
+        let max = query.max.unwrap_or(JOBS_MAX);
+        if !(1..=JOBS_MAX).contains(&max) {
+            return Err(invalid("max must be from 1 to 100."));
+        }
+        let search = Search {
+            state: query.state.as_deref().map(state).transpose()?,
+            filter: filter(
+                query.code.as_deref(),
+                query.kind.as_deref(),
+                query.payload_version,
+            )?,
+            prefix: query.prefix,
+            after: query.after,
+        };
+        let summary = context.broker.job_summary(key.clone()).await?;
+        let remembered = u64::try_from(summary.remembered.as_millis()).unwrap_or(u64::MAX);
+        let since = context.broker.wall_now().as_millis().saturating_sub(remembered);
+        let page = path.pictures.read(context.broker, key.tenant, |picture| {
+            let jobs = picture.list(summary.home, &search, max + 1);
+            context.reply(&Page {
+                jobs: jobs
+                    .iter()
+                    .take(max)
+                    .map(|job| JobView::new(path.queue, job))
+                    .collect(),
+                counts: State::ALL
+                    .map(State::name)
+                    .into_iter()
+                    .zip(summary.counts)
+                    .collect(),
+                next: (jobs.len() > max).then(|| &*jobs[max - 1].spec.id),
+                remembers_since: Time(WallTime::from_millis(since)),
+            })
+        });
+        Ok(page.await?)
+    }
+}
+
+fn state(name: &str) -> Result<State, ApiError> {
+    State::ALL
+        .into_iter()
+        .find(|state| state.name() == name)
+        .ok_or_else(|| {
+            let reason = format!("must be one of {}", State::ALL.map(State::name).join(", "));
+            ApiError::invalid_value(name, "state", &reason)
+        })
+}

@@ -1,0 +1,229 @@
+//! The calls about jobs, one file each, and what several of them do.
+
+pub(super) mod cancel_job;
+pub(super) mod claim_jobs;
+pub(super) mod discard_job;
+pub(super) mod fail_job;
+pub(super) mod heartbeat_job;
+pub(super) mod list_jobs;
+pub(super) mod replay_job;
+pub(super) mod set_job_result;
+pub(super) mod show_job;
+pub(super) mod show_quarantine;
+pub(super) mod show_replay;
+pub(super) mod snooze_job;
+pub(super) mod start_replay;
+pub(super) mod stop_replay;
+pub(super) mod submit_job;
+pub(super) mod submit_jobs;
+pub(super) mod succeed_job;
+
+use std::str::FromStr;
+
+use api_core::{Access, ApiError, Context, JobRefusal, Reply};
+use broker::BrokerError;
+use job_core::{Filter, JobId, Refused, ResultRef, State};
+use queue_core::{JobAnswer, JobCall, JobStep, QueueError, WorkStep};
+use serde::{Deserialize, Serialize};
+use types::{QueueKey, limits};
+
+use super::view::{JobView, MessageView, Time};
+use crate::call::{Call, Place};
+
+/// A call without a body.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Nothing {}
+
+/// Returns the queue of a path, if the caller may do this there.
+fn queue(context: &Context<'_>, place: Place<'_>) -> Result<QueueKey, ApiError> {
+    let name = place.queue.parse().map_err(|_| ApiError::QueueDoesNotExist)?;
+    context.authorise(QueueKey {
+        tenant: context.principal.tenant,
+        name,
+    })
+}
+
+/// Reads a word of a request, or says what is wrong with it.
+fn word<T: FromStr<Err: ToString>>(name: &str, text: &str) -> Result<T, ApiError> {
+    text.parse()
+        .map_err(|error: T::Err| ApiError::invalid_value(text, name, &error.to_string()))
+}
+
+fn filter(code: Option<&str>, kind: Option<&str>, payload_version: Option<u32>) -> Result<Filter, ApiError> {
+    Ok(Filter {
+        code: code.map(|code| word("code", code)).transpose()?,
+        kind: kind.map(|kind| word("kind", kind)).transpose()?,
+        payload_version,
+    })
+}
+
+pub(super) fn invalid(reason: &str) -> ApiError {
+    ApiError::InvalidParameterValue(reason.to_owned())
+}
+
+fn check_seconds(name: &str, seconds: Option<u32>, least: u32) -> Result<(), ApiError> {
+    let most = limits::VISIBILITY_SECONDS_MAX;
+    match seconds {
+        Some(seconds) if !(least..=most).contains(&seconds) => {
+            let reason = format!("it must be from {least} to {most} seconds");
+            Err(ApiError::invalid_value(seconds, name, &reason))
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+/// Where a result is, as a worker says it.
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ResultInput {
+    key: Box<str>,
+    sha256: Option<Box<str>>,
+    size: Option<u64>,
+}
+
+/// Longest name of a result.
+const RESULT_KEY_BYTES_MAX: usize = 512;
+
+impl ResultInput {
+    fn check(self) -> Result<ResultRef, ApiError> {
+        if !(1..=RESULT_KEY_BYTES_MAX).contains(&self.key.len()) {
+            return Err(invalid("The key of a result must have 1 to 512 bytes."));
+        }
+        let saved = match (self.sha256.as_deref(), self.size) {
+            (None, None) => None,
+            (Some(hash), Some(size)) => Some((
+                hash_of(hash).ok_or_else(|| invalid("sha256 must have 64 hexadecimal digits."))?,
+                size,
+            )),
+            _ => {
+                return Err(invalid(
+                    "sha256 and size are given together, once the result is saved.",
+                ));
+            }
+        };
+        Ok(ResultRef { key: self.key, saved })
+    }
+}
+
+fn hash_of(text: &str) -> Option<[u8; 32]> {
+    let digits = text.as_bytes();
+    let mut hash = [0; 32];
+    for (byte, pair) in hash.iter_mut().zip(digits.chunks(2)) {
+        let pair = std::str::from_utf8(pair).ok()?;
+        *byte = u8::from_str_radix(pair, 16)
+            .ok()
+            .filter(|_| !pair.starts_with('+'))?;
+    }
+    (digits.len() == 64).then_some(hash)
+}
+
+/// Does what a worker says of its job, and shows the job.
+async fn work(
+    context: &Context<'_>,
+    place: Place<'_>,
+    lease: &str,
+    step: WorkStep,
+) -> Result<Reply, ApiError> {
+    let (answer, key) = tell(context, place, lease, step).await?;
+    show(context, &key, place.id, &answer)
+}
+
+/// Tells the owner what a worker says of its job.
+async fn tell(
+    context: &Context<'_>,
+    place: Place<'_>,
+    lease: &str,
+    step: WorkStep,
+) -> Result<(JobAnswer, QueueKey), ApiError> {
+    let key = queue(context, place)?;
+    context.broker.knows_handles()?;
+    let handle = context.broker.open(key.tenant, lease);
+    let handle = handle.ok_or_else(|| invalid("The lease is not valid for this account."))?;
+    decide(context, key, place.id, JobStep::Work(handle, step)).await
+}
+
+async fn decide(
+    context: &Context<'_>,
+    key: QueueKey,
+    id: &str,
+    step: JobStep,
+) -> Result<(JobAnswer, QueueKey), ApiError> {
+    let id: JobId = word("id", id)?;
+    let wanted = match step {
+        JobStep::Cancel { .. } => Some(State::Cancelled),
+        JobStep::Discard { .. } => Some(State::Discarded),
+        JobStep::Work(..) | JobStep::Replay => None,
+    };
+    let told = context.broker.tell_job(key.clone(), JobCall { id, step }).await;
+    let answer = told.map_err(refused)?;
+    let state = answer.job.as_ref().map(|job| job.state);
+    match answer.refused {
+        // The call is repeated.
+        Some(Refused::Ended) if state == wanted => Ok((answer, key)),
+        Some(refused) => Err(ApiError::Job(refusal_of(refused), state)),
+        None => Ok((answer, key)),
+    }
+}
+
+const fn refusal_of(refused: Refused) -> JobRefusal {
+    match refused {
+        Refused::Ended => JobRefusal::Ended,
+        Refused::NotQuarantined => JobRefusal::NotQuarantined,
+        Refused::LeaseLost | Refused::NotRunning | Refused::NotQueued => JobRefusal::LeaseLost,
+    }
+}
+
+/// Returns the error for what the broker refuses.
+fn refused(error: BrokerError) -> ApiError {
+    let refusal = match error {
+        BrokerError::Queue(QueueError::NoSuchJob) => JobRefusal::Missing,
+        BrokerError::Queue(QueueError::ForeignReceipt) => JobRefusal::LeaseLost,
+        BrokerError::Queue(QueueError::TaskRunning) => {
+            return ApiError::Job(JobRefusal::ReplayRunning, Some(State::Running));
+        }
+        BrokerError::Queue(_)
+        | BrokerError::Overloaded
+        | BrokerError::NoRoom
+        | BrokerError::Throttled(_)
+        | BrokerError::Unknown
+        | BrokerError::Recovering
+        | BrokerError::NoLeader
+        | BrokerError::Stopping => return error.into(),
+    };
+    ApiError::Job(refusal, None)
+}
+
+/// Answers with a job as it is now.
+fn show(context: &Context<'_>, key: &QueueKey, id: &str, answer: &JobAnswer) -> Result<Reply, ApiError> {
+    let queue = key.name.as_str();
+    Ok(match &answer.job {
+        Some(job) => context.reply(&JobView::new(queue, job)),
+        None => context.reply(&MessageView::of(id, queue)),
+    })
+}
+
+impl<'a> MessageView<'a> {
+    /// What is known of a message that is no job.
+    fn of(id: &str, queue: &'a str) -> Self {
+        Self {
+            id: id.to_owned(),
+            queue,
+            kind: None,
+            state: State::Running.name(),
+            attempt: 0,
+        }
+    }
+}
+
+/// The answer to a heartbeat.
+#[derive(Debug, Serialize)]
+struct Kept {
+    lease_until: Option<Time>,
+    cancel: bool,
+}
+
+/// Whoever may receive from a queue may work on its jobs.
+const WORKER: Access = Access::Policy("ChangeMessageVisibility");
+/// Senders and workers may look at jobs.
+const READER: Access = Access::OwnerOrAllowed("GetQueueAttributes");

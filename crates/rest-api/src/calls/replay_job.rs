@@ -1,0 +1,71 @@
+//! Runs a job again.
+
+use job_core::Via;
+use queue_core::{Content, JobStep};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use wire::Text;
+
+use super::submit_job::Submission;
+use super::{Access, ApiError, Call, Context, Place, Reply, decide, invalid, queue, refused, show, word};
+
+pub(crate) struct ReplayJob;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Body<'a> {
+    #[serde(borrow)]
+    payload: Option<&'a RawValue>,
+    #[serde(borrow)]
+    body: Option<Text<'a>>,
+    payload_version: Option<u32>,
+    #[serde(borrow)]
+    group: Option<Text<'a>>,
+}
+
+impl Call for ReplayJob {
+    const METHOD: &'static str = "POST";
+    const PATH: &'static str = "/jobs/{queue}/{id}/replay";
+    const SUMMARY: &'static str = "Returns a quarantined job to its queue, with all its attempts. With a new payload, a cancelled or \
+         discarded job can run again too; a succeeded job never does. A different payload clears the result and the checkpoint, and \
+         goes to the end of its message group.";
+    const TAKES: &'static str = "nothing, or `payload` or `body` with `payload_version` and `group`";
+    const ACCESS: Access = Access::Owner;
+    const BODY_BYTES_MAX: usize = usize::MAX;
+    type Body<'a> = Body<'a>;
+
+    async fn run<'a>(context: &'a Context<'a>, path: Place<'a>, body: Body<'a>) -> Result<Reply, ApiError> {
+        let key = queue(context, path)?;
+        if body.payload.is_none() && body.body.is_none() {
+            if body.payload_version.is_some() || body.group.is_some() {
+                return Err(invalid("payload_version and group need a payload or a body."));
+            }
+            let (answer, key) = decide(context, key, path.id, JobStep::Replay).await?;
+            return show(context, &key, path.id, &answer);
+        }
+        let known = context.broker.job(key.clone(), word("id", path.id)?).await;
+        let spec = known.map_err(refused)?.job.ok_or(ApiError::Internal)?.spec;
+        let mut group = body.group.as_deref().map(str::to_owned);
+        if group.is_none()
+            && let Some(old) = context.broker.job_content(key.clone(), spec.id.clone()).await?
+        {
+            group = Content::decode(&old.bytes)
+                .map_err(|_| ApiError::Internal)?
+                .group
+                .map(str::to_owned);
+        }
+        let submission = Submission {
+            kind: spec.kind.as_deref().map(Text::from),
+            payload: body.payload,
+            body: body.body,
+            payload_version: body.payload_version.or(Some(spec.payload_version)),
+            group: group.as_deref().map(Text::from),
+            ..Submission::default()
+        };
+        let submitted = Box::pin(submission.submit(context, key, path.id, Via::Replay));
+        context
+            .long_work
+            .begin(context.principal.tenant, usize::MAX, submitted)
+            .await
+    }
+}

@@ -1,0 +1,70 @@
+//! Groups the quarantined jobs of a queue.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Access, ApiError, Call, Context, Nothing, Place, READER, Reply, Time, filter, queue};
+
+pub(crate) struct ShowQuarantine;
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Query {
+    code: Option<String>,
+    kind: Option<String>,
+    payload_version: Option<u32>,
+}
+
+#[derive(Serialize)]
+struct Groups<'a> {
+    groups: Vec<Group<'a>>,
+    count: u64,
+}
+
+#[derive(Serialize)]
+struct Group<'a> {
+    code: Option<&'a str>,
+    kind: Option<&'a str>,
+    payload_version: u32,
+    count: u64,
+    first: Time,
+    last: Time,
+    id: &'a str,
+}
+
+impl Call for ShowQuarantine {
+    const METHOD: &'static str = "GET";
+    const PATH: &'static str = "/quarantine/{queue}";
+    const SUMMARY: &'static str = "Counts the quarantined jobs, and shows up to 1,000 `groups` by `code`, `kind` and `payload_version`, the \
+         largest first. Each has its `count`, the times `first` and `last`, and the `id` of one job.";
+    const TAKES: &'static str = "`?code`, `kind`, `payload_version`";
+    const ACCESS: Access = READER;
+    type Body<'a> = Nothing;
+
+    async fn run<'a>(context: &'a Context<'a>, path: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
+        let key = queue(context, path)?;
+        let query: Query = path.query()?;
+        let filter = filter(
+            query.code.as_deref(),
+            query.kind.as_deref(),
+            query.payload_version,
+        )?;
+        let home = context.broker.job_summary(key.clone()).await?.home;
+        let reply = path.pictures.read(context.broker, key.tenant, |picture| {
+            let quarantine = picture.quarantine(home, &filter);
+            let groups = quarantine.groups.iter().map(|group| Group {
+                code: group.code,
+                kind: group.kind,
+                payload_version: group.payload_version,
+                count: group.count,
+                first: Time(group.first),
+                last: Time(group.last),
+                id: group.id,
+            });
+            context.reply(&Groups {
+                groups: groups.collect(),
+                count: quarantine.count,
+            })
+        });
+        Ok(reply.await?)
+    }
+}

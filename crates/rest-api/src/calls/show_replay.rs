@@ -1,0 +1,57 @@
+//! Shows the latest bulk replay of a queue.
+
+use job_core::Filter;
+use serde::Serialize;
+use types::QueueKey;
+
+use super::{Access, ApiError, Call, Context, JobRefusal, Nothing, Place, READER, Reply, Time, queue};
+
+pub(crate) struct ShowReplay;
+
+#[derive(Serialize)]
+struct Progress<'a> {
+    status: &'static str,
+    to_replay: u64,
+    replayed: u64,
+    succeeded: u64,
+    quarantined: u64,
+    started: Time,
+    #[serde(flatten)]
+    filter: &'a Filter,
+    rate: Option<u32>,
+    canary: u64,
+    max: Option<u64>,
+}
+
+impl Call for ShowReplay {
+    const METHOD: &'static str = "GET";
+    const PATH: &'static str = "/quarantine/{queue}/replay";
+    const SUMMARY: &'static str = "Shows the latest replay: `to_replay`, `replayed`, `succeeded`, `quarantined`, and its `status`: \
+         `running`, `completed`, `cancelled`, or `stopped` by a canary.";
+    const TAKES: &'static str = "";
+    const ACCESS: Access = READER;
+    type Body<'a> = Nothing;
+
+    async fn run<'a>(context: &'a Context<'a>, path: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
+        let key = queue(context, path)?;
+        latest(context, key).await
+    }
+}
+
+/// Answers with the latest replay of a queue.
+pub(super) async fn latest(context: &Context<'_>, key: QueueKey) -> Result<Reply, ApiError> {
+    let replay = context.broker.job_summary(key).await?.replay;
+    let replay = replay.ok_or(ApiError::Job(JobRefusal::NoReplay, None))?;
+    Ok(context.reply(&Progress {
+        status: replay.status.name(),
+        to_replay: replay.to_replay(),
+        replayed: replay.replayed,
+        succeeded: replay.succeeded,
+        quarantined: replay.quarantined,
+        started: Time(replay.started),
+        filter: &replay.plan.filter,
+        rate: replay.plan.rate,
+        canary: replay.plan.canary,
+        max: replay.plan.max,
+    }))
+}

@@ -1,0 +1,71 @@
+//! Starts a bulk replay of quarantined jobs.
+
+use job_core::{Picture, ReplayPlan};
+use serde::Deserialize;
+
+use super::show_replay::latest;
+use super::submit_job::time;
+use super::{Access, ApiError, Call, Context, Place, Reply, filter, invalid, queue, refused};
+
+pub(crate) struct StartReplay;
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Body {
+    code: Option<String>,
+    kind: Option<String>,
+    payload_version: Option<u32>,
+    rate: Option<u32>,
+    canary: Option<u64>,
+    max: Option<u64>,
+    until: Option<String>,
+}
+
+impl Call for StartReplay {
+    const METHOD: &'static str = "POST";
+    const PATH: &'static str = "/quarantine/{queue}/replay";
+    const SUMMARY: &'static str = "Replays the quarantined jobs that match, oldest first, and continues after a restart. The first `canary` \
+         jobs must end before the others start; if one of them is quarantined again, the replay stops. With \
+         `until`, such as `last` of a group, jobs that were quarantined later stay.";
+    const TAKES: &'static str =
+        "`code`, `kind`, `payload_version`, `rate` (jobs a second), `canary`, `max`, `until`";
+    const ACCESS: Access = Access::Owner;
+    type Body<'a> = Body;
+
+    async fn run<'a>(context: &'a Context<'a>, path: Place<'a>, body: Body) -> Result<Reply, ApiError> {
+        let key = queue(context, path)?;
+        if body.rate == Some(0) || body.max == Some(0) {
+            return Err(invalid("rate and max must be at least 1."));
+        }
+        let filter = filter(body.code.as_deref(), body.kind.as_deref(), body.payload_version)?;
+        let until = body.until.map(|text| time("until", &text)).transpose()?;
+        let home = context.broker.job_summary(key.clone()).await?.home;
+        let pictures = path.pictures;
+        let count = match until {
+            // The count decides which jobs are replayed, so it is not taken from a shared picture.
+            Some(until) => {
+                let count = |picture: &Picture| picture.quarantined_until(home, &filter, until);
+                pictures.read_current(context.broker, key.tenant, count).await?
+            }
+            None => {
+                let count = |picture: &Picture| picture.quarantine(home, &filter).count;
+                pictures.read(context.broker, key.tenant, count).await?
+            }
+        };
+        let expected = count.min(body.max.unwrap_or(u64::MAX));
+        let plan = ReplayPlan {
+            expected,
+            filter,
+            rate: body.rate,
+            canary: body.canary.unwrap_or(0),
+            // The oldest go first, so their number leaves out those that came later.
+            max: until.map(|_| expected).or(body.max),
+        };
+        context
+            .broker
+            .replay_jobs(key.clone(), Some(plan))
+            .await
+            .map_err(refused)?;
+        latest(context, key).await
+    }
+}

@@ -1,0 +1,21 @@
+//! Cancels a bulk replay.
+
+use super::show_replay::latest;
+use super::{Access, ApiError, Call, Context, Nothing, Place, Reply, queue};
+
+pub(crate) struct StopReplay;
+
+impl Call for StopReplay {
+    const METHOD: &'static str = "DELETE";
+    const PATH: &'static str = "/quarantine/{queue}/replay";
+    const SUMMARY: &'static str = "Cancels the replay. Jobs that were already replayed stay in the queue.";
+    const TAKES: &'static str = "";
+    const ACCESS: Access = Access::Owner;
+    type Body<'a> = Nothing;
+
+    async fn run<'a>(context: &'a Context<'a>, path: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
+        let key = queue(context, path)?;
+        context.broker.replay_jobs(key.clone(), None).await?;
+        latest(context, key).await
+    }
+}

@@ -1,0 +1,234 @@
+//! Submits one job.
+
+use api_core::message::{AttributeInput, Draft, JOB_ID, JOB_KIND, PAYLOAD_VERSION};
+use broker::Submitted;
+use http::StatusCode;
+use job_core::{Job, JobId, Via, Word, limits::MAX_ATTEMPTS};
+use queue_core::{EnqueueEntry, QueueError};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use types::{QueueKey, WallTime, limits};
+use wire::{Pairs, Text};
+
+use super::{
+    Access, ApiError, Call, Context, JobRefusal, JobView, Place, Reply, invalid, queue, refusal_of, word,
+};
+
+/// Submits one job.
+pub(crate) struct SubmitJob;
+
+/// A job as its sender describes it.
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Submission<'a> {
+    #[serde(borrow)]
+    pub(super) id: Option<Text<'a>>,
+    #[serde(borrow)]
+    pub(super) kind: Option<Text<'a>>,
+    #[serde(borrow)]
+    pub(super) payload: Option<&'a RawValue>,
+    #[serde(borrow)]
+    pub(super) body: Option<Text<'a>>,
+    pub(super) payload_version: Option<u32>,
+    pub(super) max_attempts: Option<u16>,
+    #[serde(borrow)]
+    pub(super) run_at: Option<Text<'a>>,
+    pub(super) delay_seconds: Option<u32>,
+    #[serde(borrow)]
+    pub(super) group: Option<Text<'a>>,
+    #[serde(borrow)]
+    pub(super) source: Option<Text<'a>>,
+    #[serde(borrow)]
+    pub(super) created: Option<Text<'a>>,
+}
+
+impl Call for SubmitJob {
+    const METHOD: &'static str = "PUT";
+    const PATH: &'static str = "/jobs/{queue}/{id}";
+    const SUMMARY: &'static str =
+        "Submits a job: 201, or 200 if it was submitted before. A repeated submission changes nothing.";
+    const TAKES: &'static str = "`kind`, `payload` (any JSON) or `body` (text), `payload_version`, `max_attempts`, `run_at` or \
+         `delay_seconds`, `group`, `source`, `created`";
+    const ACCESS: Access = Access::Policy("SendMessage");
+    const BODY_BYTES_MAX: usize = usize::MAX;
+    type Body<'a> = Submission<'a>;
+
+    async fn run<'a>(
+        context: &'a Context<'a>,
+        path: Place<'a>,
+        body: Submission<'a>,
+    ) -> Result<Reply, ApiError> {
+        let key = queue(context, path)?;
+        if body.id.as_ref().is_some_and(|id| id.as_str() != path.id) {
+            return Err(invalid("The id in the body is not the one in the path."));
+        }
+        body.submit(context, key, path.id, Via::Call).await
+    }
+}
+
+/// Returns the status of a submission and its job, or why it was refused.
+pub(super) fn outcome(Submitted { result, job }: Submitted) -> Result<(StatusCode, Job), ApiError> {
+    let refusal = match result {
+        Ok(enqueued) => {
+            let status = enqueued.slot.map_or(StatusCode::OK, |_| StatusCode::CREATED);
+            return Ok((status, job.ok_or(ApiError::Internal)?));
+        }
+        Err(QueueError::JobConflict) => JobRefusal::Conflict,
+        Err(QueueError::NotReplayed(refused)) => refusal_of(refused),
+        Err(QueueError::NoSuchJob) => JobRefusal::Missing,
+        Err(QueueError::MessageTooLong { .. }) => return Err(ApiError::RequestTooLarge),
+        Err(other) => return Err(other.into()),
+    };
+    Err(ApiError::Job(refusal, job.map(|job| job.state)))
+}
+
+impl Submission<'_> {
+    /// Submits the job, and answers with it.
+    pub(super) async fn submit(
+        self,
+        context: &Context<'_>,
+        key: QueueKey,
+        id: &str,
+        via: Via,
+    ) -> Result<Reply, ApiError> {
+        let entry = self.into_entry(context, &key, id, via).await?;
+        let mut submitted = context.broker.submit_jobs(key.clone(), vec![entry]).await?;
+        let (status, job) = outcome(submitted.pop().ok_or(ApiError::Internal)?)?;
+        let status = if via == Via::Replay {
+            StatusCode::OK
+        } else {
+            status
+        };
+        Ok(Reply {
+            status,
+            ..context.reply(&JobView::new(key.name.as_str(), &job))
+        })
+    }
+
+    fn check(&self, key: &QueueKey, id: &str) -> Result<(), ApiError> {
+        word::<JobId>("id", id)?;
+        self.kind
+            .as_deref()
+            .map(|kind| word::<Word>("kind", kind))
+            .transpose()?;
+        if self
+            .max_attempts
+            .is_some_and(|attempts| !MAX_ATTEMPTS.contains(&attempts))
+        {
+            return Err(invalid("max_attempts must be from 1 to 1000."));
+        }
+        if key.name.is_fifo() && self.group.is_none() {
+            return Err(invalid("A job of a FIFO queue needs a group."));
+        }
+        Ok(())
+    }
+
+    /// Makes the message that carries the job: that of a client of SQS which names the same job.
+    pub(super) async fn into_entry(
+        self,
+        context: &Context<'_>,
+        key: &QueueKey,
+        id: &str,
+        via: Via,
+    ) -> Result<EnqueueEntry, ApiError> {
+        let payload = match (self.payload, &self.body) {
+            (Some(payload), None) => payload.get(),
+            (None, Some(body)) => body.as_str(),
+            (None, None) => "null",
+            (Some(_), Some(_)) => return Err(invalid("A job has either a payload or a body.")),
+        };
+        self.check(key, id)?;
+        let run_at = self
+            .run_at
+            .as_deref()
+            .map(|text| time("run_at", text))
+            .transpose()?;
+        let delay_seconds = delay(context, key, run_at, self.delay_seconds).await?;
+        let version = self.payload_version.map(|version| version.to_string());
+        let texts = [
+            (JOB_ID, Some(id)),
+            (JOB_KIND, self.kind.as_deref()),
+            (PAYLOAD_VERSION, version.as_deref()),
+        ];
+        let attributes = texts
+            .into_iter()
+            .filter_map(|(name, text)| Some((Text::from(name), string(text?))));
+        let draft = Draft {
+            body: Some(Text::from(payload)),
+            attributes: Pairs(attributes.collect()),
+            group: self.group,
+            ..Draft::default()
+        };
+        if draft.size() > u64::from(*limits::MESSAGE_BYTES.end()) {
+            return Err(ApiError::RequestTooLarge);
+        }
+        let (mut entry, _) = draft.check(&key.name)?.into_entry(context, key);
+        entry.delay_seconds = delay_seconds;
+        let job = entry.job.as_mut().ok_or(ApiError::Internal)?;
+        job.spec.run_at = run_at;
+        job.max_attempts = self.max_attempts;
+        job.via = via;
+        job.source = self
+            .source
+            .as_deref()
+            .map(|text| word("source", text))
+            .transpose()?;
+        let created = self.created.as_deref().map(|text| time("created", text));
+        // The timeline begins with it.
+        job.created = created
+            .transpose()?
+            .map(|created| created.min(context.broker.wall_now()));
+        Ok(entry)
+    }
+}
+
+fn string(text: &str) -> AttributeInput<'_> {
+    AttributeInput {
+        data_type: Some(Text::from("String")),
+        string_value: Some(Text::from(text)),
+        binary_value: None,
+    }
+}
+
+pub(super) fn time(name: &str, text: &str) -> Result<WallTime, ApiError> {
+    let time: jiff::Timestamp = word(name, text)?;
+    let millis = u64::try_from(time.as_millisecond());
+    millis
+        .map(WallTime::from_millis)
+        .map_err(|_| ApiError::invalid_value(text, name, "it is before 1970"))
+}
+
+/// Returns how long a job waits before it can start.
+async fn delay(
+    context: &Context<'_>,
+    key: &QueueKey,
+    run_at: Option<WallTime>,
+    delay_seconds: Option<u32>,
+) -> Result<Option<u32>, ApiError> {
+    let seconds = match (run_at, delay_seconds) {
+        (Some(_), Some(_)) => return Err(invalid("A job has either run_at or delay_seconds.")),
+        (Some(run_at), None) => {
+            let millis = run_at
+                .as_millis()
+                .saturating_sub(context.broker.wall_now().as_millis());
+            u32::try_from(millis.div_ceil(1_000)).unwrap_or(u32::MAX)
+        }
+        (None, Some(seconds)) => seconds,
+        (None, None) => return Ok(None),
+    };
+    if seconds == 0 {
+        return Ok(Some(0).filter(|_| !key.name.is_fifo()));
+    }
+    if key.name.is_fifo() {
+        return Err(invalid(
+            "Jobs of a FIFO queue start in their order, and cannot wait for a time.",
+        ));
+    }
+    let kept = context.broker.describe_queue(key.clone()).await?;
+    if seconds >= kept.attributes.message_retention_seconds {
+        return Err(invalid(
+            "The job would expire before it starts. Choose an earlier time, or raise the queue's MessageRetentionPeriod.",
+        ));
+    }
+    Ok(Some(seconds))
+}

@@ -1,0 +1,135 @@
+//! Submits many jobs at once.
+
+use http::StatusCode;
+use job_core::{Job, Via};
+use queue_core::{COMMAND_BYTES_MAX, EnqueueEntry};
+use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
+use types::{QueueKey, limits};
+
+use super::submit_job::{Submission, outcome};
+use super::{Access, ApiError, Call, Context, JobView, Place, Reply, invalid, queue};
+use crate::call::read;
+use crate::refusal::{ErrorView, status_of};
+
+pub(crate) struct SubmitJobs;
+
+/// Most jobs of one call.
+const JOBS_MAX: usize = 100;
+/// However short a job is, checking and answering it takes about as long as so many bytes of a body.
+const JOB_WORK_BYTES: usize = 2_048;
+/// What a job takes at most in a command, beside its content.
+const JOB_EXTRA_BYTES_MAX: usize = 1_024;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Body<'a> {
+    /// Read one by one, so that a bad job does not fail the others.
+    #[serde(borrow)]
+    jobs: Vec<&'a RawValue>,
+}
+
+#[derive(Serialize)]
+struct Results<'a> {
+    results: Vec<OneResult<'a>>,
+}
+
+#[derive(Serialize)]
+struct OneResult<'a> {
+    status: u16,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    job: Option<JobView<'a>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<ErrorView>,
+}
+
+impl<'a> OneResult<'a> {
+    fn new(queue: &'a str, outcome: &'a Result<(StatusCode, Job), ApiError>) -> Self {
+        let (status, job, error) = match outcome {
+            Ok((status, job)) => (*status, Some(JobView::new(queue, job)), None),
+            Err(error) => (
+                status_of(error.code()),
+                None,
+                Some(ErrorView::new(wire::Family::Jobs, error)),
+            ),
+        };
+        Self {
+            status: status.as_u16(),
+            job,
+            error,
+        }
+    }
+}
+
+impl Call for SubmitJobs {
+    const METHOD: &'static str = "POST";
+    const PATH: &'static str = "/jobs/{queue}";
+    const SUMMARY: &'static str = "Submits up to 100 jobs with 1 MiB in all. `results` has the `status` of each, with its `job` or `error`.";
+    const TAKES: &'static str = "`jobs` (each with its `id` and the fields above)";
+    const ACCESS: Access = Access::Policy("SendMessage");
+    const BODY_BYTES_MAX: usize = usize::MAX;
+    type Body<'a> = Body<'a>;
+
+    async fn run<'a>(context: &'a Context<'a>, path: Place<'a>, body: Body<'a>) -> Result<Reply, ApiError> {
+        let key = queue(context, path)?;
+        if !(1..=JOBS_MAX).contains(&body.jobs.len()) {
+            return Err(invalid("A call can submit from 1 to 100 jobs."));
+        }
+        let (account, work) = (key.tenant, body.jobs.len() * JOB_WORK_BYTES);
+        context
+            .long_work
+            .begin(account, work, Box::pin(submit(context, key, body.jobs)))
+            .await
+    }
+}
+
+async fn submit(context: &Context<'_>, key: QueueKey, jobs: Vec<&RawValue>) -> Result<Reply, ApiError> {
+    let (mut entries, mut checks) = (Vec::new(), Vec::new());
+    for job in jobs {
+        checks.push(entry(context, &key, job).await.map(|entry| entries.push(entry)));
+    }
+    if entries
+        .iter()
+        .map(|entry| u64::from(entry.size_bytes))
+        .sum::<u64>()
+        > limits::BATCH_BYTES_MAX
+    {
+        return Err(ApiError::RequestTooLarge);
+    }
+    let mut submitted = Vec::new();
+    while !entries.is_empty() {
+        let command = entries.drain(..fitting(&entries)).collect();
+        submitted.extend(context.broker.submit_jobs(key.clone(), command).await?);
+    }
+    let mut submitted = submitted.into_iter();
+    let mut next = || outcome(submitted.next().ok_or(ApiError::Internal)?);
+    let outcomes: Vec<_> = checks
+        .into_iter()
+        .map(|check| check.and_then(|()| next()))
+        .collect();
+    let results = outcomes
+        .iter()
+        .map(|outcome| OneResult::new(key.name.as_str(), outcome))
+        .collect();
+    let write = || context.reply(&Results { results });
+    Ok(context
+        .long_work
+        .run(|| Some(key.tenant), outcomes.len() * JOB_WORK_BYTES, write)
+        .await)
+}
+
+async fn entry(context: &Context<'_>, key: &QueueKey, job: &RawValue) -> Result<EnqueueEntry, ApiError> {
+    let mut job: Submission<'_> = read(job.get().as_bytes())?;
+    let id = job.id.take().ok_or_else(|| invalid("Each job needs an id."))?;
+    job.into_entry(context, key, &id, Via::Call).await
+}
+
+/// Returns how many of these jobs fit into one command: all, unless the call is near its limit.
+fn fitting(entries: &[EnqueueEntry]) -> usize {
+    let mut bytes = 0;
+    let fits = |entry: &&EnqueueEntry| {
+        bytes += entry.content.len() + JOB_EXTRA_BYTES_MAX;
+        bytes <= COMMAND_BYTES_MAX
+    };
+    entries.iter().take_while(fits).count().max(1)
+}

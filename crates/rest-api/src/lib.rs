@@ -1,0 +1,23 @@
+//! Background jobs and topics over plain HTTP: JSON in, JSON out, and paths instead of actions.
+//!
+//! A call is one file and one line of the table. Credentials, permissions, limits and the rules for messages are those of `api-core`.
+//! What a job is and when it may run is the state machine's (`job-core`). Start reading at `api.rs`, then `routes.rs` and one call.
+
+#![forbid(unsafe_code)]
+
+mod api;
+mod call;
+mod calls;
+mod openapi;
+mod pictures;
+mod portable;
+#[cfg(test)]
+mod reference_tests;
+mod refusal;
+mod routes;
+mod shape;
+mod topics;
+mod view;
+
+pub use api::{RestApi, failure};
+pub use routes::{CALLS, job_calls};

@@ -1,0 +1,89 @@
+//! Makes the reference pages from the table of calls, and compares them with those in `docs/`.
+
+use std::fmt::Write;
+
+use wire::Family;
+
+use crate::call::Route;
+use crate::routes::routes_of;
+
+const HEAD: &str = "\
+# Jobs over HTTP
+
+<!-- Made from the table of calls; a test compares the two. UPDATE_REFERENCE=1 writes it anew. -->
+
+The SQS port serves these calls with the same access keys. Sign them with SigV4 for the service `sqs` (`curl --aws-sigv4`; curl 7 needs
+the query parameters sorted), or send the key as user name and password over TLS or from the same machine. With `--dev`, no credentials
+are needed. The [guide](../guides/jobs.md) explains how jobs work.
+
+Bodies and answers are JSON, and unknown fields are refused. Times are RFC 3339, durations whole seconds. If an answer is lost, repeat the
+call: nothing happens twice. A repeated replay gets 409.
+
+- An id has 1 to 128 letters, digits, `.`, `_` and `-`. A kind, code, worker name or source has up to 64.
+- Payloads are compared as text: `{\"a\":1}` and `{\"a\": 1}` differ. Send the same bytes again.
+- A claim shows JSON as `payload` and any other text as `body`, however it was sent. JSON that is nested 128 levels deep, or has a
+  number beyond 1e308, counts as text.
+- Jobs of a FIFO queue need a `group`, and run in order: a claim holds at most one job of each group.
+- A `send:` key submits jobs. A `recv:` key claims jobs, makes the calls that take a `lease`, and reads payloads. Both can show and list
+  jobs. Cancel, replay and discard need a key without scopes.
+- Operators can make every call on the control port, below `/api/v1/tenants/{tenant}`. Their changes go into the audit log.
+- On a server with 10,000 jobs or more, lists and groups can be up to a second old.
+
+| call | takes | what it does |
+|---|---|---|
+";
+
+const TAIL: &str = "
+An error response has an `error` with `code`, `message`, `cause`, `hint` and `retryable`, and the `state` of the job if there is one.
+
+| status | code | |
+|---|---|---|
+| 400 | `invalid` | the request is not valid |
+| 403 | `access_denied` | the key or the queue's policy does not allow it |
+| 404 | `not_found` | there is no such queue or job, or it belongs to another account |
+| 409 | `job_conflict` | the id belongs to a job with another kind, payload or version |
+| 409 | `lease_lost` | the lease has expired, or the job has ended or gone to another worker |
+| 409 | `job_ended` | the job has succeeded, or was cancelled or discarded |
+| 409 | `not_quarantined` | only a quarantined job can be replayed as it is |
+| 409 | `replay_running` | a replay of the quarantine is already running |
+| 413 | `too_large` | the jobs of one call have more than 1 MiB |
+| 429 | `quota_exceeded` | the account is at one of its limits |
+| 503 | `unavailable` | try again after the seconds in `Retry-After` |
+";
+
+/// Returns the reference page about jobs as Markdown.
+fn reference() -> String {
+    [HEAD, &rows(Family::Jobs), TAIL].concat()
+}
+
+/// Returns the reference page about topics as Markdown.
+fn topics_reference() -> String {
+    include_str!("topics/page.md").replace("{calls}", &rows(Family::Topics))
+}
+
+fn rows(family: Family) -> String {
+    let mut page = String::new();
+    for route in routes_of(family) {
+        let Route {
+            method,
+            path,
+            summary,
+            takes,
+            ..
+        } = route;
+        writeln!(page, "| `{method} {path}` | {takes} | {summary} |").expect("a String takes everything");
+    }
+    page
+}
+
+#[test]
+fn the_pages_are_up_to_date() {
+    for (name, page) in [("jobs", reference()), ("rest", topics_reference())] {
+        let path = format!("{}/../../docs/reference/{name}.md", env!("CARGO_MANIFEST_DIR"));
+        if std::env::var_os("UPDATE_REFERENCE").is_some() {
+            std::fs::write(&path, &page).unwrap();
+        }
+        let written = std::fs::read_to_string(&path).unwrap_or_default();
+        assert!(written == page, "run with UPDATE_REFERENCE=1 to write {path}");
+    }
+}

@@ -1,0 +1,232 @@
+//! Why a call was refused, in the form of the control port.
+
+use api_core::{ApiError, Code};
+use bytes::Bytes;
+use http::StatusCode;
+use serde::Serialize;
+use wire::Family;
+
+/// What a refusal says.
+#[derive(Serialize)]
+pub(super) struct ErrorView {
+    code: &'static str,
+    message: String,
+    cause: &'static str,
+    hint: &'static str,
+    retryable: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    state: Option<&'static str>,
+}
+
+impl ErrorView {
+    pub(super) fn new(family: Family, error: &ApiError) -> Self {
+        let Words(code, cause, hint) = match family {
+            Family::Jobs => words(error.code()),
+            Family::Topics => topic_words(error),
+        };
+        let state = if let ApiError::Job(_, state) = error {
+            *state
+        } else {
+            None
+        };
+        Self {
+            code,
+            message: wire::shortened(&error.to_string()).to_owned(),
+            cause,
+            hint,
+            retryable: matches!(code, "unavailable" | "quota_exceeded" | "unknown_outcome")
+                && !matches!(error, ApiError::PolicyOverLimit(_)),
+            state: state.map(job_core::State::name),
+        }
+    }
+}
+
+/// Returns the body of a refusal.
+pub(crate) fn error_body(family: Family, error: &ApiError) -> Bytes {
+    let error = serde_json::to_vec(&ErrorView::new(family, error)).expect("texts always encode");
+    let end = if family == Family::Topics { "}\n" } else { "}" };
+    [b"{\"error\":", &error[..], end.as_bytes()].concat().into()
+}
+
+/// Returns the status of a refusal. Where SQS has one for everything, there is a better one here.
+pub(crate) fn status_of(code: Code) -> StatusCode {
+    match words(code).0 {
+        "not_found" => StatusCode::NOT_FOUND,
+        "quota_exceeded" => StatusCode::TOO_MANY_REQUESTS,
+        "too_large" => StatusCode::PAYLOAD_TOO_LARGE,
+        _ if code == Code::QueueDeletedRecently => StatusCode::SERVICE_UNAVAILABLE,
+        _ => StatusCode::from_u16(code.wire().status).expect("the table holds valid statuses"),
+    }
+}
+
+/// What clients are told of an error: its code, the cause and what to try.
+#[derive(Debug, Clone, Copy)]
+struct Words(&'static str, &'static str, &'static str);
+
+/// The errors that have words of their own. All others go by their status.
+static WORDS: &[(&[Code], Words)] = &[
+    (
+        &[Code::JobConflict],
+        Words(
+            "job_conflict",
+            "its kind, version or payload differs; payloads are compared byte for byte",
+            "send the same bytes as before; for different work, use another id",
+        ),
+    ),
+    (
+        &[Code::JobEnded],
+        Words(
+            "job_ended",
+            "the job has succeeded, or was cancelled or discarded",
+            "submit a new job with another id; a cancelled or discarded job can also be replayed with a payload",
+        ),
+    ),
+    (
+        &[Code::LeaseLost],
+        Words(
+            "lease_lost",
+            "the lease has expired, or the job has ended or gone to another worker",
+            "stop working on it, and claim the next job",
+        ),
+    ),
+    (
+        &[Code::NotQuarantined],
+        Words(
+            "not_quarantined",
+            "a job cannot be replayed while it is queued, running or waiting",
+            "check the state of the job",
+        ),
+    ),
+    (
+        &[Code::ReplayRunning],
+        Words(
+            "replay_running",
+            "a queue runs one replay at a time",
+            "wait until it has ended, or stop it",
+        ),
+    ),
+    (
+        &[Code::QueueDoesNotExist, Code::ResourceNotFound, Code::NoSuchPath],
+        Words(
+            "not_found",
+            "it does not exist, or belongs to another account",
+            "check the names in the path",
+        ),
+    ),
+    (
+        &[Code::MethodNotAllowed],
+        Words(
+            "method_not_allowed",
+            "this path accepts other methods",
+            "see docs/reference/jobs.md",
+        ),
+    ),
+    (
+        &[Code::RequestTooLarge],
+        Words(
+            "too_large",
+            "the jobs of one call can have 1 MiB in all, and the queue may allow less",
+            "store the payload elsewhere, and send its name",
+        ),
+    ),
+    (
+        &[Code::OverLimit],
+        Words(
+            "quota_exceeded",
+            "the account is at one of its limits",
+            "delete what is no longer needed, or ask an operator for more",
+        ),
+    ),
+    (
+        &[Code::RequestThrottled, Code::PurgeQueueInProgress],
+        Words(
+            "quota_exceeded",
+            "the account is at one of its limits",
+            "try again in a moment, or ask an operator for more",
+        ),
+    ),
+];
+
+/// Returns the words for a call about topics: those for jobs, where they fit.
+fn topic_words(error: &ApiError) -> Words {
+    let general @ Words(code, cause, _) = words(error.code());
+    let repeat = "repeat the call; give a publish the same Idempotency-Key each time";
+    match (code, error.code()) {
+        _ if *error == ApiError::OutcomeUnknown => {
+            Words("unknown_outcome", "the change was not confirmed in time", repeat)
+        }
+        (_, Code::Conflict) => Words(
+            "conflict",
+            "the request conflicts with the current state of a topic, group or queue",
+            "see docs/reference/rest.md",
+        ),
+        (_, Code::QueueDeletedRecently) => Words(
+            "unavailable",
+            "the default queue or the group's queue was deleted a moment ago",
+            "wait a minute; to do without a default queue, POST /api/topics with \"default_queue\":false",
+        ),
+        (_, Code::NoSuchPath) => Words(
+            code,
+            "no call has this path",
+            "see docs/reference/rest.md; to delete a topic, use DELETE /api/queues/delete?queue=NAME",
+        ),
+        (_, Code::MissingAuthenticationToken) => Words(
+            code,
+            "the request has no credentials",
+            "send an access key (curl -u KEY:SECRET), or the API key (Authorization: Bearer TOKEN)",
+        ),
+        ("unavailable", _) => Words(code, cause, repeat),
+        ("lease_lost", _) => Words(
+            code,
+            "the lease has expired, or the message was already acknowledged or returned",
+            "consume with a longer visibility, or extend the lease in time",
+        ),
+        ("not_found", _) => Words(
+            code,
+            cause,
+            "check the name; GET /api/topics and GET /api/queues list the existing ones",
+        ),
+        ("too_large", _) => Words(
+            code,
+            "a message with its headers can have the MaximumMessageSize of its topic: 256 KiB by default, or 192 KiB if it is binary",
+            general.2,
+        ),
+        (_, Code::AccessDenied) => Words(
+            code,
+            "the key is valid, but may not do this",
+            "ask an operator, who can check it with holdfast key list and holdfast tenant show",
+        ),
+        ("access_denied", _) => Words(
+            code,
+            "the credentials were not accepted",
+            "check the key id and the secret",
+        ),
+        ("invalid" | "method_not_allowed", _) => Words(code, cause, "see docs/reference/rest.md"),
+        _ => general,
+    }
+}
+
+fn words(code: Code) -> Words {
+    let own = WORDS.iter().find(|(codes, _)| codes.contains(&code));
+    own.map_or_else(|| words_by_status(code.wire().status), |(_, words)| *words)
+}
+
+const fn words_by_status(status: u16) -> Words {
+    match status {
+        403 => Words(
+            "access_denied",
+            "the credentials are wrong, or the key's scopes or the queue's policy deny the call",
+            "check the credentials and the key's scopes; cancel, replay and discard need a key without scopes",
+        ),
+        408 | 500..=599 => Words(
+            "unavailable",
+            "the server cannot do this at the moment",
+            "repeat the same call; it is idempotent",
+        ),
+        _ => Words(
+            "invalid",
+            "the request is not valid",
+            "see docs/reference/jobs.md",
+        ),
+    }
+}

@@ -1,0 +1,149 @@
+//! The table of calls, and the way from a path to its call.
+
+use std::sync::LazyLock;
+
+use api_core::{Access, ApiError, Context, Reply};
+use bytes::Bytes;
+use wire::{Family, rest_path};
+
+use crate::call::{Call, Place, Route};
+use crate::calls::{self, Nothing};
+use crate::pictures::Pictures;
+use crate::{openapi, topics};
+
+/// Makes the table, and the list of names that metrics show.
+macro_rules! routes {
+    ($($($module:ident)::+ => $call:ident,)+) => {
+        static TABLE: &[Route] = &[$(Route::of::<$($module::)+$call>(stringify!($call)),)+];
+
+        /// The names of the calls, as metrics and other lists label them.
+        pub static CALLS: &[&str] = &[$(stringify!($call),)+];
+    };
+}
+
+routes! {
+    calls::submit_job => SubmitJob,
+    calls::submit_jobs => SubmitJobs,
+    calls::claim_jobs => ClaimJobs,
+    calls::heartbeat_job => HeartbeatJob,
+    calls::set_job_result => SetJobResult,
+    calls::succeed_job => SucceedJob,
+    calls::fail_job => FailJob,
+    calls::snooze_job => SnoozeJob,
+    calls::cancel_job => CancelJob,
+    calls::replay_job => ReplayJob,
+    calls::discard_job => DiscardJob,
+    calls::show_job => ShowJob,
+    calls::list_jobs => ListJobs,
+    calls::show_quarantine => ShowQuarantine,
+    calls::start_replay => StartReplay,
+    calls::show_replay => ShowReplay,
+    calls::stop_replay => StopReplay,
+    topics::publish => PublishMessage,
+    topics::consume => ConsumeMessages,
+    topics::lease => AckMessage,
+    topics::lease => NackMessage,
+    topics::lease => ExtendLease,
+    topics::requeue => RequeueMessage,
+    topics::stream => StreamTopic,
+    topics::topic => AddTopic,
+    topics::topic => ShowTopics,
+    topics::group => AddGroup,
+    topics::group => ShowGroups,
+    topics::group => RemoveGroup,
+    topics::webhook => AddWebhook,
+    topics::webhook => RemoveWebhook,
+    topics::webhook => ShowWebhooks,
+    topics::queue => AddQueue,
+    topics::queue => ShowQueues,
+    topics::publish => PublishText,
+    topics::consume => ConsumeOne,
+    topics::consume => PeekQueue,
+    topics::queue => EmptyQueue,
+    topics::queue => RemoveQueue,
+    topics::queue => RedriveQueue,
+    self => ShowOpenApi,
+}
+
+/// The one call that reads the table.
+struct ShowOpenApi;
+
+impl Call for ShowOpenApi {
+    const METHOD: &'static str = "GET";
+    const PATH: &'static str = "/openapi.json";
+    const SUMMARY: &'static str = "Describes the calls about topics and jobs in OpenAPI 3.";
+    const TAKES: &'static str = "";
+    const ACCESS: Access = Access::OwnerOrAllowed("GetQueueUrl");
+    type Body<'a> = Nothing;
+
+    async fn run<'a>(context: &'a Context<'a>, _: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
+        static DOCUMENT: LazyLock<Bytes> = LazyLock::new(|| openapi::document(TABLE).to_string().into());
+        Ok(Reply {
+            body: DOCUMENT.clone(),
+            ..context.reply(&())
+        })
+    }
+}
+
+/// Returns what a path is about.
+pub(crate) fn family_of(path: &str) -> Family {
+    rest_path(path).map_or(Family::Jobs, |(family, _)| family)
+}
+
+pub(crate) fn routes_of(family: Family) -> impl Iterator<Item = &'static Route> {
+    TABLE.iter().filter(move |route| family_of(route.path) == family)
+}
+
+/// Returns the name, method, path and summary of each call about jobs.
+pub fn job_calls() -> impl Iterator<Item = [&'static str; 4]> {
+    routes_of(Family::Jobs).map(|route| [route.name, route.method, route.path, route.summary])
+}
+
+/// Finds the call of a method and path.
+pub(crate) fn find<'a>(
+    method: &str,
+    path: &'a str,
+    query: Option<&'a str>,
+    pictures: &'a Pictures,
+) -> Result<(&'static Route, Place<'a>), ApiError> {
+    let own = rest_path(path).map_or("", |(_, own)| own);
+    let at = |route: &'static Route| Some((route, route.place(own, query.unwrap_or_default(), pictures)?));
+    let found = TABLE.iter().filter(|route| route.method == method).find_map(at);
+    found.ok_or_else(|| {
+        let methods: Vec<_> = TABLE
+            .iter()
+            .filter_map(at)
+            .map(|(route, _)| route.method)
+            .collect();
+        match methods.is_empty() {
+            true => ApiError::NoSuchPath,
+            false => ApiError::OtherMethod(methods.join(", ")),
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_leads_to_its_call() {
+        let pictures = Pictures::new();
+        let found = |method: &str, path: &'static str| {
+            let (route, place) = find(method, path, None, &pictures)?;
+            Ok((route.name, place.queue, place.id))
+        };
+        assert_eq!(found("PUT", "/jobs/q/a-1"), Ok(("SubmitJob", "q", "a-1")));
+        assert_eq!(
+            found("GET", "/behind/a/proxy/jobs/q/a-1"),
+            Ok(("ShowJob", "q", "a-1"))
+        );
+        assert_eq!(rest_path("/000000000000/jobs"), None);
+        assert_eq!(found("POST", "/jobs/q/a-1/fail"), Ok(("FailJob", "q", "a-1")));
+        assert_eq!(found("POST", "/jobs/q/a-1/fall"), Err(ApiError::NoSuchPath));
+        assert_eq!(
+            found("PUT", "/claims/q"),
+            Err(ApiError::OtherMethod("POST".to_owned()))
+        );
+    }
+}

@@ -1,0 +1,309 @@
+//! Consumer groups: each is a queue named `TOPIC--GROUP` with a raw subscription.
+
+use std::collections::BTreeMap;
+
+use api_core::{Access, ApiError, Context, Reply, queue_url};
+use broker::BrokerError;
+use http::StatusCode;
+use queue_core::{QueueError, Subscription, Texts, TopicStep};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use topics::{FILTER_POLICY, FILTER_POLICY_SCOPE, Filter};
+use types::QueueKey;
+
+use super::name::{Name, check_spelling, groups, tagged_name};
+use super::parameters::{Done, reply};
+use super::queue::delete_if_present;
+use super::topic::{self, check_may_create, claim_queue, number_of};
+use crate::call::{Call, Place};
+use crate::calls::{Nothing, invalid};
+use crate::shape::Shape;
+
+/// Longest key and value of a filter together.
+const FILTER_BYTES_MAX: usize = 1_024;
+
+/// Where a new group begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Start {
+    Earliest,
+    Latest,
+}
+
+/// A group as a client asks for it.
+pub(super) struct Group<'a> {
+    topic: &'a Name,
+    given: &'a str,
+    pub(super) queue: QueueKey,
+    is_from_earliest: bool,
+    /// The attributes of its subscription.
+    filter: Texts,
+}
+
+impl<'a> Group<'a> {
+    pub(super) fn new(
+        topic: &'a Name,
+        given: &'a str,
+        from: Option<Start>,
+        filter: [Option<&str>; 2],
+    ) -> Result<Self, ApiError> {
+        let (is_from_earliest, filter) = (from == Some(Start::Earliest), filter_attributes(filter)?);
+        if is_from_earliest && (!filter.is_empty() || topic.topic.name.is_fifo()) {
+            return Err(invalid(
+                "from=earliest cannot be used with a filter or a FIFO topic.",
+            ));
+        }
+        Ok(Self {
+            topic,
+            given,
+            queue: topic.group_queue(given)?,
+            is_from_earliest,
+            filter,
+        })
+    }
+
+    /// Checks that the caller may read from the group, and creates it if it is missing.
+    pub(super) async fn join(&self, context: &Context<'_>, may_create_topic: bool) -> Result<(), ApiError> {
+        let find = || {
+            let topic = context.broker.topics().get(&self.topic.topic)?;
+            Some((number_of(&topic, &self.queue)?, topic))
+        };
+        if find().is_none() {
+            context.broker.current_topics().await?;
+        }
+        // A scope for the topic covers only the groups that exist.
+        if find().is_none() && context.authorise(self.topic.queue.clone()).is_ok() {
+            check_may_create(context, "group")?;
+        }
+        context.authorise(self.queue.clone())?;
+        let Some((number, topic)) = find() else {
+            return Box::pin(self.create(context, may_create_topic)).await.map(drop);
+        };
+        self.topic.check(&topic)?;
+        check_spelling(self.given, &spelling(context, &self.queue, self.given).await?)?;
+        self.finish(context, number, &topic.subscriptions[&number]).await
+    }
+
+    /// Creates what is missing of topic, queue and subscription. Returns whether the subscription was already complete.
+    pub(super) async fn create(
+        &self,
+        context: &Context<'_>,
+        may_create_topic: bool,
+    ) -> Result<bool, ApiError> {
+        check_may_create(context, "group")?;
+        let name = self.topic;
+        let tag = format!("{} {}", name.given, self.given);
+        // First, so that a collision leaves no new topic behind.
+        topic::find_queue(context, &self.queue, &tag).await?;
+        let topic = topic::open(context, name, may_create_topic).await?;
+        let endpoint = queue_url::arn(&context.options.region, &self.queue);
+        topic::check_subscribe(context, &topic, "sqs", &endpoint)?;
+        if self.is_from_earliest {
+            context.authorise_for("ReceiveMessage", &name.queue)?;
+        }
+        if self.is_from_earliest
+            && number_of(&topic, &name.queue)
+                .or(number_of(&topic, &self.queue))
+                .is_none()
+        {
+            return Err(invalid(
+                "from=earliest copies from the default queue, and this topic has none.",
+            ));
+        }
+        claim_queue(context, &self.queue, &tag).await?;
+        let existed = number_of(&topic, &self.queue)
+            .is_some_and(|number| topic.subscriptions[&number].backfill.is_none());
+        let wanted = Subscription {
+            attributes: self.filter.clone(),
+            ..topic::subscription(context, &self.queue)
+        };
+        let source = self.is_from_earliest.then(|| name.queue.name.clone());
+        let (topic, number) = context.publisher.subscribe(&name.topic, &wanted, source).await?;
+        self.finish(context, number, &topic.subscriptions[&number])
+            .await?;
+        Ok(existed)
+    }
+
+    /// Compares the group with what was asked for, and copies the older messages that it still lacks.
+    async fn finish(&self, context: &Context<'_>, number: u32, known: &Subscription) -> Result<(), ApiError> {
+        if self
+            .filter
+            .iter()
+            .any(|(name, value)| known.attributes.get(name) != Some(value))
+        {
+            return Err(ApiError::Conflict(
+                "The group exists, and does not have this filter.".to_owned(),
+            ));
+        }
+        if self.is_from_earliest && known.backfill.is_some() {
+            Box::pin(context.broker.backfill(&self.topic.topic, number)).await?;
+        }
+        Ok(())
+    }
+}
+
+fn filter_attributes(filter: [Option<&str>; 2]) -> Result<Texts, ApiError> {
+    let (key, value) = match filter {
+        [None, None] => return Ok(Texts::new()),
+        [Some(key), Some(value)] if key.len() + value.len() <= FILTER_BYTES_MAX => (key, value),
+        _ => {
+            return Err(invalid(
+                "A filter needs both filter_key and filter_val, with at most 1,024 bytes together.",
+            ));
+        }
+    };
+    // A query string has no types: 7 matches both the number and the text.
+    let typed = value
+        .parse::<Value>()
+        .ok()
+        .filter(|value| value.is_number() || value.is_boolean());
+    let values = Vec::from_iter([json!(value)].into_iter().chain(typed));
+    let attributes = Texts::from([
+        (FILTER_POLICY.into(), json!({ key: values }).to_string().into()),
+        (FILTER_POLICY_SCOPE.into(), "MessageBody".into()),
+    ]);
+    Filter::of(&attributes).map_err(|error| invalid(&error.to_string()))?;
+    Ok(attributes)
+}
+
+/// Returns the name that a group was created with. `name` is any spelling of it.
+async fn spelling(context: &Context<'_>, queue: &QueueKey, name: &str) -> Result<String, ApiError> {
+    if !name.contains(['-', '.', ':', '/']) {
+        return Ok(name.to_owned());
+    }
+    let tags = match context.broker.describe_queue(queue.clone()).await {
+        Err(BrokerError::Queue(QueueError::NoSuchQueue)) => Vec::new(),
+        found => found?.tags,
+    };
+    Ok(tagged_group(&tags).unwrap_or(name).to_owned())
+}
+
+fn tagged_group(tags: &[(Box<str>, Box<str>)]) -> Option<&str> {
+    Some(tagged_name(tags)?.split_once(' ')?.1)
+}
+
+pub(crate) struct AddGroup;
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Body {
+    topic: String,
+    group: String,
+    from: Option<Start>,
+    filter_key: Option<String>,
+    filter_val: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Created<'a> {
+    status: &'static str,
+    /// The queue of the group.
+    virtual_topic: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    note: Option<&'static str>,
+}
+
+impl Call for AddGroup {
+    const METHOD: &'static str = "POST";
+    const PATH: &'static str = "/api/groups";
+    const SUMMARY: &'static str = "Creates a group, and its topic if that is missing: 201. `virtual_topic` is the name of the group's queue.";
+    const TAKES: &'static str =
+        "`topic`, `group`, `from` (`latest` or `earliest`), `filter_key`, `filter_val`";
+    const ACCESS: Access = Access::Owner;
+    const SHAPE: Option<Shape> = Shape::of::<Body, Created<'_>>(&[201]);
+    type Body<'a> = Body;
+
+    async fn run<'a>(context: &'a Context<'a>, _: Place<'a>, body: Body) -> Result<Reply, ApiError> {
+        let name = Name::new(context, &body.topic)?;
+        let group = Group::new(
+            &name,
+            &body.group,
+            body.from,
+            [body.filter_key.as_deref(), body.filter_val.as_deref()],
+        )?;
+        let existed = group.create(context, true).await?;
+        let answer = Created {
+            status: "created",
+            virtual_topic: group.queue.name.as_str(),
+            note: (existed && group.is_from_earliest)
+                .then_some("The group already existed, so this call copied no messages."),
+        };
+        Ok(reply(context, StatusCode::CREATED, &answer))
+    }
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct Query {
+    topic: String,
+    #[serde(default)]
+    group: String,
+}
+
+pub(crate) struct ShowGroups;
+
+#[derive(Serialize, JsonSchema)]
+struct Groups {
+    topic: String,
+    groups: Vec<String>,
+}
+
+impl Call for ShowGroups {
+    const METHOD: &'static str = "GET";
+    const PATH: &'static str = "/api/groups";
+    const SUMMARY: &'static str = "Lists the names of a topic's `groups`.";
+    const TAKES: &'static str = "`?topic`";
+    const ACCESS: Access = Access::OwnerOrAllowed("GetQueueAttributes");
+    const SHAPE: Option<Shape> = Shape::of::<Query, Groups>(&[200]);
+    type Body<'a> = Nothing;
+
+    async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
+        let name = Name::new(context, &place.options::<Query>()?.topic)?;
+        context.authorise(name.queue.clone())?;
+        let listing = context.broker.listing(name.topic.tenant).await;
+        let topic = topic::find(context, &name).await?;
+        let mut names =
+            BTreeMap::from_iter(groups(&topic).map(|(group, queue)| (queue.clone(), group.to_owned())));
+        let queues = Vec::from_iter(names.keys().cloned());
+        let described = listing.describe(&queues, |queue, found| {
+            names.extend(tagged_group(&found.tags).map(|group| (queue.clone(), group.to_owned())));
+        });
+        described.await?;
+        let mut names = Vec::from_iter(names.into_values());
+        names.sort();
+        Ok(context.reply(&Groups {
+            topic: name.given,
+            groups: names,
+        }))
+    }
+}
+
+pub(crate) struct RemoveGroup;
+
+impl Call for RemoveGroup {
+    const METHOD: &'static str = "DELETE";
+    const PATH: &'static str = "/api/groups";
+    const SUMMARY: &'static str = "Deletes a group with its queue and messages.";
+    const TAKES: &'static str = "`?topic`, `group`";
+    const ACCESS: Access = Access::Owner;
+    const SHAPE: Option<Shape> = Shape::of::<Query, Done>(&[200]);
+    type Body<'a> = Nothing;
+
+    async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
+        let Query { topic, group } = place.options()?;
+        let name = Name::new(context, &topic)?;
+        let queue = name.group_queue(&group)?;
+        let topic = topic::find(context, &name).await?;
+        let number = number_of(&topic, &queue)
+            .ok_or_else(|| ApiError::NotFound(format!("The group {group} does not exist.")))?;
+        check_spelling(&group, &spelling(context, &queue, &group).await?)?;
+        // The subscription goes last, so that a repeated call still finds the group.
+        delete_if_present(context, queue).await?;
+        context
+            .broker
+            .change_topic(&name.topic, TopicStep::Unsubscribe { number })
+            .await?;
+        Ok(context.reply(&Done { status: "deleted" }))
+    }
+}

@@ -1,0 +1,172 @@
+//! Ends or changes the lease of a consumed message.
+//!
+//! SQS accepts the handle of a lease that is over. These calls must not, so they use the command of job workers, which also works on
+//! plain messages.
+
+use api_core::{Access, ApiError, Context, Reply};
+use broker::BrokerError;
+use queue_core::{Handle, JobCall, JobStep, QueueError, WorkStep};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use types::{QueueKey, limits};
+
+use super::name::{Name, groups};
+use super::parameters::{Done, seconds};
+use crate::call::{Call, Place};
+use crate::calls::{Nothing, invalid};
+use crate::shape::Shape;
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct Options {
+    group: Option<String>,
+    delay: Option<String>,
+    by: Option<String>,
+}
+
+pub(crate) struct AckMessage;
+
+impl Call for AckMessage {
+    const METHOD: &'static str = "POST";
+    const PATH: &'static str = "/ack/{topic}/{id}";
+    const SUMMARY: &'static str = "Deletes a consumed message; this is its `ack_url`. 409 if the lease has ended, also after an earlier ack.";
+    const TAKES: &'static str = "`?group`";
+    const ACCESS: Access = Access::Policy("DeleteMessage");
+    const SHAPE: Option<Shape> = Shape::of::<Options, Done>(&[200]);
+    type Body<'a> = Nothing;
+
+    async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
+        settle(context, place, &place.options()?, None).await
+    }
+}
+
+pub(crate) struct NackMessage;
+
+impl Call for NackMessage {
+    const METHOD: &'static str = "POST";
+    const PATH: &'static str = "/nack/{topic}/{id}";
+    const SUMMARY: &'static str = "Returns a consumed message to its queue, at once or after the delay.";
+    const TAKES: &'static str = "`?delay` (up to 12h), `group`";
+    const ACCESS: Access = Access::Policy("ChangeMessageVisibility");
+    const SHAPE: Option<Shape> = Shape::of::<Options, Done>(&[200]);
+    type Body<'a> = Nothing;
+
+    async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
+        let options: Options = place.options()?;
+        let delay = seconds("delay", options.delay.as_deref(), limits::VISIBILITY_SECONDS)?;
+        settle(context, place, &options, Some(delay.unwrap_or(0))).await
+    }
+}
+
+pub(crate) struct ExtendLease;
+
+impl Call for ExtendLease {
+    const METHOD: &'static str = "POST";
+    const PATH: &'static str = "/extend/{topic}/{id}";
+    const SUMMARY: &'static str = "Sets the lease to end after the given time, counted from now.";
+    const TAKES: &'static str = "`?by` (up to 12h), `group`";
+    const ACCESS: Access = NackMessage::ACCESS;
+    const SHAPE: Option<Shape> = Shape::of::<Options, Done>(&[200]);
+    type Body<'a> = Nothing;
+
+    async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
+        let options: Options = place.options()?;
+        let by = seconds("by", options.by.as_deref(), 1..=limits::VISIBILITY_SECONDS_MAX)?;
+        settle(
+            context,
+            place,
+            &options,
+            Some(by.ok_or_else(|| ApiError::missing("by"))?),
+        )
+        .await
+    }
+}
+
+/// Hides a leased message for some seconds from now, or deletes it.
+async fn settle(
+    context: &Context<'_>,
+    place: Place<'_>,
+    options: &Options,
+    hidden_seconds: Option<u32>,
+) -> Result<Reply, ApiError> {
+    let name = Name::in_path(context, place)?;
+    let queue = context.authorise(match &options.group {
+        Some(group) => name.group_queue(group)?,
+        None => name.queue.clone(),
+    })?;
+    context.broker.knows_handles()?;
+    let handle = context.broker.open(queue.tenant, place.id).ok_or_else(|| {
+        invalid("This is not a receipt handle. Use the id or ack_url from /consume, not the message_id.")
+    })?;
+    let mut is_done = change(context, queue, handle, hidden_seconds).await;
+    if let Err(BrokerError::Queue(QueueError::ForeignReceipt | QueueError::NoSuchQueue)) = is_done
+        && options.group.is_none()
+        && let Some(queue) = group_of(context, &name, handle).await?
+    {
+        is_done = change(context, context.authorise(queue)?, handle, hidden_seconds).await;
+    }
+    match is_done {
+        Ok(true) => Ok(context.reply(&Done { status: "success" })),
+        Ok(false)
+        | Err(BrokerError::Queue(
+            QueueError::NoSuchJob | QueueError::ReceiptExpired | QueueError::VisibilityNotChangeable,
+        )) => Err(ApiError::LeaseOver),
+        Err(BrokerError::Queue(QueueError::ForeignReceipt)) => {
+            Err(invalid("The message was consumed from another topic or group."))
+        }
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// Returns whether the lease was still running.
+async fn change(
+    context: &Context<'_>,
+    queue: QueueKey,
+    handle: Handle,
+    seconds: Option<u32>,
+) -> Result<bool, BrokerError> {
+    let broker = context.broker;
+    let step = seconds.map_or(WorkStep::Succeed(None), |_| WorkStep::Heartbeat {
+        seconds,
+        checkpoint: None,
+    });
+    // A random id names no job.
+    let id = broker
+        .new_message_id()
+        .to_string()
+        .parse()
+        .expect("a UUID is a job id");
+    match broker
+        .tell_job(
+            queue.clone(),
+            JobCall {
+                id,
+                step: JobStep::Work(handle, step),
+            },
+        )
+        .await
+    {
+        Err(BrokerError::Queue(QueueError::ForeignReceipt)) => {}
+        told => return Ok(told?.refused.is_none()),
+    }
+    // The message may carry a job, whose id is not known here. The commands of SQS need none.
+    let mut results = match seconds {
+        Some(seconds) => broker.change_visibility(queue, vec![(handle, seconds)]).await?,
+        None => broker.delete(queue, vec![handle]).await?,
+    };
+    Ok(results.pop().transpose()?.is_some())
+}
+
+/// Finds the group that a handle is from, for a client that names only the topic.
+async fn group_of(
+    context: &Context<'_>,
+    name: &Name,
+    handle: Handle,
+) -> Result<Option<QueueKey>, BrokerError> {
+    let Some(topic) = context.broker.current_topics().await?.get(&name.topic) else {
+        return Ok(None);
+    };
+    let found = context.broker.queue_name(name.topic.tenant, handle.queue).await?;
+    let group = groups(&topic).find(|(_, queue)| Some(*queue) == found.as_ref());
+    Ok(group.map(|(_, queue)| name.topic.queue(queue)))
+}

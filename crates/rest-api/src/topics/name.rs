@@ -1,0 +1,115 @@
+//! From the names that clients use to those of topics and queues.
+
+use api_core::{ApiError, Context};
+use percent_encoding::percent_decode_str;
+use queue_core::Topic;
+use types::{QueueKey, QueueName, TopicKey};
+
+use crate::call::Place;
+use crate::calls::invalid;
+
+/// The tag that keeps the given name of a topic or queue. That of a group's queue is `TOPIC GROUP`.
+pub(super) const NAME_TAG: &str = "holdfast:name";
+
+/// A name as a client spells it, with the topic and the queue that it stands for.
+#[derive(Debug)]
+pub(super) struct Name {
+    pub(super) given: String,
+    pub(super) topic: TopicKey,
+    pub(super) queue: QueueKey,
+}
+
+impl Name {
+    pub(super) fn new(context: &Context<'_>, given: &str) -> Result<Self, ApiError> {
+        let (stem, suffix) = split(given);
+        let name = mapped(stem) + suffix;
+        let (Ok(name), Ok(queue)) = (name.parse(), name.parse()) else {
+            return Err(invalid(
+                "A name has 1 to 80 letters, digits, and the characters - _ . : /.",
+            ));
+        };
+        let topic = TopicKey {
+            tenant: context.principal.tenant,
+            name,
+        };
+        Ok(Self {
+            given: given.to_owned(),
+            queue: topic.queue(&queue),
+            topic,
+        })
+    }
+
+    pub(super) fn in_path(context: &Context<'_>, place: Place<'_>) -> Result<Self, ApiError> {
+        Self::new(
+            context,
+            &percent_decode_str(place.queue.trim_end_matches('/')).decode_utf8_lossy(),
+        )
+    }
+
+    /// Returns the queue of a group.
+    pub(super) fn group_queue(&self, group: &str) -> Result<QueueKey, ApiError> {
+        let (stem, suffix) = split(self.topic.name.as_str());
+        match format!("{stem}--{}{suffix}", mapped(group)).parse() {
+            Ok(name) if !group.is_empty() => Ok(self.topic.queue(&name)),
+            Ok(_) | Err(_) => Err(invalid(
+                "A group's name has letters, digits, and the characters - _ . : /, at most 78 together with the topic's.",
+            )),
+        }
+    }
+
+    /// Refuses a topic that was created under another spelling.
+    pub(super) fn check(&self, topic: &Topic) -> Result<(), ApiError> {
+        check_spelling(&self.given, given_name(topic))
+    }
+}
+
+pub(super) fn given_name(topic: &Topic) -> &str {
+    topic
+        .tags
+        .get(NAME_TAG)
+        .map_or(topic.key.name.as_str(), |name| name)
+}
+
+pub(super) fn tagged_name(tags: &[(Box<str>, Box<str>)]) -> Option<&str> {
+    tags.iter()
+        .find(|(key, _)| **key == *NAME_TAG)
+        .map(|(_, name)| &**name)
+}
+
+pub(super) fn check_spelling(given: &str, known: &str) -> Result<(), ApiError> {
+    if given == known {
+        return Ok(());
+    }
+    let [given, known] = [given, known].map(|name| match name.split_once(' ') {
+        Some((topic, group)) => format!("group \"{group}\" of the topic \"{topic}\""),
+        None => format!("name \"{name}\""),
+    });
+    Err(ApiError::Conflict(format!(
+        "The {given} collides with the {known}, which exists."
+    )))
+}
+
+/// Returns the groups of a topic: their mapped names and their queues.
+pub(super) fn groups(topic: &Topic) -> impl Iterator<Item = (&str, &QueueName)> {
+    topic
+        .subscriptions
+        .values()
+        .filter(|one| one.is_raw)
+        .filter_map(|one| {
+            let queue = one.queue.as_ref()?;
+            let rest = split(queue.as_str())
+                .0
+                .strip_prefix(split(topic.key.name.as_str()).0)?;
+            Some((rest.strip_prefix("--")?, queue))
+        })
+}
+
+/// Splits the suffix of a FIFO name off.
+fn split(name: &str) -> (&str, &str) {
+    name.strip_suffix(QueueName::FIFO_SUFFIX)
+        .map_or((name, ""), |stem| (stem, QueueName::FIFO_SUFFIX))
+}
+
+fn mapped(given: &str) -> String {
+    given.replace(['.', ':', '/'], "-")
+}

@@ -1,0 +1,121 @@
+//! Shows what is published to a topic as server-sent events, and takes nothing.
+
+use std::time::Duration;
+
+use api_core::{Access, ApiError, Context, EventStream, Reply, Sequel};
+use auth::Verifier;
+use broker::{Status, Tapped};
+use queue_core::Publication;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tokio::time::timeout;
+
+use super::message::Shown;
+use super::name::Name;
+use super::topic;
+use crate::call::{Call, Place};
+use crate::calls::Nothing;
+use crate::shape::Shape;
+
+/// How often a quiet stream checks whether it has to end.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// After so many checks it sends a comment, so that proxies keep the connection open.
+const QUIET_CHECKS_MAX: usize = 15;
+
+pub(crate) struct StreamTopic;
+
+#[derive(Default, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+struct Options {
+    create: bool,
+}
+
+impl Call for StreamTopic {
+    const METHOD: &'static str = "GET";
+    const PATH: &'static str = "/stream/{topic}";
+    const SUMMARY: &'static str = "Sends a server-sent event for each new message that a subscription of the topic gets, and consumes nothing. A reader \
+        that falls 1 MiB behind, or less if its account watches many topics, gets the event `gap` with the number of `skipped` messages. The stream ends when the server drains or stops, the \
+        topic is deleted, or the caller loses access.";
+    const TAKES: &'static str = "`?create=true`";
+    const ACCESS: Access = Access::Policy("ReceiveMessage");
+    const ANSWER_TYPE: &'static str = EventStream::CONTENT_TYPE;
+    const SHAPE: Option<Shape> = Shape::of::<Options, String>(&[200]);
+    type Body<'a> = Nothing;
+
+    async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
+        let (name, Options { create }) = (Name::in_path(context, place)?, place.options()?);
+        context.authorise(name.queue.clone())?;
+        match create {
+            true => topic::open(context, &name, true).await?,
+            false => topic::find(context, &name).await?,
+        };
+        let body = data(&json!({ "status": "connected", "topic": name.given })).into();
+        let stream = EventStream {
+            tap: context
+                .broker
+                .tap(name.topic.clone(), context.options.requests_per_tenant_max)?,
+            topic: name.topic,
+            name: name.given,
+            queue: name.queue,
+            principal: context.principal.clone(),
+            client: context.client,
+            is_https: context.is_https,
+        };
+        Ok(Reply {
+            body,
+            sequel: Some(Box::new(Sequel::Stream(stream))),
+            ..context.reply(&())
+        })
+    }
+}
+
+/// Waits for the next event of a stream; `None` if it has ended.
+pub(crate) async fn next_event(
+    mut context: Context<'_>,
+    verifier: &Verifier,
+    stream: &EventStream,
+) -> Option<String> {
+    let broker = context.broker;
+    (context.access, context.client) = (StreamTopic::ACCESS, stream.client);
+    context.is_https = stream.is_https;
+    for _ in 0..QUIET_CHECKS_MAX {
+        let next = timeout(CHECK_EVERY, stream.tap.next()).await;
+        context.principal = verifier.confirm(&stream.principal, broker.wall_now()).ok()?;
+        context.authorise(stream.queue.clone()).ok()?;
+        broker
+            .topics()
+            .get(&stream.topic)
+            .filter(|_| broker.status() == Status::Serving)?;
+        let event = match next {
+            Ok(Tapped::Gap(skipped)) => Some(format!("event: gap\n{}", data(&json!({ "skipped": skipped })))),
+            Ok(Tapped::Message(stored)) => {
+                let write = || {
+                    Some(data(&Shown::new(
+                        &stream.name,
+                        &stored,
+                        None,
+                        Publication::decode(&stored).ok()??.time,
+                        0,
+                    )?))
+                };
+                context
+                    .long_work
+                    .run(|| Some(stream.topic.tenant), stored.len(), write)
+                    .await
+            }
+            Err(_quiet) => None,
+        };
+        if event.is_some() {
+            return event;
+        }
+    }
+    Some(": keep-alive\n\n".to_owned())
+}
+
+fn data(value: &impl Serialize) -> String {
+    format!(
+        "data: {}\n\n",
+        serde_json::to_string(value).expect("texts always encode")
+    )
+}

@@ -1,0 +1,326 @@
+//! Topics with a default queue.
+//!
+//! Creating one takes three commands: queue, topic, subscription. The topic is born with a tag that says that it has a default queue, so
+//! whoever finds it unfinished, during its creation or after a crash, finishes it before publishing.
+
+use std::sync::Arc;
+
+use api_core::{Access, ApiError, Context, Reply, queue_url, topic_policy};
+use auth::{Decision, Requester};
+use broker::{BrokerError, KnownTopic};
+use http::StatusCode;
+use queue_core::{AttributeChange, QueueError, Subscription, Texts, Topic, TopicStep};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use topics::DEFAULT_QUEUE_TAG;
+use types::{QueueKey, limits};
+
+use super::name::{NAME_TAG, Name, check_spelling, given_name, tagged_name};
+use super::parameters::{Done, reply, seconds};
+use crate::call::{Call, Place};
+use crate::calls::{Nothing, invalid};
+use crate::shape::Shape;
+
+pub(crate) struct AddTopic;
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Body {
+    name: String,
+    retain: Option<String>,
+    policy: Option<String>,
+    default_queue: Option<bool>,
+}
+
+impl Call for AddTopic {
+    const METHOD: &'static str = "POST";
+    const PATH: &'static str = "/api/topics";
+    const SUMMARY: &'static str = "Creates a topic with its default queue, or changes an existing one: 201.";
+    const TAKES: &'static str = "`name`, `retain` (how long the default queue keeps messages), `policy` (only `reject`), `default_queue` (true or false)";
+    const ACCESS: Access = Access::Owner;
+    const SHAPE: Option<Shape> = Shape::of::<Body, Done>(&[201]);
+    type Body<'a> = Body;
+
+    async fn run<'a>(context: &'a Context<'a>, _: Place<'a>, body: Body) -> Result<Reply, ApiError> {
+        let name = Name::new(context, &body.name)?;
+        if !matches!(body.policy.as_deref(), None | Some("" | "reject")) {
+            return Err(invalid(
+                "The only policy is reject: a queue never drops old messages for new ones.",
+            ));
+        }
+        let retention = seconds("retain", body.retain.as_deref(), limits::RETENTION_SECONDS)?;
+        if retention.is_some() && body.default_queue == Some(false) {
+            return Err(invalid("retain is a setting of the default queue."));
+        }
+        let topic = match context.broker.current_topics().await?.get(&name.topic) {
+            Some(topic) => topic,
+            None => create(context, &name, body.default_queue.unwrap_or(true)).await?,
+        };
+        name.check(&topic)?;
+        if let Some(is_wanted) = body.default_queue {
+            set_default_queue(context, &name, &topic, is_wanted).await?;
+        }
+        open(context, &name, false).await?;
+        if let Some(seconds) = retention {
+            let change = AttributeChange::MessageRetentionPeriod(seconds);
+            context
+                .broker
+                .set_queue_attributes(name.queue, vec![change])
+                .await?;
+        }
+        Ok(reply(
+            context,
+            StatusCode::CREATED,
+            &Done {
+                status: "topic_created",
+            },
+        ))
+    }
+}
+
+pub(crate) struct ShowTopics;
+
+/// The query of a list.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(super) struct After {
+    after: Option<String>,
+}
+
+impl After {
+    pub(super) fn name(context: &Context<'_>, place: Place<'_>) -> Result<Option<Name>, ApiError> {
+        place
+            .options::<Self>()?
+            .after
+            .map(|name| Name::new(context, &name))
+            .transpose()
+    }
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Topics<'a> {
+    topics: Vec<&'a str>,
+}
+
+impl Call for ShowTopics {
+    const METHOD: &'static str = "GET";
+    const PATH: &'static str = "/api/topics";
+    const SUMMARY: &'static str = "Lists the names of up to 1,000 `topics`.";
+    const TAKES: &'static str = "`?after` (the last name of the previous page)";
+    const ACCESS: Access = Access::Owner;
+    const SHAPE: Option<Shape> = Shape::of::<After, Topics<'_>>(&[200]);
+    type Body<'a> = Nothing;
+
+    async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
+        let after = place.options::<After>()?.after;
+        // A topic of SNS can have a longer name than the other calls take.
+        let after = after
+            .map(|name| {
+                name.parse()
+                    .or_else(|_| Name::new(context, &name).map(|name| name.topic.name))
+            })
+            .transpose()?;
+        let topics = context.broker.current_topics().await?;
+        let page = topics.page(
+            context.principal.tenant,
+            after.as_ref(),
+            limits::LIST_QUEUES_PAGE_MAX,
+        );
+        let names = Vec::from_iter(page.iter().map(|topic| given_name(topic)));
+        Ok(context.reply(&Topics { topics: names }))
+    }
+}
+
+/// Returns a topic as the leader has it, with its default queue in place.
+pub(super) async fn open(
+    context: &Context<'_>,
+    name: &Name,
+    may_create: bool,
+) -> Result<Arc<KnownTopic>, ApiError> {
+    let topic = match context.broker.current_topics().await?.get(&name.topic) {
+        Some(topic) => topic,
+        None if may_create => create(context, name, true).await?,
+        None => {
+            let advice = "Create it with ?create=true or POST /api/topics.";
+            return Err(ApiError::NotFound(format!("{} {advice}", missing(name))));
+        }
+    };
+    name.check(&topic)?;
+    if has_default_queue(&topic) {
+        claim_queue(context, &name.queue, &name.given).await?;
+    }
+    if is_complete(&topic, name) {
+        return Ok(topic);
+    }
+    Ok(context
+        .publisher
+        .subscribe(&name.topic, &subscription(context, &name.queue), None)
+        .await?
+        .0)
+}
+
+/// Returns a topic as the leader has it, and changes nothing.
+pub(super) async fn find(context: &Context<'_>, name: &Name) -> Result<Arc<KnownTopic>, ApiError> {
+    let topic = context
+        .broker
+        .current_topics()
+        .await?
+        .get(&name.topic)
+        .ok_or_else(|| missing(name))?;
+    name.check(&topic).map(|()| topic)
+}
+
+fn missing(name: &Name) -> ApiError {
+    ApiError::NotFound(format!("The topic {} does not exist.", name.given))
+}
+
+async fn create(
+    context: &Context<'_>,
+    name: &Name,
+    with_default_queue: bool,
+) -> Result<Arc<KnownTopic>, ApiError> {
+    check_may_create(context, "topic")?;
+    let mut tags = Texts::from([(NAME_TAG.into(), name.given.as_str().into())]);
+    if with_default_queue {
+        claim_queue(context, &name.queue, &name.given).await?;
+        tags.extend(flag(DEFAULT_QUEUE_TAG, true));
+    }
+    Ok(context
+        .publisher
+        .create(&name.topic, flag("FifoTopic", name.topic.name.is_fifo()), tags)
+        .await?)
+}
+
+async fn set_default_queue(
+    context: &Context<'_>,
+    name: &Name,
+    topic: &Topic,
+    is_wanted: bool,
+) -> Result<(), ApiError> {
+    if is_wanted {
+        claim_queue(context, &name.queue, &name.given).await?;
+    }
+    // The tag goes first, or the next publish would subscribe the queue again.
+    let step = TopicStep::Tag {
+        set: flag(DEFAULT_QUEUE_TAG, is_wanted),
+        remove: vec![DEFAULT_QUEUE_TAG.into()],
+    };
+    context.broker.change_topic(&name.topic, step).await?;
+    if let Some(number) = number_of(topic, &name.queue).filter(|_| !is_wanted) {
+        context
+            .broker
+            .change_topic(&name.topic, TopicStep::Unsubscribe { number })
+            .await?;
+    }
+    Ok(())
+}
+
+fn flag(name: &str, is_set: bool) -> Texts {
+    Texts::from_iter(is_set.then(|| (name.into(), "true".into())))
+}
+
+/// Refuses a publish that the topic's policy denies.
+pub(super) fn check_publish(context: &Context<'_>, topic: &KnownTopic) -> Result<(), ApiError> {
+    check_policy(context, topic, topic_policy::PUBLISH, None)
+}
+
+/// Refuses a subscription that the topic's policy denies. Protocol and endpoint are those that SNS would be given.
+pub(super) fn check_subscribe(
+    context: &Context<'_>,
+    topic: &KnownTopic,
+    protocol: &str,
+    endpoint: &str,
+) -> Result<(), ApiError> {
+    check_policy(
+        context,
+        topic,
+        topic_policy::SUBSCRIBE,
+        Some((protocol, endpoint)),
+    )
+}
+
+fn check_policy(
+    context: &Context<'_>,
+    topic: &KnownTopic,
+    action: &str,
+    subscription: Option<(&str, &str)>,
+) -> Result<(), ApiError> {
+    let account = context.principal.tenant;
+    match topic_policy::decide(
+        topic,
+        Requester::TopicUser {
+            account,
+            subscription,
+        },
+        action,
+        context.options,
+        (context.client, context.is_https),
+        context.broker.wall_now(),
+    ) {
+        Decision::Denied => Err(ApiError::AccessDenied(format!(
+            "The topic's policy denies {action}."
+        ))),
+        Decision::Allowed | Decision::Silent => Ok(()),
+    }
+}
+
+pub(super) fn check_may_create(context: &Context<'_>, what: &str) -> Result<(), ApiError> {
+    match context.principal.is_unrestricted() {
+        true => Ok(()),
+        false => Err(ApiError::AccessDenied(format!(
+            "The {what} does not exist, and a key with scopes cannot create it."
+        ))),
+    }
+}
+
+/// Creates a queue for a given name. An existing one is used as it is, unless it was created for another name.
+pub(super) async fn claim_queue(context: &Context<'_>, key: &QueueKey, given: &str) -> Result<(), ApiError> {
+    if find_queue(context, key, given).await? {
+        return Ok(());
+    }
+    let tags = vec![(NAME_TAG.into(), given.into())];
+    context.broker.create_queue(key.clone(), Vec::new(), tags).await?;
+    // Somebody else may have been faster.
+    find_queue(context, key, given)
+        .await?
+        .then_some(())
+        .ok_or(ApiError::QueueDoesNotExist)
+}
+
+/// Returns whether a queue exists, and refuses one that was created for another name.
+pub(super) async fn find_queue(context: &Context<'_>, key: &QueueKey, given: &str) -> Result<bool, ApiError> {
+    match context.broker.describe_queue(key.clone()).await {
+        Err(BrokerError::Queue(QueueError::NoSuchQueue)) => Ok(false),
+        found => check_spelling(given, tagged_name(&found?.tags).unwrap_or(given)).map(|()| true),
+    }
+}
+
+pub(super) fn has_default_queue(topic: &Topic) -> bool {
+    topic.tags.contains_key(DEFAULT_QUEUE_TAG)
+}
+
+/// Whether the default queue is subscribed, if the topic is to have one.
+pub(super) fn is_complete(topic: &Topic, name: &Name) -> bool {
+    !has_default_queue(topic) || number_of(topic, &name.queue).is_some()
+}
+
+/// Returns the number of the subscription that leads to a queue.
+pub(super) fn number_of(topic: &Topic, queue: &QueueKey) -> Option<u32> {
+    let found = topic
+        .subscriptions
+        .iter()
+        .find(|(_, one)| one.queue.as_ref() == Some(&queue.name));
+    found.map(|(number, _)| *number)
+}
+
+/// Returns a raw subscription of a queue.
+pub(super) fn subscription(context: &Context<'_>, queue: &QueueKey) -> Subscription {
+    Subscription {
+        protocol: "sqs".into(),
+        endpoint: queue_url::arn(context.region(), queue).into(),
+        queue: Some(queue.name.clone()),
+        is_raw: true,
+        principal: (*context.principal.access_key_id).into(),
+        ..Subscription::default()
+    }
+}

@@ -1,0 +1,154 @@
+//! Registers webhooks as TinyMQ does: without a confirmation. The crate `webhooks` sends to them, and checks their addresses then.
+
+use api_core::{Access, ApiError, Context, Reply};
+use http::{StatusCode, Uri};
+use queue_core::{Subscription, Topic, TopicStep};
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use super::name::Name;
+use super::parameters::{Done, NamedQueue, reply};
+use super::topic;
+use crate::call::{Call, Place};
+use crate::calls::{Nothing, invalid};
+use crate::shape::Shape;
+
+const PROTOCOL: &str = "webhook";
+/// Longest URL, and longest secret.
+const TEXT_BYTES_MAX: usize = 2_048;
+
+pub(crate) struct AddWebhook;
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Webhook {
+    url: String,
+    #[serde(default)]
+    secret: String,
+}
+
+impl Call for AddWebhook {
+    const METHOD: &'static str = "POST";
+    const PATH: &'static str = "/webhook/{topic}";
+    const SUMMARY: &'static str = "Adds a webhook that receives each message as a POST, and creates the topic if it is missing: 201. With a secret, requests carry \
+        `X-TinyMQ-Signature: sha256=...`. A second call replaces the secret.";
+    const TAKES: &'static str = "`url`, `secret`";
+    const ACCESS: Access = Access::Owner;
+    const SHAPE: Option<Shape> = Shape::of::<Webhook, Done>(&[201]);
+    type Body<'a> = Webhook;
+
+    async fn run<'a>(
+        context: &'a Context<'a>,
+        place: Place<'a>,
+        Webhook { url, secret }: Webhook,
+    ) -> Result<Reply, ApiError> {
+        let name = Name::in_path(context, place)?;
+        let is_http = |url: Uri| {
+            matches!(url.scheme_str(), Some("http" | "https"))
+                && url.host().is_some_and(|host| !host.is_empty())
+        };
+        if !url.parse().is_ok_and(is_http) || url.len().max(secret.len()) > TEXT_BYTES_MAX {
+            return Err(invalid(
+                "A webhook needs an http or https URL. URL and secret can have 2,048 bytes each.",
+            ));
+        }
+        if name.topic.name.is_fifo() {
+            return Err(invalid(
+                "A FIFO topic cannot have webhooks, because they do not keep the order.",
+            ));
+        }
+        let topic = topic::open(context, &name, true).await?;
+        let scheme = url.split(':').next().unwrap_or_default().to_ascii_lowercase();
+        topic::check_subscribe(context, &topic, &scheme, &url)?;
+        topics::check_message_size(&topic, PROTOCOL).map_err(|reason| invalid(&reason))?;
+        let wanted = Subscription {
+            protocol: PROTOCOL.into(),
+            endpoint: url.into(),
+            owns_queue: true,
+            is_raw: true,
+            secret: match secret.is_empty() {
+                true => Box::default(),
+                false => context.options.topics.vault.seal(PROTOCOL, &secret),
+            },
+            principal: (*context.principal.access_key_id).into(),
+            address: context.base_url().into(),
+            ..Subscription::default()
+        };
+        let (topic, number) = context.publisher.subscribe(&name.topic, &wanted, None).await?;
+        let known = &topic.subscriptions[&number];
+        if known.secret != wanted.secret {
+            let subscription = Subscription {
+                secret: wanted.secret,
+                ..Subscription::clone(known)
+            };
+            context
+                .broker
+                .change_topic(&name.topic, TopicStep::Update { number, subscription })
+                .await?;
+        }
+        Ok(reply(
+            context,
+            StatusCode::CREATED,
+            &Done {
+                status: "webhook_registered",
+            },
+        ))
+    }
+}
+
+pub(crate) struct RemoveWebhook;
+
+impl Call for RemoveWebhook {
+    const METHOD: &'static str = "DELETE";
+    const PATH: &'static str = "/webhook/{topic}";
+    const SUMMARY: &'static str = "Deletes a webhook and its undelivered messages.";
+    const TAKES: &'static str = "`?url`";
+    const ACCESS: Access = Access::Owner;
+    const SHAPE: Option<Shape> = Shape::of::<Webhook, Done>(&[200]);
+    type Body<'a> = Nothing;
+
+    async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
+        let Webhook { url, .. } = place.options()?;
+        let topic = topic::find(context, &Name::in_path(context, place)?).await?;
+        let found = webhooks(&topic).find(|(_, known)| *known == url);
+        let (number, _) =
+            found.ok_or_else(|| ApiError::NotFound("The topic has no webhook with this URL.".to_owned()))?;
+        context
+            .broker
+            .change_topic(&topic.key, TopicStep::Unsubscribe { number })
+            .await?;
+        Ok(context.reply(&Done { status: "deleted" }))
+    }
+}
+
+pub(crate) struct ShowWebhooks;
+
+impl Call for ShowWebhooks {
+    const METHOD: &'static str = "GET";
+    const PATH: &'static str = "/api/queues/webhooks";
+    const SUMMARY: &'static str = "Lists the URLs of a topic's webhooks as an array.";
+    const TAKES: &'static str = "`?queue` (the topic)";
+    const ACCESS: Access = Access::Owner;
+    const SHAPE: Option<Shape> = Shape::of::<NamedQueue, Vec<String>>(&[200]);
+    type Body<'a> = Nothing;
+
+    async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
+        let name = Name::new(context, &place.options::<NamedQueue>()?.queue)?;
+        let topic = topic::find(context, &name).await?;
+        let urls = Vec::from_iter(webhooks(&topic).map(|(_, url)| url));
+        let bytes = urls.iter().map(|url| url.len()).sum();
+        Ok(context
+            .long_work
+            .run(|| Some(name.topic.tenant), bytes, || context.reply(&urls))
+            .await)
+    }
+}
+
+/// Returns the number and the URL of each webhook.
+pub(super) fn webhooks(topic: &Topic) -> impl Iterator<Item = (u32, &str)> {
+    let own = topic
+        .subscriptions
+        .iter()
+        .filter(|(_, one)| *one.protocol == *PROTOCOL);
+    own.map(|(number, one)| (*number, &*one.endpoint))
+}

@@ -1,0 +1,33 @@
+//! Reads the request of an action without carrying it out, for tests and fuzz targets.
+
+use wire::Input;
+
+use crate::action::Action;
+
+/// How the request of one action is read.
+pub(crate) struct Reader {
+    pub(crate) action: &'static str,
+    pub(crate) read: fn(&Input<'_>) -> Result<(), String>,
+    pub(crate) read_both: fn(&Input<'_>, &Input<'_>) -> Result<bool, String>,
+}
+
+impl Reader {
+    pub(crate) const fn of<A: Action>() -> Self
+    where
+        for<'a> A::Request<'a>: PartialEq,
+    {
+        Self {
+            action: A::NAME,
+            read: |input| match input.decode::<A::Request<'_>>() {
+                Ok(_) => Ok(()),
+                Err(error) => Err(error.to_string()),
+            },
+            read_both: |one, other| {
+                let one = one.decode::<A::Request<'_>>();
+                let other = other.decode::<A::Request<'_>>();
+                let (one, other) = (one.map_err(|e| e.to_string())?, other.map_err(|e| e.to_string())?);
+                Ok(one == other)
+            },
+        }
+    }
+}
