@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use admission::{Meters, Permit, Pool, Resource};
 use auth::{AuthError, ClaimedRegion, Principal, SignedRequest, Verifier};
 use broker::Broker;
 use topics::Publisher;
@@ -9,7 +10,6 @@ use turns::LongWork;
 use types::TenantId;
 use wire::{Dialect, Protocol, Request, Trust};
 
-use crate::tenant_requests::{AtWork, TenantRequests};
 use crate::{ApiError, ApiOptions, Entrance, Exchange, forwarded_host};
 
 /// What the APIs of one server share. Clones share the limits, so an account has its quota once, not once in each API.
@@ -18,14 +18,17 @@ pub struct ApiCore {
     broker: Broker,
     verifier: Arc<Verifier>,
     options: Arc<ApiOptions>,
-    tenant_requests: Arc<TenantRequests>,
+    /// Requests count, not connections: a proxy may send the requests of all accounts over the same connections.
+    requests: Pool,
     long_work: Arc<LongWork>,
     publisher: Publisher,
 }
 
 impl ApiCore {
     /// Makes it over a broker.
-    pub fn new(broker: Broker, verifier: Arc<Verifier>, options: ApiOptions) -> Self {
+    pub fn new(broker: Broker, verifier: Arc<Verifier>, options: ApiOptions, meters: &Meters) -> Self {
+        let rule = Resource::Requests.rule(options.requests_max.map_or(u64::MAX, u64::from));
+        let rule = rule.with_account_max(options.requests_per_tenant_max.map_or(u64::MAX, u64::from));
         let long_work = Arc::new(LongWork::default());
         Self {
             publisher: Publisher::new(
@@ -36,10 +39,7 @@ impl ApiCore {
             ),
             broker,
             verifier,
-            tenant_requests: Arc::new(TenantRequests::new(
-                options.requests_per_tenant_max,
-                options.requests_max,
-            )),
+            requests: Pool::new(Resource::Requests, rule, meters),
             options: Arc::new(options),
             long_work,
         }
@@ -102,7 +102,7 @@ impl ApiCore {
         }
     }
 
-    /// Authenticates a request to any service, and counts it against its account's limits until the guard is dropped.
+    /// Authenticates a request to any service, and counts it against its account's limits until the permit is dropped.
     ///
     /// Gives the exchange its account as soon as that is known, even if the request is then refused.
     pub async fn admit(
@@ -111,7 +111,7 @@ impl ApiCore {
         exchange: &mut Exchange,
         request: &Request<'_>,
         body: &[u8],
-    ) -> Result<(Principal, AtWork<'_>), ApiError> {
+    ) -> Result<(Principal, Permit), ApiError> {
         let signed = SignedRequest {
             method: request.method,
             path: request.path,
@@ -150,8 +150,8 @@ impl ApiCore {
         if let Some(sender) = request.sender {
             sender.get_or_init(|| principal.tenant);
         }
-        let at_work = self.tenant_requests.begin(principal.tenant);
-        Ok((principal, at_work.ok_or(ApiError::TenantBusy)?))
+        let permit = self.requests.try_acquire(principal.tenant, 1);
+        Ok((principal, permit.map_err(|_| ApiError::TenantBusy)?))
     }
 
     /// Returns who sends a request. Outside SQS a key may come as user name and password, where nobody listens.

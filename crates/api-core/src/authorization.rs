@@ -3,9 +3,10 @@
 //! An account that may not gets the answer of a missing queue, so that nobody learns which queues others have. What a
 //! policy says of a request is read in `auth`; here is which actions it is asked about.
 
-use std::sync::{Mutex, PoisonError};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
+use admission::RateLimit;
 use auth::{Circumstances, Decision, Policy, PolicyError, Principal, Scope};
 use broker::{BrokerError, ReceiveOptions, Received, ReceivedMessage, Right};
 use queue_core::{AttributeChange, Via};
@@ -162,7 +163,7 @@ impl Context<'_> {
             if !self
                 .read_policy(policy, key)
                 .is_ok_and(|policy| policy.is_decidable())
-                && may_tell()
+                && may_warn()
             {
                 tracing::warn!(
                     queue = %key,
@@ -239,15 +240,11 @@ impl Context<'_> {
     }
 }
 
-/// Whether the log has room for another warning about what a client has set: one in ten seconds, however many are set.
-pub fn may_tell() -> bool {
-    static TOLD: Mutex<Option<Instant>> = Mutex::new(None);
-    let mut told = TOLD.lock().unwrap_or_else(PoisonError::into_inner);
-    let may_tell = told.is_none_or(|told| told.elapsed() >= Duration::from_secs(10));
-    if may_tell {
-        *told = Some(Instant::now());
-    }
-    may_tell
+/// Whether a warning about a client's settings may be logged now: at most one in ten seconds.
+pub fn may_warn() -> bool {
+    static STARTED: LazyLock<Instant> = LazyLock::new(Instant::now);
+    static WARNINGS: RateLimit = RateLimit::per(Duration::from_secs(10));
+    WARNINGS.is_due(STARTED.elapsed())
 }
 
 /// Returns the refusal of what neither the key of an account nor a policy allows.

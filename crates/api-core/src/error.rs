@@ -2,6 +2,7 @@
 //!
 //! The texts are wire data: clients compare them, so they are those of AWS, grammar included.
 
+use admission::Resource;
 use auth::AuthError;
 use broker::BrokerError;
 use job_core::State;
@@ -137,6 +138,9 @@ pub enum ApiError {
     /// The server has more work than it can take.
     #[error("The server has more work than it can take at the moment. Try again.")]
     Overloaded,
+    /// All accounts together have used a resource up.
+    #[error("{} {}", Self::Overloaded, limit_of(*.0))]
+    Exhausted(Resource),
     /// Some node of the cluster does not understand the request yet.
     #[error(
         "The feature level of the cluster is too low: jobs need level {jobs}, and topics level {topics}. It rises when every \
@@ -147,12 +151,20 @@ pub enum ApiError {
     FeatureLevelTooLow,
     /// The tenant has as many requests at work as it may have.
     #[error(
-        "Too many requests of this account are worked on at the moment. Try again when some are answered."
+        "Too many requests of this account are worked on at the moment. Try again when some are answered. {}",
+        limit_of(Resource::Requests)
     )]
     TenantBusy,
+    /// The account has its share of the streams.
+    #[error(
+        "The account has its share of the receives that wait that the server has room for. Try again in a moment. {}",
+        limit_of(Resource::Streams)
+    )]
+    TooManyStreams,
     /// The disk has no room for more messages.
     #[error(
-        "The server has no room for more messages at the moment. Receive and delete some, or try again later."
+        "The server has no room for more messages at the moment. Receive and delete some, or try again later. {}",
+        limit_of(Resource::Disk)
     )]
     NoRoom,
     /// It is not known whether the request was carried out.
@@ -377,7 +389,10 @@ impl ApiError {
     /// Returns what the client is told of a limit of its account.
     fn of_quota(quota: Quota) -> Self {
         if quota == Quota::Queues {
-            return Self::PolicyOverLimit("The account has reached its limit of queues.".to_owned());
+            return Self::PolicyOverLimit(format!(
+                "The account has reached its limit of queues. {}",
+                limit_of(Resource::Queues)
+            ));
         }
         Self::Throttled(format!(
             "The account has reached its limit of {}. Delete some, and try again.",
@@ -437,13 +452,14 @@ impl ApiError {
                 AuthError::Throttled(_) => Code::RequestThrottled,
             },
             Self::Overloaded
+            | Self::Exhausted(_)
             | Self::FeatureLevelTooLow
             | Self::NoRoom
             | Self::OutcomeUnknown
             | Self::Stopping
             | Self::Recovering
             | Self::NoLeader => Code::ServiceUnavailable,
-            Self::TenantBusy => Code::RequestThrottled,
+            Self::TenantBusy | Self::TooManyStreams => Code::RequestThrottled,
             Self::NoSuchPath => Code::NoSuchPath,
             Self::Job(refusal, _) => match refusal {
                 JobRefusal::Conflict => Code::JobConflict,
@@ -456,6 +472,11 @@ impl ApiError {
             Self::Internal => Code::InternalFailure,
         }
     }
+}
+
+/// Returns the sentence that names a resource by its noun in `docs/reference/resources.md`.
+fn limit_of(resource: Resource) -> String {
+    format!("The limit applies to {}.", resource.noun())
 }
 
 impl From<QueueError> for ApiError {

@@ -27,14 +27,13 @@ mod regional_names;
 mod regional_queues;
 mod sequel;
 pub mod tags;
-mod tenant_requests;
 pub mod topic_policy;
 
 pub use access::{Access, Entrance, QUEUE_ACTIONS};
 pub use aliases::Aliases;
 pub use answer::{Answer, Reply};
 pub use api_core::ApiCore;
-pub use authorization::may_tell;
+pub use authorization::may_warn;
 pub use context::{Context, Pending};
 pub use dry_run::{RestDryRun, no_dry_run};
 pub use emulation::{Emulation, LOCALSTACK_DOMAIN, QueueTemplate, QueueUrls, RegionIn};

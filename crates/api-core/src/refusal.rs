@@ -1,5 +1,7 @@
 //! Refusals that the server makes itself, and refusals as operators get them.
 
+use admission::Resource;
+
 use crate::ApiError;
 
 /// Why a server refuses a request without calling the API.
@@ -9,8 +11,8 @@ pub enum Refusal {
     BodyTooLarge,
     /// The body was cut off or did not come in time.
     BodyIncomplete,
-    /// The server has more work than it can take.
-    Overloaded,
+    /// A resource of the server is used up.
+    Overloaded(Resource),
     /// The server is about to stop.
     Stopping,
     /// A web page from elsewhere asks a server that asks for no credentials.
@@ -35,7 +37,7 @@ impl From<Refusal> for ApiError {
         match kind {
             Refusal::BodyTooLarge => Self::RequestTooLarge,
             Refusal::BodyIncomplete => Self::RequestTimeout,
-            Refusal::Overloaded => Self::Overloaded,
+            Refusal::Overloaded(resource) => Self::Exhausted(resource),
             Refusal::Stopping => Self::Stopping,
             Refusal::CrossOrigin => Self::CrossOrigin,
             Refusal::Internal => Self::Internal,

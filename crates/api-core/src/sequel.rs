@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use admission::Permit;
 use auth::Principal;
 use broker::{Broker, Take, Tap};
 use queue_core::Handle;
@@ -42,6 +43,8 @@ impl Consumed {
 #[derive(Debug)]
 pub struct EventStream {
     pub tap: Arc<Tap>,
+    /// Counts the stream for its account until it ends.
+    pub permit: Permit,
     pub topic: TopicKey,
     /// The topic's name as the client spells it.
     pub name: String,

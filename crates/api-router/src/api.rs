@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use admission::Meters;
 use api_core::{Answer, ApiCore, ApiOptions, Exchange, Refusal};
 use auth::Verifier;
 use broker::Broker;
@@ -27,9 +28,9 @@ pub struct Api {
 
 impl Api {
     /// Makes the APIs over a broker.
-    pub fn new(broker: Broker, verifier: Arc<Verifier>, options: ApiOptions) -> Self {
-        let core = ApiCore::new(broker, verifier, options);
-        Self::of(RestApi::new(core.clone()), core)
+    pub fn new(broker: Broker, verifier: Arc<Verifier>, options: ApiOptions, meters: &Meters) -> Self {
+        let core = ApiCore::new(broker, verifier, options, meters);
+        Self::of(RestApi::new(core.clone(), meters), core)
     }
 
     /// Returns the same APIs for operators, who do not call them on a reactor.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use admission::Meters;
 use api_core::{
     Answer, ApiCore, ApiError, Context, EventStream, Exchange, Pending, Reply, RestDryRun, UNKNOWN_ACTION,
     check_body_size, no_dry_run,
@@ -13,8 +14,8 @@ use http::StatusCode;
 use types::TenantId;
 use wire::{Dialect, Protocol, Request};
 
-use crate::pictures::Pictures;
 use crate::refusal::{error_body, status_of};
+use crate::resources::Resources;
 use crate::routes::{family_of, find};
 use crate::topics::stream;
 
@@ -34,14 +35,14 @@ const DRY_RUNS: [&str; 8] = [
 #[derive(Debug, Clone)]
 pub struct RestApi {
     core: ApiCore,
-    pictures: Arc<Pictures>,
+    resources: Arc<Resources>,
 }
 
 impl RestApi {
     /// Makes the API.
-    pub fn new(core: ApiCore) -> Self {
-        let pictures = Arc::new(Pictures::new());
-        Self { core, pictures }
+    pub fn new(core: ApiCore, meters: &Meters) -> Self {
+        let resources = Arc::new(Resources::new(core.options().requests_per_tenant_max, meters));
+        Self { core, resources }
     }
 
     /// Returns the same API for operators, who do not call it on a reactor.
@@ -49,7 +50,7 @@ impl RestApi {
     pub fn for_operators(&self) -> Self {
         Self {
             core: self.core.for_operators(),
-            pictures: self.pictures.clone(),
+            resources: self.resources.clone(),
         }
     }
 
@@ -83,7 +84,7 @@ impl RestApi {
         body: &[u8],
     ) -> (StatusCode, Bytes) {
         let called = async {
-            let (route, place) = find(method, path, query, &self.pictures)?;
+            let (route, place) = find(method, path, query, &self.resources)?;
             let context = Context::of_operator(&self.core, tenant, "", Protocol::Rest, route.name);
             (route.run)(&context, place, body).await
         };
@@ -105,7 +106,7 @@ impl RestApi {
         let (core, region) = (&self.core, ClaimedRegion::new(request.headers, request.query));
         let entrance = core.entrance(request, &region);
         let (principal, _in_progress) = core.admit(Dialect::Sqs, exchange, request, body).await?;
-        let (route, mut place) = find(request.method, request.path, request.query, &self.pictures)?;
+        let (route, mut place) = find(request.method, request.path, request.query, &self.resources)?;
         place.headers = request.headers;
         exchange.action = route.name;
         check_body_size(body, route.body_bytes_max)?;
@@ -128,7 +129,7 @@ impl RestDryRun for RestApi {
     ) -> Pending<'a, Option<(StatusCode, Bytes)>> {
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
         let checked = async move {
-            let (route, place) = find(method, path, Some(query), &self.pictures)?;
+            let (route, place) = find(method, path, Some(query), &self.resources)?;
             if !DRY_RUNS.contains(&route.name) {
                 return Err(no_dry_run(route.name));
             }

@@ -5,7 +5,7 @@ use auth::Headers;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
-use crate::pictures::Pictures;
+use crate::resources::Resources;
 use crate::shape::Shape;
 
 /// One thing that can be asked about jobs or topics.
@@ -47,7 +47,7 @@ pub(crate) struct Place<'a> {
     pub(crate) id: &'a str,
     /// The headers of the request; none if an operator asks.
     pub(crate) headers: Headers<'a>,
-    pub(crate) pictures: &'a Pictures,
+    pub(crate) resources: &'a Resources,
     query: &'a str,
 }
 
@@ -114,13 +114,13 @@ impl Route {
         &self,
         path: &'a str,
         query: &'a str,
-        pictures: &'a Pictures,
+        resources: &'a Resources,
     ) -> Option<Place<'a>> {
         let mut place = Place {
             queue: "",
             id: "",
             headers: Headers::default(),
-            pictures,
+            resources,
             query,
         };
         // The name of a topic can have slashes.

@@ -14,6 +14,7 @@ mod portable;
 #[cfg(test)]
 mod reference_tests;
 mod refusal;
+mod resources;
 mod routes;
 mod shape;
 mod topics;

@@ -8,7 +8,7 @@ use wire::{Family, rest_path};
 
 use crate::call::{Call, Place, Route};
 use crate::calls::{self, Nothing};
-use crate::pictures::Pictures;
+use crate::resources::Resources;
 use crate::{openapi, topics};
 
 /// Makes the table, and the list of names that metrics show.
@@ -104,10 +104,10 @@ pub(crate) fn find<'a>(
     method: &str,
     path: &'a str,
     query: Option<&'a str>,
-    pictures: &'a Pictures,
+    resources: &'a Resources,
 ) -> Result<(&'static Route, Place<'a>), ApiError> {
     let own = rest_path(path).map_or("", |(_, own)| own);
-    let at = |route: &'static Route| Some((route, route.place(own, query.unwrap_or_default(), pictures)?));
+    let at = |route: &'static Route| Some((route, route.place(own, query.unwrap_or_default(), resources)?));
     let found = TABLE.iter().filter(|route| route.method == method).find_map(at);
     found.ok_or_else(|| {
         let methods: Vec<_> = TABLE
@@ -128,9 +128,9 @@ mod tests {
 
     #[test]
     fn a_path_leads_to_its_call() {
-        let pictures = Pictures::new();
+        let resources = Resources::new(None, &Default::default());
         let found = |method: &str, path: &'static str| {
-            let (route, place) = find(method, path, None, &pictures)?;
+            let (route, place) = find(method, path, None, &resources)?;
             Ok((route.name, place.queue, place.id))
         };
         assert_eq!(found("PUT", "/jobs/q/a-1"), Ok(("SubmitJob", "q", "a-1")));

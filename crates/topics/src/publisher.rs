@@ -8,8 +8,10 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
+use admission::RateLimit;
 use broker::{Broker, BrokerError, KnownTopic};
 use md5::{Digest, Md5};
 use queue_core::{
@@ -35,8 +37,8 @@ const QUICK_FILTER_BYTES_MAX: usize = 256 << 10;
 const ENTRY_EXTRA_BYTES: usize = 2 << 10;
 /// What a command takes at most besides its messages: the topic, and the numbers of subscriptions and of queues that refuse.
 const COMMAND_EXTRA_BYTES: usize = 16 << 10;
-/// The time between two warnings about policies that refuse deliveries, in milliseconds.
-const WARN_EVERY_MILLIS: u64 = 10_000;
+/// The time between two warnings about policies that refuse deliveries.
+const WARN_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long the filters may take for a message. It gets a slow turn only if a quick one was not enough.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -67,8 +69,9 @@ pub struct Publisher {
     region: Region,
     options: TopicOptions,
     signer: Arc<Signer>,
-    /// When the log was last told that a policy refused a delivery, in milliseconds of the wall clock.
-    warned_at: Arc<AtomicU64>,
+    /// Limits the warnings about policies that refuse deliveries, by the time since `started`.
+    warnings: Arc<RateLimit>,
+    started: Instant,
 }
 
 impl Publisher {
@@ -80,7 +83,8 @@ impl Publisher {
             long_work,
             region,
             options,
-            warned_at: Arc::default(),
+            warnings: Arc::new(RateLimit::per(WARN_INTERVAL)),
+            started: Instant::now(),
         }
     }
 
@@ -236,12 +240,7 @@ impl Publisher {
         let Some(number) = denied.queues.first() else {
             return;
         };
-        let now = self.broker.wall_now().as_millis();
-        let due = |last: u64| (last.abs_diff(now) >= WARN_EVERY_MILLIS).then_some(now);
-        if self
-            .warned_at
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, due)
-            .is_ok()
+        if self.warnings.is_due(self.started.elapsed())
             && let Some(topic) = self.broker.topics().get(key)
             && let Some(subscription) = topic.subscriptions.get(number)
         {

@@ -14,8 +14,7 @@ use crate::handle::route::Route;
 use crate::partition::taps::Tap;
 use crate::partition::topic_table::{KnownTopic, TopicTable};
 use crate::protocol::error::BrokerError;
-use crate::protocol::request::{Answer, Look, Named, Reply, Request, Write};
-use crate::protocol::share::Pool;
+use crate::protocol::request::{Answer, Look, Named, Request, Write};
 
 /// How long a follower may take to apply what the leader has.
 const CATCH_UP: Duration = Duration::from_secs(5);
@@ -109,12 +108,9 @@ impl Broker {
         }
     }
 
-    /// Begins to watch what the subscriptions of a topic get, unless its account has `own_max` taps.
-    pub fn tap(&self, key: TopicKey, own_max: Option<u32>) -> Result<Arc<Tap>, BrokerError> {
-        self.resources()
-            .taps
-            .open(key, own_max)
-            .map_err(|shortage| Reply::of_shortage(shortage, Pool::Polls).into())
+    /// Begins to watch what the subscriptions of a topic get. The caller limits how many taps there are.
+    pub fn tap(&self, key: TopicKey) -> Arc<Tap> {
+        self.resources().taps.open(key)
     }
 
     async fn ask_about_topic<A: Answer>(&self, command: Command) -> Result<A, BrokerError> {

@@ -3,12 +3,9 @@
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use admission::{Resource, Shortage};
 use tokio::sync::Notify;
 use types::{TenantId, TopicKey};
 
-/// Most taps of a node. No account gets more than it leaves free.
-const TAPS_MAX: u64 = 256;
 /// The most that may wait for one reader. Beyond it the oldest messages are skipped.
 const TAP_BYTES: usize = 1 << 20;
 /// What waits for the readers of one account is at most one part in so many of the bytes that may be in flight.
@@ -100,29 +97,19 @@ impl Taps {
         }
     }
 
-    pub(crate) fn open(&self, key: TopicKey, own_max: Option<u32>) -> Result<Arc<Tap>, Shortage> {
-        let (mut by_topic, mut all, mut own) = (lock(&self.by_topic), 0, 0);
-        by_topic.retain(|other, taps| {
+    pub(crate) fn open(&self, key: TopicKey) -> Arc<Tap> {
+        let mut by_topic = lock(&self.by_topic);
+        by_topic.retain(|_, taps| {
             taps.retain(|tap| tap.strong_count() > 0);
-            all += taps.len() as u64;
-            own += if other.tenant == key.tenant {
-                taps.len() as u64
-            } else {
-                0
-            };
             !taps.is_empty()
         });
-        if own_max.is_some_and(|max| own >= max.into()) {
-            return Err(Shortage::Own);
-        }
-        Resource::Streams.rule(TAPS_MAX).admit(all, own, 1)?;
         let (tap, tenant) = (Arc::default(), key.tenant);
         by_topic.entry(key).or_default().push(Arc::downgrade(&tap));
         let bytes_max = self.tap_bytes_max(&by_topic, tenant);
         for other in topics_of(&by_topic, tenant).flatten().filter_map(Weak::upgrade) {
             lock(&other.waiting).skip_down_to(bytes_max);
         }
-        Ok(tap)
+        tap
     }
 
     pub(crate) fn push(&self, key: &TopicKey, content: &Arc<[u8]>) {
@@ -165,7 +152,7 @@ mod tests {
     #[test]
     fn a_slow_reader_is_told_what_it_missed_and_gets_the_newest() {
         let (taps, key) = (Taps::new(u64::MAX), key("000000000001"));
-        let tap = taps.open(key.clone(), None).unwrap();
+        let tap = taps.open(key.clone());
         let content = |number| Arc::from(vec![number; TAP_BYTES / 3]);
         (0..5).for_each(|number| taps.push(&key, &content(number)));
         let expected = [
@@ -185,7 +172,7 @@ mod tests {
                 name: name.parse().unwrap(),
                 ..key(tenant)
             };
-            let tap = taps.open(key.clone(), None).unwrap();
+            let tap = taps.open(key.clone());
             (0..10).for_each(|_| taps.push(&key, &content));
             tap
         };
@@ -193,29 +180,5 @@ mod tests {
         let other = fill("000000000002", "a");
         let own = ["a", "b", "c", "d"].map(|name| fill("000000000001", name));
         assert_eq!((own.map(waiting), waiting(other)), ([2; 4], 8));
-    }
-
-    #[test]
-    fn operators_read_how_many_there_are() {
-        let row = format!("| open streams of topics (`/stream`) | {TAPS_MAX} on each node |");
-        assert!(include_str!("../../../../docs/operations/tenants.md").contains(&row));
-    }
-
-    #[test]
-    fn an_account_leaves_taps_for_the_others() {
-        let taps = Taps::new(u64::MAX);
-        let mut open = Vec::from_iter(std::iter::from_fn(|| taps.open(key("000000000001"), None).ok()));
-        assert_eq!(open.len() as u64, TAPS_MAX / 2);
-        assert!(taps.open(key("000000000002"), None).is_ok());
-        open.pop();
-        assert!(taps.open(key("000000000001"), None).is_ok());
-    }
-
-    #[test]
-    fn an_account_has_no_more_taps_than_its_limit() {
-        let taps = Taps::new(u64::MAX);
-        let open = |tenant| Vec::from_iter(std::iter::from_fn(|| taps.open(key(tenant), Some(3)).ok()));
-        let (first, second) = (open("000000000001"), open("000000000002"));
-        assert_eq!((first.len(), second.len()), (3, 3));
     }
 }

@@ -67,7 +67,8 @@ impl Call for ListJobs {
         let summary = context.broker.job_summary(key.clone()).await?;
         let remembered = u64::try_from(summary.remembered.as_millis()).unwrap_or(u64::MAX);
         let since = context.broker.wall_now().as_millis().saturating_sub(remembered);
-        let page = path.pictures.read(context.broker, key.tenant, |picture| {
+        let pictures = &path.resources.pictures;
+        let page = pictures.read(context.broker, key.tenant, |picture| {
             let jobs = picture.list(summary.home, &search, max + 1);
             context.reply(&Page {
                 jobs: jobs

@@ -49,7 +49,8 @@ impl Call for ShowQuarantine {
             query.payload_version,
         )?;
         let home = context.broker.job_summary(key.clone()).await?.home;
-        let reply = path.pictures.read(context.broker, key.tenant, |picture| {
+        let pictures = &path.resources.pictures;
+        let reply = pictures.read(context.broker, key.tenant, |picture| {
             let quarantine = picture.quarantine(home, &filter);
             let groups = quarantine.groups.iter().map(|group| Group {
                 code: group.code,

@@ -40,7 +40,7 @@ impl Call for StartReplay {
         let filter = filter(body.code.as_deref(), body.kind.as_deref(), body.payload_version)?;
         let until = body.until.map(|text| time("until", &text)).transpose()?;
         let home = context.broker.job_summary(key.clone()).await?.home;
-        let pictures = path.pictures;
+        let pictures = &path.resources.pictures;
         let count = match until {
             // The count decides which jobs are replayed, so it is not taken from a shared picture.
             Some(until) => {

@@ -52,9 +52,8 @@ impl Call for StreamTopic {
         };
         let body = data(&json!({ "status": "connected", "topic": name.given })).into();
         let stream = EventStream {
-            tap: context
-                .broker
-                .tap(name.topic.clone(), context.options.requests_per_tenant_max)?,
+            permit: place.resources.acquire_stream(name.topic.tenant)?,
+            tap: context.broker.tap(name.topic.clone()),
             topic: name.topic,
             name: name.given,
             queue: name.queue,

@@ -9,6 +9,7 @@ use std::sync::OnceLock;
 use std::task::{Poll, ready};
 use std::time::{Duration, Instant};
 
+use admission::Resource;
 use api_core::{Answer, Refusal, Request, Sequel, Trust};
 use api_router::{explain_other_service, refusal};
 use http::StatusCode;
@@ -66,7 +67,7 @@ enum BodyError {
 }
 
 /// The bodies of all requests take all the room that there is for them.
-const OVERLOADED: BodyError = BodyError::Refused(Refusal::Overloaded);
+const OVERLOADED: BodyError = BodyError::Refused(Refusal::Overloaded(Resource::RequestBodies));
 
 impl From<ChunkedError> for BodyError {
     fn from(error: ChunkedError) -> Self {
@@ -209,7 +210,7 @@ impl DataPlane {
             Some(Refusal::Stopping)
         } else if proxied.is_some_and(Proxied::is_over_limit) {
             self.admission.count_refusal(RefusalReason::AddressConnections);
-            Some(Refusal::Overloaded)
+            Some(Refusal::Overloaded(Resource::Connections))
         } else {
             self.is_other_page(request).then_some(Refusal::CrossOrigin)
         }
@@ -327,7 +328,7 @@ impl DataPlane {
         last: &mut LastAccount,
     ) -> io::Result<Next> {
         let started = Instant::now();
-        if reason == Refusal::Overloaded {
+        if matches!(reason, Refusal::Overloaded(_)) {
             // Otherwise those for whom there is no room would take all the time by trying again.
             self.refused.wait_for_room(request.client).await;
         }

@@ -84,7 +84,7 @@ fn plane(broker: &Broker) -> DataPlane {
         is_dev: true,
     };
     let verifier = Verifier::new(Mode::Dev, options.region.clone(), []);
-    let api = Api::new(broker.clone(), Arc::new(verifier), options);
+    let api = Api::new(broker.clone(), Arc::new(verifier), options, &metrics.resources);
     DataPlane {
         api,
         health: Health {

@@ -108,7 +108,8 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
         gate: Gate::new(options.admin.token.clone(), options.auth.dev).with_operators(&directory, &broker),
         queues: AreTried::new(&options.queues, &options.declared_topics),
     };
-    let api = api(options, &broker, verifier.clone(), open_files, sqs.address.port());
+    let api_options = api_options(options, open_files, sqs.address.port());
+    let api = Api::new(broker.clone(), verifier.clone(), api_options, &metrics.resources);
     let host = sqs.address.to_string();
     let plane = control_plane(options, &api, directory, host, health.clone(), metrics.clone());
     let extra_pages = ExtraPages::new(options, &plane);
@@ -470,8 +471,8 @@ fn directory(options: &Options) -> (Arc<Verifier>, Arc<Directory>) {
     (verifier, Arc::new(directory))
 }
 
-fn api(options: &Options, broker: &Broker, verifier: Arc<Verifier>, open_files: OpenFiles, port: u16) -> Api {
-    let api_options = ApiOptions {
+fn api_options(options: &Options, open_files: OpenFiles, port: u16) -> ApiOptions {
+    ApiOptions {
         region: options.server.region.clone(),
         public_url: options.server.public_url.clone(),
         is_https: options.server.tls.is_some(),
@@ -486,8 +487,7 @@ fn api(options: &Options, broker: &Broker, verifier: Arc<Verifier>, open_files: 
             options,
             Arc::new(SecretBox::new(options.auth.seal_key.as_ref())),
         ),
-    };
-    Api::new(broker.clone(), verifier, api_options)
+    }
 }
 
 /// Returns what each of the two ports knows about addresses. They share the proxies, so that each warning comes once.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use api_core::may_tell;
+use api_core::may_warn;
 use api_core::topic_policy::SUBSCRIBE;
 use broker::KnownTopic;
 use http::Uri;
@@ -102,7 +102,7 @@ impl Action for Subscribe {
                 "Attributes Reason: Subscription already exists with different attributes",
             ));
         }
-        if known.queue.is_none() && may_tell() {
+        if known.queue.is_none() && may_warn() {
             tracing::warn!(topic = %key, protocol = request.protocol, "this protocol is not delivered: the subscription gets no messages");
         }
         let subscription_arn = match known.is_pending && !context.is_set("ReturnSubscriptionArn") {

@@ -7,4 +7,5 @@ mod isolation;
 mod limits;
 mod protocol;
 mod requests;
+mod throttling;
 mod world;

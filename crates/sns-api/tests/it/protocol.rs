@@ -1,10 +1,11 @@
 //! The XML of answers, the choice of the service, and the refusals of the server itself.
 
+use admission::Resource;
 use api_core::{Answer, Refusal, Request};
-use auth::{Header, Mode};
+use auth::Header;
 use serde_json::json;
 
-use crate::world::{OWNER, QUEUES, TOPICS, World, api, credential, head, post};
+use crate::world::{OWNER, QUEUES, TOPICS, World, busy_api, credential, head, post};
 
 const NAMESPACE: &str = "xmlns=\"http://sns.amazonaws.com/doc/2010-03-31/\"";
 
@@ -81,7 +82,8 @@ async fn the_target_then_the_scope_then_the_action_selects_the_service() {
 #[tokio::test]
 async fn refusals_for_load_have_the_form_of_sns() {
     let (world, signed) = (World::new().await, credential(OWNER, "sns"));
-    let busy = post(&api(&world.broker, Mode::Dev, Some(0)), &[], "Action=ListTopics").await;
+    let (api, _permit) = busy_api(&world.broker, &Default::default()).await;
+    let busy = post(&api, &[], "Action=ListTopics").await;
     assert_eq!(
         (busy.code, busy.tenant),
         (api_core::THROTTLED, OWNER.parse().ok())
@@ -93,7 +95,11 @@ async fn refusals_for_load_have_the_form_of_sns() {
     let refuse = |kind| api_router::refusal(&head(&headers), b"", kind);
     for (answer, status, code) in [
         (busy, 429, "Throttled"),
-        (refuse(Refusal::Overloaded), 503, "ServiceUnavailable"),
+        (
+            refuse(Refusal::Overloaded(Resource::RequestBodies)),
+            503,
+            "ServiceUnavailable",
+        ),
         (refuse(Refusal::Internal), 500, "InternalError"),
     ] {
         assert_eq!(answer.status, status);

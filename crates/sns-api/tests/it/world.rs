@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use api_core::{Answer, ApiOptions, Request, Trust};
+use admission::{Meters, Permit};
+use api_core::{Answer, ApiOptions, Exchange, Request, Trust};
 use api_router::Api;
 use auth::{Header, Headers, Key, ManagedKey, Mode, Secret, Verifier};
 use broker::{Broker, BrokerOptions, Commit, HeldLimits, Limits, ManualClock, Observer, SeededRandom};
@@ -10,6 +11,7 @@ use journal::{LocalJournal, LocalOptions};
 use serde_json::{Value, json};
 use simulator::SimDisk;
 use types::{TenantId, TopicKey, WallTime};
+use wire::{Dialect, Protocol};
 
 pub(crate) const OWNER: &str = "000000000000";
 pub(crate) const TOPICS: &str = "arn:aws:sns:us-east-1:000000000000:";
@@ -42,7 +44,7 @@ impl World {
     pub(crate) async fn new() -> Self {
         let broker = start();
         let world = Self {
-            api: api(&broker, Mode::Dev, None),
+            api: api(&broker, Mode::Dev, None, &Meters::default()),
             broker,
         };
         world.ok("CreateTopic", json!({"Name": "t"})).await;
@@ -82,7 +84,7 @@ impl World {
             }
             ("nobody", _) => {
                 post(
-                    &api(&self.broker, Mode::Keys, None),
+                    &api(&self.broker, Mode::Keys, None, &Meters::default()),
                     &[accept],
                     &form(action, input),
                 )
@@ -175,7 +177,19 @@ fn flatten(path: &str, value: &Value, pairs: &mut Vec<(String, String)>) {
     }
 }
 
-pub(crate) fn api(broker: &Broker, mode: Mode, requests_per_tenant_max: Option<u32>) -> Api {
+/// Returns an API on which the owner has as many requests in progress as it may, until the permit is dropped.
+pub(crate) async fn busy_api(broker: &Broker, meters: &Meters) -> (Api, Permit) {
+    let api = api(broker, Mode::Dev, Some(1), meters);
+    let (head, mut exchange) = (head(&[]), Exchange::new(Protocol::QueryXml, &[]));
+    let (_, permit) = api
+        .core
+        .admit(Dialect::Sns, &mut exchange, &head, &[])
+        .await
+        .unwrap();
+    (api, permit)
+}
+
+pub(crate) fn api(broker: &Broker, mode: Mode, requests_per_tenant_max: Option<u32>, meters: &Meters) -> Api {
     let options = ApiOptions {
         region: "us-east-1".parse().unwrap(),
         public_url: None,
@@ -197,7 +211,7 @@ pub(crate) fn api(broker: &Broker, mode: Mode, requests_per_tenant_max: Option<u
         expires: None,
     });
     verifier.direct([], keys);
-    Api::new(broker.clone(), Arc::new(verifier), options)
+    Api::new(broker.clone(), Arc::new(verifier), options, meters)
 }
 
 fn start() -> Broker {

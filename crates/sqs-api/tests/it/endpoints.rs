@@ -1,5 +1,6 @@
 //! Addresses, headers, content negotiation and accounts: what a case file cannot say.
 
+use admission::Resource;
 use api_core::Refusal;
 use auth::Mode;
 use http::Request;
@@ -389,7 +390,11 @@ fn the_server_refuses_in_the_protocol_of_the_request() {
     for (kind, status, code) in [
         (Refusal::BodyTooLarge, 413, "RequestEntityTooLarge"),
         (Refusal::BodyIncomplete, 408, "RequestTimeout"),
-        (Refusal::Overloaded, 503, "ServiceUnavailable"),
+        (
+            Refusal::Overloaded(Resource::RequestBodies),
+            503,
+            "ServiceUnavailable",
+        ),
         (Refusal::Stopping, 503, "ServiceUnavailable"),
         (Refusal::Internal, 500, "InternalFailure"),
     ] {

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use admission::Resource;
 use api_core::Refusal;
 use auth::Mode;
 use http::Request;
@@ -164,7 +165,7 @@ fn errors_of_protocols(seen: &mut Seen) {
     for kind in [
         Refusal::BodyTooLarge,
         Refusal::BodyIncomplete,
-        Refusal::Overloaded,
+        Refusal::Overloaded(Resource::RequestBodies),
         Refusal::Internal,
     ] {
         seen.json(&refuse(&head(true), kind));

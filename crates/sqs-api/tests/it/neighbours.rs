@@ -58,6 +58,11 @@ fn an_account_that_takes_all_deduplication_ids_it_can_get_leaves_some_for_others
         refusal.body
     );
     assert!(refusal.body.contains("deduplication ids"), "{}", refusal.body);
+    assert!(
+        refusal
+            .body
+            .contains(admission::Resource::DeduplicationIds.noun())
+    );
     assert_eq!(send(&world, 7).code, "ok", "a repeated message adds nothing");
     (0..100).for_each(|id| works(&world, NEIGHBOUR, "q.fifo", id));
     // The ids are the state's: a restart counts them as they were.

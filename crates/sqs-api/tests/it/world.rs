@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use api_core::{Answer, ApiOptions, Refusal};
+use api_core::{Answer, ApiOptions, Exchange, Refusal};
 use api_router::Api;
 use auth::{Header, Headers, Mode, Verifier};
 use broker::{
@@ -17,6 +17,7 @@ use journal::{Disk, LocalJournal, LocalOptions};
 use queue_core::{OperatorChange, Quotas};
 use simulator::SimDisk;
 use types::{Region, WallTime};
+use wire::{Dialect, Protocol};
 
 /// The address that clients of a world use.
 pub(crate) const HOST: &str = "localhost:4100";
@@ -37,6 +38,7 @@ pub(crate) struct World {
     mode: Mode,
     public_url: Option<String>,
     hour: Hour,
+    _in_progress: Option<admission::Permit>,
     runtime: tokio::runtime::Runtime,
 }
 
@@ -127,6 +129,7 @@ impl World {
             mode,
             public_url: public_url.map(str::to_owned),
             hour: Hour::default(),
+            _in_progress: None,
             runtime: tokio::runtime::Builder::new_current_thread()
                 .enable_time()
                 .build()
@@ -142,7 +145,12 @@ impl World {
             ..world.api.core.options().clone()
         };
         let verifier = Verifier::new(Mode::Dev, options.region.clone(), []);
-        world.api = Api::new(world.broker.clone(), Arc::new(verifier), options);
+        world.api = Api::new(
+            world.broker.clone(),
+            Arc::new(verifier),
+            options,
+            &Default::default(),
+        );
         world
     }
 
@@ -166,10 +174,14 @@ impl World {
         self.runtime.block_on(self.broker.receive(key, options)).unwrap()
     }
 
-    /// Makes a server that works on no request of any tenant, as if each had too many already.
+    /// Makes a server on which the default account has as many requests in progress as it may.
     pub(crate) fn busy() -> Self {
         let mut world = Self::new();
-        world.api = api(&world.broker, world.mode, None, Some(0));
+        world.api = api(&world.broker, world.mode, None, Some(1));
+        let (parts, ()) = Request::new(()).into_parts();
+        let (head, mut exchange) = (head(&parts, &[]), Exchange::new(Protocol::Json, &[]));
+        let admitted = world.api.core.admit(Dialect::Sqs, &mut exchange, &head, &[]);
+        world._in_progress = Some(world.runtime.block_on(admitted).unwrap().1);
         world
     }
 
@@ -360,7 +372,7 @@ fn api(broker: &Broker, mode: Mode, public_url: Option<&str>, requests_per_tenan
         topics: Default::default(),
         is_dev: mode == Mode::Dev,
     };
-    Api::new(broker.clone(), verifier, options)
+    Api::new(broker.clone(), verifier, options, &Default::default())
 }
 
 /// Returns a form that is posted.
