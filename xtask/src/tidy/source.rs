@@ -99,6 +99,7 @@ pub(super) fn code_part(masked: &str) -> &str {
     let is_inline = |after: &str| {
         after
             .trim_start()
+            .trim_start_matches("pub(crate) ")
             .strip_prefix("mod ")
             .is_some_and(|rest| rest.find('{') < rest.find(';').or(Some(usize::MAX)))
     };
@@ -142,6 +143,8 @@ mod tests {
     fn the_code_part_ends_where_the_tests_begin() {
         let text = "fn a() {}\n\n#[cfg(test)]\nmod tests {\n    fn b() {}\n}\n";
         assert_eq!(code_part(text), "fn a() {}\n\n");
+        let shared = "fn a() {}\n\n#[cfg(test)]\npub(crate) mod tests {\n}\n";
+        assert_eq!(code_part(shared), "fn a() {}\n\n");
         let declared = "#[cfg(test)]\nmod tests;\nfn a() {}\n\n#[cfg(test)]\nfn only_in_tests() {}\n";
         assert_eq!(code_part(declared), declared);
     }
