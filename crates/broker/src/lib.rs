@@ -61,7 +61,6 @@ pub use protocol::request::{
     Input, Look, Named, QueueDescription, QueuePage, Read, Receive, ReceivedMessage, Reply, Request, Shown,
     Submitted, Taken, WaiterId, Write,
 };
-pub use protocol::share::Pool;
 pub use queue_core::{LEVEL, level_max};
 pub use store::{
     Contents, ContentsSnapshot, Held, Progress, Recovered, Restoring, Stored, recover, write_snapshot,

@@ -13,7 +13,6 @@ use crate::capacity::memory::ProcessMemory;
 use crate::capacity::room::{Headroom, SMALL_ACCOUNT_BYTES};
 use crate::capacity::shares::{Share, Shares, State, Totals};
 use crate::protocol::request::Reply;
-use crate::protocol::share::Pool;
 
 /// The deduplication ids of an account that still counts as small: 2,048 receives that can be repeated.
 const FEW_IDS: u64 = 16_384;
@@ -124,14 +123,14 @@ impl Capacity {
 
     /// Refuses a long poll while so many wait in this partition, and so many for its account.
     pub(crate) fn admit_poll(&self, all: u64, own: u64) -> Result<(), Reply> {
-        take(self.shares.polls(all, own), 1, Pool::Polls).map_err(|refusal| self.count(refusal))
+        take(self.shares.polls(all, own), 1).map_err(|refusal| self.count(refusal))
     }
 
     /// Returns the answer to a request that has waited too long for its commit.
     pub(crate) fn throttle_request(&self) -> Reply {
         self.count(Refusal(
             Some(Resource::InboxRequests),
-            Reply::Throttled(Pool::Requests),
+            Reply::Throttled(Resource::InboxRequests),
         ))
     }
 
@@ -189,11 +188,7 @@ impl Capacity {
         let quota = partition.check_bytes(tenant, added.bytes);
         quota.map_err(|error| Refusal(None, Reply::Refused(error)))?;
         if added.ids > 0 {
-            take(
-                self.shares.ids(partition, tenant),
-                added.ids,
-                Pool::DeduplicationIds,
-            )?;
+            take(self.shares.ids(partition, tenant), added.ids)?;
         }
         if added.memory > 0 {
             self.check_memory(partition, tenant, added.memory)
@@ -203,9 +198,9 @@ impl Capacity {
     }
 
     fn check_memory(&mut self, partition: &Partition, tenant: TenantId, more: u64) -> Result<(), Refusal> {
-        take(self.shares.memory(partition, tenant), more, Pool::Memory)?;
+        take(self.shares.memory(partition, tenant), more)?;
         self.check_process(partition, tenant, more)?;
-        take(self.shares.snapshot(partition, tenant), more, Pool::Memory)
+        take(self.shares.snapshot(partition, tenant), more)
             .map_err(|_| out_of_memory(Resource::SnapshotMemory))
     }
 
@@ -353,18 +348,14 @@ impl Capacity {
     }
 }
 
-/// Decides whether an account may take `more`. A throttled client is told of `pool`.
-fn take(share: Share, more: u64, pool: Pool) -> Result<(), Refusal> {
-    let reply = |shortage| match shortage {
-        Shortage::Own => Reply::Throttled(pool),
-        Shortage::All => Reply::NotTaken,
-    };
+/// Decides whether an account may take `more`.
+fn take(share: Share, more: u64) -> Result<(), Refusal> {
     let verdict = share.rule.admit(share.all, share.own, more);
-    verdict.map_err(|shortage| Refusal(Some(share.resource), reply(shortage)))
+    verdict.map_err(|shortage| Refusal(Some(share.resource), Reply::of_shortage(shortage, share.resource)))
 }
 
 fn out_of_memory(resource: Resource) -> Refusal {
-    Refusal(Some(resource), Reply::Throttled(Pool::Memory))
+    Refusal(Some(resource), Reply::Throttled(Resource::StateMemory))
 }
 
 /// Returns the account of a command that creates or configures a queue, or is about a topic.
@@ -476,7 +467,7 @@ mod tests {
         assert_eq!(capacity.admit_poll(half - 1, half - 1), Ok(()));
         assert_eq!(
             capacity.admit_poll(half, half),
-            Err(Reply::Throttled(Pool::Polls))
+            Err(Reply::Throttled(Resource::LongPolls))
         );
         assert_eq!(capacity.admit_poll(half, 0), Ok(()));
     }

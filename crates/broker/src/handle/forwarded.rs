@@ -14,7 +14,7 @@ use crate::partition::handle::PartitionHandle;
 use crate::partition::resources::Window;
 use crate::protocol::error::BrokerError;
 use crate::protocol::forward::{
-    EMPTY_BYTES_MAX, RIGHTS_LEVEL, decode_request, delivery_bytes_max, encode_reply, share_level,
+    EMPTY_BYTES_MAX, RIGHTS_LEVEL, decode_request, delivery_bytes_max, encode_reply, has_code,
 };
 use crate::protocol::request::{Receive, ReceivedMessage, Reply, Request, Taken};
 use crate::store::Held;
@@ -89,7 +89,7 @@ impl Route<'_> {
             }
         };
         let is_unknown =
-            matches!(reply, Reply::Throttled(pool) if self.partition.level() < share_level(pool));
+            matches!(reply, Reply::Throttled(resource) if !has_code(resource, self.partition.level()));
         let reply = if is_unknown { Reply::NotTaken } else { reply };
         let bytes = encode_reply(&reply);
         match permits {
@@ -185,7 +185,7 @@ fn reply_of(refusal: BrokerError) -> Reply {
         BrokerError::Queue(error) => Reply::Refused(error),
         BrokerError::Overloaded => Reply::NotTaken,
         BrokerError::NoRoom => Reply::NoRoom,
-        BrokerError::Throttled(pool) => Reply::Throttled(pool),
+        BrokerError::Throttled(resource) => Reply::Throttled(resource),
         BrokerError::Unknown => Reply::Unknown,
         // Nothing was done: whoever leads next can do it.
         BrokerError::NoLeader | BrokerError::Recovering | BrokerError::Stopping => {

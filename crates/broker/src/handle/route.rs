@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use admission::Permit;
+use admission::{Permit, Resource};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use queue_core::{AttributeChange, Command, JOBS_LEVEL, QueueError};
@@ -22,7 +22,6 @@ use crate::protocol::error::BrokerError;
 use crate::protocol::forward::{decode_reply, encode_request};
 use crate::protocol::forwarder::{ForwardError, Forwarder};
 use crate::protocol::request::{Answer, Input, Look, Read, Reply, Request};
-use crate::protocol::share::Pool;
 
 /// How long a request is tried again that no node has taken.
 pub(super) const TRY_FOR: Duration = Duration::from_secs(2);
@@ -130,7 +129,7 @@ impl<'a> Route<'a> {
                 self.ask_own(request.clone()).await?
             } else {
                 let entered = timeout(PATIENCE, self.enter_window(&request)).await;
-                let _window = entered.map_err(|_| BrokerError::Throttled(Pool::Requests))?;
+                let _window = entered.map_err(|_| BrokerError::Throttled(Resource::InboxRequests))?;
                 self.forward(&request, PATIENCE)
                     .await?
                     .unwrap_or_else(reply_of_loss)
@@ -181,7 +180,7 @@ impl<'a> Route<'a> {
             .await;
         if receiver.is_some() && answer.as_ref().is_ok_and(Bytes::is_empty) {
             // The receive is not settled, so its messages go back.
-            return Err(BrokerError::Throttled(Pool::Contents));
+            return Err(BrokerError::Throttled(Resource::Contents));
         }
         let reply = answer.and_then(|bytes| {
             decode_reply(&bytes).map_err(|reason| {

@@ -146,7 +146,7 @@ impl<B: AsRef<[u8]>, P> AsRef<[u8]> for Counted<B, P> {
 mod tests {
     use super::*;
 
-    const THROTTLED: BrokerError = BrokerError::Throttled(crate::Pool::Contents);
+    const THROTTLED: BrokerError = BrokerError::Throttled(Resource::Contents);
 
     fn pool(limits: BudgetLimits) -> Arc<ContentsPool> {
         Arc::new(ContentsPool::new(limits, &Meters::default()))

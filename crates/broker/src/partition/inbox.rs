@@ -12,7 +12,6 @@ use types::TenantId;
 
 use crate::protocol::error::BrokerError;
 use crate::protocol::request::{Input, Reply};
-use crate::protocol::share::Pool;
 use crate::scheduler::Waiting;
 
 /// How much may wait for the commit thread; beyond it clients are told to come back later.
@@ -160,7 +159,7 @@ impl<R> Inbox<R> {
         let own = state.held_by(tenant);
         let refuse = |resource, shortage| {
             self.meters.count_refusal(resource);
-            Err(Reply::of_shortage(shortage, Pool::Requests).into())
+            Err(Reply::of_shortage(shortage, Resource::InboxRequests).into())
         };
         if let Err(shortage) = self.requests.admit(all.requests, own.requests, 1) {
             return refuse(Resource::InboxRequests, shortage);

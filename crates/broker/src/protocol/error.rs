@@ -1,9 +1,9 @@
 //! Why a request was not answered with an outcome.
 
+use admission::{Resource, Shortage};
 use queue_core::{QueueError, TopicError};
 
 use crate::protocol::request::Reply;
-use crate::protocol::share::{Pool, Shortage};
 
 /// Why a request was not answered with an outcome.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -19,7 +19,7 @@ pub enum BrokerError {
     NoRoom,
     /// The account has its share of what all use together: nothing was done, and a later try may succeed.
     #[error("the account has its share of the {} that there is room for", .0.noun())]
-    Throttled(Pool),
+    Throttled(Resource),
     /// It may have happened or not: a later try tells.
     #[error("the outcome is not known")]
     Unknown,
@@ -42,7 +42,7 @@ impl From<TopicError> for BrokerError {
 
 pub(crate) fn refusal_of_contents(shortage: Shortage) -> BrokerError {
     match shortage {
-        Shortage::Own => BrokerError::Throttled(Pool::Contents),
+        Shortage::Own => BrokerError::Throttled(Resource::Contents),
         Shortage::All => BrokerError::Overloaded,
     }
 }
@@ -54,7 +54,7 @@ impl From<Reply> for BrokerError {
             Reply::Refused(error) => Self::Queue(error),
             Reply::NotTaken => Self::Overloaded,
             Reply::NoRoom => Self::NoRoom,
-            Reply::Throttled(pool) => Self::Throttled(pool),
+            Reply::Throttled(resource) => Self::Throttled(resource),
             Reply::NotLeader { .. } => Self::NoLeader,
             Reply::Unknown
             | Reply::Done

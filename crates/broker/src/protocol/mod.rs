@@ -6,4 +6,3 @@ pub(crate) mod forward;
 pub(crate) mod forwarder;
 pub(crate) mod random;
 pub(crate) mod request;
-pub(crate) mod share;

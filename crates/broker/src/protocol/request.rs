@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use admission::{Resource, Shortage};
 use job_core::{Job, JobId, Picture, Word};
 use journal::File;
 use queue_core::{
@@ -12,7 +13,6 @@ use queue_core::{
 use tokio::sync::oneshot;
 use types::{LogIndex, QueueId, QueueKey, QueueName, TenantId, Term, Timestamp, WallTime, limits};
 
-use crate::protocol::share::{Pool, Shortage};
 use crate::store::Held;
 
 /// Names one receive, so that it can be cancelled while it waits.
@@ -391,7 +391,7 @@ pub enum Reply {
     /// It did not happen, and will not: the disk has no room for more messages.
     NoRoom,
     /// It did not happen, and will not: the account has its share of what all use together.
-    Throttled(Pool),
+    Throttled(Resource),
     /// It did not happen, and will not: another node leads, or none.
     NotLeader {
         /// How long a receive has still to wait that was waiting already.
@@ -442,10 +442,10 @@ answers! {
 }
 
 impl Reply {
-    /// Returns the answer to whoever gets nothing of a pool.
-    pub(crate) const fn of_shortage(shortage: Shortage, pool: Pool) -> Self {
+    /// Returns the answer to an account that gets no more of a resource.
+    pub(crate) const fn of_shortage(shortage: Shortage, named: Resource) -> Self {
         match shortage {
-            Shortage::Own => Self::Throttled(pool),
+            Shortage::Own => Self::Throttled(named),
             Shortage::All => Self::NotTaken,
         }
     }

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use broker::{Look, Named, Pool, Read, Receive, Reply, Request, Write};
+use admission::Resource;
+use broker::{Look, Named, Read, Receive, Reply, Request, Write};
 use queue_core::{
     Command, LEVEL, OperatorChange, PeekOptions, Publish, PublishEntry, QueueError, SharedContent,
 };
@@ -346,7 +347,7 @@ fn slow_sends(accounts: u64, is_stopping: bool) -> Vec<Reply> {
 
 #[test]
 fn requests_are_refused_after_a_second_of_the_work_of_their_own_account() {
-    let is_throttled = |reply: &Reply| *reply == Reply::Throttled(Pool::Requests);
+    let is_throttled = |reply: &Reply| *reply == Reply::Throttled(Resource::InboxRequests);
     for own in slow_sends(3, false).chunks(10) {
         assert!(own[..4].iter().all(|reply| matches!(reply, Reply::Enqueued(_))));
         assert!(own[4..].iter().all(is_throttled));

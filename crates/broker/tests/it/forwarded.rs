@@ -5,8 +5,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use admission::Resource;
 use broker::{
-    Held, Pool, QueueDescription, QueuePage, Read, Receive, Reply, Request, Taken, WaiterId, decode_reply,
+    Held, QueueDescription, QueuePage, Read, Receive, Reply, Request, Taken, WaiterId, decode_reply,
     decode_request, encode_reply, encode_request,
 };
 use job_core::{Refused, Word};
@@ -339,11 +340,11 @@ fn reply() -> impl Strategy<Value = Reply> {
         Just(Reply::NotTaken),
         Just(Reply::NoRoom),
         sample::select(vec![
-            Pool::DeduplicationIds,
-            Pool::Polls,
-            Pool::Requests,
-            Pool::Contents,
-            Pool::Memory
+            Resource::DeduplicationIds,
+            Resource::LongPolls,
+            Resource::InboxRequests,
+            Resource::Contents,
+            Resource::StateMemory
         ])
         .prop_map(Reply::Throttled),
         option::of(duration()).prop_map(|wait_left| Reply::NotLeader { wait_left }),
@@ -717,7 +718,7 @@ fn replies() -> Vec<(&'static str, Reply)> {
                 taken: vec![taken.clone()],
             },
         ),
-        ("throttled", Reply::Throttled(Pool::DeduplicationIds)),
+        ("throttled", Reply::Throttled(Resource::DeduplicationIds)),
         (
             "claimed",
             Reply::ReceivedAfter {

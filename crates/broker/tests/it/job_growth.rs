@@ -1,6 +1,7 @@
 //! An account fills its share of memory with tiny jobs, receives them all, and then makes them grow in every way that it can.
 
-use broker::{BrokerError, Pool, Received};
+use admission::Resource;
+use broker::{BrokerError, Received};
 use job_core::{Checkpoint, Failure, FailureClass, ResultRef};
 use queue_core::{Handle, JobCall, JobStep, WorkStep};
 use types::QueueKey;
@@ -15,7 +16,7 @@ by_both_drivers!(
     jobs_that_end_leave_room_for_the_jobs_of_other_accounts,
 );
 
-const THROTTLED: Result<(), BrokerError> = Err(BrokerError::Throttled(Pool::Memory));
+const THROTTLED: Result<(), BrokerError> = Err(BrokerError::Throttled(Resource::StateMemory));
 
 struct Full {
     served: Served,

@@ -1,6 +1,7 @@
 //! Two partitions in one process: each has its own journal, and their accounts share the limits of the process.
 
-use broker::{Broker, BrokerError, BudgetLimits, Pool, ReceiveOptions};
+use admission::Resource;
+use broker::{Broker, BrokerError, BudgetLimits, ReceiveOptions};
 use simulator::SimDisk;
 use tokio::task::JoinHandle;
 use types::{QueueKey, TenantId};
@@ -59,7 +60,7 @@ impl Two {
             match self.send(partition, "m").await {
                 Ok(()) => sent += 1,
                 Err(refusal) => {
-                    assert_eq!(refusal, BrokerError::Throttled(Pool::Memory));
+                    assert_eq!(refusal, BrokerError::Throttled(Resource::StateMemory));
                     return sent;
                 }
             }

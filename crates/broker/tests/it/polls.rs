@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use broker::{Pool, Read, Receive, Reply, Request, WaiterId};
+use admission::Resource;
+use broker::{Read, Receive, Reply, Request, WaiterId};
 use queue_core::{AttributeChange, Command, QueueError};
 use types::QueueKey;
 
@@ -296,7 +297,10 @@ fn the_number_of_waiters_is_bounded_and_others_can_wait() {
         node.submit(Request::Receive(receive));
     }
     let refused = node.poll("q", 20);
-    assert_eq!(node.take_reply(refused), Some(Reply::Throttled(Pool::Polls)));
+    assert_eq!(
+        node.take_reply(refused),
+        Some(Reply::Throttled(Resource::LongPolls))
+    );
     assert_eq!(node.owner.parked(), PARKED_MAX);
     let neighbour = QueueKey {
         tenant: "000000000001".parse().unwrap(),

@@ -5,7 +5,8 @@ use std::sync::{Arc, Mutex};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use broker::{BrokerError, InboxLimits, Pool, ReceiveOptions, Received, Status};
+use admission::Resource;
+use broker::{BrokerError, InboxLimits, ReceiveOptions, Received, Status};
 use queue_core::{AttributeChange, Counters, QueueError, RedrivePolicy};
 use simulator::{Random, SimDisk};
 use tokio::time::timeout;
@@ -121,7 +122,7 @@ async fn a_full_inbox_refuses_and_loses_nothing_that_it_took(driver: Driver) {
         accepted.push(tokio::spawn(send(served.broker.clone(), n.to_string())));
         until("it waits", || served.broker.waiting() == n).await;
     }
-    let throttled = BrokerError::Throttled(Pool::Requests);
+    let throttled = BrokerError::Throttled(Resource::InboxRequests);
     assert_eq!(served.send("too many").await, Err(throttled.clone()));
     assert_eq!(served.receive(20).await.unwrap_err(), throttled);
     // Another account finds room: its requests are worth as much as those that wait.
@@ -174,7 +175,7 @@ async fn what_waits_is_bounded_although_batches_are_small(driver: Driver) {
             match poll_once(&mut sender) {
                 Poll::Pending => accepted.push(sender),
                 Poll::Ready(result) => {
-                    assert_eq!(result, Err(BrokerError::Throttled(Pool::Requests)));
+                    assert_eq!(result, Err(BrokerError::Throttled(Resource::InboxRequests)));
                     break;
                 }
             }
@@ -586,6 +587,6 @@ async fn a_read_counts_as_in_flight_after_its_client_has_gone() {
     drop(receiving);
     let sent = poll_once(&mut Box::pin(served.send("n")));
     served.gate.open();
-    assert_eq!(sent, Poll::Ready(Err(BrokerError::Throttled(Pool::Contents))));
+    assert_eq!(sent, Poll::Ready(Err(BrokerError::Throttled(Resource::Contents))));
     served.stop();
 }

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use broker::{BrokerError, Pool, ReceiveOptions, Received};
+use admission::Resource;
+use broker::{BrokerError, ReceiveOptions, Received};
 use job_core::{NewJob, Spec};
 use journal::{Journal, LocalJournal, LocalOptions, Replay, ReplayError};
 use queue_core::{Content, EnqueueEntry};
@@ -494,7 +495,7 @@ async fn contents_in_flight_are_bounded_and_a_refused_receive_takes_nothing(driv
     // Two answers of 4,000 bytes are on their way; a third would be too much.
     let held = [take(&served, "q", 1).await, take(&served, "q", 1).await];
     assert!(held.iter().all(|received| received.messages.len() == 1));
-    let throttled = BrokerError::Throttled(Pool::Contents);
+    let throttled = BrokerError::Throttled(Resource::Contents);
     assert_eq!(served.receive(0).await.err(), Some(throttled.clone()));
     let first = queue_core::PeekOptions {
         state: None,
@@ -554,7 +555,7 @@ async fn a_receive_gets_fewer_messages_if_not_all_fit(driver: Driver) {
         worker: None,
     };
     let refused = served.broker.receive(key("q"), repeatable).await.err();
-    assert_eq!(refused, Some(BrokerError::Throttled(Pool::Contents)));
+    assert_eq!(refused, Some(BrokerError::Throttled(Resource::Contents)));
     until("the refused ones are back", || {
         served.counts.now().given_back == 10
     })
@@ -592,7 +593,7 @@ async fn deduplication_ids_are_bounded_and_none_is_forgotten_early(driver: Drive
     let served = Served::with_queue(&settings).await;
     create(&served, "q.fifo").await;
     let began = std::time::Instant::now();
-    let throttled = Err(BrokerError::Throttled(Pool::DeduplicationIds));
+    let throttled = Err(BrokerError::Throttled(Resource::DeduplicationIds));
     let send = |number: u32| enqueue(&served, "q.fifo", fifo_entry("g", &number.to_string()));
     for number in 0..50 {
         send(number).await.unwrap();
@@ -641,7 +642,7 @@ async fn no_account_takes_all_the_memory(driver: Driver) {
         ..small(driver)
     };
     let served = Served::with_queue(&settings).await;
-    let throttled = Err(BrokerError::Throttled(Pool::Memory));
+    let throttled = Err(BrokerError::Throttled(Resource::StateMemory));
     let tag = |number: usize| vec![(format!("tag-{number}").into(), "x".repeat(1_000).into())];
     let create = async |account: &str, number: usize| {
         let key = QueueKey {
@@ -668,7 +669,7 @@ async fn no_account_takes_all_the_memory(driver: Driver) {
     assert!((50..100).contains(&messages), "{messages} messages");
     assert_eq!(
         served.send("1").await.unwrap_err(),
-        BrokerError::Throttled(Pool::Memory)
+        BrokerError::Throttled(Resource::StateMemory)
     );
     assert_eq!(served.broker.tag_queue(key("q"), tag(1)).await, throttled);
     served.take().await.unwrap();

@@ -15,8 +15,6 @@ mod reply;
 mod request;
 
 pub use reply::{ANSWER_BYTES_MAX, decode_reply, encode_reply};
-pub(crate) use reply::{EMPTY_BYTES_MAX, RIGHTS_LEVEL, delivery_bytes_max};
-pub(crate) use request::{
-    BEHIND_LEVEL, CONFIRMED_LEVEL, MEMORY_LEVEL, NAMED_LEVEL, REPEATED_LEVEL, share_level,
-};
+pub(crate) use reply::{EMPTY_BYTES_MAX, RIGHTS_LEVEL, delivery_bytes_max, has_code};
+pub(crate) use request::{BEHIND_LEVEL, CONFIRMED_LEVEL, MEMORY_LEVEL, NAMED_LEVEL, REPEATED_LEVEL};
 pub use request::{decode_request, encode_request};

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use admission::Resource;
 use queue_core::codec::{
     DecodeError, Decoder, postcard, put_block, put_length, put_optional_u32, put_postcard, put_u32, put_u64,
     repeat,
@@ -15,7 +16,6 @@ use crate::protocol::forward::fields::{
 };
 use crate::protocol::forward::refusal::{error, put_error};
 use crate::protocol::request::{QueueDescription, QueuePage, Reply, Submitted, Taken};
-use crate::protocol::share::Pool;
 use crate::store::Held;
 
 mod kind {
@@ -137,7 +137,7 @@ pub fn encode_reply(reply: &Reply) -> Vec<u8> {
         }
         Reply::Description(description) => put_description(out, description),
         Reply::Refused(error) => put_error(out, error),
-        Reply::Throttled(pool) => out.push(code_of(*pool)),
+        Reply::Throttled(resource) => out.push(code_of(*resource)),
         Reply::NotLeader { wait_left } => put_optional(out, wait_left.as_ref(), put_duration),
         Reply::Done
         | Reply::Unknown
@@ -195,7 +195,7 @@ pub fn decode_reply(bytes: &[u8]) -> Result<Reply, DecodeError> {
         kind::UNKNOWN => Reply::Unknown,
         kind::NOT_TAKEN => Reply::NotTaken,
         kind::NO_ROOM => Reply::NoRoom,
-        kind::THROTTLED => Reply::Throttled(pool(&mut decoder)?),
+        kind::THROTTLED => Reply::Throttled(resource(&mut decoder)?),
         kind::NOT_LEADER => Reply::NotLeader {
             wait_left: optional(&mut decoder, duration)?,
         },
@@ -205,25 +205,33 @@ pub fn decode_reply(bytes: &[u8]) -> Result<Reply, DecodeError> {
     Ok(reply)
 }
 
-const fn code_of(pool: Pool) -> u8 {
-    match pool {
-        Pool::DeduplicationIds => 0,
-        Pool::Polls => 1,
-        Pool::Requests => 2,
-        Pool::Contents => 3,
-        Pool::Memory => 4,
-    }
+/// The resources that a throttled reply can name, in the order of their codes, each with the feature level from which on nodes know it.
+const THROTTLING: [(Resource, u32); 5] = [
+    (Resource::DeduplicationIds, 4),
+    (Resource::LongPolls, 4),
+    (Resource::InboxRequests, 4),
+    (Resource::Contents, 4),
+    (Resource::StateMemory, 6),
+];
+
+/// Whether nodes of this feature level can read a reply that names the resource.
+pub(crate) fn has_code(resource: Resource, level: u32) -> bool {
+    THROTTLING
+        .iter()
+        .any(|(known, since)| *known == resource && level >= *since)
 }
 
-fn pool(decoder: &mut Decoder<'_>) -> Result<Pool, DecodeError> {
-    match decoder.u8()? {
-        0 => Ok(Pool::DeduplicationIds),
-        1 => Ok(Pool::Polls),
-        2 => Ok(Pool::Requests),
-        3 => Ok(Pool::Contents),
-        4 => Ok(Pool::Memory),
-        _ => Err(DecodeError::Invalid("pool")),
-    }
+/// A resource without a code gets one that is never decoded.
+fn code_of(resource: Resource) -> u8 {
+    THROTTLING
+        .iter()
+        .take_while(|(known, _)| *known != resource)
+        .count() as u8
+}
+
+fn resource(decoder: &mut Decoder<'_>) -> Result<Resource, DecodeError> {
+    let known = THROTTLING.get(usize::from(decoder.u8()?));
+    Ok(known.ok_or(DecodeError::Invalid("pool"))?.0)
 }
 
 fn put_results<T>(

@@ -11,7 +11,6 @@ use crate::protocol::forward::fields::{
     VERSION, duration, kind as read_kind, most, optional, put_duration, put_most, put_optional, unknown,
 };
 use crate::protocol::request::{Read, Receive, Request, WaiterId, Write};
-use crate::protocol::share::Pool;
 
 mod kind {
     pub(super) const RECEIVE: u8 = 6;
@@ -74,14 +73,6 @@ pub(crate) const REPEATED_LEVEL: u32 = 5;
 pub(crate) const BEHIND_LEVEL: u32 = 9;
 /// The feature level from which on a follower says when its memory runs short.
 pub(crate) const MEMORY_LEVEL: u32 = 10;
-
-/// Returns the feature level from which on nodes understand that an account has its share of this.
-pub(crate) const fn share_level(pool: Pool) -> u32 {
-    match pool {
-        Pool::DeduplicationIds | Pool::Polls | Pool::Requests | Pool::Contents => 4,
-        Pool::Memory => 6,
-    }
-}
 
 /// Writes a request. What only a node itself asks its owner becomes bytes that no node takes.
 pub fn encode_request(request: &Request) -> Vec<u8> {
