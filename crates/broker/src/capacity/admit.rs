@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use admission::{Meters, Resource, Shortage};
+use admission::{Meters, Resource};
 use queue_core::{Command, Held, JobGrowth, Partition, QueueError, Quota, TopicStep};
 use types::{QueueId, TenantId, Timestamp};
 
@@ -12,7 +12,7 @@ use crate::capacity::limits::HeldLimits;
 use crate::capacity::memory::ProcessMemory;
 use crate::capacity::room::{Headroom, SMALL_ACCOUNT_BYTES};
 use crate::capacity::shares::{Share, Shares, State, Totals};
-use crate::protocol::request::Reply;
+use crate::protocol::Reply;
 
 /// The deduplication ids of an account that still counts as small: 2,048 receives that can be repeated.
 const FEW_IDS: u64 = 16_384;

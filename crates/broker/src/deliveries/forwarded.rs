@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use queue_core::Handle;
 
-use crate::protocol::request::WaiterId;
+use crate::protocol::WaiterId;
 
 /// How long a receive is remembered: as long as a node says that it has no answer.
 const KEPT_FOR: Duration = Duration::from_secs(60);

@@ -14,7 +14,7 @@ use crate::deliveries::forwarded::ForwardedReceives;
 use crate::deliveries::repeated::RepeatedLeases;
 use crate::deliveries::unconfirmed::Unconfirmed;
 use crate::deliveries::waiters::{Waiter, Waiters};
-use crate::protocol::request::{Reply, WaiterId};
+use crate::protocol::{Reply, WaiterId};
 
 /// How long the answer of a receive that hides nothing is waited for.
 pub(crate) const PEEK_PATIENCE: Duration = Duration::from_secs(1);

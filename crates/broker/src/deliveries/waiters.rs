@@ -7,7 +7,7 @@ use admission::Usage;
 use job_core::Word;
 use types::{QueueId, TenantId};
 
-use crate::protocol::request::WaiterId;
+use crate::protocol::WaiterId;
 
 /// A parked receive.
 #[derive(Debug)]

@@ -19,13 +19,10 @@ use crate::handle::forwarded::Asker;
 use crate::handle::receive::{ReceiveOptions, Received};
 use crate::handle::route::Route;
 use crate::maintenance::Work;
-use crate::partition::driver::Driver;
-use crate::partition::handle::{PartitionHandle, Status};
-use crate::partition::options::{BrokerOptions, JournalOpener};
-use crate::partition::policies::QueuePolicy;
-use crate::partition::resources::Resources;
-use crate::protocol::error::BrokerError;
-use crate::protocol::request::{Answer, QueueDescription, QueuePage, Read, Request};
+use crate::partition::{
+    BrokerOptions, Driver, JournalOpener, PartitionHandle, QueuePolicy, Resources, Status,
+};
+use crate::protocol::{Answer, BrokerError, QueueDescription, QueuePage, Read, Request};
 use crate::store::Progress;
 
 /// How often a node that starts checks whether it has caught up.

@@ -6,8 +6,7 @@ use types::{QueueId, QueueKey, Timestamp};
 
 use crate::handle::broker::Broker;
 use crate::handle::operators::{PEEK_BYTES_MAX, Peeked, shorten};
-use crate::protocol::error::BrokerError;
-use crate::protocol::request::{Look, Named};
+use crate::protocol::{BrokerError, Look, Named};
 
 impl Broker {
     /// Returns the incarnation of a queue and a page of its messages without their contents; `None` if only a

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::Notify;
 
-use crate::protocol::request::Request;
+use crate::protocol::Request;
 
 tokio::task_local! {
     /// Set while the call of a dry run is polled. A handle of its own would not do: a call reaches the broker by several.

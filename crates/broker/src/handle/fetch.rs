@@ -10,9 +10,8 @@ use tokio::runtime::Handle;
 use tracing::error;
 use turns::spawn_waiting;
 
-use crate::partition::contents_pool::ContentsPool;
-use crate::protocol::error::BrokerError;
-use crate::protocol::request::{ReceivedMessage, Taken};
+use crate::partition::ContentsPool;
+use crate::protocol::{BrokerError, ReceivedMessage, Taken};
 use crate::store::{Held, Stored, Unread};
 
 /// What became of the messages of one receive.

@@ -10,8 +10,7 @@ use turns::{aside, spawn_waiting};
 use types::{MessageId, QueueKey, Sequence, Slot};
 
 use crate::handle::broker::Broker;
-use crate::protocol::error::BrokerError;
-use crate::protocol::request::{Look, Taken};
+use crate::protocol::{BrokerError, Look, Taken};
 use crate::store::Held;
 
 /// Messages that the commit thread looks up in one step.

@@ -9,14 +9,11 @@ use types::{LogIndex, NodeId, TenantId};
 
 use crate::handle::receive::Received;
 use crate::handle::route::{Route, TRY_FOR};
-use crate::partition::contents_pool::Counted;
-use crate::partition::handle::PartitionHandle;
-use crate::partition::resources::Window;
-use crate::protocol::error::BrokerError;
-use crate::protocol::forward::{
-    EMPTY_BYTES_MAX, RIGHTS_LEVEL, decode_request, delivery_bytes_max, encode_reply, has_code,
+use crate::partition::{Counted, PartitionHandle, Window};
+use crate::protocol::{
+    BrokerError, EMPTY_BYTES_MAX, RIGHTS_LEVEL, Receive, ReceivedMessage, Reply, Request, Taken,
+    decode_request, delivery_bytes_max, encode_reply, has_code,
 };
-use crate::protocol::request::{Receive, ReceivedMessage, Reply, Request, Taken};
 use crate::store::Held;
 
 /// The node that has sent a request on.

@@ -13,10 +13,8 @@ use types::{LogIndex, Slot, WallTime};
 
 use crate::capacity::Hold;
 use crate::handle::broker::Broker;
-use crate::partition::driver::Driver;
-use crate::partition::handle::Status;
-use crate::protocol::error::BrokerError;
-use crate::protocol::request::{Read, Request};
+use crate::partition::{Driver, Status};
+use crate::protocol::{BrokerError, Read, Request};
 use crate::store::{ContentsSnapshot, Held, Stored, write_state};
 
 /// How long a node may take to come to what the one that leads has applied.

@@ -11,8 +11,7 @@ use types::{LogIndex, QueueKey};
 
 use crate::handle::broker::Broker;
 use crate::handle::fetch::fetch;
-use crate::protocol::error::BrokerError;
-use crate::protocol::request::{Look, Read, Request, Shown, Submitted, Taken};
+use crate::protocol::{BrokerError, Look, Read, Request, Shown, Submitted, Taken};
 
 /// How long a read waits for this node to apply what the leader has applied.
 const CATCH_UP: Duration = Duration::from_secs(2);

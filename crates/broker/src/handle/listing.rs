@@ -6,8 +6,7 @@ use queue_core::QueueError;
 use types::{QueueKey, QueueName, TenantId};
 
 use crate::handle::broker::Broker;
-use crate::protocol::error::BrokerError;
-use crate::protocol::request::QueueDescription;
+use crate::protocol::{BrokerError, QueueDescription};
 
 /// How many queues are asked for together.
 const DESCRIBED_AT_ONCE: usize = 100;

@@ -11,8 +11,7 @@ use types::{QueueId, QueueKey, QueueName, Sequence, TenantId};
 use crate::handle::broker::Broker;
 use crate::handle::fetch::{Fetched, fetch};
 use crate::handle::route::Route;
-use crate::protocol::error::BrokerError;
-use crate::protocol::request::{Look, Named, QueuePage, Request, Shown};
+use crate::protocol::{BrokerError, Look, Named, QueuePage, Request, Shown};
 
 /// An operator's peek ends with the message at which the contents reach this length.
 pub const PEEK_BYTES_MAX: u64 = 10 << 20;

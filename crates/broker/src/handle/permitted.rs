@@ -9,7 +9,7 @@ use types::{QueueKey, TenantId, WallTime, limits};
 
 use crate::handle::broker::Broker;
 use crate::handle::receive::{ReceiveOptions, Received};
-use crate::protocol::error::BrokerError;
+use crate::protocol::BrokerError;
 
 /// The pause after each look at the right of a receive: an account that changes its policies without end keeps nobody busy.
 const PAUSE: Duration = Duration::from_millis(250);

@@ -8,8 +8,7 @@ use tokio::time::timeout;
 
 use crate::handle::broker::Broker;
 use crate::owner::PAGE_QUEUES;
-use crate::protocol::error::BrokerError;
-use crate::protocol::request::{Look, Shown};
+use crate::protocol::{BrokerError, Look, Shown};
 
 /// How long the look waits for the leader to apply due timers. There may be no leader.
 const SETTLE_WAIT: Duration = Duration::from_millis(500);

@@ -12,11 +12,11 @@ use types::{QueueKey, TenantId};
 use crate::handle::fetch::{Fetched, fetch};
 use crate::handle::route::{PATIENCE, Route, TRY_FOR, Tries, reply_of_loss};
 use crate::handle::take::Take;
-use crate::partition::handle::{PartitionHandle, Status};
-use crate::protocol::error::BrokerError;
-use crate::protocol::forward::{CONFIRMED_LEVEL, NAMED_LEVEL, REPEATED_LEVEL, encode_request};
-use crate::protocol::forwarder::ForwardError;
-use crate::protocol::request::{Receive, ReceivedMessage, Reply, Request, Taken, WaiterId};
+use crate::partition::{PartitionHandle, Status};
+use crate::protocol::{
+    BrokerError, CONFIRMED_LEVEL, ForwardError, NAMED_LEVEL, REPEATED_LEVEL, Receive, ReceivedMessage, Reply,
+    Request, Taken, WaiterId, encode_request,
+};
 
 /// How long a receive waits at most that leaves its time to the queue.
 const OWN_WAIT_MAX: Duration = Duration::from_secs(20);

@@ -8,8 +8,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::handle::broker::Broker;
 use crate::handle::forwarded::Asker;
-use crate::protocol::forward::decode_reply;
-use crate::protocol::request::Reply;
+use crate::protocol::{Reply, decode_reply};
 
 /// When a request is tried again.
 #[derive(Debug, Clone, Copy)]

@@ -16,12 +16,11 @@ use tokio::time::{Instant, timeout};
 use tracing::{debug, error};
 
 use crate::handle::dry_run::stop_before;
-use crate::partition::handle::{PartitionHandle, Status};
-use crate::partition::resources::Window;
-use crate::protocol::error::BrokerError;
-use crate::protocol::forward::{decode_reply, encode_request};
-use crate::protocol::forwarder::{ForwardError, Forwarder};
-use crate::protocol::request::{Answer, Input, Look, Read, Reply, Request};
+use crate::partition::{PartitionHandle, Status, Window};
+use crate::protocol::{
+    Answer, BrokerError, ForwardError, Forwarder, Input, Look, Read, Reply, Request, decode_reply,
+    encode_request,
+};
 
 /// How long a request is tried again that no node has taken.
 pub(super) const TRY_FOR: Duration = Duration::from_secs(2);

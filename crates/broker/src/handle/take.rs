@@ -5,9 +5,8 @@ use std::sync::Arc;
 use admission::Permit;
 use queue_core::Handle;
 
-use crate::partition::handle::PartitionHandle;
-use crate::protocol::error::{BrokerError, refusal_of_contents};
-use crate::protocol::request::{ReceivedMessage, WaiterId};
+use crate::partition::PartitionHandle;
+use crate::protocol::{BrokerError, ReceivedMessage, WaiterId, refusal_of_contents};
 
 /// What stands around the contents in an answer is shorter than this.
 const HEADS_BYTES: u64 = 64 << 10;

@@ -11,10 +11,8 @@ use types::{TopicKey, limits};
 
 use crate::handle::broker::Broker;
 use crate::handle::route::Route;
-use crate::partition::taps::Tap;
-use crate::partition::topic_table::{KnownTopic, TopicTable};
-use crate::protocol::error::BrokerError;
-use crate::protocol::request::{Answer, Look, Named, Request, Write};
+use crate::partition::{KnownTopic, Tap, TopicTable};
+use crate::protocol::{Answer, BrokerError, Look, Named, Request, Write};
 
 /// How long a follower may take to apply what the leader has.
 const CATCH_UP: Duration = Duration::from_secs(5);

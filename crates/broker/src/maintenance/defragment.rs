@@ -94,7 +94,7 @@ mod tests {
     use types::{LogIndex, MessageId, Sequence, TenantId, Timestamp, WallTime};
 
     use super::*;
-    use crate::partition::topic_table::TopicTable;
+    use crate::partition::TopicTable;
 
     fn apply(partition: &mut Partition, command: &Command) {
         let context = Context {

@@ -17,8 +17,7 @@ use crate::maintenance::site::Site;
 use crate::maintenance::snapshots::Snapshots;
 use crate::maintenance::threads::{Finished, Threads};
 use crate::owner::{Checkpoint, Now, Owner};
-use crate::protocol::forward::{MEMORY_LEVEL, encode_request};
-use crate::protocol::request::{ReplyTo, Request};
+use crate::protocol::{MEMORY_LEVEL, ReplyTo, Request, encode_request};
 
 /// Idle time after which the log is sealed.
 const SEAL_AFTER: Duration = Duration::from_millis(100);

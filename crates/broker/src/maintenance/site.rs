@@ -10,9 +10,7 @@ use crate::capacity::Found;
 use crate::maintenance::peers::Peers;
 use crate::maintenance::process::Process;
 use crate::owner::{Observer, Owner};
-use crate::protocol::clock::Clock;
-use crate::protocol::forwarder::Forwarder;
-use crate::protocol::request::ReplyTo;
+use crate::protocol::{Clock, Forwarder, ReplyTo};
 
 /// The arguments of one round of maintenance.
 pub(crate) struct Site<'a> {

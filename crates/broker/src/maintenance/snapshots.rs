@@ -13,7 +13,7 @@ use types::{LogIndex, WallTime};
 use crate::capacity::{SnapshotRoom, snapshot_bytes};
 use crate::maintenance::site::Site;
 use crate::maintenance::threads::{Finished, Threads};
-use crate::protocol::request::{Input, Request};
+use crate::protocol::{Input, Request};
 use crate::store::{ContentsSnapshot, write_snapshot};
 
 /// A start applies the log since the last snapshot again. It is to take no longer than this, or than a few snapshots if those take long.

@@ -10,7 +10,7 @@ use journal::{File, Replay, ReplayError};
 use queue_core::PayloadId;
 use types::{LogIndex, Slot};
 
-use crate::handle::frozen::{DamagedContent, read_stored};
+use crate::handle::{DamagedContent, read_stored};
 use crate::store::{Contents, Held, copies, recover, write_state};
 
 /// A state that is sent to other nodes, with what its contents are read from. As long as it lives, no segment of it is used

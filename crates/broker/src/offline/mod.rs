@@ -1,10 +1,18 @@
 //! Work on a whole state, apart from the commit turn: export, import, restore, inspection and repair.
 
-pub(crate) mod convert;
-pub(crate) mod export;
-pub(crate) mod import;
-pub(crate) mod inspect;
-pub(crate) mod repair;
-pub(crate) mod restore;
+mod convert;
+mod export;
+mod import;
+mod inspect;
+mod repair;
+mod restore;
 mod rewrite;
-pub(crate) mod salvage;
+mod salvage;
+
+pub use convert::convert;
+pub use export::{Export, ExportIndex, ExportedContents};
+pub use import::Import;
+pub use inspect::{Inspection, StateInspection, inspect};
+pub use repair::{Dropped, Repair, repair};
+pub use restore::{Incomplete, Restoration};
+pub use salvage::Salvage;

@@ -8,7 +8,7 @@ use journal::{Journal, Replay};
 use queue_core::{Command, Handle};
 use types::{LeaseToken, LogIndex, QueueId, QueueKey, Slot};
 
-use crate::handle::broker::Broker;
+use crate::handle::Broker;
 use crate::offline::inspect::{messages, slots};
 use crate::offline::rewrite::{DISCARD_MAX, entry_of, write_whole};
 use crate::store::{Contents, Held, Recovered, Stored, recover, write_snapshot};

@@ -11,7 +11,7 @@ use crate::deliveries::Waiter;
 use crate::owner::agreement::{COMPARED_EVERY, Checkpoint};
 use crate::owner::batch::{Batch, Origin, Pending};
 use crate::owner::state::{Now, Owner, Turn, missing};
-use crate::protocol::request::{Reply, Submitted, Taken, WaiterId};
+use crate::protocol::{Reply, Submitted, Taken, WaiterId};
 use crate::store::Written;
 
 /// How long the owner leaves a journal alone that refused a batch, with what it proposes by itself.

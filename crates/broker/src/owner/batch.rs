@@ -8,7 +8,7 @@ use queue_core::{COMMAND_BYTES_MAX, Command};
 use types::{QueueId, TenantId, Timestamp, WallTime};
 
 use crate::deliveries::Waiter;
-use crate::protocol::request::WaiterId;
+use crate::protocol::WaiterId;
 use crate::scheduler::Work;
 
 /// A batch closes when its entry has so many bytes; one command always fits.

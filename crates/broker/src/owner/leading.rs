@@ -11,7 +11,7 @@ use types::{Term, Timestamp};
 use crate::owner::shown::LastShown;
 use crate::owner::state::{Now, Owner, Turn, queues_with_policy};
 use crate::owner::state_clock::StateClock;
-use crate::protocol::request::{Input, Reply, Request};
+use crate::protocol::{Input, Reply, Request};
 use crate::scheduler::Scheduler;
 use crate::store::Recovered;
 

@@ -8,7 +8,7 @@ use queue_core::{Delivery, Handle, JobAnswer, Queue, QueueError, QueueView};
 use types::{LeaseToken, QueueKey, QueueName, Slot, Timestamp, WallTime};
 
 use crate::owner::state::{Owner, Turn, missing};
-use crate::protocol::request::{Look, QueueDescription, QueuePage, Read, Reply, Shown, Taken};
+use crate::protocol::{Look, QueueDescription, QueuePage, Read, Reply, Shown, Taken};
 
 /// How long a look at all accounts waits for their timers. One account may have millions that are due.
 const SETTLE_MAX: Duration = Duration::from_millis(100);

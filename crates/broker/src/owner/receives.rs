@@ -9,7 +9,7 @@ use types::{QueueId, TenantId, Timestamp};
 use crate::deliveries::{PEEK_PATIENCE, Waiter};
 use crate::owner::batch::{BATCH_BYTES, Origin, Pending, WITH_RECEIVES_BYTES};
 use crate::owner::state::{Now, Owner, Turn, missing};
-use crate::protocol::request::{Receive, Reply};
+use crate::protocol::{Receive, Reply};
 use crate::scheduler::{COMMAND_WORK, Work};
 
 impl<R> Owner<R> {

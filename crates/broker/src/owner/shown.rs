@@ -8,7 +8,7 @@ use job_core::Picture;
 use queue_core::{PartitionSnapshot, QueueView};
 use types::{LogIndex, TenantId};
 
-use crate::protocol::request::Shown;
+use crate::protocol::Shown;
 
 /// Pages of messages that one step finds for one account. Its further ones wait for a scan.
 const PAGES_MAX: u32 = 4;

@@ -23,7 +23,7 @@ use crate::owner::job_log::JobLog;
 use crate::owner::observer::{Commit, JobCount};
 use crate::owner::shown::LastShown;
 use crate::owner::state_clock::OwnerClock;
-use crate::protocol::request::{Read, Reply, Taken};
+use crate::protocol::{Read, Reply, Taken};
 use crate::scheduler::Scheduler;
 use crate::store::{Contents, ContentsSnapshot, Copies, Recovered};
 

@@ -9,7 +9,7 @@ use types::Timestamp;
 
 use crate::owner::batch::{BATCH_BYTES, Batch, Origin};
 use crate::owner::state::{Now, Owner, Turn, missing};
-use crate::protocol::request::{Input, Reply, Request, WaiterId, Write};
+use crate::protocol::{Input, Reply, Request, WaiterId, Write};
 use crate::scheduler::COMMAND_WORK;
 
 impl<R> Owner<R> {

@@ -5,7 +5,7 @@
 //! While an entry is synced nobody is woken, and what arrives meanwhile is the next batch. In a cluster a turn ends when its entry is
 //! proposed, and a later one hears what became of it.
 //!
-//! Who takes the turns, and when, is in `driver.rs`; what else there is to do for the log, in `maintenance.rs`.
+//! Who takes the turns, and when, is in `driver.rs`; what else there is to do for the log, in the folder `maintenance`.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -18,8 +18,7 @@ use types::Term;
 use crate::maintenance::{Maintenance, Relocated, Site};
 use crate::owner::{Now, Owner, Turn};
 use crate::partition::handle::PartitionHandle;
-use crate::protocol::forward::{BEHIND_LEVEL, encode_request};
-use crate::protocol::request::{Input, Reply, ReplyTo, Request, Taken};
+use crate::protocol::{BEHIND_LEVEL, Input, Reply, ReplyTo, Request, Taken, encode_request};
 use crate::scheduler::BEHIND;
 use crate::store::Held;
 
@@ -29,28 +28,28 @@ const SLEEP_MAX: Duration = Duration::from_secs(60);
 const LEVEL_LOOK: Duration = Duration::from_secs(1);
 
 /// Takes commit turns: the owner of the partition, and the journal that makes its entries durable.
-pub(crate) struct Committer {
-    pub(crate) shared: Arc<PartitionHandle>,
-    pub(crate) journal: Box<dyn Journal>,
-    pub(crate) owner: Owner<ReplyTo>,
+pub(super) struct Committer {
+    pub(super) handle: Arc<PartitionHandle>,
+    pub(super) journal: Box<dyn Journal>,
+    pub(super) owner: Owner<ReplyTo>,
     /// The term in which this process may propose; none while another one may.
-    pub(crate) term: Option<Term>,
+    pub(super) term: Option<Term>,
     /// Whether the state has what a term begins with.
-    pub(crate) is_initialised: bool,
+    pub(super) is_initialised: bool,
     /// What was taken out of the inbox and is in no batch yet.
-    pub(crate) inputs: Vec<Input<ReplyTo>>,
+    pub(super) inputs: Vec<Input<ReplyTo>>,
     /// The entry of the last batch.
-    pub(crate) entry: Vec<u8>,
+    pub(super) entry: Vec<u8>,
     /// What the journal says became of entries.
-    pub(crate) events: Vec<Event>,
+    pub(super) events: Vec<Event>,
     /// What the turn has to tell others.
-    pub(crate) output: Turn<ReplyTo>,
-    pub(crate) maintenance: Maintenance,
+    pub(super) output: Turn<ReplyTo>,
+    pub(super) maintenance: Maintenance,
     /// What the observer heard last.
-    pub(crate) parked: usize,
-    pub(crate) counted: journal::Counters,
+    pub(super) parked: usize,
+    pub(super) counted: journal::Counters,
     /// How long the sync of the last turn took, if it committed a batch.
-    pub(crate) synced: Option<u64>,
+    pub(super) synced: Option<u64>,
 }
 
 impl std::fmt::Debug for Committer {
@@ -63,19 +62,19 @@ impl std::fmt::Debug for Committer {
 
 impl Committer {
     /// Takes one turn.
-    pub(crate) fn take_turn(&mut self) {
+    pub(super) fn take_turn(&mut self) {
         self.watched(Self::turn);
     }
 
-    pub(crate) fn turn(&mut self) -> Result<(), JournalError> {
+    pub(super) fn turn(&mut self) -> Result<(), JournalError> {
         self.hear()?;
         if self.inputs.is_empty() && self.owner.may_step() {
-            self.shared
+            self.handle
                 .inbox
                 .take(&mut self.inputs, self.owner.scheduler().waiting());
         }
         // Only now: if this thread were held up in between, a lease would count from before its request.
-        let now = self.shared.now();
+        let now = self.handle.now();
         if self.batch(now) && self.write(now)? {
             self.apply(now)?;
         }
@@ -89,7 +88,7 @@ impl Committer {
             return Ok(());
         }
         self.journal.poll(&mut self.events)?;
-        self.apply(self.shared.now())
+        self.apply(self.handle.now())
     }
 
     /// Makes a batch of what waits. Returns whether there is one.
@@ -117,7 +116,7 @@ impl Committer {
             None => Err(ProposeError::TermChanged { term: None }),
         };
         let has_room = !matches!(proposed, Err(ProposeError::Full { .. }));
-        self.shared.resources.disk.wrote(has_room, now.monotonic);
+        self.handle.resources.disk.wrote(has_room, now.monotonic);
         match proposed {
             Ok(ticket) => self.owner.proposed(ticket),
             Err(ProposeError::Journal(failure)) => return Err(failure),
@@ -146,7 +145,7 @@ impl Committer {
         let mut events = std::mem::take(&mut self.events);
         let mut is_written = false;
         // Without the time that a journal took to commit inline.
-        let began = self.shared.options.clock.monotonic();
+        let began = self.handle.monotonic();
         for event in events.drain(..) {
             match event {
                 Event::Committed {
@@ -191,7 +190,7 @@ impl Committer {
         }
         self.events = events;
         if is_written {
-            let after = self.shared.options.clock.monotonic();
+            let after = self.handle.monotonic();
             self.maintenance
                 .applied(after, after.saturating_sub(now.monotonic));
             self.keep_pace(began, after);
@@ -201,11 +200,11 @@ impl Committer {
 
     /// Tells the owner that entries were applied between these times, and a follower's leader if that took long.
     fn keep_pace(&mut self, began: Duration, now: Duration) {
-        if self.shared.is_follower_behind.swap(false, Ordering::Relaxed) {
+        if self.handle.is_follower_behind.swap(false, Ordering::Relaxed) {
             self.owner.scheduler_mut().follower_is_behind(now);
         }
         self.owner.applying_took(began, now);
-        if let Some(leader) = &self.shared.options.forwarder
+        if let Some(leader) = &self.handle.options.forwarder
             && self.term.is_none()
             && now.saturating_sub(began) >= BEHIND
             && self.owner.partition().level() >= BEHIND_LEVEL
@@ -225,8 +224,8 @@ impl Committer {
         // Whoever waited did so in the term before, which is over in any case.
         self.owner.end_term(now, &mut self.output);
         // Followers keep the latest time that they hear in a term, so even the first reading must be of the clock that counts.
-        self.shared.clock.store(self.owner.serving_clock());
-        self.shared.set_leads(term.is_some());
+        self.handle.clock.store(self.owner.serving_clock());
+        self.handle.set_leads(term.is_some());
     }
 
     /// Hands out what the turn came to: first what requests are judged by, then the answers. A receive whose client has gone is undone.
@@ -242,56 +241,56 @@ impl Committer {
                         .first_received
                         .as_millis()
                         .saturating_sub(first.sent.as_millis());
-                    self.shared.options.observer.delivered(waited);
+                    self.handle.options.observer.delivered(waited);
                 }
             }
             if let Err(Reply::Received(messages)) = reply_to.send(reply) {
                 self.owner.give_back(&messages);
             }
         }
-        if let Some(leader) = &self.shared.options.forwarder
+        if let Some(leader) = &self.handle.options.forwarder
             && self.term.is_none()
         {
             for release in self.owner.take_releases() {
                 leader.notify_leader(encode_request(&release).into());
             }
         }
-        self.shared.clock.store(self.owner.serving_clock());
+        self.handle.clock.store(self.owner.serving_clock());
         let parked = self.owner.parked();
         if std::mem::replace(&mut self.parked, parked) != parked {
-            self.shared.options.observer.parked(parked);
+            self.handle.options.observer.parked(parked);
         }
     }
 
     /// Puts policies, topics, keys and accounts in force as they are now.
     fn publish(&mut self) {
-        let (shared, index) = (&self.shared, self.owner.index());
+        let (handle, index) = (&self.handle, self.owner.index());
         for (key, policy) in self.output.policies.drain(..) {
             let owner = key.tenant;
-            shared.policies.set(key, policy);
-            shared.rights.change(owner, index);
+            handle.policies.set(key, policy);
+            handle.rights.change(owner, index);
         }
         for key in self.output.topics.drain(..) {
-            shared.topics.follow(self.owner.partition(), &key);
+            handle.topics.follow(self.owner.partition(), &key);
         }
         for run in self.output.published.chunk_by(|one, next| one.0 == next.0) {
-            if let Some(topic) = shared.topics.get(&run[0].0) {
+            if let Some(topic) = handle.topics.get(&run[0].0) {
                 topic.counts.rate.add(run.len() as u64, self.owner.last_wall());
             }
         }
         for (key, content) in self.output.published.drain(..) {
-            shared.resources.taps.push(&key, &content);
+            handle.resources.taps.push(&key, &content);
         }
         if std::mem::take(&mut self.output.has_new_seal_keys) {
-            shared.seals.set(self.owner.partition().seal_keys());
+            handle.seals.set(self.owner.partition().seal_keys());
         }
         if std::mem::take(&mut self.output.has_new_operations) {
             let operations = self.owner.partition().operations();
-            shared.options.observer.operated(operations);
-            shared.rights.follow(operations, index);
+            handle.options.observer.operated(operations);
+            handle.rights.follow(operations, index);
         }
-        if shared.options.forwarder.is_some() {
-            shared.rights.apply(index);
+        if handle.options.forwarder.is_some() {
+            handle.rights.apply(index);
         }
         self.compare();
     }
@@ -310,37 +309,35 @@ impl Committer {
             0
         });
         self.counted = counters;
-        self.shared.options.observer.committed(&commit);
+        self.handle.options.observer.committed(&commit);
         for count in self.output.jobs.drain(..) {
-            self.shared.options.observer.job(count);
+            self.handle.options.observer.job(count);
         }
     }
 
     /// Does what is due for the log and the disk. Not for a reactor: its clients wait meanwhile.
-    pub(crate) fn maintain(&mut self) {
+    pub(super) fn maintain(&mut self) {
         self.watched(|committer| {
-            let shared = committer.shared.clone();
+            let handle = committer.handle.clone();
             let (maintenance, mut site) = committer.maintained();
             maintenance.run(&mut site, &|moved| match moved {
-                Relocated::Queue(key) => shared.policies.relocate(key),
-                Relocated::Topic(topic) => shared.topics.relocate(topic),
+                Relocated::Queue(key) => handle.policies.relocate(key),
+                Relocated::Topic(topic) => handle.topics.relocate(topic),
             })
         });
     }
 
     /// Does work that waits for the journal, so that others can see if it stalls.
     fn watched(&mut self, work: impl FnOnce(&mut Self) -> Result<(), JournalError>) {
-        self.shared
-            .stall
-            .begin_turn(self.shared.options.clock.monotonic());
+        self.handle.stall.begin_turn(self.handle.monotonic());
         let done = work(self);
         self.survive(done);
-        self.shared.stall.end_turn(self.shared.options.clock.monotonic());
+        self.handle.stall.end_turn(self.handle.monotonic());
     }
 
     /// Returns the maintenance, and what it works on.
-    pub(crate) fn maintained(&mut self) -> (&mut Maintenance, Site<'_>) {
-        let options = &self.shared.options;
+    pub(super) fn maintained(&mut self) -> (&mut Maintenance, Site<'_>) {
+        let options = &self.handle.options;
         let site = Site {
             journal: &mut *self.journal,
             owner: &mut self.owner,
@@ -349,8 +346,8 @@ impl Committer {
             observer: &*options.observer,
             forwarder: options.forwarder.as_deref(),
             peers: options.peers.as_deref(),
-            disk: &self.shared.resources.disk,
-            follower_memory_left: &self.shared.follower_memory_left,
+            disk: &self.handle.resources.disk,
+            follower_memory_left: &self.handle.follower_memory_left,
         };
         (&mut self.maintenance, site)
     }
@@ -360,30 +357,30 @@ impl Committer {
     fn survive(&self, done: Result<(), JournalError>) {
         if let Err(failure) = done {
             error!(error = %failure, "the journal has failed: aborting, so that nothing is answered on top of it");
-            self.shared.options.process.abort();
+            self.handle.options.process.abort();
         }
     }
 
     /// Whether the journal commits although nobody waits for it.
-    pub(crate) fn commits_by_itself(&self) -> bool {
+    pub(super) fn commits_by_itself(&self) -> bool {
         self.journal.commits_by_itself()
     }
 
     /// Whether another turn is due at once, whatever comes in.
-    pub(crate) fn is_due(&self) -> bool {
-        let now = self.shared.options.clock.monotonic();
+    pub(super) fn is_due(&self) -> bool {
+        let now = self.handle.monotonic();
         let has_inputs = !self.inputs.is_empty() && self.owner.may_step();
         has_inputs || self.owner.is_behind() || self.owner.next_wake().is_some_and(|at| at <= now)
     }
 
     /// Returns how long the last sync took, if the last turn committed a batch.
-    pub(crate) fn last_sync(&mut self) -> Option<Duration> {
+    pub(super) fn last_sync(&mut self) -> Option<Duration> {
         self.synced.take().map(Duration::from_nanos)
     }
 
     /// How long to wait for a request before something else is due.
-    pub(crate) fn sleep(&self) -> Duration {
-        let now = self.shared.options.clock.monotonic();
+    pub(super) fn sleep(&self) -> Duration {
+        let now = self.handle.monotonic();
         let timer = self.owner.next_wake().map(|at| at.saturating_sub(now));
         let maintenance = self.maintenance.sleep(now, &*self.journal, &self.owner);
         let level = self.awaits_level().then_some(LEVEL_LOOK);

@@ -11,8 +11,7 @@ use tokio::time::Instant;
 use turns::Turns;
 use types::TenantId;
 
-use crate::protocol::error::{BrokerError, refusal_of_contents};
-use crate::protocol::forwarder::Arrival;
+use crate::protocol::{Arrival, BrokerError, refusal_of_contents};
 
 /// Most reads of contents that wait for storage at once. Each takes a thread, and the allocator keeps megabytes for each thread.
 const READS_MAX: usize = 16;

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use tokio::sync::Notify;
 
-use crate::protocol::error::BrokerError;
+use crate::protocol::BrokerError;
 
 #[derive(Debug, Default)]
 pub(crate) struct Drain {

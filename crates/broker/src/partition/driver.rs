@@ -26,7 +26,7 @@ use crate::partition::handle::{PartitionHandle, Status};
 use crate::partition::inbox::KICK_REQUESTS;
 use crate::partition::options::{BrokerOptions, JournalOpener};
 use crate::partition::resources::Resources;
-use crate::protocol::request::ReplyTo;
+use crate::protocol::ReplyTo;
 
 /// Average sync above which the commit thread takes over.
 const SLOW_SYNC: Duration = Duration::from_millis(2);

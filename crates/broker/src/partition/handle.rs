@@ -20,9 +20,7 @@ use crate::partition::rights::Rights;
 use crate::partition::seal::{Sealer, Seals};
 use crate::partition::stall::Stall;
 use crate::partition::topic_table::TopicTable;
-use crate::protocol::forward::{CONFIRMED_LEVEL, encode_request};
-use crate::protocol::forwarder::Forwarder;
-use crate::protocol::request::{Input, ReplyTo, Request, WaiterId};
+use crate::protocol::{CONFIRMED_LEVEL, Forwarder, Input, ReplyTo, Request, WaiterId, encode_request};
 use crate::store::Progress;
 
 /// How long a follower collects confirmations of answers before it sends them to the leader.
@@ -48,12 +46,12 @@ impl Status {
 /// A partition as its callers see it. The commit turn writes its fields; other folders read them through its methods.
 #[derive(Debug)]
 pub(crate) struct PartitionHandle {
-    pub(crate) resources: Arc<Resources>,
-    pub(crate) options: BrokerOptions,
-    pub(crate) inbox: Inbox<ReplyTo>,
+    pub(super) resources: Arc<Resources>,
+    pub(super) options: BrokerOptions,
+    pub(super) inbox: Inbox<ReplyTo>,
     pub(super) seals: Seals,
-    pub(crate) policies: Policies,
-    pub(crate) topics: TopicTable,
+    pub(super) policies: Policies,
+    pub(super) topics: TopicTable,
     pub(super) rights: Rights,
     pub(super) progress: Arc<Progress>,
     pub(super) stall: Stall,
@@ -67,7 +65,7 @@ pub(crate) struct PartitionHandle {
     /// Whether a follower has reported since the last turn that it is behind.
     pub(super) is_follower_behind: AtomicBool,
     /// The least free memory that a follower has reported since the commit thread last read this.
-    pub(crate) follower_memory_left: AtomicU64,
+    pub(super) follower_memory_left: AtomicU64,
     /// Whether requests are this owner's to answer, as of the last turn.
     leads: AtomicBool,
     role_changed: Notify,

@@ -10,8 +10,7 @@ use tokio::sync::Notify;
 use tokio::time::timeout;
 use types::TenantId;
 
-use crate::protocol::error::BrokerError;
-use crate::protocol::request::{Input, Reply};
+use crate::protocol::{BrokerError, Input, Reply};
 use crate::scheduler::Waiting;
 
 /// How much may wait for the commit thread; beyond it clients are told to come back later.
@@ -295,7 +294,7 @@ mod tests {
     use queue_core::Command;
 
     use super::*;
-    use crate::protocol::request::{Read, Request};
+    use crate::protocol::{Read, Request};
 
     #[test]
     fn releases_fill_the_inbox_for_nobody() {

@@ -6,11 +6,11 @@ use queue_core::{Command, level_max};
 use tracing::info;
 
 use crate::partition::commit::Committer;
-use crate::protocol::request::{Input, Request};
+use crate::protocol::{Input, Request};
 
 impl Committer {
     /// Serves only while the journal is sure that no other process does, and begins with what the state lacks.
-    pub(crate) fn look_at_term(&mut self) {
+    pub(super) fn look_at_term(&mut self) {
         if self.term.is_none() || self.term != self.journal.term() {
             self.owner.suspend();
         } else {
@@ -20,12 +20,12 @@ impl Committer {
                 self.initialise();
             }
         }
-        self.shared.set_leads(self.owner.leads());
+        self.handle.set_leads(self.owner.leads());
     }
 
     /// Proposes the first seal key of a new partition, and limits that were changed.
     fn initialise(&mut self) {
-        let in_flight_max = self.shared.options.in_flight_max;
+        let in_flight_max = self.handle.options.in_flight_max;
         let has_key = !self.owner.partition().seal_keys().is_empty();
         let has_limits = self.owner.partition().in_flight_max() == in_flight_max;
         let level = self.level();
@@ -34,7 +34,7 @@ impl Committer {
         let mut needed = Vec::new();
         if !has_key {
             let mut key = [0; 32];
-            self.shared.options.random.fill(&mut key);
+            self.handle.options.random.fill(&mut key);
             needed.push(Command::AddSealKey { key });
         }
         if !has_limits {
@@ -60,7 +60,7 @@ impl Committer {
         // been heard may join if it understands this version.
         let is_first = self.owner.partition().seal_keys().is_empty();
         let unheard = if is_first { level_max() } else { 0 };
-        let peers = self.shared.options.peers.as_deref();
+        let peers = self.handle.options.peers.as_deref();
         peers.map_or_else(level_max, |peers| peers.level(unheard))
     }
 
@@ -72,16 +72,16 @@ impl Committer {
     }
 
     /// Whether this version understands a higher level than the cluster is of.
-    pub(crate) fn awaits_level(&self) -> bool {
+    pub(super) fn awaits_level(&self) -> bool {
         self.owner.leads() && self.owner.partition().level() < level_max()
     }
 
     /// Tells the other nodes what this one came to, and has states hashed that are to be compared.
-    pub(crate) fn compare(&mut self) {
+    pub(super) fn compare(&mut self) {
         let level = self.owner.partition().level();
-        let is_raised = self.shared.level.swap(level, Ordering::Relaxed) != level;
+        let is_raised = self.handle.level.swap(level, Ordering::Relaxed) != level;
         let checkpoints = std::mem::take(&mut self.output.checkpoints);
-        if let Some(peers) = self.shared.options.peers.as_deref() {
+        if let Some(peers) = self.handle.options.peers.as_deref() {
             checkpoints
                 .into_iter()
                 .for_each(|checkpoint| peers.compare(checkpoint));
@@ -91,7 +91,7 @@ impl Committer {
             }
         }
         for (index, state) in std::mem::take(&mut self.output.states) {
-            if self.shared.options.peers.is_some() {
+            if self.handle.options.peers.is_some() {
                 self.maintenance.hash_state(index, state);
             }
         }

@@ -1,19 +1,35 @@
 //! One running partition: its inbox, its commit turn, and the tables that reactors read.
+//!
+//! [`Driver`] takes the commit turns, callers see a [`PartitionHandle`], and all partitions of a process share one [`Resources`].
 
-pub(crate) mod commit;
-pub(crate) mod contents_pool;
-pub(crate) mod drain;
-pub(crate) mod driver;
-pub(crate) mod handle;
-pub(crate) mod inbox;
-pub(crate) mod leadership;
-pub(crate) mod options;
-pub(crate) mod policies;
-pub(crate) mod rate;
-pub(crate) mod resources;
-pub(crate) mod rights;
-pub(crate) mod seal;
-pub(crate) mod service;
-pub(crate) mod stall;
-pub(crate) mod taps;
-pub(crate) mod topic_table;
+mod commit;
+mod contents_pool;
+mod drain;
+mod driver;
+mod handle;
+mod inbox;
+mod leadership;
+mod options;
+mod policies;
+mod rate;
+mod resources;
+mod rights;
+mod seal;
+mod service;
+mod stall;
+mod taps;
+mod topic_table;
+
+pub use contents_pool::BudgetLimits;
+pub(crate) use contents_pool::{ContentsPool, Counted};
+pub(crate) use driver::Driver;
+pub(crate) use handle::PartitionHandle;
+pub use handle::Status;
+pub use inbox::InboxLimits;
+pub use options::{BrokerOptions, JournalOpener};
+pub use policies::QueuePolicy;
+pub use rate::Rate;
+pub(crate) use resources::{Resources, Window};
+pub use seal::Sealer;
+pub use taps::{Tap, Tapped};
+pub use topic_table::{KnownTopic, TopicCounts, TopicTable};

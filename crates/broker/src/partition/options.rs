@@ -10,9 +10,7 @@ use crate::maintenance::{Peers, Process};
 use crate::owner::{Limits, Observer};
 use crate::partition::contents_pool::BudgetLimits;
 use crate::partition::inbox::InboxLimits;
-use crate::protocol::clock::Clock;
-use crate::protocol::forwarder::Forwarder;
-use crate::protocol::random::Random;
+use crate::protocol::{Clock, Forwarder, Random};
 use crate::store::Recovered;
 
 /// Opens the journal and replays it into the state; runs on the commit thread.

@@ -14,7 +14,7 @@ use crate::owner::{Now, Owner, Turn};
 use crate::partition::commit::Committer;
 use crate::partition::handle::PartitionHandle;
 use crate::partition::options::JournalOpener;
-use crate::protocol::request::{Input, Reply, Request};
+use crate::protocol::{Input, Reply, Request};
 use crate::store::recover;
 
 /// How far the clock of a node that follows may have been ahead of the leader's when it was kept: leases are of the leader's.
@@ -26,19 +26,19 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 impl Committer {
     /// Recovers the state and makes the first entry of a new partition.
-    pub(crate) fn open(shared: Arc<PartitionHandle>, opener: JournalOpener) -> Result<Self, JournalError> {
+    pub(super) fn open(handle: Arc<PartitionHandle>, opener: JournalOpener) -> Result<Self, JournalError> {
         let mut recovered = recover();
-        recovered.progress = shared.progress.clone();
-        let began = shared.now().monotonic;
+        recovered.progress = handle.progress.clone();
+        let began = handle.now().monotonic;
         let mut journal = opener(&mut recovered)?;
-        let now = shared.now();
-        let options = &shared.options;
+        let now = handle.now();
+        let options = &handle.options;
         let capacity = Capacity::new(
             options.held,
-            shared.resources.totals.clone(),
+            handle.resources.totals.clone(),
             options.meters.clone(),
         );
-        let deliveries = Deliveries::new(Some(shared.unconfirmed.clone()), Some(shared.forwarded.clone()));
+        let deliveries = Deliveries::new(Some(handle.unconfirmed.clone()), Some(handle.forwarded.clone()));
         let mut owner = Owner::with(recovered, options.limits, now, capacity, deliveries);
         owner.set_cache_bytes(options.cache_bytes);
         // Before this partition serves, the others must not give its share away.
@@ -52,16 +52,16 @@ impl Committer {
         owner.allow_batches(journal.batches_in_flight_max());
         let term = if journal.commits_by_itself() {
             owner.suspend();
-            journal.set_waker(waker(&shared));
+            journal.set_waker(waker(&handle));
             None
         } else {
             journal.term()
         };
-        let woken = shared.clone();
+        let woken = handle.clone();
         let threads = Threads::new(options.process.clone(), Arc::new(move || woken.inbox.nudge()));
         let maintenance = Maintenance::new(threads, options.reserve_bytes, options.snapshot_log_bytes);
         let mut thread = Self {
-            shared,
+            handle,
             counted: journal.counters(),
             journal,
             owner,
@@ -88,25 +88,25 @@ impl Committer {
                 return Err(JournalError::Full { file });
             }
         }
-        thread.shared.seals.set(thread.owner.partition().seal_keys());
+        thread.handle.seals.set(thread.owner.partition().seal_keys());
         for (key, policy) in thread.owner.policies() {
-            thread.shared.policies.set(key.clone(), Some(policy.into()));
+            thread.handle.policies.set(key.clone(), Some(policy.into()));
         }
         for topic in thread.owner.partition().topics() {
-            thread.shared.topics.follow(thread.owner.partition(), &topic.key);
+            thread.handle.topics.follow(thread.owner.partition(), &topic.key);
         }
         let operations = thread.owner.partition().operations();
-        thread.shared.options.observer.operated(operations);
-        thread.shared.rights.follow(operations, thread.owner.index());
-        thread.shared.rights.apply(thread.owner.index());
+        thread.handle.options.observer.operated(operations);
+        thread.handle.rights.follow(operations, thread.owner.index());
+        thread.handle.rights.apply(thread.owner.index());
         thread.maintenance.prepare(&mut *thread.journal);
         Ok(thread)
     }
 
     /// Takes the last turns: no receive waits any more, what was accepted is answered, the log is sealed.
-    pub(crate) fn end(&mut self) {
+    pub(super) fn end(&mut self) {
         let mut last = Vec::new();
-        self.shared.inbox.take(&mut last, BTreeMap::new());
+        self.handle.inbox.take(&mut last, BTreeMap::new());
         self.inputs.append(&mut last);
         self.inputs.push(Input {
             request: Request::EndPolls,
@@ -117,14 +117,14 @@ impl Committer {
             error!(error = %failure, "cannot close the log");
         }
         if let Some(file) = self.journal.clock_file() {
-            keep_reading(&file, &self.owner.clock_reading(self.shared.now()));
+            keep_reading(&file, &self.owner.clock_reading(self.handle.now()));
         }
         self.maintenance.wait();
     }
 
     /// Takes turns until everything that was accepted is answered.
     fn finish(&mut self) {
-        let until = self.shared.options.clock.monotonic() + LAST_OUTCOMES;
+        let until = self.handle.monotonic() + LAST_OUTCOMES;
         self.take_turn();
         loop {
             while self.is_due() {
@@ -134,7 +134,7 @@ impl Committer {
             if self.owner.batches() == 0 {
                 return;
             }
-            if self.shared.options.clock.monotonic() >= until {
+            if self.handle.monotonic() >= until {
                 error!(
                     batches = self.owner.batches(),
                     "it is unknown whether the last batches were committed"
@@ -150,14 +150,14 @@ impl Committer {
     }
 
     /// Goes on with a state that came from another node, as a start does.
-    pub(crate) fn replace(&mut self, now: Now) -> Result<(), JournalError> {
+    pub(super) fn replace(&mut self, now: Now) -> Result<(), JournalError> {
         let mut recovered = recover();
-        recovered.progress = self.shared.progress.clone();
+        recovered.progress = self.handle.progress.clone();
         self.journal.replay(&mut recovered)?;
         info!(index = %recovered.index, "the state was replaced by a snapshot of another node");
-        self.shared.rights.rewind(recovered.index);
+        self.handle.rights.rewind(recovered.index);
         self.owner.replace(recovered, now, &mut self.output);
-        self.owner.set_cache_bytes(self.shared.options.cache_bytes);
+        self.owner.set_cache_bytes(self.handle.options.cache_bytes);
         let (maintenance, mut site) = self.maintained();
         maintenance.begin_anew();
         match maintenance.store_pinned(&mut site) {
@@ -174,11 +174,11 @@ impl Committer {
 }
 
 /// Returns what wakes the commit thread, which this is: also in its last turns, when no kick does.
-fn waker(shared: &Arc<PartitionHandle>) -> journal::Waker {
-    let (shared, thread) = (Arc::downgrade(shared), std::thread::current());
+fn waker(handle: &Arc<PartitionHandle>) -> journal::Waker {
+    let (handle, thread) = (Arc::downgrade(handle), std::thread::current());
     Arc::new(move || {
-        if let Some(shared) = shared.upgrade() {
-            shared.inbox.nudge();
+        if let Some(handle) = handle.upgrade() {
+            handle.inbox.nudge();
         }
         thread.unpark();
     })

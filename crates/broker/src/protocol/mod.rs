@@ -1,8 +1,24 @@
 //! What an owner is asked and what it answers: as values, and as bytes between nodes.
 
-pub(crate) mod clock;
-pub(crate) mod error;
-pub(crate) mod forward;
-pub(crate) mod forwarder;
-pub(crate) mod random;
-pub(crate) mod request;
+mod clock;
+mod error;
+mod forward;
+mod forwarder;
+mod random;
+mod request;
+
+pub use clock::{Clock, ManualClock, OsClock};
+pub use error::BrokerError;
+pub(crate) use error::refusal_of_contents;
+pub use forward::{ANSWER_BYTES_MAX, decode_reply, decode_request, encode_reply, encode_request};
+pub(crate) use forward::{
+    BEHIND_LEVEL, CONFIRMED_LEVEL, EMPTY_BYTES_MAX, MEMORY_LEVEL, NAMED_LEVEL, REPEATED_LEVEL, RIGHTS_LEVEL,
+    delivery_bytes_max, has_code,
+};
+pub use forwarder::{Arrival, ForwardError, Forwarder, Forwarding};
+pub use random::{OsRandom, Random, SeededRandom};
+pub(crate) use request::{Answer, ReplyTo};
+pub use request::{
+    Input, Look, Named, QueueDescription, QueuePage, Read, Receive, ReceivedMessage, Reply, Request, Shown,
+    Submitted, Taken, WaiterId, Write,
+};

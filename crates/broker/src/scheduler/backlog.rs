@@ -11,7 +11,7 @@ use journal::Lag;
 use queue_core::Partition;
 use types::TenantId;
 
-use crate::protocol::request::{Input, Request};
+use crate::protocol::{Input, Request};
 use crate::scheduler::allowance::{Allowance, COMMAND_WORK, Work};
 use crate::scheduler::pace::Pace;
 use crate::scheduler::unreplicated::Unreplicated;
@@ -234,7 +234,7 @@ mod tests {
     use types::{MessageId, QueueId, QueueKey};
 
     use super::*;
-    use crate::protocol::request::{Read, Write};
+    use crate::protocol::{Read, Write};
 
     fn drain(scheduler: &mut Scheduler<u64>) -> impl Iterator<Item = Input<u64>> {
         std::iter::from_fn(|| scheduler.pop(&BTreeSet::new()))
