@@ -48,6 +48,7 @@ pub use delivery::{DeliveryOptions, SigningCertUrl};
 pub use election_silence::ElectionSilence;
 pub use error::ConfigError;
 pub use flags::{Flags, arguments};
+pub use memory::metrics_pages_bytes;
 pub use migrate::{MIGRATION_FORMATS, migrate, migrate_file};
 pub use networks::PRIORITY_NETWORKS_MAX;
 pub use node_address::NodeAddress;

@@ -1,4 +1,4 @@
-//! How much memory the process has, and the defaults that are lower if it has little.
+//! How much memory the process has, and how it is divided.
 
 use std::path::Path;
 
@@ -12,20 +12,44 @@ const MIB: u64 = 1 << 20;
 /// Buffers cannot shrink below the largest requests, so floods can fill a process that has less than this.
 const SHARED_BYTES_MIN: u64 = 512 * MIB;
 
+/// The memory is divided into so many parts.
+const PARTS: u64 = 64;
+const STATE_PARTS: u64 = 48;
+const POOL_PARTS: u64 = 4;
+const HISTORY_PARTS: u64 = 1;
+const METRICS_PAGES_PARTS: u64 = 2;
+
+/// The parts that all consumers may take together. That is more than there is, since they do not peak at the same time: the broker
+/// measures the process, and throttles accounts by what is really left.
+const ALL_PARTS: u64 = STATE_PARTS // queues and messages, without their contents
+    + POOL_PARTS // request bodies
+    + POOL_PARTS // unread responses
+    + POOL_PARTS // contents in flight
+    + POOL_PARTS // the cache of contents
+    + POOL_PARTS // jobs
+    + HISTORY_PARTS // the history of queues
+    + 6 * METRICS_PAGES_PARTS; // three kinds of metrics pages, for operators and for others
+const _: () = assert!(ALL_PARTS == 81, "a new consumer takes its parts from another");
+
 /// Options whose default is at most the memory divided by the first number, and at least the second.
 static FOLLOWERS: [(&Declared, u64, u64); 7] = [
+    // An account's half has room for the largest request, and for the largest response.
+    (&table::REQUEST_BYTES_IN_FLIGHT_MAX, PARTS / POOL_PARTS, 32 * MIB),
+    (&table::BYTES_IN_FLIGHT_MAX, PARTS / POOL_PARTS, 32 * MIB),
+    (&table::CACHE_BYTES, PARTS / POOL_PARTS, 0),
+    // Jobs can take six times as much, and unlike messages they take all that they count as.
+    (&table::JOBS_MEMORY_BYTES, PARTS / POOL_PARTS, MIB),
+    (&table::HISTORY_BYTES, PARTS / HISTORY_PARTS, 0),
     // A connection can hold tens of kilobytes that no other limit counts, and the kernel more for it.
     (&table::CONNECTIONS_MAX, 512 << 10, 1_000),
-    // An account's half has room for the largest request, and for the largest response.
-    (&table::REQUEST_BYTES_IN_FLIGHT_MAX, 16, 32 * MIB),
-    (&table::BYTES_IN_FLIGHT_MAX, 16, 32 * MIB),
-    (&table::CACHE_BYTES, 16, 0),
-    (&table::HISTORY_BYTES, 64, 0),
     // Metrics, snapshots and operators' reads each take memory for every queue.
     (&table::QUEUES_MAX, 32 << 10, 1),
-    // Jobs can take six times as much, and unlike messages they take all that they count as.
-    (&table::JOBS_MEMORY_BYTES, 16, MIB),
 ];
+
+/// Returns how many bytes of one kind of metrics pages may be unread, on a server with this much memory.
+pub fn metrics_pages_bytes(memory: u64) -> u64 {
+    (memory / PARTS * METRICS_PAGES_PARTS).min(128 * MIB)
+}
 
 /// Returns the memory that the server may use, and lowers the defaults that follow it. Without bound if nobody knows.
 pub(crate) fn fit(raw: &mut Raw, read_file: ReadFile<'_>) -> Result<u64, ConfigError> {
@@ -36,7 +60,7 @@ pub(crate) fn fit(raw: &mut Raw, read_file: ReadFile<'_>) -> Result<u64, ConfigE
     raw.replace_default(&table::MEMORY_BYTES, text(&table::MEMORY_BYTES, memory));
     raw.replace_default(
         &table::STATE_MEMORY_MAX,
-        text(&table::STATE_MEMORY_MAX, (memory / 4 * 3).max(MIB)),
+        text(&table::STATE_MEMORY_MAX, (memory / PARTS * STATE_PARTS).max(MIB)),
     );
     for (option, divisor, min) in FOLLOWERS {
         let most = (memory / divisor).max(min);
