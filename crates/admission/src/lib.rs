@@ -7,6 +7,8 @@
 
 #![forbid(unsafe_code)]
 
+mod client;
+mod eviction;
 mod fair_queue;
 mod meters;
 mod pool;
@@ -19,6 +21,8 @@ mod rule;
 mod table_tests;
 mod usage;
 
+pub use client::{Client, Proof, Rank, counted_as};
+pub use eviction::{EvictionKey, evicted_first};
 pub use fair_queue::FairQueue;
 pub use meters::{Measured, Meters, Reading};
 pub use pool::{Permit, Pool, Share};
