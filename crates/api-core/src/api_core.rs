@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use admission::{Meters, Permit, Pool, Resource};
+use admission::{Meters, Permit, Pool, Proof, Resource};
 use auth::{AuthError, ClaimedRegion, Principal, SignedRequest, Verifier};
 use broker::Broker;
 use topics::Publisher;
 use turns::LongWork;
 use types::TenantId;
-use wire::{Dialect, Protocol, Request, Trust};
+use wire::{Dialect, Protocol, Request};
 
 use crate::{ApiError, ApiOptions, Entrance, Exchange, forwarded_host};
 
@@ -120,14 +120,13 @@ impl ApiCore {
             body,
         };
         let verify = || self.verify(dialect, exchange.protocol, request, &signed);
-        let line = || match request.trust {
-            // The key may stand in the query.
-            Trust::None => self
-                .claimed_account(request)
-                .map_or(Trust::None, Trust::Unproved)
-                .line(),
-            Trust::Unproved(_) | Trust::NewAddress(_) | Trust::KnownAddress(_) | Trust::Proved(_) => {
-                request.trust.line()
+        let line = || match request.requester.account {
+            Some(_) => request.requester.share(),
+            None => {
+                // The key may stand in the query.
+                let account = self.claimed_account(request);
+                let proof = account.map_or(Proof::NoKey, |_| Proof::Claimed);
+                request.requester.with(proof, account).share()
             }
         };
         let mut verified = self.long_work.run_in(line, body.len(), verify).await;

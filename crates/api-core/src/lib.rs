@@ -45,4 +45,4 @@ pub use queue_url::queue_named;
 pub use refusal::{OperatorRefusal, Refusal};
 pub use regional_names::RegionalNames;
 pub use sequel::{Consumed, EventStream, Sequel};
-pub use wire::{LongPoll, PARAMETERS_MAX, Request, Trust};
+pub use wire::{LongPoll, PARAMETERS_MAX, Request};

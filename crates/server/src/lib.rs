@@ -5,7 +5,7 @@
 //! flood of requests never hides the health of the process. What a request means is not known here (`sqs-api`).
 //!
 //! A folder imports only those before it: `net`, `node`, `control`, `data`, `lifecycle`. Start reading at `lifecycle/serve.rs`,
-//! then `data/plane.rs` and `data/exchange.rs`.
+//! then `data/port.rs` and `data/exchange.rs`.
 
 #![forbid(unsafe_code)]
 

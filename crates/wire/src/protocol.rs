@@ -145,7 +145,7 @@ mod tests {
             query: None,
             authority: None,
             client: None,
-            trust: crate::Trust::None,
+            requester: admission::Client::ANONYMOUS,
             sender: None,
             poll: None,
             is_https: None,

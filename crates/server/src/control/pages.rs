@@ -1,12 +1,12 @@
 //! Pages of metrics. One is made at a time, for all who have asked by then: however many ask, the rest of the port is served.
 
-use std::collections::HashMap;
 use std::convert::Infallible;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Instant;
 
+use admission::{Meters, Permit, Pool, Resource, counted_as};
 use axum::body::{Body, Bytes};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -15,13 +15,8 @@ use telemetry::Metrics;
 use tokio::sync::Mutex;
 use tokio::task::yield_now;
 
-use crate::net::counted_as;
-
-/// Most bytes of pages of one kind that clients have not read, on a machine with much memory; one more may begin.
-const UNREAD_BYTES_MAX: usize = 128 << 20;
-
 /// Answers that one address may leave unread; it gets no further ones.
-const UNREAD_MAX: usize = 8;
+const UNREAD_MAX: u64 = 8;
 
 /// Most bytes of pages that are written before the rest of the port is served.
 const PIECE_BYTES: usize = 256 << 10;
@@ -31,15 +26,17 @@ const PIECE_BYTES: usize = 256 << 10;
 pub(crate) struct Asker(pub(crate) IpAddr);
 
 /// The pages of one kind.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Pages {
     last: Mutex<Option<Made>>,
     /// Held by the client whose piece goes out next, and never while a client is slow to read.
     sending: Mutex<()>,
+    /// Bytes of unread pages. They are no pool, because a page's length is known only after it was admitted and made.
     unread: AtomicUsize,
     unread_max: usize,
-    /// By address: answers that it has not read.
-    readers: std::sync::Mutex<HashMap<IpAddr, usize>>,
+    /// The pages that each address waits for or reads.
+    readers: Pool<IpAddr>,
+    meters: Meters,
 }
 
 #[derive(Debug)]
@@ -57,24 +54,25 @@ struct Page {
     pages: Arc<Pages>,
 }
 
-/// An address that waits for a page or reads it.
-struct Asked {
-    pages: Arc<Pages>,
-    address: IpAddr,
-}
-
 /// An answer that its client is reading.
 struct Reader {
     page: Arc<Page>,
-    _asked: Asked,
+    _permit: Permit<IpAddr>,
 }
 
 impl Pages {
-    pub(crate) fn new(memory_bytes: u64) -> Arc<Self> {
-        let part = usize::try_from(memory_bytes / 32).unwrap_or(usize::MAX);
+    pub(crate) fn new(unread_bytes_max: u64, meters: &Meters) -> Arc<Self> {
         Arc::new(Self {
-            unread_max: part.min(UNREAD_BYTES_MAX),
-            ..Self::default()
+            last: Mutex::default(),
+            sending: Mutex::default(),
+            unread: AtomicUsize::new(0),
+            unread_max: usize::try_from(unread_bytes_max).unwrap_or(usize::MAX),
+            readers: Pool::new(
+                Resource::MetricsPages,
+                Resource::MetricsPages.rule(UNREAD_MAX),
+                meters,
+            ),
+            meters: meters.clone(),
         })
     }
 
@@ -86,7 +84,7 @@ impl Pages {
         make: impl Future<Output = String>,
     ) -> Response {
         let asked = Instant::now();
-        let Some(_asked) = self.ask(counted_as(address)) else {
+        let Ok(_permit) = self.readers.try_acquire(counted_as(address), 1) else {
             let text = "You have not read the last pages yet. Try again.\n";
             return (StatusCode::SERVICE_UNAVAILABLE, text).into_response();
         };
@@ -96,6 +94,7 @@ impl Pages {
         let page = match known {
             Some(page) => page,
             None if self.unread.load(Ordering::Relaxed) > self.unread_max => {
+                self.meters.count_refusal(Resource::MetricsPages);
                 let text = "Too many clients have not read this page yet. Try again.\n";
                 return (StatusCode::SERVICE_UNAVAILABLE, text).into_response();
             }
@@ -120,7 +119,7 @@ impl Pages {
         (
             kind,
             length,
-            self.in_pieces(Bytes::from_owner(Reader { page, _asked })),
+            self.in_pieces(Bytes::from_owner(Reader { page, _permit })),
         )
             .into_response()
     }
@@ -139,35 +138,6 @@ impl Pages {
             Some((Ok::<_, Infallible>(piece), (pages, rest)))
         };
         Body::from_stream(unfold((Arc::clone(self), page), next))
-    }
-
-    /// Counts a page of an address; none if it has too many.
-    fn ask(self: &Arc<Self>, address: IpAddr) -> Option<Asked> {
-        let mut readers = self.readers();
-        let unread = readers.entry(address).or_default();
-        if *unread >= UNREAD_MAX {
-            return None;
-        }
-        *unread += 1;
-        let pages = Arc::clone(self);
-        Some(Asked { pages, address })
-    }
-
-    fn readers(&self) -> MutexGuard<'_, HashMap<IpAddr, usize>> {
-        // Every change is whole.
-        self.readers.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl Drop for Asked {
-    fn drop(&mut self) {
-        let mut readers = self.pages.readers();
-        if let Some(unread) = readers.get_mut(&self.address) {
-            *unread -= 1;
-            if *unread == 0 {
-                readers.remove(&self.address);
-            }
-        }
     }
 }
 
@@ -190,12 +160,13 @@ mod tests {
 
     use super::*;
 
+    const UNREAD_BYTES_MAX: usize = 128 << 20;
     const ONE: Asker = Asker(IpAddr::V4(Ipv4Addr::new(10, 0, 0, 1)));
     const OTHER: Asker = Asker(IpAddr::V4(Ipv4Addr::new(10, 0, 0, 2)));
 
     #[tokio::test]
     async fn whoever_reads_nothing_gets_no_more_and_the_others_do() {
-        let pages = Pages::new(u64::MAX);
+        let pages = Pages::new(UNREAD_BYTES_MAX as u64, &Meters::default());
         let ask = async |asker| pages.answer(asker, 1, ready("page".to_owned())).await;
         let mut unread = Vec::new();
         for _ in 0..UNREAD_MAX {
@@ -209,7 +180,10 @@ mod tests {
 
     #[tokio::test]
     async fn hundreds_of_long_pages_let_other_tasks_run_after_each_piece() {
-        let (pages, text) = (Pages::new(u64::MAX), "x".repeat(PIECE_BYTES + 1));
+        let (pages, text) = (
+            Pages::new(UNREAD_BYTES_MAX as u64, &Meters::default()),
+            "x".repeat(PIECE_BYTES + 1),
+        );
         let mut readers = tokio::task::JoinSet::new();
         for last in 0..200 {
             let answer = pages.answer(Asker([10, 0, 1, last].into()), 1, ready(text.clone()));
@@ -226,7 +200,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_page_is_made_once_for_all_who_wait_and_counts_until_it_is_read() {
-        let pages = Pages::new(u64::MAX);
+        let pages = Pages::new(UNREAD_BYTES_MAX as u64, &Meters::default());
         let held = pages.last.lock().await;
         let made = AtomicUsize::new(0);
         let ask = || {

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use admin_api::{AdminApi, answer, authorization, json};
+use admission::{Meters, Resource};
 use axum::extract::{Query, Request, State};
 use axum::handler::Handler;
 use axum::http::{HeaderMap, Method, StatusCode, Uri, header};
@@ -54,11 +55,12 @@ pub(crate) struct Kinds {
 }
 
 impl Kinds {
-    pub(crate) fn new(memory_bytes: u64) -> Arc<Self> {
+    pub(crate) fn new(memory_bytes: u64, meters: &Meters) -> Arc<Self> {
+        let pages = || Pages::new(config::metrics_pages_bytes(memory_bytes), meters);
         Arc::new(Self {
-            metrics: Pages::new(memory_bytes),
-            sized: Pages::new(memory_bytes),
-            cloudwatch: Pages::new(memory_bytes),
+            metrics: pages(),
+            sized: pages(),
+            cloudwatch: pages(),
         })
     }
 }
@@ -270,6 +272,8 @@ async fn metrics_page(plane: &ControlPlane, queues: usize) -> String {
         .metrics
         .inbox_commands
         .set(i64::try_from(waiting).unwrap_or(i64::MAX));
+    let connections = plane.metrics.resources.read(Resource::Connections).used;
+    plane.metrics.connections_open.set(connections.cast_signed());
     plane.health.deployment.measure(&plane.metrics);
     let broker = plane.health.broker.clone();
     let queues = queue_page(plane, move |samples| {

@@ -1,18 +1,20 @@
 //! The connections of the control port: few, and taken out of the files that are kept back from clients, so that operators
 //! get in when clients have used up all others.
 //!
-//! Whoever comes gets one. If there are as many as there may be, another ends for it (`visits.rs`).
+//! Whoever comes gets one. If there are as many as there may be, others are evicted for it (`net/eviction.rs`).
 
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
 use std::net::IpAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use admin_api::{Gate, OwnAddress};
+use admission::{Client, Meters, Resource};
 use auth::{Header, Headers};
 use axum::Router;
 use axum::response::{IntoResponse, Response};
@@ -37,7 +39,10 @@ use super::pages::Asker;
 use super::read_allowance::{ReadAllowance, ReadTurns};
 use super::watched_reader::WatchedReader;
 use crate::net::http1::{date, head};
-use crate::net::{Addresses, ByRank, Listener, Origin, Refused, Tls, Visit, Visits};
+use crate::net::{
+    Addresses, ByRank, Connection, ConnectionTable, Listener, Order, Origin, Step, Throttle, Tls,
+    evict_from_control_port,
+};
 
 /// Longest head of a request, and most bytes that are read at a time. One thread reads those of all connections.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
@@ -70,7 +75,9 @@ pub(crate) struct ControlPort {
     /// The certificates; none if the port speaks plain HTTP.
     tls: Option<Tls>,
     gate: Gate,
-    refused: Refused,
+    throttle: Throttle,
+    connections: ConnectionTable,
+    meters: Meters,
     addresses: Addresses,
     repeats: ByRank<Semaphore>,
     long_reads: ByRank<ReadTurns>,
@@ -85,6 +92,8 @@ impl ControlPort {
         tls: Option<Tls>,
         addresses: Addresses,
         idle_timeout: Duration,
+        connections_max: u32,
+        meters: &Meters,
     ) -> Self {
         Self {
             idle_timeout,
@@ -92,17 +101,18 @@ impl ControlPort {
             addresses,
             tls,
             gate,
-            refused: Refused::new(),
+            throttle: Throttle::new(),
+            connections: ConnectionTable::new(Resource::ControlConnections, connections_max, None, meters),
+            meters: meters.clone(),
             repeats: ByRank::new(|| Semaphore::new(REPEATS_PER_POLL)),
             long_reads: ByRank::new(ReadTurns::new),
         }
     }
 
     /// Accepts connections for ever.
-    pub(crate) async fn run(self, mut listener: Listener, connections_max: usize) {
-        let visits = Arc::new(Visits::new(connections_max));
-        // Those that have ended for others are still there for a moment.
-        let open = Arc::new(Semaphore::new(2 * connections_max));
+    pub(crate) async fn run(self, mut listener: Listener) {
+        // Evicted connections are still there for a moment.
+        let open = Arc::new(Semaphore::new(2 * self.connections.max));
         let port = Arc::new(self);
         for accepts in 1_u64.. {
             if accepts.is_multiple_of(ACCEPTS_PER_POLL) {
@@ -124,27 +134,42 @@ impl ControlPort {
             };
             let port = port.clone();
             port.addresses.connected(client.ip(), Instant::now());
-            let (visit, ends) = visits.begin(client.ip(), port.addresses.rank(client.ip()));
+            let connection = loop {
+                if let Ok(connection) = port.connections.admit(client.ip(), false) {
+                    break connection;
+                }
+                for _ in 0..evict_from_control_port(&port.connections) {
+                    port.meters.count_refusal(Resource::ControlConnections);
+                }
+            };
+            port.count_for(&connection, client.ip());
             tokio::spawn(async move {
-                let _place = place;
-                tokio::select! {
-                    served = port.open(tcp, client.ip(), &visit) => if let Err(error) = served {
-                        debug!(%error, "a connection to the control port ended");
-                    },
-                    _ = ends => {}
+                let (_place, served) = (place, pin!(port.open(tcp, &connection)));
+                if let Some(Err(error)) = connection.unless(Order::Close, served).await {
+                    debug!(%error, "a connection to the control port ended");
                 }
             });
         }
     }
 
-    async fn open(&self, tcp: TcpStream, client: IpAddr, visit: &Visit) -> io::Result<()> {
+    /// Counts a connection for an address: its peer's, or the one that a trusted proxy has forwarded last.
+    fn count_for(&self, connection: &Connection, address: IpAddr) {
+        let rank = self.addresses.rank(address);
+        connection.set_client(Client {
+            address,
+            rank,
+            ..Client::ANONYMOUS
+        });
+    }
+
+    async fn open(&self, tcp: TcpStream, connection: &Connection) -> io::Result<()> {
         let mut socket = Lingering::new(tcp);
         let tcp = &mut socket.tcp;
         tcp.set_nodelay(true)?;
         let served = match &self.tls {
-            None => self.serve(tcp, client, visit).await,
+            None => self.serve(tcp, connection).await,
             Some(tls) => match tls.accept(tcp, &self.addresses).await {
-                Ok(stream) => self.serve(stream, client, visit).await,
+                Ok(stream) => self.serve(stream, connection).await,
                 Err(error) => Err(error),
             },
         };
@@ -156,17 +181,16 @@ impl ControlPort {
     async fn serve(
         &self,
         stream: impl AsyncRead + AsyncWrite + Unpin,
-        peer: IpAddr,
-        visit: &Visit,
+        connection: &Connection,
     ) -> io::Result<()> {
-        let router = TowerToHyperService::new(self.router.clone());
+        let (router, peer) = (TowerToHyperService::new(self.router.clone()), connection.peer);
         // Whoever waits may end for others, so that the first page of each connection comes at once.
         let has_asked = AtomicBool::new(false);
         // Other requests are answered although their client has finished sending.
         let ends_with_client = &AtomicBool::new(false);
         let allowance = ReadAllowance::new();
         let service = service_fn(|mut request: Request<Incoming>| {
-            let (own, origin) = self.screen(&request, peer, visit);
+            let (own, origin) = self.screen(&request, connection);
             let client = origin.as_ref().map_or(peer, Origin::limited_as);
             // A proxy's new connection does not show that its client is new.
             let is_first = !has_asked.swap(true, Ordering::Relaxed) && origin.is_none();
@@ -177,7 +201,8 @@ impl ControlPort {
                 self.addresses.add_proved(client);
                 self.addresses.add_proved(peer);
             }
-            visit.asks(is_operator);
+            connection.show_key(is_operator);
+            self.connections.touch(connection);
             allowance.renew(is_operator);
             ends_with_client.store(takes_messages(request.uri().path()), Ordering::Relaxed);
             let answer = own.ok_or_else(|| router.call(request));
@@ -192,7 +217,7 @@ impl ControlPort {
                 let kind = answer.headers().get(header::CONTENT_TYPE);
                 let is_stream = kind.is_some_and(|kind| kind == "text/event-stream");
                 ends_with_client.store(is_stream, Ordering::Relaxed);
-                visit.answered();
+                connection.mark_answered();
                 self.addresses.answered(client, Instant::now());
                 // Without it the library would go on with the latest date that it knew, although the clock was put back.
                 let date = HeaderValue::from_bytes(&date()).expect("a date is text");
@@ -244,8 +269,7 @@ impl ControlPort {
     fn screen(
         &self,
         request: &Request<Incoming>,
-        peer: IpAddr,
-        visit: &Visit,
+        connection: &Connection,
     ) -> (Option<Response>, Option<Origin>) {
         let headers = Vec::from_iter(request.headers().iter().map(|(name, value)| Header {
             name: name.as_str(),
@@ -261,20 +285,19 @@ impl ControlPort {
                 Some((StatusCode::BAD_REQUEST, [(header::CONNECTION, "close")]).into_response())
             }
         };
-        let proxies = &self.addresses.proxies;
+        let (proxies, peer) = (&self.addresses.proxies, connection.peer);
         if !proxies.trusts(peer) {
             proxies.note_untrusted(peer, headers);
             return (own, None);
         }
         let origin = proxies.origin(headers);
-        let client = origin.as_ref().map_or(peer, Origin::limited_as);
-        visit.move_to(client, self.addresses.rank(client));
+        self.count_for(connection, origin.as_ref().map_or(peer, Origin::limited_as));
         (own, origin)
     }
 
-    /// Lets new connections and operators go first. The pace of each address is not enough: hundreds of addresses would fill the thread.
+    /// Lets new connections and operators go first. The rate limit of each address is not enough: hundreds of addresses would fill the thread.
     async fn wait_to_repeat(&self, client: IpAddr) {
-        self.refused.wait_for_page(Some(client)).await;
+        self.throttle.wait(Step::OpenPage(client)).await;
         let repeats = self.repeats.of(self.addresses.rank(client));
         let _turn = repeats.acquire().await.expect("it is never closed");
         yield_now().await;
@@ -306,14 +329,16 @@ mod tests {
 
     const PRIORITY: u8 = 250;
 
-    fn port(router: Router) -> ControlPort {
-        let addresses = Addresses::new(vec![host(PRIORITY).into()]);
+    fn port(router: Router, connections_max: u32) -> ControlPort {
+        let addresses = Addresses::new(vec![host(PRIORITY).into()], Arc::default());
         ControlPort::new(
             Gate::new(None, false),
             router,
             None,
             addresses,
             Duration::from_secs(60),
+            connections_max,
+            &Meters::default(),
         )
     }
 
@@ -332,7 +357,7 @@ mod tests {
             let _probe = send(address, host, &get("/health", padding));
             let (serve, mut served) = unbounded_channel();
             let router = Router::new().fallback(move |uri: Uri| async move { drop(serve.send(uri)) });
-            tokio::spawn(port(router).run(listener, 512));
+            tokio::spawn(port(router, 512).run(listener));
             let mut place = 0;
             while served.recv().await.unwrap() != "/health" {
                 place += 1;
@@ -346,7 +371,7 @@ mod tests {
         let (listener, address) = bind(&[]);
         let mut probe = send(address, PRIORITY, "");
         let flood = Vec::from_iter((0..100).map(|host| send(address, host, "")));
-        tokio::spawn(port(Router::new()).run(listener, 8));
+        tokio::spawn(port(Router::new(), 8).run(listener));
         let answered = tokio::task::spawn_blocking(move || {
             assert!(matches!((&flood[50]).read(&mut [0]), Ok(0) | Err(_)));
             probe.write_all(get("/", 0).as_bytes())?;
@@ -378,7 +403,7 @@ mod tests {
         let mut probe = connect();
         probe.write_all(b"GET / HTTP/1.1\r\nhost: h\r\n\r\n").unwrap();
         let _flood = Vec::from_iter((0..100).map(|_| connect()));
-        tokio::spawn(port(Router::new()).run(listener, 64));
+        tokio::spawn(port(Router::new(), 64).run(listener));
         let answered = tokio::task::spawn_blocking(move || probe.peek(&mut [0]));
         assert_eq!(answered.await.unwrap().unwrap(), 1);
     }
@@ -394,7 +419,7 @@ mod tests {
 
         let (serve, mut served) = unbounded_channel();
         let router = Router::new().fallback(move |uri: Uri| async move { serve.send(uri).unwrap() });
-        tokio::spawn(port(router).run(listener, 512));
+        tokio::spawn(port(router, 512).run(listener));
         let mut order = Vec::new();
         while order.len() <= flood.len() * PIPELINED {
             order.push(served.recv().await.unwrap());

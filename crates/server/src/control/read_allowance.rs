@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use admission::RateLimit;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
@@ -24,21 +25,27 @@ const TURN_INTERVAL: Duration = Duration::from_micros(500);
 /// How far turns may run ahead of that. Timers are too coarse to wait for each.
 const AHEAD: Duration = Duration::from_millis(4);
 
-/// When the next turn begins. A connection that is dropped while it waits delays nobody.
+/// The rate limit of one rank. A turn is charged when it begins, so a connection that is dropped while it waits delays nobody.
 #[derive(Debug, Clone)]
-pub(crate) struct ReadTurns(Arc<Mutex<Instant>>);
+pub(crate) struct ReadTurns {
+    limit: Arc<Mutex<RateLimit>>,
+    started: Instant,
+}
 
 impl ReadTurns {
     pub(crate) fn new() -> Self {
-        Self(Arc::new(Mutex::new(Instant::now())))
+        Self {
+            limit: Arc::new(Mutex::new(RateLimit::new(AHEAD, Duration::MAX))),
+            started: Instant::now(),
+        }
     }
 
     async fn next(self) {
-        let mut begins = self.0.lock().await;
-        if *begins > Instant::now() + AHEAD {
-            sleep_until(*begins).await;
+        let limit = self.limit.lock().await;
+        if limit.paused_until() > self.started.elapsed() {
+            sleep_until(self.started + limit.paused_until() + AHEAD).await;
         }
-        *begins = Instant::now().max(*begins) + TURN_INTERVAL;
+        limit.charge(self.started.elapsed(), TURN_INTERVAL);
     }
 }
 

@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
+use std::sync::Arc;
 use std::task::Poll;
 
 use api_core::{Answer, EventStream};
@@ -20,7 +21,7 @@ pub(crate) async fn write<Room>(
     asked: Asked,
     answer: &Answer,
     events: &EventStream,
-    keep_unread: impl Fn(usize, &Connection) -> Room,
+    keep_unread: impl Fn(usize, &Arc<Connection>) -> Room,
 ) -> io::Result<Next> {
     socket
         .write(&encode_stream_head(asked, answer.status, answer.headers()))
@@ -39,7 +40,7 @@ pub(crate) async fn write<Room>(
         let Some(part) = event.await.map(|event| encode_part(asked, event.as_bytes())) else {
             return socket.write(&encode_part(asked, &[])).await.map(|()| Next::Close);
         };
-        let keep = |connection: &Connection| keep_unread(part.start.len(), connection);
+        let keep = |connection: &Arc<Connection>| keep_unread(part.start.len(), connection);
         socket.write_holding(&part, keep).await?;
         yield_now().await;
     }

@@ -1,17 +1,20 @@
-//! The data port: the requests of SQS, SNS and REST clients, on the reactors.
+//! The data port: the requests of SQS, SNS and REST clients, on the reactors. `port.rs` accepts connections, and `exchange.rs` serves one.
 
-mod body_room;
+mod body;
+mod body_pool;
+mod clients;
 mod departure;
 mod event_stream;
 mod exchange;
-mod extra_pages;
 mod localstack;
 mod own_page;
-mod plane;
-mod proxied;
+mod port;
+mod recorder;
+mod server_pages;
 #[cfg(test)]
 mod slow_clients_tests;
 
-pub(crate) use body_room::BodyRoom;
-pub(crate) use extra_pages::ExtraPages;
-pub(crate) use plane::{DataPlane, Labels};
+pub(crate) use exchange::DataPlane;
+pub(crate) use port::DataPort;
+pub(crate) use recorder::Recorder;
+pub(crate) use server_pages::ServerPages;

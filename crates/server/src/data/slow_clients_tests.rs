@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use admin_api::Gate;
 use api_core::ApiOptions;
@@ -18,9 +19,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::task::yield_now;
 use types::WallTime;
 
-use super::body_room::BodyRoom;
-use super::plane::{DataPlane, Labels};
-use crate::net::{Admission, Connections, CpuShares, OpenFiles, Refused};
+use super::{DataPlane, Recorder, ServerPages};
+use crate::net::{Addresses, ConnectionTable, OpenFiles};
 use crate::node::{Drain, Endpoints, Health, Leadership};
 
 /// More looks than any limit of time has.
@@ -85,50 +85,45 @@ fn plane(broker: &Broker) -> DataPlane {
     };
     let verifier = Verifier::new(Mode::Dev, options.region.clone(), []);
     let api = Api::new(broker.clone(), Arc::new(verifier), options, &metrics.resources);
-    DataPlane {
+    let pages = ServerPages::without_extras(Health {
+        broker: broker.clone(),
+        endpoints: Endpoints::new(address, address, false),
+        durability: "always",
+        deployment: crate::node::Deployment::Alone,
+        leadership: Leadership::default(),
+        drain: Drain::default(),
+        gate: Gate::new(None, true),
+        queues: crate::node::AreTried::new(&[], &[]),
+        scripts: Default::default(),
+    });
+    let mut flags = config::Flags::default();
+    flags.set("dev", "true");
+    let defaults = config::load(&flags, &|_| None, &|_| Err(std::io::ErrorKind::NotFound.into())).unwrap();
+    let (recorder, open_files) = (Recorder::new(metrics, &[], None), OpenFiles::raise(0, 0));
+    DataPlane::new(
+        &defaults.server,
         api,
-        health: Health {
-            broker: broker.clone(),
-            endpoints: Endpoints::new(address, address, false),
-            durability: "always",
-            deployment: crate::node::Deployment::Alone,
-            leadership: Leadership::default(),
-            drain: Drain::default(),
-            gate: Gate::new(None, true),
-            queues: crate::node::AreTried::new(&[], &[]),
-            scripts: Default::default(),
-        },
-        labels: Labels::new(&metrics, &[]),
-        admission: Admission::new(1, None, OpenFiles::raise(0, 0), metrics.clone()),
-        tls: None,
-        traces: None,
-        addresses: Default::default(),
-        tries: Default::default(),
-        extra_pages: Default::default(),
-        answers: BodyRoom::new(1 << 20, metrics.clone()),
-        bodies: BodyRoom::new(1 << 20, metrics.clone()),
-        cpu: CpuShares::new(),
-        refused: Refused::new(),
-        idle_timeout: std::time::Duration::MAX,
-        metrics,
-    }
+        pages,
+        recorder,
+        Addresses::default(),
+        open_files,
+    )
 }
 
 /// Serves one connection whose client does something, between looks of the watchdog.
-fn serve(buffer_bytes: usize, client: impl AsyncFnOnce(DuplexStream, Connections)) {
+fn serve(buffer_bytes: usize, client: impl AsyncFnOnce(DuplexStream, &ConnectionTable)) {
     let (broker, commit_thread) = broker();
     let plane = plane(&broker);
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     runtime.block_on(async {
-        let mut connections = Connections::default();
-        let connection = connections.open(None);
+        let connection = plane.connections.connect([10, 0, 0, 1]);
         let (ours, theirs) = duplex(buffer_bytes);
         tokio::join!(
             async {
                 plane.serve(theirs, &connection).await;
                 drop(connection);
             },
-            client(ours, connections)
+            client(ours, &plane.connections)
         );
     });
     broker.stop();
@@ -136,19 +131,19 @@ fn serve(buffer_bytes: usize, client: impl AsyncFnOnce(DuplexStream, Connections
 }
 
 /// Has the watchdog look often, while the connection does what it is told.
-async fn look_often(connections: &mut Connections) {
+async fn look_often(connections: &ConnectionTable) {
     for _ in 0..MANY_LOOKS {
-        connections.look();
+        connections.watch(Duration::from_secs(120));
         yield_now().await;
     }
 }
 
 /// Checks what a client reads that sends something and nothing more.
 fn check(buffer_bytes: usize, sent: &str, expected: &str) {
-    serve(buffer_bytes, async |mut client, mut connections| {
+    serve(buffer_bytes, async |mut client, connections| {
         client.write_all(sent.as_bytes()).await.unwrap();
         yield_now().await;
-        look_often(&mut connections).await;
+        look_often(connections).await;
         let mut answer = String::new();
         client.read_to_string(&mut answer).await.unwrap();
         assert!(answer.starts_with(expected), "{sent:?}: {answer}");
@@ -178,13 +173,13 @@ fn d32_who_does_not_finish_a_body_is_told_so() {
 #[test]
 fn d32_who_does_not_read_an_answer_is_cut_off() {
     // No more of the answer than the buffer holds.
-    serve(64, async |mut client, mut connections| {
+    serve(64, async |mut client, connections| {
         client
             .write_all(b"GET /health HTTP/1.1\r\nhost: h\r\n\r\n")
             .await
             .unwrap();
         yield_now().await;
-        look_often(&mut connections).await;
+        look_often(connections).await;
         let mut answer = Vec::new();
         client.read_to_end(&mut answer).await.unwrap();
         assert_eq!(answer.len(), 64);
@@ -215,14 +210,14 @@ fn a_long_request_keeps_its_room_until_its_answer_although_its_client_goes() {
 fn d32_a_poll_that_waits_is_not_slow() {
     let create = call("CreateQueue", r#"{"QueueName":"q"}"#);
     let poll = call("ReceiveMessage", r#"{"QueueUrl":"q","WaitTimeSeconds":20}"#);
-    serve(4_096, async |mut client, mut connections| {
+    serve(4_096, async |mut client, connections| {
         client.write_all(create.as_bytes()).await.unwrap();
         let mut answer = vec![0; 4_096];
         let read = client.read(&mut answer).await.unwrap();
         assert!(answer[..read].starts_with(b"HTTP/1.1 200 "));
         client.write_all(poll.as_bytes()).await.unwrap();
         yield_now().await;
-        look_often(&mut connections).await;
+        look_often(connections).await;
         // The clock of the broker stands still: had anything come, it would be the end of the connection.
         let nothing = tokio::select! {
             biased;
@@ -238,7 +233,7 @@ fn d32_a_poll_that_waits_is_not_slow() {
 fn a_connection_takes_little_memory() {
     let (broker, commit_thread) = broker();
     let plane = plane(&broker);
-    let connection = Connections::default().open(None);
+    let connection = plane.connections.connect([10, 0, 0, 1]);
     let (_ours, theirs) = duplex(1);
     let bytes = size_of_val(&plane.serve(theirs, &connection));
     assert!(bytes <= 2_048, "{bytes} bytes");

@@ -27,10 +27,9 @@ use super::preflight::check_directory;
 use super::service::{self, State};
 use super::webhook_sender;
 use crate::control::{ControlPlane, ControlPort, Kinds};
-use crate::data::{BodyRoom, DataPlane, ExtraPages, Labels};
+use crate::data::{DataPlane, DataPort, Recorder, ServerPages};
 use crate::net::{
-    Addresses, Admission, BoundPort, CONTROL_RECEIVE_BUFFER_BYTES, CpuShares, OpenFiles, Proxies,
-    RECEIVE_BUFFER_BYTES, Refused, Tls,
+    Addresses, BoundPort, CONTROL_RECEIVE_BUFFER_BYTES, OpenFiles, Proxies, RECEIVE_BUFFER_BYTES, Tls,
 };
 use crate::node::{
     AreTried, Deployment, Drain, Endpoints, Health, InitScripts, Leadership, MeasuredProcess, Reset,
@@ -112,19 +111,30 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
     let api = Api::new(broker.clone(), verifier.clone(), api_options, &metrics.resources);
     let host = sqs.address.to_string();
     let plane = control_plane(options, &api, directory, host, health.clone(), metrics.clone());
-    let extra_pages = ExtraPages::new(options, &plane);
+    let pages = ServerPages::new(options, &plane);
     let [addresses, operators] = addresses(options);
     let control_runtime = control_runtime(options, control, plane, tls.clone(), open_files, operators)?;
     data_runtime.spawn(broker.clone().drive());
     let traces = traces(options, &control_runtime).map(Arc::new);
-    let plane = Arc::new(DataPlane {
-        traces: traces.clone(),
+    control_runtime.spawn(webhook_sender::task(
+        options,
+        &api,
+        &health.drain,
+        &metrics,
+        verifier,
+        open_files,
+    ));
+    let recorder = Recorder::new(metrics, actions, traces.clone());
+    let plane = DataPlane::new(
+        &options.server,
+        api.clone(),
+        pages,
+        recorder,
         addresses,
-        extra_pages,
-        ..data_plane(options, api, health, metrics, actions, open_files, tls)
-    });
-    control_runtime.spawn(webhook_sender::task(options, &plane, verifier, open_files));
-    let served = data_runtime.block_on(run(plane, options, sqs, is_open));
+        open_files,
+    );
+    let port = DataPort::new(plane, tls, open_files, options.server.idle_timeout);
+    let served = data_runtime.block_on(run(port, sqs, &api, &health, options, is_open));
     traces.inspect(|traces| traces.end());
     stop(&broker, commit_thread, &deployment, link_runtime)?;
     node_runtime.into_iter().for_each(Runtime::shutdown_background);
@@ -242,12 +252,12 @@ fn control_plane(
         admin_api,
         region: options.server.region.to_string(),
         health,
-        metrics,
         is_dev: options.auth.dev,
         reset: Reset::new(options, api),
         samples: Arc::default(),
-        open_pages: Kinds::new(options.server.memory_bytes),
-        operator_pages: Kinds::new(options.server.memory_bytes),
+        open_pages: Kinds::new(options.server.memory_bytes, &metrics.resources),
+        operator_pages: Kinds::new(options.server.memory_bytes, &metrics.resources),
+        metrics,
     }
 }
 
@@ -330,36 +340,38 @@ fn fit_to_disk(journal: &mut LocalOptions, reserve_bytes: Option<u64>, disk: &dy
 
 /// Serves until a signal, then ends polls, answers what was accepted, and closes.
 async fn run(
-    plane: Arc<DataPlane>,
+    port: DataPort,
+    bound: BoundPort,
+    api: &Api,
+    health: &Health,
     options: &Options,
-    port: BoundPort,
     is_open: oneshot::Receiver<Result<(), JournalError>>,
 ) -> Result<(), ServeError> {
-    let broker = plane.health.broker.clone();
+    let broker = health.broker.clone();
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
-    let listener = port.listen("sqs")?;
+    let listener = bound.listen("sqs")?;
     let (stop, is_stopping) = watch::channel(false);
     let (open, mut all_closed) = mpsc::channel::<()>(1);
-    let accepting = tokio::spawn(plane.clone().run(listener, is_stopping, open));
+    let accepting = tokio::spawn(port.run(listener, is_stopping, open));
     tokio::select! {
         opened = is_open => opened.unwrap_or(Err(JournalError::Poisoned))?,
         _ = terminate.recv() => return Ok(()),
         _ = interrupt.recv() => return Ok(()),
     }
-    declared_queues::make(&plane.api, &broker, options, &plane.health.queues).await;
+    declared_queues::make(api, &broker, options, &health.queues).await;
     info!("ready");
     service::notify(State::Ready);
-    plane.health.scripts.start();
+    health.scripts.start();
     tokio::select! {
         _ = terminate.recv() => info!("SIGTERM: stopping"),
         _ = interrupt.recv() => info!("SIGINT: stopping"),
         () = broker.ended() => return Err(ServeError::CommitThread),
     }
     service::notify(State::Stopping);
-    plane.health.scripts.stop().await;
-    plane.health.drain.stop_webhooks().await;
-    plane.health.deployment.stop_leading().await;
+    health.scripts.stop().await;
+    health.drain.stop_webhooks().await;
+    health.deployment.stop_leading().await;
     if let Err(error) = broker.end_polls().await {
         warn!(%error, "cannot end long polls");
     }
@@ -454,8 +466,8 @@ fn broker_options(
         clock,
         random: Arc::new(OsRandom),
         process: Arc::new(MeasuredProcess),
+        meters: observer.metrics.resources.clone(),
         observer: Arc::new(observer),
-        meters: Default::default(),
         forwarder: deployment.forwarder(),
         peers: deployment.peers(),
     }
@@ -494,43 +506,7 @@ fn api_options(options: &Options, open_files: OpenFiles, port: u16) -> ApiOption
 fn addresses(options: &Options) -> [Addresses; 2] {
     let proxies = Arc::new(Proxies::new(options.server.trusted_proxies.clone()));
     [proxies.clone(), proxies]
-        .map(|proxies| Addresses::new(options.server.priority_networks.clone()).trusting(proxies))
-}
-
-fn data_plane(
-    options: &Options,
-    api: Api,
-    health: Health,
-    metrics: Arc<Metrics>,
-    actions: &[&'static str],
-    open_files: OpenFiles,
-    tls: Option<Tls>,
-) -> DataPlane {
-    let admission = Admission::new(
-        open_files.for_connections(options.server.connections_max),
-        options.server.connections_per_address_max,
-        open_files,
-        metrics.clone(),
-    );
-    let [bodies, answers] =
-        [options.server.request_bytes_in_flight_max; 2].map(|bytes| BodyRoom::new(bytes, metrics.clone()));
-    DataPlane {
-        addresses: Addresses::default(),
-        extra_pages: ExtraPages::default(),
-        idle_timeout: options.server.idle_timeout,
-        tries: Default::default(),
-        api,
-        health,
-        labels: Labels::new(&metrics, actions),
-        metrics,
-        admission,
-        tls,
-        traces: None,
-        bodies,
-        answers,
-        cpu: CpuShares::new(),
-        refused: Refused::new(),
-    }
+        .map(|proxies| Addresses::new(options.server.priority_networks.clone(), proxies))
 }
 
 /// Starts to send traces if a collector is named. A server without them serves all the same.
@@ -584,9 +560,18 @@ fn control_runtime(
     runtime.spawn(plane.admin_api.clone().keep_watch());
     let tls = tls.as_ref().map(Tls::for_other_port);
     let (gate, idle_timeout) = (plane.health.gate.clone(), options.server.idle_timeout);
+    let (connections_max, meters) = (open_files.for_operators(), plane.metrics.resources.clone());
     let router = crate::control::console_pages::add_to(plane.router());
-    let port = ControlPort::new(gate, router, tls, addresses, idle_timeout);
-    runtime.spawn(port.run(listener, open_files.for_operators()));
+    let port = ControlPort::new(
+        gate,
+        router,
+        tls,
+        addresses,
+        idle_timeout,
+        connections_max,
+        &meters,
+    );
+    runtime.spawn(port.run(listener));
     Ok(runtime)
 }
 
@@ -598,7 +583,7 @@ mod tests {
     fn operators_read_how_much_may_wait_for_its_commit() {
         let contents = format!("with {} MiB of contents", INBOX_BYTES_MAX >> 20);
         assert!(
-            include_str!("../../../../docs/operations/tenants.md").contains(&contents),
+            include_str!("../../../../docs/reference/resources.md").contains(&contents),
             "{contents}"
         );
     }

@@ -3,14 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use api_router::Api;
 use auth::Verifier;
 use config::{Limits, Options, SigningCertUrl};
+use telemetry::Metrics;
 use topics::{CertificateBase, TopicOptions, Vault};
 use webhooks::{Guard, SenderOptions, Transport};
 
-use crate::data::DataPlane;
 use crate::net::OpenFiles;
-use crate::node::emulation;
+use crate::node::{Drain, emulation};
 
 /// Returns how topics are treated.
 pub(crate) fn topic_options(options: &Options, vault: Arc<dyn Vault>) -> TopicOptions {
@@ -30,7 +31,9 @@ pub(crate) fn topic_options(options: &Options, vault: Arc<dyn Vault>) -> TopicOp
 /// Returns the task that starts the sender when there is a webhook. The sender stops with the drain.
 pub(crate) fn task(
     options: &Options,
-    plane: &DataPlane,
+    api: &Api,
+    drain: &Drain,
+    metrics: &Arc<Metrics>,
     verifier: Arc<Verifier>,
     open_files: OpenFiles,
 ) -> impl Future<Output = ()> + use<> {
@@ -39,11 +42,11 @@ pub(crate) fn task(
         allows_private: options.auth.dev,
     };
     let options = SenderOptions {
-        broker: plane.health.broker.for_operators(),
-        publisher: plane.api.core.publisher().for_operators(),
-        vault: plane.api.core.options().topics.vault.clone(),
+        broker: api.core.broker().for_operators(),
+        publisher: api.core.publisher().for_operators(),
+        vault: api.core.options().topics.vault.clone(),
         verifier,
-        metrics: plane.metrics.clone(),
+        metrics: metrics.clone(),
         region: options.server.region.clone(),
         transport: Transport::new(guard, webhooks::system_resolver()),
         requests_max: open_files.for_webhooks(),
@@ -52,5 +55,5 @@ pub(crate) fn task(
             Limits::Relaxed => Duration::from_millis(200),
         },
     };
-    webhooks::run(options, plane.health.drain.webhooks_stop())
+    webhooks::run(options, drain.webhooks_stop())
 }

@@ -1,4 +1,4 @@
-//! What a port knows about a client before its first request. Each [`Rank`] has its own line wherever new connections wait.
+//! What a port knows about a client before its first request. Each [`Rank`] has its own queue wherever new connections wait.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -6,12 +6,11 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use admission::{Client, HashedRateLimits, Proof, Rank, counted_as};
 use ipnet::IpNet;
 use listen_queue::Known;
 use types::TenantId;
 
-use super::admission::counted_as;
-use super::connection_rates::ConnectionRates;
 use super::proxies::Proxies;
 
 /// Most addresses that are remembered; the one that was seen longest ago is forgotten first.
@@ -19,44 +18,29 @@ const KNOWN_MAX: usize = 1_024;
 /// Most addresses with a place that anybody can get, and how long one that does not come again keeps it.
 const REGULARS_MAX: usize = 128;
 const REGULAR_FOR: Duration = Duration::from_secs(120);
+/// An address floods if it opens more than one connection in each interval, after a burst.
+const CONNECTION_INTERVAL: Duration = Duration::from_millis(100);
+const CONNECTION_BURST: u32 = 50;
+/// The longest that an address counts as flooding after it has stopped.
+const FLOODING_FOR: Duration = Duration::from_secs(60);
+/// How many ranks there are below those of the priority networks, and in all.
+const UNLISTED_RANKS: usize = 4;
+const RANKS: usize = UNLISTED_RANKS + 2 * config::PRIORITY_NETWORKS_MAX;
 
-/// How much is known about an address.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) enum Rank {
-    /// It opens many connections, and has proved nothing.
-    Flooding,
-    Unknown,
-    /// It was answered lately and does not flood, like a health probe.
-    Regular,
-    /// It has sent a valid key or the operator token, or is a trusted proxy.
-    Proved,
-    /// It is in that entry of `server.priority_networks`. Neither another entry nor a neighbour that floods shares its line.
-    Priority {
-        is_quiet: bool,
-        network: u8,
-    },
-}
-
-impl Rank {
-    /// How many ranks there are below those of the priority networks.
-    const UNLISTED: usize = 4;
-    const COUNT: usize = Self::UNLISTED + 2 * config::PRIORITY_NETWORKS_MAX;
-
-    /// Returns a number below [`Rank::COUNT`] that no other rank has.
-    const fn index(self) -> usize {
-        match self {
-            Self::Flooding => 0,
-            Self::Unknown => 1,
-            Self::Regular => 2,
-            Self::Proved => 3,
-            Self::Priority { is_quiet, network } => Self::UNLISTED + 2 * network as usize + is_quiet as usize,
-        }
+/// Returns a number below [`RANKS`] that no other rank has.
+const fn index(rank: Rank) -> usize {
+    match rank {
+        Rank::Flooding => 0,
+        Rank::Unknown => 1,
+        Rank::Regular => 2,
+        Rank::Proved => 3,
+        Rank::Priority { is_quiet, network } => UNLISTED_RANKS + 2 * network as usize + is_quiet as usize,
     }
 }
 
 /// One value for each rank.
 #[derive(Debug)]
-pub(crate) struct ByRank<T>([T; Rank::COUNT]);
+pub(crate) struct ByRank<T>([T; RANKS]);
 
 impl<T> ByRank<T> {
     pub(crate) fn new(value: impl Fn() -> T) -> Self {
@@ -64,7 +48,7 @@ impl<T> ByRank<T> {
     }
 
     pub(crate) const fn of(&self, rank: Rank) -> &T {
-        &self.0[rank.index()]
+        &self.0[index(rank)]
     }
 }
 
@@ -72,39 +56,59 @@ impl ByRank<bool> {
     /// Says which ranks keep their advantage on a port that is full with `open` connections: those with up to `each_max`. Of the
     /// priority ranks, only the smallest do, up to a quarter of the port together.
     pub(crate) fn preferred(ranks: impl Iterator<Item = Rank>, each_max: usize, open: usize) -> Self {
-        let mut counts = [0; Rank::COUNT];
-        ranks.for_each(|rank| counts[rank.index()] += 1);
-        let priority = &counts[Rank::UNLISTED..];
+        let mut counts = [0; RANKS];
+        ranks.for_each(|rank| counts[index(rank)] += 1);
+        let priority = &counts[UNLISTED_RANKS..];
         let with_smaller = |count| priority.iter().filter(|other| **other <= count).sum::<usize>();
         Self(std::array::from_fn(|index| match counts[index] {
             0 => true,
-            count => count <= each_max && (index < Rank::UNLISTED || with_smaller(count) <= open / 4),
+            count => count <= each_max && (index < UNLISTED_RANKS || with_smaller(count) <= open / 4),
         }))
     }
 }
 
 /// The ranks of the clients of one port.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Addresses {
     priority: Vec<IpNet>,
     pub(crate) proxies: Arc<Proxies>,
     pub(crate) accounts: AccountAddresses,
     proved: KnownAddresses,
     regulars: KnownAddresses,
-    rates: ConnectionRates,
+    connection_rates: HashedRateLimits,
+    started: Instant,
 }
 
 impl Addresses {
-    pub(crate) fn new(priority: Vec<IpNet>) -> Self {
+    pub(crate) fn new(priority: Vec<IpNet>, proxies: Arc<Proxies>) -> Self {
         Self {
             priority,
-            ..Self::default()
+            proxies,
+            accounts: AccountAddresses::default(),
+            proved: KnownAddresses::default(),
+            regulars: KnownAddresses::default(),
+            connection_rates: HashedRateLimits::new(
+                CONNECTION_BURST * CONNECTION_INTERVAL,
+                FLOODING_FOR,
+                1 << 16,
+            ),
+            started: Instant::now(),
         }
     }
 
-    /// Lets these peers speak for their clients.
-    pub(crate) fn trusting(self, proxies: Arc<Proxies>) -> Self {
-        Self { proxies, ..self }
+    /// Returns what its address alone suggests of a client: the rank, and an account that has used it.
+    pub(crate) fn presume(&self, address: IpAddr) -> Client {
+        let account = self.accounts.account_at(address);
+        Client {
+            account,
+            proof: account.map_or(Proof::Pending, |_| Proof::KnownAddress),
+            address,
+            rank: self.rank(address),
+        }
+    }
+
+    fn floods(&self, address: IpAddr, now: Instant) -> bool {
+        self.connection_rates.paused_until(counted_as(address)) > now - self.started
     }
 
     /// Returns the rank of an address in a priority network. Of networks that overlap, the smallest counts.
@@ -113,7 +117,7 @@ impl Addresses {
             .zip(&self.priority)
             .filter(|(_, network)| network.contains(&address.to_canonical()))
             .max_by_key(|(_, network)| network.prefix_len())?;
-        let is_quiet = !self.rates.floods(address, Instant::now());
+        let is_quiet = !self.floods(address, Instant::now());
         Some(Rank::Priority { is_quiet, network })
     }
 
@@ -124,7 +128,7 @@ impl Addresses {
             Rank::Proved
         } else if self.regulars.has(address) {
             Rank::Regular
-        } else if self.rates.floods(address, Instant::now()) {
+        } else if self.floods(address, Instant::now()) {
             Rank::Flooding
         } else {
             Rank::Unknown
@@ -136,15 +140,16 @@ impl Addresses {
         if self.proxies.trusts(address) {
             return;
         }
-        self.rates.count(address, now);
-        if self.rates.floods(address, now) {
+        self.connection_rates
+            .charge(counted_as(address), now - self.started, CONNECTION_INTERVAL);
+        if self.floods(address, now) {
             self.regulars.remove(address);
         }
     }
 
     /// Makes an address a regular if a place is free. It pushes out none that still comes.
     pub(crate) fn answered(&self, address: IpAddr, now: Instant) {
-        if self.rates.floods(address, now) {
+        if self.floods(address, now) {
             return;
         }
         let (address, mut regulars) = (counted_as(address), self.regulars.lock());
@@ -211,7 +216,7 @@ impl KnownAddresses {
     }
 }
 
-/// The same for each account, so that no account pushes out the addresses of another.
+/// The known addresses of each account, kept apart so that no account pushes out the addresses of another.
 #[derive(Debug, Default)]
 pub(crate) struct AccountAddresses(Mutex<HashMap<TenantId, KnownAddresses>>);
 
@@ -228,7 +233,7 @@ impl AccountAddresses {
     }
 
     /// Returns an account that has used an address.
-    pub(crate) fn account_at(&self, address: IpAddr) -> Option<TenantId> {
+    fn account_at(&self, address: IpAddr) -> Option<TenantId> {
         let accounts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         accounts
             .iter()
@@ -245,6 +250,42 @@ impl AccountAddresses {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl Default for Addresses {
+        fn default() -> Self {
+            Self::new(Vec::new(), Arc::default())
+        }
+    }
+
+    #[test]
+    fn a_flood_from_hundreds_of_addresses_is_not_blamed_on_others() {
+        let (addresses, now) = (Addresses::default(), Instant::now());
+        let address = |number: u32| IpAddr::from(number.to_be_bytes());
+        (0..60_000).for_each(|number| addresses.connected(address(number % 600), now));
+        let blamed = (0..10_000)
+            .filter(|number| addresses.floods(address(*number), now))
+            .count();
+        // Chance adds one in 60 runs.
+        assert!((600..610).contains(&blamed), "{blamed}");
+    }
+
+    #[test]
+    fn an_address_floods_above_the_documented_rate_and_for_a_minute_at_most() {
+        let page = include_str!("../../../../docs/operations/overload.md");
+        let rate = 1_000 / CONNECTION_INTERVAL.as_millis();
+        assert!(page.contains(&format!(
+            "more than {rate} connections a second, after a burst of {CONNECTION_BURST}"
+        )));
+        for (per_second, floods) in [(10, false), (11, true), (1_000, true)] {
+            let (addresses, address) = (Addresses::default(), [10, 0, 0, 1].into());
+            let at = |second| addresses.started + Duration::from_secs(second);
+            (0..100 * per_second).for_each(|number| addresses.connected(address, at(number / per_second)));
+            assert_eq!(
+                [100, 160].map(|second| addresses.floods(address, at(second))),
+                [floods, false]
+            );
+        }
+    }
 
     #[test]
     fn thousands_of_addresses_push_out_neither_a_regular_nor_another_account() {
@@ -284,6 +325,7 @@ mod tests {
             ["10.0.0.0/8", "10.0.0.3/32"]
                 .map(|text| text.parse().unwrap())
                 .into(),
+            Arc::default(),
         );
         let hosts = [1, 2, 3].map(|host| IpAddr::from([10, 0, 0, host]));
         (0..1_000).for_each(|_| addresses.connected(hosts[0], Instant::now()));
@@ -300,7 +342,7 @@ mod tests {
     #[test]
     fn a_trusted_proxy_never_floods() {
         let proxies = Proxies::new(vec!["10.0.0.1/32".parse().unwrap()]);
-        let addresses = Addresses::default().trusting(Arc::new(proxies));
+        let addresses = Addresses::new(Vec::new(), Arc::new(proxies));
         let ranks = [1, 2].map(|host| {
             let address = IpAddr::from([10, 0, 0, host]);
             (0..1_000).for_each(|_| addresses.connected(address, Instant::now()));

@@ -3,6 +3,8 @@
 //! A reactor runs ready connections in order, so thousands of one account's connections would delay everybody behind them. Here
 //! each poll of a connection is timed and charged to its payer. A payer that has used up its slice lets the reactor serve the
 //! others first, and its connections wait in its own line meanwhile, where addresses take turns. Nobody waits while a reactor is idle.
+//!
+//! This is no `FairQueue`: the runtime orders the polls, and a queue in front of it would cost every request a shared lock and a wake-up.
 
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -15,13 +17,11 @@ use std::task::ready;
 use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
 
-use api_core::Trust;
+use admission::{Client, Proof, Rank, counted_as};
 use tokio::sync::{Notify, Semaphore};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 use turns::TurnsHeld;
-
-use super::addresses::Rank;
 
 /// How long a payer runs before the others get a turn.
 const SLICE: Duration = Duration::from_millis(5);
@@ -45,25 +45,16 @@ pub(crate) async fn wait_for_idle(at_most: Duration) {
     timeout(at_most, IDLE.notified()).await.unwrap_or_default();
 }
 
-/// Who is charged for the time of a connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) enum Payer {
-    /// It has sent nothing yet, or only probes.
-    Newcomer(Rank),
-    /// It has sent a request.
-    Client(Trust),
-}
-
 /// The shares of all payers that have a connection.
 #[derive(Debug)]
 pub(crate) struct CpuShares {
-    shares: Mutex<HashMap<Payer, Arc<Share>>>,
+    shares: Mutex<HashMap<Client, Arc<Share>>>,
     runnable_max: usize,
 }
 
 #[derive(Debug)]
 struct Share {
-    payer: Payer,
+    payer: Client,
     spent_nanos: AtomicU64,
     /// [`IDLE_TIMES`] when it was last charged.
     idle_times: AtomicU64,
@@ -76,7 +67,7 @@ struct Share {
 }
 
 /// Charges the time of one connection.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Meter {
     shares: Mutex<Charged>,
     is_hurried: AtomicBool,
@@ -101,9 +92,18 @@ impl CpuShares {
         }
     }
 
-    /// Charges a connection to a payer from now on.
-    pub(crate) fn assign(&self, meter: &Meter, payer: Payer) {
+    /// Charges a connection to the payer of a client from now on: its account and proof, or its rank until it sends a request.
+    pub(crate) fn assign(&self, meter: &Meter, client: Client) {
+        let payer = Client {
+            rank: if client.proof == Proof::Pending {
+                client.rank
+            } else {
+                Rank::Unknown
+            },
+            ..Client::ANONYMOUS.with(client.proof, client.account)
+        };
         let mut charged = lock(&meter.shares);
+        charged.address = Some(counted_as(client.address));
         if charged.current.as_ref().is_none_or(|share| share.payer != payer) {
             let new = || {
                 Arc::new(Share {
@@ -119,7 +119,7 @@ impl CpuShares {
             let share = lock(&self.shares).entry(payer).or_insert_with(new).clone();
             let previous = charged.current.replace(share);
             charged.polls_ahead = 0;
-            if matches!(payer, Payer::Client(Trust::Proved(_))) {
+            if payer.proof == Proof::Signed {
                 charged.admitted_by = previous;
             }
         }
@@ -158,21 +158,6 @@ impl Share {
 }
 
 impl Meter {
-    pub(crate) fn new(address: Option<IpAddr>) -> Self {
-        Self {
-            shares: Mutex::new(Charged {
-                address,
-                ..Charged::default()
-            }),
-            is_hurried: AtomicBool::new(false),
-        }
-    }
-
-    /// Makes the connection wait in the lane of another address.
-    pub(crate) fn move_to(&self, address: Option<IpAddr>) {
-        lock(&self.shares).address = address;
-    }
-
     /// Lets the next poll go ahead of the payer's line. It is charged like any other.
     pub(crate) fn hurry(&self) {
         self.is_hurried.store(true, Ordering::Relaxed);
@@ -189,14 +174,6 @@ impl Meter {
         let share = charged.current.as_ref().filter(|_| charged.polls_ahead == 0)?;
         (share.is_spent() || share.line.available_permits() == 0)
             .then(|| Box::pin(share.clone().wait(charged.address)))
-    }
-
-    /// Returns what the connection has shown of its sender.
-    pub(crate) fn trust(&self) -> Trust {
-        match lock(&self.shares).current.as_ref().map(|share| share.payer) {
-            Some(Payer::Client(trust)) => trust,
-            Some(Payer::Newcomer(_)) | None => Trust::None,
-        }
     }
 
     /// Whether the connection has to wait before its next poll.
@@ -256,8 +233,9 @@ mod tests {
     use super::*;
 
     const FLOOD: usize = 5_000;
-    const STRANGER: Payer = Payer::Client(Trust::None);
-    const ACCOUNT: Payer = Payer::Client(Trust::Proved(TenantId::DEV));
+    const STRANGER: Client = Client::ANONYMOUS;
+    const ACCOUNT: Client = STRANGER.with(Proof::Signed, Some(TenantId::DEV));
+    const NEWCOMER: Client = STRANGER.with(Proof::Pending, None);
 
     /// Connections that each use up a slice, and the order in which they finish.
     struct Reactor {
@@ -278,12 +256,12 @@ mod tests {
 
         fn spawn(
             &mut self,
-            payer: Payer,
+            payer: Client,
             name: &'static str,
             work: impl Future<Output = ()> + Send + 'static,
         ) {
-            let meter = Meter::new(Some([10, 0, 0, u8::from(name == "neighbour")].into()));
-            self.shares.assign(&meter, payer);
+            let (meter, address) = (Meter::default(), [0, 0, 0, u8::from(name == "neighbour")].into());
+            self.shares.assign(&meter, Client { address, ..payer });
             self.tasks.spawn(async move {
                 meter.run(pin!(work)).await;
                 meter.charge(SLICE);
@@ -326,9 +304,9 @@ mod tests {
 
     #[test]
     fn a_new_connection_is_read_at_once_but_then_waits_like_any_other() {
-        let (shares, newcomer) = (CpuShares::new(), Payer::Newcomer(Rank::Unknown));
+        let (shares, newcomer) = (CpuShares::new(), NEWCOMER);
         let [probe, forger, flood] = [newcomer, newcomer, STRANGER].map(|payer| {
-            let meter = Meter::new(None);
+            let meter = Meter::default();
             shares.assign(&meter, payer);
             meter.charge(SLICE);
             meter
@@ -346,7 +324,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_connection_that_is_hurried_does_not_wait_in_its_line() {
-        let (mut reactor, meter) = (Reactor::new(), Meter::new(Some([10, 0, 0, 0].into())));
+        let (mut reactor, meter) = (Reactor::new(), Meter::default());
         reactor.flood();
         reactor.shares.assign(&meter, STRANGER);
         meter.hurry();
@@ -359,12 +337,18 @@ mod tests {
     #[test]
     fn the_first_request_of_a_connection_delays_the_next_new_connection() {
         let (shares, account) = (CpuShares::new(), TenantId::DEV);
-        let [first, next, probe] = [None; 3].map(Meter::new);
+        let [first, next, probe] = [(); 3].map(|()| Meter::default());
         for meter in [&first, &next, &probe] {
-            shares.assign(meter, Payer::Newcomer(Rank::Proved));
+            shares.assign(
+                meter,
+                Client {
+                    rank: Rank::Proved,
+                    ..NEWCOMER
+                },
+            );
         }
         for meter in [&first, &next] {
-            shares.assign(meter, Payer::Client(Trust::KnownAddress(account)));
+            shares.assign(meter, STRANGER.with(Proof::KnownAddress, Some(account)));
         }
         shares.assign(&first, ACCOUNT);
         first.charge(SLICE);

@@ -1,31 +1,30 @@
 //! What both ports need below the meaning of a request: listeners, TLS, HTTP/1.1, the connection table, and the ranks of addresses.
 
 mod addresses;
-mod admission;
 mod connection;
-mod connection_rates;
+mod connection_table;
 mod cpu_share;
+mod eviction;
 pub(crate) mod http1;
 mod listener;
 mod open_files;
 mod proxies;
 mod record_pace;
-mod refused;
+mod throttle;
 pub(crate) mod tls;
 mod tries;
-mod visits;
 
-pub(crate) use addresses::{Addresses, ByRank, Rank};
-pub(crate) use admission::{Admission, Admitted, ForwardedPlace, counted_as};
-pub(crate) use connection::{Connection, Connections, Order, WATCHDOG};
-pub(crate) use cpu_share::{CpuShares, Payer, note_idle, wait_for_idle};
+pub(crate) use addresses::{Addresses, ByRank};
+pub(crate) use connection::{Connection, Order};
+pub(crate) use connection_table::{ConnectionTable, WATCHDOG, watch_interval};
+pub(crate) use cpu_share::{CpuShares, note_idle, wait_for_idle};
+pub(crate) use eviction::{evict_from_control_port, evict_from_data_port};
 #[cfg(all(test, target_os = "linux"))]
 pub(crate) use listener::tests as listener_tests;
 pub(crate) use listener::{BoundPort, CONTROL_RECEIVE_BUFFER_BYTES, Listener, RECEIVE_BUFFER_BYTES};
 pub(crate) use open_files::OpenFiles;
 pub(crate) use proxies::{Origin, Proxies};
-pub(crate) use refused::Refused;
+pub(crate) use throttle::{Step, Throttle};
 pub(crate) use tls::Tls;
 pub use tls::TlsError;
 pub(crate) use tries::Tries;
-pub(crate) use visits::{Visit, Visits};

@@ -68,8 +68,8 @@ impl OpenFiles {
     }
 
     /// Returns how many connections operators may have out of those that are kept back.
-    pub(crate) fn for_operators(self) -> usize {
-        usize::try_from(self.kept_back() / 2).map_or(1, |files| files.max(1))
+    pub(crate) fn for_operators(self) -> u32 {
+        u32::try_from(self.kept_back() / 2).map_or(1, |files| files.max(1))
     }
 }
 
@@ -80,7 +80,7 @@ mod tests {
     #[test]
     fn operators_read_the_room_for_webhooks_and_for_themselves() {
         let (page, files) = (
-            include_str!("../../../../docs/operations/tenants.md"),
+            include_str!("../../../../docs/reference/resources.md"),
             OpenFiles {
                 max: u64::MAX,
                 listeners: 0,

@@ -12,6 +12,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
+use admission::{Rank, counted_as};
 use certificates::{CertificateError, unusable};
 use config::TlsOptions;
 use http::StatusCode;
@@ -27,8 +28,7 @@ use tokio_rustls::server::TlsStream;
 use tracing::{info, warn};
 use turns::{Turns, aside};
 
-use super::addresses::{Addresses, ByRank, Rank};
-use super::admission::counted_as;
+use super::addresses::{Addresses, ByRank};
 use super::http1::{Asked, Next, encode};
 use super::record_pace::{HANDSHAKE, RecordPace};
 
@@ -126,11 +126,9 @@ impl Tls {
                 .read()
                 .unwrap_or_else(PoisonError::into_inner)
                 .clone();
-            let client = tcp.peer_addr()?.ip();
-            let (address, account) = (counted_as(client), addresses.accounts.account_at(client));
-            let rank = addresses
-                .rank(client)
-                .max(account.map_or(Rank::Flooding, |_| Rank::Proved));
+            let client = addresses.presume(tcp.peer_addr()?.ip());
+            let (address, account) = (counted_as(client.address), client.account);
+            let rank = client.rank.max(account.map_or(Rank::Flooding, |_| Rank::Proved));
             let bytes_max = match self.state.files.client_ca {
                 None => HANDSHAKE_BYTES_MAX,
                 Some(_) => usize::MAX,
@@ -139,7 +137,7 @@ impl Tls {
             let lines = account.map_or([hash(&address), 0], |account| [hash(&account), !hash(&account)]);
             let stream = in_turns(self.beginning.of(rank), lines, accepting.as_mut()).await?;
             if rank < Rank::Proved {
-                addresses.answered(client, Instant::now());
+                addresses.answered(client.address, Instant::now());
             }
             Ok(Box::new(stream))
         };

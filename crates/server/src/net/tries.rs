@@ -8,9 +8,8 @@ use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use admission::counted_as;
 use types::TenantId;
-
-use super::admission::counted_as;
 
 /// A client may open several connections at once: so many tries go first, if they come within this time.
 const FIRST_TRIES: u8 = 16;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use admission::{Meters, Permit};
-use api_core::{Answer, ApiOptions, Exchange, Request, Trust};
+use api_core::{Answer, ApiOptions, Exchange, Request};
 use api_router::Api;
 use auth::{Header, Headers, Key, ManagedKey, Mode, Secret, Verifier};
 use broker::{Broker, BrokerOptions, Commit, HeldLimits, Limits, ManualClock, Observer, SeededRandom};
@@ -142,7 +142,7 @@ pub(crate) fn head<'a>(headers: &'a [Header<'a>]) -> Request<'a> {
         authority: None,
         headers: Headers(headers),
         client: None,
-        trust: Trust::None,
+        requester: admission::Client::ANONYMOUS,
         sender: None,
         poll: None,
         is_https: None,

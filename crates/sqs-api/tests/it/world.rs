@@ -444,7 +444,7 @@ fn head<'a>(parts: &'a Parts, headers: &'a [Header<'a>]) -> api_core::Request<'a
         query: parts.uri.query(),
         authority: parts.uri.authority().map(http::uri::Authority::as_str),
         client: None,
-        trust: api_core::Trust::None,
+        requester: admission::Client::ANONYMOUS,
         sender: None,
         poll: None,
         is_https: None,

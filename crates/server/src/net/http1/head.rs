@@ -2,7 +2,8 @@
 
 use std::mem::MaybeUninit;
 
-use api_core::{Request, Trust};
+use admission::Client;
+use api_core::Request;
 use auth::{Header, Headers};
 use http::StatusCode;
 
@@ -145,7 +146,7 @@ impl<'a> Head<'a> {
             query: self.target.query,
             authority: self.target.authority,
             client: None,
-            trust: Trust::None,
+            requester: Client::ANONYMOUS,
             sender: None,
             poll: None,
             is_https: None,

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use tokio::time::timeout;
 
 use super::answer::{Encoded, Next};
 use crate::net::connection::{Connection, Order};
-use crate::net::refused::Refused;
+use crate::net::throttle::{Step, Throttle};
 
 /// Most bytes of one read.
 const READ_BYTES_MAX: usize = 64 * 1024;
@@ -65,7 +66,7 @@ impl Stream for &mut TcpStream {
 #[derive(Debug)]
 pub(crate) struct Socket<S> {
     stream: S,
-    connection: Connection,
+    connection: Arc<Connection>,
     /// What came after the end of the request that is worked on: the beginning of the next.
     early: Vec<u8>,
     /// Whether the client may still send a body that was refused.
@@ -77,7 +78,7 @@ pub(crate) struct Socket<S> {
 }
 
 impl<S: Stream> Socket<S> {
-    pub(crate) fn new(stream: S, connection: Connection) -> Self {
+    pub(crate) fn new(stream: S, connection: Arc<Connection>) -> Self {
         Self {
             stream,
             connection,
@@ -88,7 +89,7 @@ impl<S: Stream> Socket<S> {
         }
     }
 
-    pub(crate) fn connection(&self) -> &Connection {
+    pub(crate) fn connection(&self) -> &Arc<Connection> {
         &self.connection
     }
 
@@ -179,7 +180,7 @@ impl<S: Stream> Socket<S> {
     pub(crate) async fn write_holding<T>(
         &mut self,
         answer: &Encoded<'_>,
-        hold: impl Fn(&Connection) -> T,
+        hold: impl Fn(&Arc<Connection>) -> T,
     ) -> io::Result<()> {
         let mut slices = [IoSlice::new(&answer.start), IoSlice::new(answer.rest)];
         let mut left = &mut slices[..if answer.rest.is_empty() { 1 } else { 2 }];
@@ -261,17 +262,17 @@ impl<S: Stream> Socket<S> {
         Next::Close
     }
 
-    /// Tells the client that nothing more will come. What it still sends is read at this pace.
-    pub(crate) async fn shut_down(&mut self, pace: &Refused) -> io::Result<()> {
+    /// Tells the client that nothing more will come. What it still sends is read within the rate limit.
+    pub(crate) async fn shut_down(&mut self, throttle: &Throttle) -> io::Result<()> {
         poll_fn(|context| Pin::new(&mut self.stream).poll_shutdown(context)).await?;
         if self.still_sends {
-            Box::pin(self.forget_body(pace)).await?;
+            Box::pin(self.forget_body(throttle)).await?;
         }
         Ok(())
     }
 
     /// Reads what a client still sends: to close before would reset the connection, and the answer could be lost.
-    async fn forget_body(&mut self, pace: &Refused) -> io::Result<()> {
+    async fn forget_body(&mut self, throttle: &Throttle) -> io::Result<()> {
         let connection = self.connection.clone();
         connection.begin_request();
         let stops = || connection.order() >= Order::Finish;
@@ -281,7 +282,7 @@ impl<S: Stream> Socket<S> {
         {
             bytes.clear();
             all += came;
-            pace.wait(None).await;
+            throttle.wait(Step::Unauthenticated).await;
         }
         Ok(())
     }

@@ -1,0 +1,194 @@
+//! Accepts the connections of the data port, and watches them until they are closed.
+
+use std::io;
+use std::net::IpAddr;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use linger::Lingering;
+use telemetry::RefusalReason;
+use tokio::net::TcpStream;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tokio::time::{self, MissedTickBehavior, interval, sleep_until};
+use tracing::debug;
+
+use super::exchange::DataPlane;
+use crate::net::{
+    Connection, Listener, OpenFiles, Order, Tls, WATCHDOG, evict_from_data_port, wait_for_idle,
+    watch_interval,
+};
+
+/// How long the accept loop rests when the process has no file handle left.
+const ACCEPT_REST: Duration = Duration::from_millis(50);
+/// Connections that may be accepted and not begun. The others wait in the system, and not before those that are served.
+const ACCEPTED_MAX: usize = 64;
+/// After so many connections, the accept loop waits until a reactor is idle, but no longer than [`ROUND_REST`]. Without the pause,
+/// a flood delays open connections by seconds (decision 0015).
+const ACCEPTS_PER_ROUND: u64 = 128;
+const ROUND_REST: Duration = Duration::from_millis(5);
+
+/// How long a server that stops waits for requests that have not come whole.
+const UNFINISHED_FOR: Duration = Duration::from_secs(2);
+/// How often it looks then for clients that do not read their answers.
+const LAST_LOOKS: Duration = Duration::from_secs(1);
+
+/// How connections of the data port are accepted.
+#[derive(Debug)]
+pub(crate) struct DataPort {
+    plane: Arc<DataPlane>,
+    /// The certificates; none if the port speaks plain HTTP.
+    tls: Option<Tls>,
+    open_files: OpenFiles,
+    idle_timeout: Duration,
+}
+
+impl DataPort {
+    pub(crate) fn new(
+        plane: DataPlane,
+        tls: Option<Tls>,
+        open_files: OpenFiles,
+        idle_timeout: Duration,
+    ) -> Self {
+        Self {
+            plane: Arc::new(plane),
+            tls,
+            open_files,
+            idle_timeout,
+        }
+    }
+
+    /// Accepts connections until `stop` changes, and watches them until they are closed. Every connection holds a clone
+    /// of `open` until then.
+    pub(crate) async fn run(
+        self,
+        mut listener: Listener,
+        mut stop: watch::Receiver<bool>,
+        open: mpsc::Sender<()>,
+    ) {
+        let DataPlane {
+            connections,
+            clients,
+            recorder,
+            ..
+        } = &*self.plane;
+        let accepted = Arc::new(Semaphore::new(ACCEPTED_MAX));
+        let mut accepts = 0_u64;
+        let mut accept = async || {
+            accepts += 1;
+            if accepts.is_multiple_of(ACCEPTS_PER_ROUND) {
+                wait_for_idle(ROUND_REST).await;
+            }
+            let place = accepted
+                .clone()
+                .acquire_owned()
+                .await
+                .expect("it is never closed");
+            let accepted = listener.accept(&clients.addresses).await;
+            accepted.map(|accepted| (accepted, place))
+        };
+        let [mut looks, mut watchdog] = [watch_interval(self.idle_timeout), WATCHDOG].map(|period| {
+            let mut ticks = interval(period);
+            ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            ticks
+        });
+        loop {
+            tokio::select! {
+                accepted = accept() => match accepted {
+                    Ok(((tcp, client), place)) => self.open(tcp, client.ip(), open.clone(), place),
+                    Err(error) => self.rest_after(&error).await,
+                },
+                _ = looks.tick() => connections.watch(self.idle_timeout),
+                _ = watchdog.tick() => {
+                    recorder.log_refusals();
+                    clients.cpu.prune();
+                    recorder.metrics.accounts.mark(Instant::now());
+                }
+                _ = stop.changed() => break,
+            }
+        }
+        drop((listener, open));
+        connections.finish();
+        sleep_until(time::Instant::now() + UNFINISHED_FOR).await;
+        connections.close_incomplete();
+        let mut last_looks = interval(LAST_LOOKS);
+        loop {
+            last_looks.tick().await;
+            connections.watch(self.idle_timeout);
+            connections.close_unread();
+        }
+    }
+
+    fn open(&self, tcp: TcpStream, peer: IpAddr, held: mpsc::Sender<()>, accepted: OwnedSemaphorePermit) {
+        let admitted = self.admit(&tcp, peer);
+        let Ok(connection) = admitted.inspect_err(|reason| self.plane.recorder.count_refusal(*reason)) else {
+            return;
+        };
+        // A socket that is gone already fails again at the first read.
+        let _ = tcp.set_nodelay(true);
+        let (plane, mut socket) = (self.plane.clone(), Lingering::new(tcp));
+        // Two kinds of tasks, so that one without TLS takes no memory for it.
+        match self.tls.clone() {
+            None => tokio::spawn(async move {
+                drop(accepted);
+                plane.serve(&mut socket.tcp, &connection).await;
+                close(socket, &connection).await;
+                drop(held);
+            }),
+            Some(tls) => tokio::spawn(async move {
+                drop(accepted);
+                plane.serve_tls(&tls, &mut socket.tcp, &connection).await;
+                close(socket, &connection).await;
+                drop(held);
+            }),
+        };
+    }
+
+    /// Adds a connection to the table, and evicts others if that is full.
+    fn admit(&self, tcp: &TcpStream, peer: IpAddr) -> Result<Arc<Connection>, RefusalReason> {
+        let (table, addresses) = (&self.plane.connections, &self.plane.clients.addresses);
+        addresses.connected(peer, Instant::now());
+        let admit = || {
+            let connection = table.admit(peer, addresses.proxies.trusts(peer))?;
+            self.open_files
+                .has_room_for(tcp)
+                .then_some(connection)
+                .ok_or(RefusalReason::OpenFiles)
+        };
+        admit().or_else(|reason| {
+            // Files are free when the connections that were evicted have closed.
+            if reason == RefusalReason::OpenFiles && table.is_evicting() {
+                return Err(reason);
+            }
+            let of = (reason == RefusalReason::AddressConnections).then_some(peer);
+            for _ in 0..evict_from_data_port(table, of, addresses) {
+                self.plane.recorder.count_refusal(reason);
+            }
+            admit()
+        })
+    }
+
+    async fn rest_after(&self, error: &io::Error) {
+        // A client that went away before it was accepted is its own affair.
+        if matches!(
+            error.kind(),
+            io::ErrorKind::ConnectionAborted | io::ErrorKind::ConnectionReset
+        ) {
+            return;
+        }
+        debug!(%error, "cannot accept connections");
+        self.plane.recorder.count_refusal(RefusalReason::OpenFiles);
+        let mut rest = interval(ACCEPT_REST);
+        rest.tick().await;
+        rest.tick().await;
+    }
+}
+
+/// Closes a connection once its client has the last answer. Until then it keeps its slot, as one that does not read.
+async fn close(socket: Lingering, connection: &Connection) {
+    connection.waits_for_client();
+    connection.unless(Order::Finish, pin!(socket.delivered())).await;
+    if connection.order() == Order::Finish {
+        socket.leave_to_kernel();
+    }
+}

@@ -1,0 +1,144 @@
+//! Tells the metrics, the traces and the log what the data port has answered and refused.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Instant;
+
+use admission::Resource;
+use api_core::{Answer, Request};
+use telemetry::{ActionLabel, LastAccount, Metrics, OK, RefusalReason, RequestKind, TracedRequest, Traces};
+use tracing::warn;
+use types::QueueName;
+
+/// Records the requests of all connections.
+#[derive(Debug)]
+pub(crate) struct Recorder {
+    pub(super) metrics: Arc<Metrics>,
+    /// The metric label of each action, found once.
+    labels: Vec<(&'static str, ActionLabel)>,
+    /// None if nobody wants to know.
+    traces: Option<Arc<Traces>>,
+    /// How many connections were refused since the log said so, and why the last one was.
+    refused: Mutex<Option<(u64, RefusalReason)>>,
+}
+
+impl Recorder {
+    pub(crate) fn new(metrics: Arc<Metrics>, actions: &[&'static str], traces: Option<Arc<Traces>>) -> Self {
+        let labels = actions
+            .iter()
+            .map(|action| (*action, metrics.requests.action(action)))
+            .collect();
+        Self {
+            metrics,
+            labels,
+            traces,
+            refused: Mutex::default(),
+        }
+    }
+
+    /// Counts a connection that was refused or evicted.
+    pub(super) fn count_refusal(&self, reason: RefusalReason) {
+        self.metrics.backpressure_refusals.increment(reason);
+        self.metrics.resources.count_refusal(Resource::Connections);
+        let mut refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner);
+        *refused = Some((refused.map_or(0, |(count, _)| count) + 1, reason));
+    }
+
+    /// Logs how many connections were refused since the last call, in one line however many they are.
+    pub(super) fn log_refusals(&self) {
+        let refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if let Some((refused, last)) = refused {
+            warn!(
+                refused,
+                ?last,
+                "connections were refused, because too many are open"
+            );
+        }
+    }
+
+    /// Counts a request that was answered. Its connection keeps the account that it served last.
+    pub(super) fn observe(&self, answer: &Answer, started: Instant, last: &mut LastAccount) {
+        let nanos = u64::try_from(started.elapsed().as_nanos()).unwrap_or(u64::MAX);
+        // The names that answers carry are those of the list itself.
+        let known = self
+            .labels
+            .iter()
+            .find(|(name, _)| std::ptr::eq(*name, answer.action));
+        let label = known.map_or_else(
+            || self.metrics.requests.action(answer.action),
+            |(_, label)| *label,
+        );
+        self.metrics.requests.observe(label, answer.code, nanos);
+        let kind = kind(answer);
+        if kind == RequestKind::EmptyReceive {
+            self.metrics.empty_receives.increment();
+        }
+        if let Some(tenant) = answer.tenant {
+            let bytes = [answer.request_bytes, answer.body.len()];
+            self.metrics.accounts.count(last, tenant.as_u64(), kind, bytes);
+        }
+    }
+
+    /// Counts a request whose client has gone before the answer, or a flood of them would show nowhere.
+    pub(super) fn observe_abandoned(&self, request: &Request<'_>, body: &[u8]) {
+        if let Some(tenant) = request.sender.and_then(|sender| sender.get()) {
+            let (accounts, last) = (&self.metrics.accounts, &mut LastAccount::default());
+            accounts.count(last, tenant.as_u64(), RequestKind::Other, [body.len(), 0]);
+        }
+    }
+
+    /// Tells the collector of traces about a request that was answered.
+    pub(super) fn trace(&self, request: &Request<'_>, body: &[u8], answer: &Answer, started: Instant) {
+        let Some(traces) = &self.traces else { return };
+        let queue = api_core::queue_named(request, body);
+        traces.request(&TracedRequest {
+            action: answer.action,
+            code: answer.code,
+            status: answer.status.as_u16(),
+            request_id: answer.request_id(),
+            queue: queue.as_ref().map(QueueName::as_str),
+            parent: request.headers.text("traceparent"),
+            texts: [body, &answer.body],
+            took: started.elapsed(),
+        });
+    }
+}
+
+fn kind(answer: &Answer) -> RequestKind {
+    match (answer.code, answer.action) {
+        (OK, "SendMessage" | "SendMessageBatch" | "SubmitJob" | "SubmitJobs") => RequestKind::Send,
+        (OK, "sns:Publish" | "sns:PublishBatch" | "PublishMessage" | "PublishText") => RequestKind::Send,
+        (OK, "ReceiveMessage" | "ClaimJobs" | "ConsumeMessages" | "ConsumeOne") if answer.take.is_none() => {
+            RequestKind::EmptyReceive
+        }
+        (OK, "ReceiveMessage" | "ClaimJobs" | "ConsumeMessages" | "ConsumeOne") => RequestKind::Receive,
+        (OK, _) => RequestKind::Other,
+        (api_core::THROTTLED, _) => RequestKind::Throttled,
+        // A tool that looks which port this is.
+        (_, api_core::UNKNOWN_ACTION) => RequestKind::Other,
+        (_, _) => RequestKind::Refused,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refusals_are_counted_and_logged_once() {
+        let recorder = Recorder::new(Arc::new(Metrics::new(&[])), &[], None);
+        (0..2).for_each(|_| recorder.count_refusal(RefusalReason::Connections));
+        assert_eq!(
+            recorder
+                .metrics
+                .backpressure_refusals
+                .get(RefusalReason::Connections),
+            2
+        );
+        assert_eq!(
+            *recorder.refused.lock().unwrap(),
+            Some((2, RefusalReason::Connections))
+        );
+        recorder.log_refusals();
+        assert_eq!(*recorder.refused.lock().unwrap(), None);
+    }
+}
