@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use admission::{Meters, Resource};
+use admission::{Meters, Resource, Shortage};
 use queue_core::{Command, Held, JobGrowth, Partition, QueueError, Quota, TopicStep};
-use types::{QueueId, TenantId, Timestamp};
+use types::{QueueId, TenantId};
 
 use crate::capacity::footprint::{DiskSample, DiskUsage};
 use crate::capacity::limits::HeldLimits;
 use crate::capacity::memory::ProcessMemory;
 use crate::capacity::room::{Headroom, SMALL_ACCOUNT_BYTES};
-use crate::capacity::shares::{Share, Shares, State, Totals};
+use crate::capacity::shares::{Shares, State, Totals};
 use crate::protocol::Reply;
 
 /// The deduplication ids of an account that still counts as small: 2,048 receives that can be repeated.
@@ -19,11 +19,17 @@ const FEW_IDS: u64 = 16_384;
 /// From this length on, a change of settings takes disk space as a message does, even if it changes nothing.
 const LONG_CHANGE_BYTES: usize = 1_024;
 
-/// The resource that is short, or none for a quota, and what the client is told.
-struct Refusal(Option<Resource>, Reply);
+/// Why a command is not admitted.
+enum Refusal {
+    /// An operator has set a quota for the account.
+    Quota(QueueError),
+    Short(Resource, Shortage),
+    /// New jobs are refused long before those that exist may not grow.
+    NewJobs,
+}
 
-const NO_DISK: Refusal = Refusal(Some(Resource::Disk), Reply::NoRoom);
-const TOO_MANY_QUEUES: Reply = Reply::Refused(QueueError::QuotaExceeded(Quota::Queues));
+const NO_DISK: Refusal = Refusal::Short(Resource::Disk, Shortage::Own);
+const TOO_MANY_QUEUES: QueueError = QueueError::QuotaExceeded(Quota::Queues);
 
 /// Admits what the accounts of one partition want to store.
 #[derive(Debug)]
@@ -70,9 +76,8 @@ impl Capacity {
     }
 
     /// Lets the other partitions and the meters see what this one holds.
-    pub(crate) fn publish(&mut self, state: State<'_>, polls: u64, now: Timestamp) {
-        self.shares
-            .publish_counted(state.partition, polls, now, &self.meters);
+    pub(crate) fn publish(&mut self, state: State<'_>, polls: u64) {
+        self.shares.publish_counted(state, polls, &self.meters);
         self.disk.publish(state, &mut self.shares, &self.meters);
     }
 
@@ -103,52 +108,62 @@ impl Capacity {
     /// Refuses new messages while the disk is full, whatever the state would say to them.
     pub(crate) fn admit_on_full_disk(&self, command: &Command) -> Result<(), Reply> {
         match self.disk.is_full() && matches!(command, Command::Enqueue { .. } | Command::Publish(_)) {
-            true => Err(self.count(NO_DISK)),
+            true => Err(self.refuse(NO_DISK)),
             false => Ok(()),
         }
     }
 
     /// Refuses a command that would make its account hold more than a quota or a share allows.
-    pub(crate) fn admit(&mut self, state: State<'_>, command: &Command, now: Timestamp) -> Result<(), Reply> {
-        self.check(state, command, now)
-            .map_err(|refusal| self.count(refusal))
+    pub(crate) fn admit(&mut self, state: State<'_>, command: &Command) -> Result<(), Reply> {
+        self.check(state, command).map_err(|why| self.refuse(why))
     }
 
     /// Refuses what makes the jobs of a queue grow, once they are far beyond the limits at which new jobs are refused. Until then
     /// workers are never refused: only they can empty the queue.
     pub(crate) fn admit_job_growth(&mut self, state: State<'_>, queue: QueueId) -> Result<(), Reply> {
         self.check_job_growth(state, queue)
-            .map_err(|refusal| self.count(refusal))
+            .map_err(|why| self.refuse(why))
     }
 
     /// Refuses a long poll while so many wait in this partition, and so many for its account.
     pub(crate) fn admit_poll(&self, all: u64, own: u64) -> Result<(), Reply> {
-        take(self.shares.polls(all, own), 1).map_err(|refusal| self.count(refusal))
+        let verdict = self.shares.of_polls(all, own).admit(1);
+        verdict.map_err(|shortage| self.refuse(Refusal::Short(Resource::LongPolls, shortage)))
     }
 
     /// Returns the answer to a request that has waited too long for its commit.
     pub(crate) fn throttle_request(&self) -> Reply {
-        self.count(Refusal(
-            Some(Resource::InboxRequests),
-            Reply::Throttled(Resource::InboxRequests),
-        ))
+        self.refuse(Refusal::Short(Resource::InboxRequests, Shortage::Own))
     }
 
-    fn count(&self, Refusal(resource, reply): Refusal) -> Reply {
-        if let Some(resource) = resource {
-            self.meters.count_refusal(resource);
-        }
+    /// Counts a refusal, and returns what the client is told.
+    fn refuse(&self, why: Refusal) -> Reply {
+        use Resource::{Disk, JobMemory, ProcessMemory, QueueNames, Queues, SnapshotMemory, Webhooks};
+        let (resource, reply) = match why {
+            Refusal::Quota(error) => return Reply::Refused(error),
+            Refusal::NewJobs => (JobMemory, Reply::NoRoom),
+            Refusal::Short(Disk, _) => (Disk, Reply::NoRoom),
+            Refusal::Short(short @ (Queues | QueueNames | Webhooks), _) => {
+                (short, Reply::Refused(TOO_MANY_QUEUES))
+            }
+            // The forwarded form has one code for all memory.
+            Refusal::Short(short @ (ProcessMemory | SnapshotMemory | JobMemory), _) => {
+                (short, Reply::Throttled(Resource::StateMemory))
+            }
+            Refusal::Short(short, shortage) => (short, Reply::of_shortage(shortage, short)),
+        };
+        self.meters.count_refusal(resource);
         reply
     }
 
-    fn check(&mut self, state: State<'_>, command: &Command, now: Timestamp) -> Result<(), Refusal> {
+    fn check(&mut self, state: State<'_>, command: &Command) -> Result<(), Refusal> {
         let partition = state.partition;
         if let Command::Job { queue, call } = command
             && call.stores_more()
         {
             return self.check_checkpoint(state, *queue);
         }
-        self.check_job_change(partition, command)?;
+        self.check_job_change(state, command)?;
         if command.free_bytes() >= LONG_CHANGE_BYTES
             && let Some(tenant) = configurer(partition, command)
             && self.disk.exceeds_share(state, &self.shares, tenant)
@@ -168,10 +183,21 @@ impl Capacity {
             return Ok(());
         };
         self.check_storage(state, command, tenant)?;
-        if added.webhooks > 0 || creates(command) {
-            self.check_queues(partition, tenant, added.webhooks > 0, now)?;
+        if added.webhooks > 0 {
+            // `apply` checks this quota only for queues and topics.
+            if partition
+                .queues_max(tenant)
+                .is_some_and(|max| partition.held(tenant).webhooks >= max)
+            {
+                return Err(Refusal::Quota(TOO_MANY_QUEUES));
+            }
+            self.check_share(Resource::Webhooks, state, tenant, 1)?;
         }
-        let checked = self.check_held(partition, tenant, added);
+        if added.webhooks > 0 || creates(command) {
+            self.check_share(Resource::Queues, state, tenant, 1)?;
+            self.check_share(Resource::QueueNames, state, tenant, 1)?;
+        }
+        let checked = self.check_held(state, tenant, added);
         // Checked last, as it takes a hash for each message.
         if let Command::Enqueue { queue, entries } = command
             && checked.is_err()
@@ -183,63 +209,41 @@ impl Capacity {
         checked.inspect(|()| self.disk.count_written(tenant, command, added))
     }
 
-    /// Checks the quota of bytes, and the shares of ids and memory.
-    fn check_held(&mut self, partition: &Partition, tenant: TenantId, added: Held) -> Result<(), Refusal> {
-        let quota = partition.check_bytes(tenant, added.bytes);
-        quota.map_err(|error| Refusal(None, Reply::Refused(error)))?;
-        if added.ids > 0 {
-            take(self.shares.ids(partition, tenant), added.ids)?;
-        }
-        if added.memory > 0 {
-            self.check_memory(partition, tenant, added.memory)
-                .inspect_err(|_| self.memory.record_refusal(tenant))?;
-        }
-        Ok(())
+    fn check_share(
+        &self,
+        of: Resource,
+        state: State<'_>,
+        tenant: TenantId,
+        more: u64,
+    ) -> Result<(), Refusal> {
+        let verdict = self.shares.of(of, state, tenant).admit(more);
+        verdict.map_err(|shortage| Refusal::Short(of, shortage))
     }
 
-    fn check_memory(&mut self, partition: &Partition, tenant: TenantId, more: u64) -> Result<(), Refusal> {
-        take(self.shares.memory(partition, tenant), more)?;
-        self.check_process(partition, tenant, more)?;
-        take(self.shares.snapshot(partition, tenant), more)
-            .map_err(|_| out_of_memory(Resource::SnapshotMemory))
+    /// Checks the quota of bytes, and the shares of ids and memory.
+    fn check_held(&mut self, state: State<'_>, tenant: TenantId, added: Held) -> Result<(), Refusal> {
+        let quota = state.partition.check_bytes(tenant, added.bytes);
+        quota.map_err(Refusal::Quota)?;
+        if added.ids > 0 {
+            self.check_share(Resource::DeduplicationIds, state, tenant, added.ids)?;
+        }
+        if added.memory == 0 {
+            return Ok(());
+        }
+        self.check_share(Resource::StateMemory, state, tenant, added.memory)
+            .and_then(|()| self.check_process(state.partition, tenant, added.memory))
+            .and_then(|()| self.check_share(Resource::SnapshotMemory, state, tenant, added.memory))
+            .inspect_err(|_| self.memory.record_refusal(tenant))
     }
 
     fn check_process(&mut self, partition: &Partition, tenant: TenantId, more: u64) -> Result<(), Refusal> {
         let wanted = partition.held(tenant).memory + more;
         let is_alone = || !self.shares.has_neighbours(partition, tenant);
-        match self
-            .memory
-            .admit(tenant, wanted, is_alone, || partition.live_jobs(tenant).0)
-        {
+        let live_jobs = || partition.live_jobs(tenant).0;
+        match self.memory.admit(tenant, wanted, is_alone, live_jobs) {
             true => Ok(()),
-            false => Err(out_of_memory(Resource::ProcessMemory)),
+            false => Err(Refusal::Short(Resource::ProcessMemory, Shortage::Own)),
         }
-    }
-
-    /// Checks the shares for one more queue, topic or webhook. `apply` checks the quota for queues and topics.
-    fn check_queues(
-        &self,
-        partition: &Partition,
-        tenant: TenantId,
-        is_webhook: bool,
-        now: Timestamp,
-    ) -> Result<(), Refusal> {
-        let webhooks = is_webhook.then(|| self.shares.webhooks(partition, tenant));
-        if webhooks
-            .zip(partition.queues_max(tenant))
-            .is_some_and(|(webhooks, max)| webhooks.own >= max)
-        {
-            return Err(Refusal(None, TOO_MANY_QUEUES));
-        }
-        let shares = [
-            self.shares.queues(partition, tenant),
-            self.shares.names(partition, tenant, now),
-        ];
-        let is_full = |share: &Share| share.rule.admit(share.all, share.own, 1).is_err();
-        let full = webhooks.into_iter().chain(shares).find(is_full);
-        full.map_or(Ok(()), |share| {
-            Err(Refusal(Some(share.resource), TOO_MANY_QUEUES))
-        })
     }
 
     /// Refuses a command that adds something if it would take storage that is kept for other accounts, or for the next snapshot.
@@ -249,52 +253,37 @@ impl Capacity {
         command: &Command,
         tenant: TenantId,
     ) -> Result<(), Refusal> {
-        let partition = state.partition;
         let exceeds_disk = self.disk.exceeds_share(state, &self.shares, tenant);
-        let exceeds_jobs = || self.exceeds_job_share(partition, tenant);
-        let (lacks_disk, lacks_jobs) = if let Command::Enqueue { queue, entries } = command {
-            let has_jobs = entries.iter().any(|entry| entry.job.is_some());
-            (
-                exceeds_disk,
-                has_jobs && exceeds_jobs() && !partition.are_repeated(*queue, entries),
-            )
-        } else if let Command::Publish(publish) = command {
-            let has_jobs = publish.messages.iter().any(|message| message.job.is_some());
-            (exceeds_disk, has_jobs && exceeds_jobs())
-        } else if matches!(command, Command::Topic(change) if matches!(change.step, TopicStep::Backfill { .. }))
-        {
-            (exceeds_disk, exceeds_jobs())
+        let held = || state.partition.held(tenant);
+        let adds_jobs = adds_jobs(command);
+        let lacks_disk = if adds_jobs.is_some() {
+            exceeds_disk
         } else if matches!(command, Command::Receive { .. }) {
-            (exceeds_disk && partition.held(tenant).ids > FEW_IDS, false)
+            exceeds_disk && held().ids > FEW_IDS
         } else {
-            let held = partition.held(tenant);
-            let lacks_snapshot = self.disk.headroom().is_short_for_snapshot(held.memory);
-            (
-                (exceeds_disk && held.bytes > SMALL_ACCOUNT_BYTES) || lacks_snapshot,
-                false,
-            )
+            (exceeds_disk && held().bytes > SMALL_ACCOUNT_BYTES)
+                || self.disk.headroom().is_short_for_snapshot(held().memory)
         };
-        match (lacks_disk, lacks_jobs) {
-            (true, _) => Err(NO_DISK),
-            (false, true) => Err(Refusal(Some(Resource::JobMemory), Reply::NoRoom)),
-            (false, false) => Ok(()),
+        if lacks_disk {
+            return Err(NO_DISK);
         }
+        let is_refused = adds_jobs == Some(true)
+            && self.exceeds_job_share(state, tenant)
+            && !matches!(command, Command::Enqueue { queue, entries } if state.partition.are_repeated(*queue, entries));
+        if is_refused { Err(Refusal::NewJobs) } else { Ok(()) }
     }
 
     /// Whether new jobs of an account are refused: jobs take twice their memory, and this account has half of its share.
-    fn exceeds_job_share(&self, partition: &Partition, tenant: TenantId) -> bool {
-        let jobs = self.shares.jobs(partition, tenant);
+    fn exceeds_job_share(&self, state: State<'_>, tenant: TenantId) -> bool {
+        let jobs = self.shares.of(Resource::JobMemory, state, tenant);
         jobs.all / 2 > self.limits().jobs_memory_max && jobs.is_exceeded_by(2 * jobs.own)
     }
 
     /// Refuses a checkpoint or a result that would take the last disk space of other accounts. The job can still end.
     fn check_checkpoint(&mut self, state: State<'_>, queue: QueueId) -> Result<(), Refusal> {
-        let partition = state.partition;
+        let (partition, headroom) = (state.partition, self.disk.headroom());
         if let Some(tenant) = partition.queue(queue).map(|queue| queue.key().tenant)
-            && self
-                .disk
-                .headroom()
-                .is_short_for_snapshot(partition.held_by_jobs(tenant))
+            && headroom.is_short_for_snapshot(partition.held_by_jobs(tenant))
             && self.shares.has_neighbours(partition, tenant)
         {
             return Err(NO_DISK);
@@ -306,19 +295,19 @@ impl Capacity {
         let queue = state.partition.queue(queue).filter(|queue| queue.has_jobs());
         match queue.map(|queue| queue.key().tenant) {
             Some(tenant) if self.disk.outgrows_share(state, &self.shares, tenant) => Err(NO_DISK),
-            Some(tenant) => self.check_job_memory(state.partition, tenant),
+            Some(tenant) => self.check_job_memory(state, tenant),
             None => Ok(()),
         }
     }
 
     /// Refuses what makes single jobs grow once their account's jobs take too much memory. The disk keeps space for this growth.
-    fn check_job_change(&self, partition: &Partition, command: &Command) -> Result<(), Refusal> {
-        let Some(tenant) = partition.changes_jobs_of(command) else {
+    fn check_job_change(&self, state: State<'_>, command: &Command) -> Result<(), Refusal> {
+        let Some(tenant) = state.partition.changes_jobs_of(command) else {
             return Ok(());
         };
-        self.check_job_memory(partition, tenant).or_else(|refusal| {
-            let jobs = self.shares.jobs(partition, tenant);
-            match partition.job_growth(command) {
+        self.check_job_memory(state, tenant).or_else(|refusal| {
+            let jobs = self.shares.of(Resource::JobMemory, state, tenant);
+            match state.partition.job_growth(command) {
                 JobGrowth::None => Ok(()),
                 // Messages do not count for the share of jobs, so the message that goes frees nothing there.
                 JobGrowth::Offset if !jobs.is_exceeded_by(jobs.own / 2) => Ok(()),
@@ -328,34 +317,33 @@ impl Capacity {
     }
 
     /// Jobs may grow to their share, to twice the quota, and to twice the memory that is left. An account with few is not to blame.
-    fn check_job_memory(&self, partition: &Partition, tenant: TenantId) -> Result<(), Refusal> {
-        let (jobs, max) = (self.shares.jobs(partition, tenant), self.limits().memory_max);
-        let held = partition.held_by_all().memory + self.shares.elsewhere(Resource::StateMemory);
-        if partition.bytes_max(tenant).is_some_and(|max| jobs.own / 2 > max) {
-            Err(Refusal(
-                None,
-                Reply::Refused(QueueError::QuotaExceeded(Quota::Bytes)),
-            ))
-        } else if jobs.is_exceeded_by(jobs.own) {
-            Err(out_of_memory(Resource::JobMemory))
-        } else if jobs.own > max.saturating_sub(held).saturating_mul(2).max(max / 256) {
-            Err(out_of_memory(Resource::StateMemory))
-        } else if self.memory.is_exceeded_by(jobs.own.div_ceil(2)) {
-            Err(out_of_memory(Resource::ProcessMemory))
+    fn check_job_memory(&self, state: State<'_>, tenant: TenantId) -> Result<(), Refusal> {
+        let (own, max) = (state.partition.held_by_jobs(tenant), self.limits().memory_max);
+        if state.partition.bytes_max(tenant).is_some_and(|max| own / 2 > max) {
+            return Err(Refusal::Quota(QueueError::QuotaExceeded(Quota::Bytes)));
+        }
+        self.check_share(Resource::JobMemory, state, tenant, 0)?;
+        let held = state.partition.held_by_all().memory + self.shares.elsewhere(Resource::StateMemory);
+        if own > max.saturating_sub(held).saturating_mul(2).max(max / 256) {
+            Err(Refusal::Short(Resource::StateMemory, Shortage::Own))
+        } else if self.memory.is_exceeded_by(own.div_ceil(2)) {
+            Err(Refusal::Short(Resource::ProcessMemory, Shortage::Own))
         } else {
             Ok(())
         }
     }
 }
 
-/// Decides whether an account may take `more`.
-fn take(share: Share, more: u64) -> Result<(), Refusal> {
-    let verdict = share.rule.admit(share.all, share.own, more);
-    verdict.map_err(|shortage| Refusal(Some(share.resource), Reply::of_shortage(shortage, share.resource)))
-}
-
-fn out_of_memory(resource: Resource) -> Refusal {
-    Refusal(Some(resource), Reply::Throttled(Resource::StateMemory))
+/// Returns whether the messages that a command adds may be jobs; `None` if it adds no messages.
+fn adds_jobs(command: &Command) -> Option<bool> {
+    if let Command::Enqueue { entries, .. } = command {
+        Some(entries.iter().any(|entry| entry.job.is_some()))
+    } else if let Command::Publish(publish) = command {
+        Some(publish.messages.iter().any(|message| message.job.is_some()))
+    } else {
+        matches!(command, Command::Topic(change) if matches!(change.step, TopicStep::Backfill { .. }))
+            .then_some(true)
+    }
 }
 
 /// Returns the account of a command that creates or configures a queue, or is about a topic.
@@ -396,7 +384,7 @@ fn has_id(entries: &[queue_core::EnqueueEntry]) -> bool {
 #[cfg(test)]
 mod tests {
     use queue_core::Context;
-    use types::{LogIndex, QueueKey, WallTime};
+    use types::{LogIndex, QueueKey, Timestamp, WallTime};
 
     use super::*;
     use crate::store::Contents;
@@ -426,9 +414,9 @@ mod tests {
                 State {
                     partition: &partition,
                     contents,
+                    now: at,
                 },
                 &create,
-                at,
             )?;
             let context = Context {
                 at,
@@ -442,14 +430,17 @@ mod tests {
                 .map(drop)
                 .map_err(Reply::Refused)
         });
-        assert_eq!(admitted, [Ok(()), Ok(()), Ok(()), Err(TOO_MANY_QUEUES)]);
+        assert_eq!(
+            admitted,
+            [Ok(()), Ok(()), Ok(()), Err(Reply::Refused(TOO_MANY_QUEUES))]
+        );
         capacity.publish(
             State {
                 partition: &partition,
                 contents,
+                now: at,
             },
             0,
-            at,
         );
         let [queues, names] = [Resource::Queues, Resource::QueueNames].map(|resource| meters.read(resource));
         assert_eq!((queues.used, queues.capacity, queues.refusals), (3, Some(6), 1));

@@ -177,9 +177,7 @@ impl DiskUsage {
     }
 
     pub(super) fn publish(&self, state: State<'_>, shares: &mut Shares, meters: &Meters) {
-        let local = stored_bytes(state);
-        shares.publish(Resource::Disk, local);
-        let all = local + shares.elsewhere(Resource::Disk);
+        let all = shares.publish(Resource::Disk, stored_bytes(state));
         let capacity = self
             .headroom
             .left()
@@ -241,7 +239,12 @@ impl DiskUsage {
         self.peaks.look(&held, left, now);
     }
 
-    fn count_shared(&mut self, State { partition, contents }: State<'_>) {
+    fn count_shared(
+        &mut self,
+        State {
+            partition, contents, ..
+        }: State<'_>,
+    ) {
         let end = partition.slots().min(self.next_slot + SLOTS_PER_SAMPLE);
         for slot in (self.next_slot..end).filter_map(|slot| u32::try_from(slot).ok().map(Slot)) {
             if let others @ 1.. = u64::from(contents.other_sharers(slot))

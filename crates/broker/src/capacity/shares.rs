@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use admission::{LONG_POLLS_MAX, Meters, Resource, Rule};
+use admission::{LONG_POLLS_MAX, Meters, Resource, Rule, Shortage};
 use queue_core::{Held, Partition};
 use types::{TenantId, Timestamp};
 
@@ -18,6 +18,17 @@ pub(super) const QUARANTINE_BYTES: u64 = 128;
 /// What a slot takes of a snapshot after its message has gone.
 const FREE_SLOT_BYTES: u64 = 24;
 
+/// The resources that the state counts. A further one takes an arm in `Shares::count`, and a call where it is taken.
+const COUNTED: [Resource; 7] = [
+    Resource::Queues,
+    Resource::QueueNames,
+    Resource::Webhooks,
+    Resource::DeduplicationIds,
+    Resource::StateMemory,
+    Resource::SnapshotMemory,
+    Resource::JobMemory,
+];
+
 /// The sums of what the owners of a process have published, by resource.
 #[derive(Debug, Default)]
 pub(crate) struct Totals([AtomicU64; Resource::COUNT]);
@@ -27,20 +38,23 @@ pub(crate) struct Totals([AtomicU64; Resource::COUNT]);
 pub(crate) struct State<'a> {
     pub(crate) partition: &'a Partition,
     pub(crate) contents: &'a Contents,
+    /// The state clock.
+    pub(crate) now: Timestamp,
 }
 
 /// What one account and all accounts hold of a resource, and its rule.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Share {
-    pub(super) resource: Resource,
-    pub(super) rule: Rule,
+    rule: Rule,
     pub(super) own: u64,
     pub(super) all: u64,
-    /// The part of `all` that is in this partition.
-    local: u64,
 }
 
 impl Share {
+    pub(super) fn admit(self, more: u64) -> Result<(), Shortage> {
+        self.rule.admit(self.all, self.own, more)
+    }
+
     /// Whether the account has more than its share if it counts as holding so much.
     pub(super) fn is_exceeded_by(self, own: u64) -> bool {
         self.rule.admit(self.all, own, 0).is_err()
@@ -75,71 +89,56 @@ impl Shares {
         self.totals.0[resource as usize].load(Ordering::Relaxed) - self.published[resource as usize]
     }
 
-    fn share(&self, resource: Resource, limit: u64, (local, own): (u64, u64)) -> Share {
+    fn share(&self, resource: Resource, (limit, local, own): (u64, u64, u64)) -> Share {
         let (rule, all) = (resource.rule(limit), local + self.elsewhere(resource));
-        Share {
-            resource,
-            rule,
-            own,
-            all,
-            local,
+        Share { rule, own, all }
+    }
+
+    /// Returns an account's share of a resource that the state counts.
+    pub(super) fn of(&self, resource: Resource, state: State<'_>, tenant: TenantId) -> Share {
+        self.share(resource, self.count(resource, state, tenant))
+    }
+
+    /// Returns the share of an account for which so many long polls wait, of so many in this partition.
+    pub(super) fn of_polls(&self, local: u64, own: u64) -> Share {
+        self.share(Resource::LongPolls, (LONG_POLLS_MAX, local, own))
+    }
+
+    /// Returns the limit of a resource, what this partition holds of it, and what an account does.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "most resources are not stored")]
+    fn count(&self, resource: Resource, state: State<'_>, tenant: TenantId) -> (u64, u64, u64) {
+        let (limits, partition) = (&self.limits, state.partition);
+        let (all, own) = (|| partition.held_by_all(), || partition.held(tenant));
+        match resource {
+            Resource::Queues => {
+                let (all, own) = partition.queues_and_topics(tenant);
+                (limits.queues_max, all, own)
+            }
+            // The state keeps the name of a deleted queue for a minute. No delete can be refused, so existing queues count too.
+            Resource::QueueNames => {
+                let (all, own) = partition.queues_and_topics(tenant);
+                let (all_deleted, own_deleted) = partition.deleted_queues(tenant, state.now);
+                (limits.queues_max, all + all_deleted, own + own_deleted)
+            }
+            // A webhook outlives its queue, so an account could otherwise add any number by deleting their queues.
+            Resource::Webhooks => (limits.queues_max, all().webhooks, own().webhooks),
+            Resource::DeduplicationIds => (limits.ids_max, all().ids, own().ids),
+            Resource::StateMemory => {
+                let (all_jobs, own_jobs) = partition.live_jobs(tenant);
+                let all = all().memory + all_jobs * QUARANTINE_BYTES;
+                (limits.memory_max, all, own().memory + own_jobs * QUARANTINE_BYTES)
+            }
+            // While a snapshot is written, whatever changes is copied, and so is all of the state when a node sends or receives one.
+            Resource::SnapshotMemory => {
+                let own = snapshot_bytes_of(partition, tenant);
+                (limits.process_memory_max, snapshot_bytes(partition), own)
+            }
+            Resource::JobMemory => {
+                let all = partition.ledger().memory_bytes() as u64;
+                (limits.jobs_memory_max, all, partition.held_by_jobs(tenant))
+            }
+            _ => unreachable!("the state does not count {resource:?}"),
         }
-    }
-
-    pub(super) fn queues(&self, partition: &Partition, tenant: TenantId) -> Share {
-        self.share(
-            Resource::Queues,
-            self.limits.queues_max,
-            partition.queues_and_topics(tenant),
-        )
-    }
-
-    /// The state keeps the name of a deleted queue for a minute. No delete can be refused, so the names of existing queues count too.
-    pub(super) fn names(&self, partition: &Partition, tenant: TenantId, now: Timestamp) -> Share {
-        let (all, own) = partition.queues_and_topics(tenant);
-        let (all_deleted, own_deleted) = partition.deleted_queues(tenant, now);
-        self.share(
-            Resource::QueueNames,
-            self.limits.queues_max,
-            (all + all_deleted, own + own_deleted),
-        )
-    }
-
-    /// A webhook outlives its queue, so an account could otherwise add any number by deleting their queues.
-    pub(super) fn webhooks(&self, partition: &Partition, tenant: TenantId) -> Share {
-        let held = (partition.held_by_all().webhooks, partition.held(tenant).webhooks);
-        self.share(Resource::Webhooks, self.limits.queues_max, held)
-    }
-
-    pub(super) fn ids(&self, partition: &Partition, tenant: TenantId) -> Share {
-        let held = (partition.held_by_all().ids, partition.held(tenant).ids);
-        self.share(Resource::DeduplicationIds, self.limits.ids_max, held)
-    }
-
-    pub(super) fn memory(&self, partition: &Partition, tenant: TenantId) -> Share {
-        let (all_jobs, own_jobs) = partition.live_jobs(tenant);
-        let all = partition.held_by_all().memory + all_jobs * QUARANTINE_BYTES;
-        let own = partition.held(tenant).memory + own_jobs * QUARANTINE_BYTES;
-        self.share(Resource::StateMemory, self.limits.memory_max, (all, own))
-    }
-
-    /// The process needs memory for its state twice: while a snapshot is written, whatever changes is copied, and so is all of it when
-    /// a node sends or receives one.
-    pub(super) fn snapshot(&self, partition: &Partition, tenant: TenantId) -> Share {
-        let held = (snapshot_bytes(partition), snapshot_bytes_of(partition, tenant));
-        self.share(Resource::SnapshotMemory, self.limits.process_memory_max, held)
-    }
-
-    pub(super) fn jobs(&self, partition: &Partition, tenant: TenantId) -> Share {
-        let held = (
-            partition.ledger().memory_bytes() as u64,
-            partition.held_by_jobs(tenant),
-        );
-        self.share(Resource::JobMemory, self.limits.jobs_memory_max, held)
-    }
-
-    pub(super) fn polls(&self, all: u64, own: u64) -> Share {
-        self.share(Resource::LongPolls, LONG_POLLS_MAX, (all, own))
     }
 
     /// Whether another account has a queue, or could create one.
@@ -150,42 +149,32 @@ impl Shares {
             || self.elsewhere(Resource::Queues) > 0
     }
 
-    /// Publishes what the state counts to the other partitions and to the meters.
-    pub(super) fn publish_counted(
-        &mut self,
-        partition: &Partition,
-        polls: u64,
-        now: Timestamp,
-        meters: &Meters,
-    ) {
+    /// Publishes what the state counts, and the long polls, to the other partitions and to the meters.
+    pub(super) fn publish_counted(&mut self, state: State<'_>, polls: u64, meters: &Meters) {
         // Only the totals are published, so any account will do.
-        let tenant = TenantId::DEV;
-        for share in [
-            self.queues(partition, tenant),
-            self.names(partition, tenant, now),
-            self.webhooks(partition, tenant),
-            self.ids(partition, tenant),
-            self.memory(partition, tenant),
-            self.snapshot(partition, tenant),
-            self.jobs(partition, tenant),
-            self.polls(polls, 0),
-        ] {
-            self.publish(share.resource, share.local);
-            meters.record(share.resource, share.all, share.rule.capacity());
+        let counts = COUNTED.map(|resource| (resource, self.count(resource, state, TenantId::DEV)));
+        let polls = (Resource::LongPolls, (LONG_POLLS_MAX, polls, 0));
+        for (resource, (limit, local, _)) in counts.into_iter().chain([polls]) {
+            let all = self.publish(resource, local);
+            meters.record(resource, all, resource.rule(limit).capacity());
         }
     }
 
-    pub(super) fn publish(&mut self, resource: Resource, local: u64) {
+    /// Publishes what this partition holds of a resource, and returns what all do.
+    pub(super) fn publish(&mut self, resource: Resource, local: u64) -> u64 {
         let change = local.wrapping_sub(std::mem::replace(&mut self.published[resource as usize], local));
         if change != 0 {
             self.totals.0[resource as usize].fetch_add(change, Ordering::Relaxed);
         }
+        local + self.elsewhere(resource)
     }
 }
 
 impl Drop for Shares {
     fn drop(&mut self) {
-        Resource::all().for_each(|resource| self.publish(resource, 0));
+        for resource in Resource::all() {
+            self.publish(resource, 0);
+        }
     }
 }
 
@@ -216,14 +205,20 @@ mod tests {
     #[test]
     fn all_includes_what_other_partitions_have_published_until_they_end() {
         let (totals, meters, partition) = (Arc::default(), Meters::default(), Partition::default());
+        let (contents, now) = (&Contents::default(), Timestamp::ZERO);
+        let state = State {
+            partition: &partition,
+            contents,
+            now,
+        };
         let [mut one, mut other] = [(); 2].map(|()| Shares::new(HeldLimits::NONE, Arc::clone(&totals)));
-        one.publish_counted(&partition, 5, Timestamp::ZERO, &meters);
+        one.publish_counted(state, 5, &meters);
         for polls in [70, 30] {
-            other.publish_counted(&partition, polls, Timestamp::ZERO, &meters);
-            assert_eq!(one.polls(6, 1).all, polls + 6);
+            other.publish_counted(state, polls, &meters);
+            assert_eq!(one.of_polls(6, 1).all, polls + 6);
             assert_eq!(meters.read(Resource::LongPolls).used, polls + 5);
         }
         drop(other);
-        assert_eq!(one.polls(6, 1).all, 6);
+        assert_eq!(one.of_polls(6, 1).all, 6);
     }
 }

@@ -54,7 +54,7 @@ impl<R> Owner<R> {
         let attempt = waiter.attempt.as_ref();
         let is_known =
             attempt.is_some_and(|attempt| !self.partition.attempted(queue.id(), attempt, at).is_empty());
-        if let Err(refused) = self.admit_receive(&mut waiter, is_known, at) {
+        if let Err(refused) = self.admit_receive(&mut waiter, is_known) {
             return turn.replies.push((waiter.reply, refused));
         }
         let is_peeked = self.deliveries.is_peeked(waiter.queue);
@@ -78,12 +78,7 @@ impl<R> Owner<R> {
         }
     }
 
-    fn admit_receive(
-        &mut self,
-        waiter: &mut Waiter<R>,
-        is_repeated: bool,
-        at: Timestamp,
-    ) -> Result<(), Reply> {
+    fn admit_receive(&mut self, waiter: &mut Waiter<R>, is_repeated: bool) -> Result<(), Reply> {
         if waiter.worker.is_some() && self.partition.level() < JOBS_LEVEL {
             return Err(Reply::Refused(QueueError::LevelTooLow));
         }
@@ -91,7 +86,7 @@ impl<R> Owner<R> {
         let (capacity, state) = self.capacity_mut();
         capacity.admit_job_growth(state, waiter.queue)?;
         if let Some(command) = remembered {
-            match capacity.admit(state, &command, at) {
+            match capacity.admit(state, &command) {
                 // Only receives bring the room back: it is served, and not remembered.
                 Err(Reply::NoRoom) => waiter.attempt = waiter.attempt.filter(|_| is_repeated),
                 admitted => return admitted,

@@ -195,8 +195,15 @@ impl<R> Owner<R> {
 
     /// Returns the capacity for recording measurements, with what it measures.
     pub(crate) fn capacity_mut(&mut self) -> (&mut Capacity, State<'_>) {
-        let (partition, contents) = (&self.partition, &self.contents);
-        (&mut self.capacity, State { partition, contents })
+        let (partition, contents, now) = (&self.partition, &self.contents, self.clock.now(self.monotonic));
+        (
+            &mut self.capacity,
+            State {
+                partition,
+                contents,
+                now,
+            },
+        )
     }
 
     pub(crate) fn scheduler(&self) -> &Scheduler<R> {
@@ -279,9 +286,9 @@ impl<R> Owner<R> {
 
     /// Lets the other partitions of the process, and the metrics, see what this one holds.
     pub(crate) fn publish_totals(&mut self) {
-        let (polls, now) = (self.parked() as u64, self.clock.now(self.monotonic));
+        let polls = self.parked() as u64;
         let (capacity, state) = self.capacity_mut();
-        capacity.publish(state, polls, now);
+        capacity.publish(state, polls);
     }
 
     /// Takes a snapshot of state and contents; both share memory with the owner.

@@ -125,7 +125,7 @@ impl<R> Owner<R> {
     ) {
         let Input { request, reply } = input;
         let done = match request {
-            Request::Write(write) => match self.command(write, at) {
+            Request::Write(write) => match self.command(write) {
                 Ok(command) => return self.push_bounded(command, reply, encoder, turn),
                 Err(refused) => refused,
             },
@@ -175,7 +175,7 @@ impl<R> Owner<R> {
     }
 
     /// Returns the command of a change, unless it is answered at once: with the id of its queue, and the waits that this owner keeps.
-    fn command(&mut self, write: Write, at: Timestamp) -> Result<Command, Reply> {
+    fn command(&mut self, write: Write) -> Result<Command, Reply> {
         let Write { key, mut command } = write;
         self.capacity.admit_on_full_disk(&command)?;
         if self.partition.level() < command.level() && !self.batches.raises_level_to(command.level()) {
@@ -207,7 +207,7 @@ impl<R> Owner<R> {
             return Err(Reply::Published(publish.messages.iter().map(result).collect()));
         }
         let (capacity, state) = self.capacity_mut();
-        capacity.admit(state, &command, at)?;
+        capacity.admit(state, &command)?;
         Ok(command)
     }
 
