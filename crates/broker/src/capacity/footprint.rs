@@ -26,7 +26,7 @@ const GROWTH_BYTES_MIN: u64 = 256 << 10;
 const SLOTS_PER_SAMPLE: usize = 16_384;
 
 /// The free space, and what has been measured lately of what each account takes of the disk.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct DiskUsage {
     headroom: Headroom,
     /// Whether no account may send: this node, or a quorum, has less free than the reserve.
@@ -54,16 +54,8 @@ impl DiskUsage {
         Self {
             headroom,
             is_full,
-            shared: BTreeMap::new(),
-            counted: BTreeMap::new(),
-            next_slot: 0,
-            marks: BTreeMap::new(),
-            written: BTreeMap::new(),
-            freeing: BTreeMap::new(),
-            peaks: Peaks::default(),
-            backup: BackupRoom::default(),
-            refused: None,
             warnings: RateLimits::per(WARN_EVERY),
+            ..Self::default()
         }
     }
 

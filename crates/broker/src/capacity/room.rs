@@ -48,9 +48,10 @@ pub enum Writable {
 }
 
 /// Whose sends are refused for lack of space.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Refused {
     /// Nobody's, as far as this node knows.
+    #[default]
     Nobody,
     /// Those of an account that holds more than is left. Only the leader knows.
     Account,
@@ -124,7 +125,7 @@ fn millis(time: Duration) -> u64 {
 }
 
 /// How much room there was when somebody looked last.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Room {
     chosen: Option<u64>,
     next_look: Duration,
@@ -252,12 +253,7 @@ impl Room {
     pub(crate) fn new(reserve_bytes: Option<u64>) -> Self {
         Self {
             chosen: reserve_bytes,
-            next_look: Duration::ZERO,
-            taken_bytes: 0,
-            newly_taken_bytes: 0,
-            is_short: false,
-            refused: Refused::Nobody,
-            headroom: Headroom::default(),
+            ..Self::default()
         }
     }
 

@@ -68,13 +68,8 @@ impl Maintenance {
 
     /// Hears that entries were written to the log, and how long it took to apply them.
     pub(crate) fn applied(&mut self, now: Duration, took: Duration) {
-        self.written(now);
-        self.snapshots.applied(took);
-    }
-
-    /// Hears that something was written to the log.
-    pub(crate) fn written(&mut self, now: Duration) {
         self.unsealed_since = Some(now);
+        self.snapshots.applied(took);
     }
 
     /// Returns how long the commit thread may sleep.
@@ -155,7 +150,7 @@ impl Maintenance {
                 .snapshots
                 .begin(site, self.cleaning.copied(), &mut self.threads)?
         {
-            self.pause(site.now());
+            self.paused_until = site.now() + PAUSE;
         }
         // Old segments may be many: they are gone through now and then, and not with every turn.
         if has_sampled {
@@ -179,7 +174,7 @@ impl Maintenance {
             },
             Finished::Snapshot { result, seconds } => self.snapshots.complete(result, seconds, site)?,
             Finished::Read(read) => {
-                self.written(site.now());
+                self.unsealed_since = Some(site.now());
                 self.cleaning.copy_forward(read, site, &mut self.threads)?
             }
             Finished::Hashed(checkpoint) => {
@@ -196,13 +191,9 @@ impl Maintenance {
             }
         };
         if !is_done {
-            self.pause(site.now());
+            self.paused_until = site.now() + PAUSE;
         }
         Ok(())
-    }
-
-    fn pause(&mut self, now: Duration) {
-        self.paused_until = now + PAUSE;
     }
 
     /// Has the next segment made, and old ones removed.
@@ -313,7 +304,7 @@ impl Maintenance {
     /// Writes contents to the log that are in memory only: they came with a snapshot of an earlier version.
     pub(crate) fn store_pinned(&mut self, site: &mut Site<'_>) -> Result<(), JournalError> {
         if self.cleaning.store_pinned(site)? {
-            self.written(site.now());
+            self.unsealed_since = Some(site.now());
         }
         Ok(())
     }

@@ -4,7 +4,7 @@ use queue_core::Partition;
 use types::LogIndex;
 
 /// What was applied is compared once in so many entries.
-pub(crate) const COMPARED_EVERY: u64 = 1_000;
+const COMPARED_EVERY: u64 = 1_000;
 
 /// A hash of what a node has after an entry. Every node of a cluster must have the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,11 +18,12 @@ pub struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// Returns the hash of what was applied. None before all nodes have come to a level: they may have begun at different
-    /// entries.
-    pub(crate) fn after(index: LogIndex, partition: &Partition) -> Option<Self> {
+    /// Returns the hash of what was applied, if a comparison became due between two entries. None is before all nodes have come to a
+    /// level: they may have begun at different entries.
+    pub(crate) fn between(before: LogIndex, index: LogIndex, partition: &Partition) -> Option<Self> {
+        let is_due = index.0 / COMPARED_EVERY != before.0 / COMPARED_EVERY;
         let running = partition.running_hash();
-        (partition.level() > 0).then_some(Self {
+        (is_due && partition.level() > 0).then_some(Self {
             index,
             since: Some(running.since),
             hash: running.hash,

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use journal::{Place, ReplayError, Ticket};
 use queue_core::{Applied, Command, Effect, EnqueueEntry, Enqueued, Entry, Outcome, QueueError, entry_hash};
-use types::{LogIndex, QueueKey, Timestamp};
+use types::{LogIndex, QueueKey, Timestamp, WallTime};
 
 use crate::deliveries::Waiter;
-use crate::owner::agreement::{COMPARED_EVERY, Checkpoint};
+use crate::owner::agreement::Checkpoint;
 use crate::owner::batch::{Batch, Origin, Pending};
 use crate::owner::state::{Now, Owner, Turn, missing};
 use crate::protocol::{Reply, Submitted, Taken, WaiterId};
@@ -40,11 +40,9 @@ impl<R> Owner<R> {
         turn: &mut Turn<R>,
     ) -> bool {
         let batch = self.batches.take(ticket);
-        let is_known = batch.is_some();
-        if let Some(batch) = batch {
-            self.apply_batch(batch, index, place, now, turn);
-        }
-        is_known
+        batch
+            .map(|batch| self.apply_batch(batch, index, place, now, turn))
+            .is_some()
     }
 
     fn apply_batch(
@@ -60,8 +58,7 @@ impl<R> Owner<R> {
         turn.commit.commands += batch.commands.len() as u64;
         turn.commit.entry_bytes += batch.entry_bytes;
         self.scheduler.applied(batch.work);
-        let is_compared = self.advance_to(index);
-        self.last_wall = batch.wall;
+        let before = self.advance_to(index, batch.wall);
         let times = (batch.at, batch.wall);
         let written = (index, place);
         let mut written = Written::begin(&mut self.partition, batch.entry_hash, written, batch.contents);
@@ -89,10 +86,7 @@ impl<R> Owner<R> {
         self.batches.reuse(commands);
         self.deliveries.park_idle(&self.partition);
         self.deliveries.wake_for_the_rest(received_from, &self.partition);
-        self.settle(batch.at, batch.has_tick, turn);
-        if is_compared {
-            turn.checkpoints.extend(Checkpoint::after(index, &self.partition));
-        }
+        self.settle(before, batch.at, batch.has_tick, turn);
     }
 
     /// Applies the entry of another proposer. What it asks for outside the state is done, and nobody is answered.
@@ -106,8 +100,7 @@ impl<R> Owner<R> {
     ) -> Result<(), ReplayError> {
         let (entry, contents) = Entry::decode_with_places(bytes)?;
         self.monotonic = now.monotonic;
-        let is_compared = self.advance_to(index);
-        self.last_wall = entry.wall;
+        let before = self.advance_to(index, entry.wall);
         // Its proposer counts it.
         let counted = turn.commit;
         let hash = entry_hash(bytes);
@@ -135,22 +128,21 @@ impl<R> Owner<R> {
             .commands
             .iter()
             .any(|command| matches!(command, Command::Tick));
-        self.settle(entry.at, has_tick, turn);
-        if is_compared {
-            turn.checkpoints.extend(Checkpoint::after(index, &self.partition));
-        }
+        self.settle(before, entry.at, has_tick, turn);
         Ok(())
     }
 
-    /// Returns whether nodes compare what they came to after this entry.
-    fn advance_to(&mut self, index: LogIndex) -> bool {
+    /// Returns the entry that was the last until now.
+    fn advance_to(&mut self, index: LogIndex, wall: WallTime) -> LogIndex {
         assert!(index > self.index, "entry {index} after {}", self.index);
-        let before = std::mem::replace(&mut self.index, index);
-        index.0 / COMPARED_EVERY != before.0 / COMPARED_EVERY
+        self.last_wall = wall;
+        std::mem::replace(&mut self.index, index)
     }
 
-    /// Does what follows every entry: more ticks while one was not enough, and reads that waited for timers.
-    fn settle(&mut self, at: Timestamp, has_ticked: bool, turn: &mut Turn<R>) {
+    /// Does what follows every entry: more ticks while one was not enough, reads that waited for timers, and now and then a checkpoint.
+    fn settle(&mut self, before: LogIndex, at: Timestamp, has_ticked: bool, turn: &mut Turn<R>) {
+        turn.checkpoints
+            .extend(Checkpoint::between(before, self.index, &self.partition));
         let is_backlog = self.partition.next_expiry().is_some_and(|expiry| expiry <= at);
         if has_ticked && is_backlog {
             // One tick was not enough for what has expired: go on at once.
@@ -171,11 +163,7 @@ impl<R> Owner<R> {
     /// Does the same for the batch of a proposal that was not committed. Returns whether there is one.
     pub fn abandon_proposal(&mut self, ticket: Ticket, reply: &Reply, turn: &mut Turn<R>) -> bool {
         let batch = self.batches.take(ticket);
-        let is_known = batch.is_some();
-        if let Some(batch) = batch {
-            self.give_up(batch, reply, turn);
-        }
-        is_known
+        batch.map(|batch| self.give_up(batch, reply, turn)).is_some()
     }
 
     /// Does the same for all batches that have no outcome.

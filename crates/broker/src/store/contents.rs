@@ -27,6 +27,11 @@ impl Location {
         },
         crc: 0,
     };
+
+    fn stored(self, bytes: u32) -> Option<Stored> {
+        let Self { place, crc } = self;
+        (place.segment != 0).then_some(Stored { place, bytes, crc })
+    }
 }
 
 /// The length of a content that is not there, in a snapshot that holds contents itself.
@@ -206,21 +211,12 @@ impl Contents {
         if let Some(bytes) = self.cache.get(slot) {
             return Held::Memory(bytes.clone());
         }
-        match self.stored(slot, content_bytes) {
-            Some(stored) => Held::Disk(stored),
-            None => Held::Nowhere,
-        }
+        self.stored(slot, content_bytes).map_or(Held::Nowhere, Held::Disk)
     }
 
     /// Returns where the content of a slot lies on the disk.
     pub(crate) fn stored(&self, slot: Slot, content_bytes: u32) -> Option<Stored> {
-        let Location { place, crc } = self.location(slot);
-        let stored = Stored {
-            place,
-            bytes: content_bytes,
-            crc,
-        };
-        (place.segment != 0).then_some(stored)
+        self.location(slot).stored(content_bytes)
     }
 
     /// Returns the segments that hold what is needed, in order.
@@ -314,14 +310,10 @@ impl ContentsSnapshot {
         if let Some(content) = self.pinned.get(&slot) {
             return Held::Memory(content.clone());
         }
-        match self.column.get(slot.0 as usize) {
-            Some(Location { place, crc }) if place.segment != 0 => Held::Disk(Stored {
-                place: *place,
-                bytes,
-                crc: *crc,
-            }),
-            Some(_) | None => Held::Nowhere,
-        }
+        let location = self.column.get(slot.0 as usize);
+        location
+            .and_then(|at| at.stored(bytes))
+            .map_or(Held::Nowhere, Held::Disk)
     }
 
     /// Returns the slots whose content lies in a segment, with where it begins and what it must add up to.
