@@ -8,9 +8,6 @@ use wire::RequestId;
 
 use crate::sequel::Sequel;
 
-/// The code of a request that succeeded.
-const OK: &str = "ok";
-
 /// The answer to one request.
 #[derive(Debug)]
 pub struct Answer {
@@ -42,24 +39,6 @@ impl Answer {
         self.take.iter_mut().for_each(Take::wait_for_client);
         if let Some(Sequel::Settle(consumed)) = self.sequel.as_deref_mut() {
             consumed.takes.iter_mut().for_each(Take::wait_for_client);
-        }
-    }
-
-    /// Makes a successful answer without messages.
-    #[inline]
-    pub fn new(action: &'static str, request_id: RequestId, content_type: &'static str, body: Bytes) -> Self {
-        Self {
-            status: StatusCode::OK,
-            content_type,
-            request_id,
-            more_headers: Vec::new(),
-            body,
-            take: None,
-            sequel: None,
-            action,
-            request_bytes: 0,
-            tenant: None,
-            code: OK,
         }
     }
 

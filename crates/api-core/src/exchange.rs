@@ -43,9 +43,17 @@ impl Exchange {
     #[inline]
     pub fn answer(&self, content_type: &'static str, body: Bytes) -> Answer {
         Answer {
-            tenant: self.tenant,
+            status: StatusCode::OK,
+            content_type,
+            request_id: self.request_id,
+            more_headers: Vec::new(),
+            body,
+            take: None,
+            sequel: None,
+            action: self.action,
             request_bytes: self.request_bytes,
-            ..Answer::new(self.action, self.request_id, content_type, body)
+            tenant: self.tenant,
+            code: "ok",
         }
     }
 

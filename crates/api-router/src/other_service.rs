@@ -1,9 +1,9 @@
 //! The answer to a client of an AWS service that this server does not have, in the form that this service's SDKs read.
 
-use api_core::{Answer, THROTTLED, UNKNOWN_ACTION};
+use api_core::{Answer, Exchange, THROTTLED, UNKNOWN_ACTION};
 use bytes::Bytes;
 use http::StatusCode;
-use wire::{Dialect, Parameters, Protocol, Request, RequestId};
+use wire::{Dialect, Parameters, Protocol, Request};
 
 const CODE: &str = "NotImplemented";
 /// Longest name of a service that is repeated.
@@ -36,10 +36,11 @@ pub fn explain_other_service(request: &Request<'_>, body: &[u8], answer: Answer)
     {
         return answer;
     }
-    let request_id = RequestId::fresh();
-    let (content_type, body) = error_body(request, &service, action.is_some(), request_id.as_str());
-    let mut own =
-        Answer::new(UNKNOWN_ACTION, request_id, content_type, body).with_header("x-amzn-errortype", CODE);
+    let exchange = Exchange::new(Protocol::Json, &[]);
+    let (content_type, body) = error_body(request, &service, action.is_some(), exchange.request_id.as_str());
+    let mut own = exchange
+        .answer(content_type, body)
+        .with_header("x-amzn-errortype", CODE);
     (own.status, own.code) = (StatusCode::NOT_IMPLEMENTED, CODE);
     (own.tenant, own.request_bytes) = (answer.tenant, answer.request_bytes);
     match request.headers.text("smithy-protocol") {

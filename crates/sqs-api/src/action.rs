@@ -10,8 +10,6 @@ pub(crate) trait Action {
     const NAME: &'static str;
     /// Whether the action is about one queue, so that it can be called at that queue's URL.
     const IS_FOR_QUEUE: bool = true;
-    /// Whether SQS has no such action.
-    const IS_BEYOND_SQS: bool = false;
     /// Longest body of a request; any that the server reads if it says nothing else.
     const BODY_BYTES_MAX: usize = usize::MAX;
     /// Who may call it.
@@ -44,7 +42,6 @@ pub(crate) struct Doc {
 pub(crate) struct Entry {
     pub(crate) name: &'static str,
     pub(crate) is_for_queue: bool,
-    pub(crate) is_beyond_sqs: bool,
     pub(crate) body_bytes_max: usize,
     pub(crate) access: Access,
     pub(crate) doc: Doc,
@@ -57,7 +54,6 @@ impl Entry {
         Self {
             name: A::NAME,
             is_for_queue: A::IS_FOR_QUEUE,
-            is_beyond_sqs: A::IS_BEYOND_SQS,
             body_bytes_max: A::BODY_BYTES_MAX,
             access: A::ACCESS,
             doc: A::DOC,

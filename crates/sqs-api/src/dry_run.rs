@@ -32,7 +32,6 @@ pub(crate) fn find_action(name: &str) -> Option<&'static Entry> {
 static ENTRY: Entry = Entry {
     name: "DryRun",
     is_for_queue: false,
-    is_beyond_sqs: true,
     body_bytes_max: usize::MAX,
     // Lets every key in; `Context::for_dry_run` asks what the real call asks.
     access: Access::OwnerOrAllowed("DryRun"),

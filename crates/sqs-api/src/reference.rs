@@ -110,10 +110,10 @@ const ACTIONS_OF_SQS: usize = 23;
 /// Returns the page as Markdown.
 pub fn reference() -> String {
     let mut page = HEAD.to_owned();
-    let of_sqs = TABLE.iter().filter(|entry| !entry.is_beyond_sqs).count();
+    let count = TABLE.len();
     writeln!(
         page,
-        "Supported are {of_sqs} of the {ACTIONS_OF_SQS} actions of SQS.\n"
+        "Supported are {count} of the {ACTIONS_OF_SQS} actions of SQS.\n"
     )
     .expect("a String takes everything");
     for entry in TABLE {
@@ -144,9 +144,6 @@ fn write_action(page: &mut String, entry: &Entry) {
         page.push('\n');
     };
     line(format!("## {}\n\n{}\n", entry.name, doc.summary));
-    if entry.is_beyond_sqs {
-        line("SQS has no such action.\n".to_owned());
-    }
     line("| Parameter | | Meaning |\n|---|---|---|".to_owned());
     for parameter in doc.parameters {
         let necessity = if parameter.is_required { "required" } else { "" };
