@@ -16,8 +16,9 @@ use types::{LogIndex, MessageId, QueueId, QueueKey, QueueName, TenantId, Term, T
 
 use crate::capacity::Writable;
 use crate::handle::forwarded::Asker;
-use crate::handle::receive::{ReceiveOptions, Received};
+use crate::handle::receive::ReceiveOptions;
 use crate::handle::route::Route;
+use crate::handle::take::Received;
 use crate::maintenance::Work;
 use crate::partition::{
     BrokerOptions, Driver, JournalOpener, PartitionHandle, QueuePolicy, Resources, Status,

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use tracing::{error, warn};
 use types::{LogIndex, NodeId, TenantId};
 
-use crate::handle::receive::Received;
 use crate::handle::route::{Route, TRY_FOR};
+use crate::handle::take::{Received, Take};
 use crate::partition::{Counted, PartitionHandle, Window};
 use crate::protocol::{
     BrokerError, EMPTY_BYTES_MAX, RIGHTS_LEVEL, Receive, ReceivedMessage, Reply, Request, Taken,
@@ -115,10 +115,8 @@ impl Route<'_> {
         if taken.is_empty() {
             return Ok(Reply::Received(taken));
         }
-        let (take, bytes_max) = (
-            self.take_over(tenant, &mut taken, is_repeatable)?,
-            asker.answer_bytes_max,
-        );
+        let take = Take::new(self.partition, tenant, &mut taken, is_repeatable)?;
+        let bytes_max = asker.answer_bytes_max;
         if let Some(again) = checked.ask_again(self.partition, tenant) {
             return Ok(again);
         }
@@ -130,14 +128,12 @@ impl Route<'_> {
         let window = resources
             .enter_window((tenant, asker.node), taken.len(), bytes)
             .await;
-        let Received { mut messages, take } = self.fetch_for(take, taken).await?;
+        let Received { mut messages, take } = take.fetch(taken).await?;
         let Some(mut take) = take else {
             return Ok(Reply::Received(Vec::new()));
         };
         let left = messages.split_off(fitting(&messages, bytes_max));
-        let left: Vec<_> = left.iter().map(|message| message.delivery.handle).collect();
-        take.leave_out(&left);
-        self.partition.give_back(left);
+        take.give_back(left.iter().map(|message| message.delivery.handle).collect());
         if messages.is_empty() {
             warn!(
                 bytes_max,

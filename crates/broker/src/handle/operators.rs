@@ -2,19 +2,25 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use admission::Permit;
 use queue_core::{MessageView, OperatorChange, PartitionSnapshot, PeekOptions, QueueError, QueueView};
+use tokio::time::timeout;
 use turns::aside;
 use types::{QueueId, QueueKey, QueueName, Sequence, TenantId};
 
 use crate::handle::broker::Broker;
 use crate::handle::fetch::{Fetched, fetch};
 use crate::handle::route::Route;
+use crate::owner::PAGE_QUEUES;
 use crate::protocol::{BrokerError, Look, Named, QueuePage, Request, Shown};
 
 /// An operator's peek ends with the message at which the contents reach this length.
 pub const PEEK_BYTES_MAX: u64 = 10 << 20;
+
+/// How long a look in pages waits for the leader to apply due timers. There may be no leader.
+const SETTLE_WAIT: Duration = Duration::from_millis(500);
 
 /// A message that was looked at.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,6 +50,24 @@ impl Broker {
         self.route(None).settle().await;
         let Shown(queues) = self.route(None).look(Look::Queues).await?;
         Ok(queues)
+    }
+
+    /// Returns what [`Broker::queues`] does, but not of one instant: each page is of its own commit turn, so that none takes
+    /// long. Due timers are applied first if `settles`.
+    pub async fn queues_in_pages(&self, settles: bool) -> Result<Vec<QueueView>, BrokerError> {
+        if settles && timeout(SETTLE_WAIT, self.route(None).settle()).await.is_err() {
+            tracing::debug!("timers were not applied in time before a look");
+        }
+        let mut queues: Vec<QueueView> = Vec::new();
+        loop {
+            let after = queues.last().map(|queue| queue.key().clone());
+            let Shown(page): Shown<Vec<QueueView>> = self.route(None).look(Look::QueuesAfter(after)).await?;
+            let is_last = page.len() < PAGE_QUEUES;
+            queues.extend(Arc::unwrap_or_clone(page));
+            if is_last {
+                return Ok(queues);
+            }
+        }
     }
 
     /// Returns the whole state as this node knows it.

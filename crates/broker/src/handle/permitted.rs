@@ -8,7 +8,8 @@ use tokio::time::{Instant, sleep_until};
 use types::{QueueKey, TenantId, WallTime, limits};
 
 use crate::handle::broker::Broker;
-use crate::handle::receive::{ReceiveOptions, Received};
+use crate::handle::receive::ReceiveOptions;
+use crate::handle::take::Received;
 use crate::protocol::BrokerError;
 
 /// The pause after each look at the right of a receive: an account that changes its policies without end keeps nobody busy.

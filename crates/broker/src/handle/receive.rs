@@ -9,13 +9,12 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
 use types::{QueueKey, TenantId};
 
-use crate::handle::fetch::{Fetched, fetch};
 use crate::handle::route::{PATIENCE, Route, TRY_FOR, Tries, reply_of_loss};
-use crate::handle::take::Take;
+use crate::handle::take::{Received, Take};
 use crate::partition::{PartitionHandle, Status};
 use crate::protocol::{
-    BrokerError, CONFIRMED_LEVEL, ForwardError, NAMED_LEVEL, REPEATED_LEVEL, Receive, ReceivedMessage, Reply,
-    Request, Taken, WaiterId, encode_request,
+    BrokerError, CONFIRMED_LEVEL, ForwardError, NAMED_LEVEL, REPEATED_LEVEL, Receive, Reply, Request, Taken,
+    WaiterId, encode_request,
 };
 
 /// How long a receive waits at most that leaves its time to the queue.
@@ -34,15 +33,6 @@ pub struct ReceiveOptions {
     pub attempt: Option<[u8; 16]>,
     /// Who claims them as jobs, and will say what becomes of them; nobody in a plain receive.
     pub worker: Option<Word>,
-}
-
-/// Messages received, and the take that gives them back unless their answer is delivered.
-#[derive(Debug, Default)]
-pub struct Received {
-    /// The messages in order; none if the wait ended without one.
-    pub messages: Vec<ReceivedMessage>,
-    /// The take; `None` if there is no message.
-    pub take: Option<Take>,
 }
 
 /// What became of a receive at one node.
@@ -77,12 +67,11 @@ impl Route<'_> {
             return self.receive_routed(tenant, receive).await;
         }
         let reply = self.receive_own(receive).await?;
-        if let Reply::Received(mut taken) = reply {
-            let take = self.take_over(tenant, &mut taken, options.attempt.is_some())?;
-            self.fetch_for(take, taken).await
-        } else {
-            Err(reply.into())
-        }
+        let Reply::Received(mut taken) = reply else {
+            return Err(reply.into());
+        };
+        let take = Take::new(self.partition, tenant, &mut taken, options.attempt.is_some())?;
+        take.fetch(taken).await
     }
 
     /// Takes messages from the owner of this node. Dropping the future gives back what was taken for it.
@@ -103,47 +92,6 @@ impl Route<'_> {
             reply: Some(reply),
         };
         poll.await.ok_or(BrokerError::Unknown)
-    }
-
-    /// Counts the contents of taken messages as in flight. Those for which there is no room go back.
-    pub(super) fn take_over(
-        self,
-        tenant: TenantId,
-        taken: &mut Vec<Taken>,
-        is_repeatable: bool,
-    ) -> Result<Take, BrokerError> {
-        // From here on an error, or a client that goes, gives everything back.
-        let handles = taken.iter().map(|taken| taken.delivery.handle).collect();
-        let mut take = Take::new(
-            self.partition.clone(),
-            handles,
-            self.partition.resources().contents.empty_permit(tenant),
-        );
-        let length = |taken: &Taken| u64::from(taken.delivery.content_bytes);
-        let bytes = |count| taken.iter().take(count).map(length).sum();
-        let count = take.shorten(is_repeatable, bytes, Take::count_as)?;
-        taken.truncate(count);
-        Ok(take)
-    }
-
-    /// Reads the contents of a take. Messages that are damaged are left out of the answer.
-    pub(super) async fn fetch_for(self, mut take: Take, taken: Vec<Taken>) -> Result<Received, BrokerError> {
-        let Fetched {
-            messages,
-            damaged,
-            blocked,
-        } = fetch(&self.partition.resources().contents, taken, Some(take.permit())).await?;
-        if !damaged.is_empty() {
-            let options = self.partition.options();
-            options.observer.damaged(damaged.len() as u64);
-            options.peers.iter().for_each(|peers| peers.damaged());
-            take.leave_out(&damaged);
-            take.leave_out(&blocked);
-            self.partition.withhold(damaged);
-            self.partition.give_back(blocked);
-        }
-        let take = (!messages.is_empty()).then_some(take);
-        Ok(Received { messages, take })
     }
 
     /// Takes messages for a client of this node, from whoever leads, over any change of leader.
@@ -200,8 +148,8 @@ impl Route<'_> {
         sent_on: WaiterId,
     ) -> Result<Received, BrokerError> {
         self.require_seal(&taken)?;
-        let take = self.take_over(tenant, &mut taken, receive.attempt.is_some())?;
-        let mut received = self.fetch_for(take, taken).await?;
+        let take = Take::new(self.partition, tenant, &mut taken, receive.attempt.is_some())?;
+        let mut received = take.fetch(taken).await?;
         if let Some(take) = &mut received.take {
             take.set_sent_on(sent_on);
         }

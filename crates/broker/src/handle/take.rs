@@ -4,12 +4,23 @@ use std::sync::Arc;
 
 use admission::Permit;
 use queue_core::Handle;
+use types::TenantId;
 
+use crate::handle::fetch::fetch;
 use crate::partition::PartitionHandle;
-use crate::protocol::{BrokerError, ReceivedMessage, WaiterId, refusal_of_contents};
+use crate::protocol::{BrokerError, ReceivedMessage, Taken, WaiterId, refusal_of_contents};
 
 /// What stands around the contents in an answer is shorter than this.
 const HEADS_BYTES: u64 = 64 << 10;
+
+/// Messages received, and the take that gives them back unless their answer is delivered.
+#[derive(Debug, Default)]
+pub struct Received {
+    /// The messages in order; none if the wait ended without one.
+    pub messages: Vec<ReceivedMessage>,
+    /// The take; `None` if there is no message.
+    pub take: Option<Take>,
+}
 
 /// Messages that were taken for an answer. Unless the answer is [`Take::delivered`], they are given back.
 #[derive(Debug)]
@@ -25,13 +36,42 @@ pub struct Take {
 }
 
 impl Take {
-    pub(crate) fn new(partition: Arc<PartitionHandle>, handles: Vec<Handle>, permit: Permit) -> Self {
-        Self {
-            partition,
-            handles,
+    /// Counts the contents of taken messages as in flight. Those that do not fit go back.
+    pub(super) fn new(
+        partition: &Arc<PartitionHandle>,
+        tenant: TenantId,
+        taken: &mut Vec<Taken>,
+        is_repeatable: bool,
+    ) -> Result<Self, BrokerError> {
+        // From here on an error, or a client that goes, gives everything back.
+        let mut take = Self {
+            partition: partition.clone(),
+            handles: taken.iter().map(|taken| taken.delivery.handle).collect(),
             sent_on: WaiterId::NONE,
-            permit,
+            permit: partition.resources().contents.empty_permit(tenant),
+        };
+        let length = |taken: &Taken| u64::from(taken.delivery.content_bytes);
+        let bytes = |count| taken.iter().take(count).map(length).sum();
+        let count = take.shorten(is_repeatable, bytes, Self::count_as)?;
+        taken.truncate(count);
+        Ok(take)
+    }
+
+    /// Reads the contents. Messages that are damaged are left out of the answer.
+    pub(super) async fn fetch(mut self, taken: Vec<Taken>) -> Result<Received, BrokerError> {
+        let pool = &self.partition.resources().contents;
+        let fetched = fetch(pool, taken, Some(&mut self.permit)).await?;
+        if !fetched.damaged.is_empty() {
+            let options = self.partition.options();
+            options.observer.damaged(fetched.damaged.len() as u64);
+            options.peers.iter().for_each(|peers| peers.damaged());
+            self.handles.retain(|handle| !fetched.damaged.contains(handle));
+            self.partition.withhold(fetched.damaged);
+            self.give_back(fetched.blocked);
         }
+        let messages = fetched.messages;
+        let take = (!messages.is_empty()).then_some(self);
+        Ok(Received { messages, take })
     }
 
     /// Hears how long the answer is. Escapes can make it several times as long as the contents, and then it counts as that.
@@ -42,7 +82,7 @@ impl Take {
         self.count_as(answer_bytes)
     }
 
-    pub(crate) fn count_as(&mut self, bytes: u64) -> Result<(), BrokerError> {
+    fn count_as(&mut self, bytes: u64) -> Result<(), BrokerError> {
         self.permit.resize(bytes).map_err(refusal_of_contents)
     }
 
@@ -63,7 +103,7 @@ impl Take {
 
     /// Keeps as many messages as fit into the account's share, gives the rest back, and returns how many stay. `bytes` returns the
     /// length of the first so many. A receive that can be repeated keeps all or fails: it has to give the same messages each time.
-    pub(crate) fn shorten(
+    fn shorten(
         &mut self,
         is_repeatable: bool,
         bytes: impl Fn(usize) -> u64,
@@ -102,13 +142,14 @@ impl Take {
     }
 
     /// Names the receive for the node that answered it.
-    pub(crate) fn set_sent_on(&mut self, waiter: WaiterId) {
+    pub(super) fn set_sent_on(&mut self, waiter: WaiterId) {
         self.sent_on = waiter;
     }
 
-    /// Leaves messages out: something else is done with them.
-    pub(crate) fn leave_out(&mut self, left_out: &[Handle]) {
-        self.handles.retain(|handle| !left_out.contains(handle));
+    /// Gives some of the messages back.
+    pub(super) fn give_back(&mut self, handles: Vec<Handle>) {
+        self.handles.retain(|handle| !handles.contains(handle));
+        self.partition.give_back(handles);
     }
 
     /// The whole answer was handed to the client's connection: the leases run their time.
@@ -119,13 +160,8 @@ impl Take {
 
     /// Somebody else sees to it that the messages are delivered or given back. Their contents are in flight as long as what is
     /// returned with them.
-    pub(crate) fn handed_over(mut self) -> (Vec<Handle>, Permit) {
+    pub(super) fn handed_over(mut self) -> (Vec<Handle>, Permit) {
         (std::mem::take(&mut self.handles), self.permit.take())
-    }
-
-    /// Returns the permit of its contents.
-    pub(crate) fn permit(&mut self) -> &mut Permit {
-        &mut self.permit
     }
 }
 

@@ -52,14 +52,6 @@ pub(super) struct Committer {
     pub(super) synced: Option<u64>,
 }
 
-impl std::fmt::Debug for Committer {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Committer")
-            .field("index", &self.owner.index())
-            .finish_non_exhaustive()
-    }
-}
-
 impl Committer {
     /// Takes one turn.
     pub(super) fn take_turn(&mut self) {

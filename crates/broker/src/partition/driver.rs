@@ -41,7 +41,6 @@ const TASK_PAUSE: Duration = Duration::from_millis(1);
 const YIELDS_MAX: usize = 8;
 
 /// A running partition: its one committer, and what decides who drives it.
-#[derive(Debug)]
 pub(crate) struct Driver {
     handle: Arc<PartitionHandle>,
     committer: Mutex<Option<Driven>>,
@@ -50,7 +49,6 @@ pub(crate) struct Driver {
     is_inline: AtomicBool,
 }
 
-#[derive(Debug)]
 pub(crate) struct Driven {
     committer: Committer,
     /// When the commit thread wakes by itself, in monotonic time.

@@ -41,10 +41,7 @@ impl From<TopicError> for BrokerError {
 }
 
 pub(crate) fn refusal_of_contents(shortage: Shortage) -> BrokerError {
-    match shortage {
-        Shortage::Own => BrokerError::Throttled(Resource::Contents),
-        Shortage::All => BrokerError::Overloaded,
-    }
+    Reply::of_shortage(shortage, Resource::Contents).into()
 }
 
 /// A reply that is not the expected answer.
