@@ -209,11 +209,6 @@ impl Broker {
         self.first().progress()
     }
 
-    /// Starts a commit on each commit thread for which requests wait.
-    pub fn kick(&self) {
-        self.partitions().for_each(|partition| partition.inbox().kick());
-    }
-
     /// Starts commits, or does them, whenever requests wait and the reactor has run out of other work. A server spawns
     /// it once on its reactors; it never ends.
     pub async fn drive(self) {

@@ -75,17 +75,8 @@ impl Broker {
         self.route(None).state().await
     }
 
-    /// Returns messages of a queue in the order in which they were sent. Nothing is counted, hidden or moved. The page ends early at
-    /// [`PEEK_BYTES_MAX`].
-    pub async fn peek(&self, key: QueueKey, options: PeekOptions) -> Result<Vec<Peeked>, BrokerError> {
-        let route = self.route(Some(key.tenant));
-        let (queue, mut messages) = self.find_messages(key, options).await?;
-        shorten(&mut messages, options.page, PEEK_BYTES_MAX);
-        route.with_contents(queue, messages, None).await
-    }
-
-    /// Does the same for a client: it stops behind the message with which the contents reach `bytes_max`, and they count as in flight
-    /// until the guard is dropped.
+    /// Returns messages of a queue in the order in which they were sent, without counting, hiding or moving them. The page ends with the
+    /// message at which the contents reach `bytes_max`, and they count as in flight until the guard is dropped.
     pub async fn peek_within(
         &self,
         key: QueueKey,
@@ -93,7 +84,10 @@ impl Broker {
         bytes_max: u64,
     ) -> Result<(Vec<Peeked>, impl Send + use<>), BrokerError> {
         let tenant = key.tenant;
-        let (queue, mut messages) = self.find_messages(key, options).await?;
+        let (queue, mut messages) = match self.list_messages(key.clone(), options).await? {
+            Some(found) => found,
+            None => self.scan(&Named::Key(key), options).await?,
+        };
         let bytes = shorten(&mut messages, options.page, bytes_max);
         let mut permit = self.resources().contents.reserve(tenant, bytes)?;
         let route = self.route(Some(tenant));
@@ -105,17 +99,6 @@ impl Broker {
     pub async fn queue_name(&self, tenant: TenantId, id: QueueId) -> Result<Option<QueueName>, BrokerError> {
         let QueuePage { mut names, .. } = self.route(Some(tenant)).look(Look::QueueName(tenant, id)).await?;
         Ok(names.pop())
-    }
-
-    async fn find_messages(
-        &self,
-        key: QueueKey,
-        options: PeekOptions,
-    ) -> Result<(QueueId, Vec<MessageView>), BrokerError> {
-        match self.list_messages(key.clone(), options).await? {
-            Some(found) => Ok(found),
-            None => self.scan(&Named::Key(key), options).await,
-        }
     }
 
     /// Goes through all messages of the server beside other requests. That may take a while, so one scan runs at a time, accounts
