@@ -5,10 +5,12 @@
 use std::collections::VecDeque;
 use std::io;
 use std::pin::Pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::task::{Context, Poll, ready};
 
 use tokio::io::{AsyncRead, ReadBuf};
+
+use crate::net::lock;
 
 /// Most bytes that are read ahead of the library.
 const AHEAD_BYTES_MAX: usize = 4 * 1024;
@@ -22,14 +24,9 @@ impl<R: AsyncRead + Unpin> WatchedReader<R> {
         Self(Mutex::new((reader, VecDeque::new())))
     }
 
-    fn lock(&self) -> MutexGuard<'_, (R, VecDeque<u8>)> {
-        // Only one task uses it.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Is ready when the client sends no more. To be polled by the task that reads.
     pub(crate) fn poll_end(&self, context: &mut Context<'_>) -> Poll<()> {
-        let (reader, ahead) = &mut *self.lock();
+        let (reader, ahead) = &mut *lock(&self.0);
         let mut room = [0; AHEAD_BYTES_MAX];
         let mut read = ReadBuf::new(&mut room[ahead.len()..]);
         if read.remaining() > 0 {
@@ -50,7 +47,7 @@ impl<R: AsyncRead + Unpin> AsyncRead for &WatchedReader<R> {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        let (reader, ahead) = &mut *self.lock();
+        let (reader, ahead) = &mut *lock(&self.0);
         if ahead.is_empty() {
             return Pin::new(reader).poll_read(context, buffer);
         }

@@ -6,13 +6,13 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use admission::{Client, EvictionKey, Measured, Proof, Resource, Usage, counted_as, evicted_first};
 use telemetry::{Metrics, RefusalReason};
 use tracing::debug;
 
-use crate::net::Connection;
+use crate::net::{Connection, lock};
 
 /// Bytes of a body that may arrive before it counts as a transfer. Most requests are complete by then.
 const SMALL_BYTES: u64 = 8 * 1024;
@@ -143,11 +143,6 @@ impl BodyPool {
             .increment(RefusalReason::RequestBytes);
         debug!("refused a request: too many bytes of request bodies in memory");
     }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // No change can panic halfway.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl Measured for BodyPool {
@@ -220,7 +215,7 @@ impl BodyPermit<'_> {
         if bytes <= SMALL_BYTES {
             return true;
         }
-        let state = &mut *pool.lock();
+        let state = &mut *lock(&pool.state);
         let (mut key, before) = match &self.held {
             Held::Transfer(key) => match state.remove(**key) {
                 Some(transfer) => (**key, transfer.bytes),
@@ -253,14 +248,14 @@ impl BodyPermit<'_> {
 
     /// Whether its transfer was evicted.
     pub(super) fn is_evicted(&self) -> bool {
-        matches!(&self.held, Held::Transfer(key) if !self.pool.lock().has(key))
+        matches!(&self.held, Held::Transfer(key) if !lock(&self.pool.state).has(key))
     }
 
     /// Holds a complete body from now on; `None` if it was evicted, does not fit, or exceeds the share of its sender.
     pub(super) fn complete(mut self, bytes: usize, sender: impl FnOnce() -> Client) -> Option<Self> {
         let (pool, bytes) = (self.pool, bytes as u64);
         let more = match &self.held {
-            Held::Transfer(key) => bytes - pool.lock().remove(**key)?.bytes,
+            Held::Transfer(key) => bytes - lock(&pool.state).remove(**key)?.bytes,
             Held::Bytes(_) | Held::Complete { .. } => bytes,
         };
         self.held = Held::Bytes(bytes);
@@ -269,7 +264,7 @@ impl BodyPermit<'_> {
             return Some(self);
         }
         let (holder, rule) = (holder_of(sender()), Resource::RequestBodies.rule(pool.capacity));
-        let state = &mut *pool.lock();
+        let state = &mut *lock(&pool.state);
         let is_admitted = (fits || pool.evict_for(&holder, state))
             && rule
                 .admit(state.complete.all(), state.complete_of(&holder), bytes)
@@ -292,13 +287,11 @@ impl Drop for BodyPermit<'_> {
         let bytes = match &self.held {
             Held::Bytes(0) => return,
             Held::Bytes(bytes) => *bytes,
-            Held::Transfer(key) => self
-                .pool
-                .lock()
+            Held::Transfer(key) => lock(&self.pool.state)
                 .remove(**key)
                 .map_or(0, |transfer| transfer.bytes),
             Held::Complete { bytes, share } => {
-                self.pool.lock().complete.subtract(*share, *bytes);
+                lock(&self.pool.state).complete.subtract(*share, *bytes);
                 *bytes
             }
         };
@@ -399,7 +392,7 @@ mod tests {
         let bodies = [1, 2].map(|last| hold_all(&pool, 128, account(last)));
         assert_eq!(bodies.each_ref().map(Vec::len), [4, 2]);
         drop(bodies);
-        assert_eq!((used_kib(&pool), pool.lock().complete.all()), (0, 0));
+        assert_eq!((used_kib(&pool), lock(&pool.state).complete.all()), (0, 0));
     }
 
     #[test]
@@ -510,7 +503,7 @@ mod tests {
         );
         assert!(stalled[0].is_evicted() && !stalled[11].is_evicted());
         drop((honest, stalled, whole));
-        assert_eq!((used_kib(&pool), pool.lock().holders.len()), (0, 0));
+        assert_eq!((used_kib(&pool), lock(&pool.state).holders.len()), (0, 0));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Tells the metrics, the traces and the log what the data port has answered and refused.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Instant;
 
 use admission::Resource;
@@ -8,6 +8,8 @@ use api_core::{Answer, Request};
 use telemetry::{ActionLabel, LastAccount, Metrics, OK, RefusalReason, RequestKind, TracedRequest, Traces};
 use tracing::warn;
 use types::QueueName;
+
+use crate::net::lock;
 
 /// Records the requests of all connections.
 #[derive(Debug)]
@@ -39,13 +41,13 @@ impl Recorder {
     pub(super) fn count_refusal(&self, reason: RefusalReason) {
         self.metrics.backpressure_refusals.increment(reason);
         self.metrics.resources.count_refusal(Resource::Connections);
-        let mut refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut refused = lock(&self.refused);
         *refused = Some((refused.map_or(0, |(count, _)| count) + 1, reason));
     }
 
     /// Logs how many connections were refused since the last call, in one line however many they are.
     pub(super) fn log_refusals(&self) {
-        let refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let refused = lock(&self.refused).take();
         if let Some((refused, last)) = refused {
             warn!(
                 refused,

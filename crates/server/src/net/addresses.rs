@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use admission::{Client, HashedRateLimits, Proof, Rank, counted_as};
@@ -11,6 +11,7 @@ use ipnet::IpNet;
 use listen_queue::Known;
 use types::TenantId;
 
+use super::lock::lock;
 use super::proxies::Proxies;
 
 /// Most addresses that are remembered; the one that was seen longest ago is forgotten first.
@@ -152,7 +153,7 @@ impl Addresses {
         if self.floods(address, now) {
             return;
         }
-        let (address, mut regulars) = (counted_as(address), self.regulars.lock());
+        let (address, mut regulars) = (counted_as(address), lock(&self.regulars.0));
         regulars.retain(|_, noted| now - *noted < REGULAR_FOR);
         if regulars.len() < REGULARS_MAX || regulars.contains_key(&address) {
             regulars.insert(address, now);
@@ -183,14 +184,9 @@ impl Addresses {
 struct KnownAddresses(Mutex<HashMap<IpAddr, Instant>>);
 
 impl KnownAddresses {
-    fn lock(&self) -> MutexGuard<'_, HashMap<IpAddr, Instant>> {
-        // Every change is whole.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn add(&self, address: IpAddr) {
         let address = counted_as(address);
-        let mut addresses = self.lock();
+        let mut addresses = lock(&self.0);
         if addresses.len() >= KNOWN_MAX && !addresses.contains_key(&address) {
             let oldest = addresses.iter().min_by_key(|(_, noted)| **noted);
             if let Some(oldest) = oldest.map(|(address, _)| *address) {
@@ -202,17 +198,17 @@ impl KnownAddresses {
 
     /// Returns the addresses, the latest first.
     fn all(&self) -> Vec<IpAddr> {
-        let mut all = Vec::from_iter(self.lock().clone());
+        let mut all = Vec::from_iter(lock(&self.0).clone());
         all.sort_unstable_by_key(|(_, noted)| Reverse(*noted));
         all.into_iter().map(|(address, _)| address).collect()
     }
 
     fn remove(&self, address: IpAddr) {
-        self.lock().remove(&counted_as(address));
+        lock(&self.0).remove(&counted_as(address));
     }
 
     fn has(&self, address: IpAddr) -> bool {
-        self.lock().contains_key(&counted_as(address))
+        lock(&self.0).contains_key(&counted_as(address))
     }
 }
 
@@ -222,19 +218,17 @@ pub(crate) struct AccountAddresses(Mutex<HashMap<TenantId, KnownAddresses>>);
 
 impl AccountAddresses {
     pub(crate) fn add(&self, account: TenantId, address: IpAddr) {
-        let mut accounts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        accounts.entry(account).or_default().add(address);
+        lock(&self.0).entry(account).or_default().add(address);
     }
 
     /// Returns the addresses of each account.
     fn all(&self) -> Vec<Vec<IpAddr>> {
-        let accounts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        accounts.values().map(KnownAddresses::all).collect()
+        lock(&self.0).values().map(KnownAddresses::all).collect()
     }
 
     /// Returns an account that has used an address.
     fn account_at(&self, address: IpAddr) -> Option<TenantId> {
-        let accounts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let accounts = lock(&self.0);
         accounts
             .iter()
             .find(|(_, known)| known.has(address))
@@ -242,7 +236,7 @@ impl AccountAddresses {
     }
 
     pub(crate) fn has(&self, account: TenantId, address: IpAddr) -> bool {
-        let accounts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let accounts = lock(&self.0);
         accounts.get(&account).is_some_and(|known| known.has(address))
     }
 }

@@ -7,7 +7,7 @@ use std::future::poll_fn;
 use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Mutex, OnceLock};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ use tracing::debug;
 
 use super::addresses::Addresses;
 use super::cpu_share::Meter;
+use super::lock::lock;
 
 /// Longest that the head of a request may take to come.
 const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
@@ -58,14 +59,7 @@ impl Seen {
     const LOOKS_BITS: u32 = 24;
 
     const fn begun(phase: Phase) -> Self {
-        let phase = match phase {
-            Phase::Idle => 0,
-            Phase::Head => 1,
-            Phase::Body => 2,
-            Phase::Busy => 3,
-            Phase::Answering => 4,
-        };
-        Self(phase << Self::LOOKS_BITS)
+        Self((phase as u32) << Self::LOOKS_BITS)
     }
 
     const fn phase(self) -> Phase {
@@ -358,11 +352,6 @@ impl Connection {
             self.give(order);
         }
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // No change under these locks can panic halfway.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

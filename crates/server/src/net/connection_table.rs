@@ -10,7 +10,8 @@ use std::time::Duration;
 use admission::{Meters, Permit, Pool, Resource, counted_as};
 use telemetry::RefusalReason;
 
-use super::connection::{Connection, Order, Phase, lock};
+use super::connection::{Connection, Order, Phase};
+use super::lock::lock;
 
 /// How often the watchdog usually runs. Each time limit of a connection can be exceeded by so much.
 pub(crate) const WATCHDOG: Duration = Duration::from_secs(5);

@@ -12,7 +12,7 @@ use std::net::IpAddr;
 use std::num::NonZero;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::task::ready;
 use std::thread::available_parallelism;
 use std::time::{Duration, Instant};
@@ -22,6 +22,8 @@ use tokio::sync::{Notify, Semaphore};
 use tokio::task::yield_now;
 use tokio::time::timeout;
 use turns::TurnsHeld;
+
+use super::lock::lock;
 
 /// How long a payer runs before the others get a turn.
 const SLICE: Duration = Duration::from_millis(5);
@@ -215,11 +217,6 @@ impl Meter {
             polled
         })
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Every change is whole.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -7,6 +7,7 @@ mod cpu_share;
 mod eviction;
 pub(crate) mod http1;
 mod listener;
+mod lock;
 mod open_files;
 mod proxies;
 mod record_pace;
@@ -22,6 +23,7 @@ pub(crate) use eviction::{evict_from_control_port, evict_from_data_port};
 #[cfg(all(test, target_os = "linux"))]
 pub(crate) use listener::tests as listener_tests;
 pub(crate) use listener::{BoundPort, CONTROL_RECEIVE_BUFFER_BYTES, Listener, RECEIVE_BUFFER_BYTES};
+pub(crate) use lock::lock;
 pub(crate) use open_files::OpenFiles;
 pub(crate) use proxies::{Origin, Proxies};
 pub(crate) use throttle::{Step, Throttle};
