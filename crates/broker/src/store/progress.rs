@@ -1,20 +1,22 @@
 //! How far a start has come with reading the log.
 
-use std::sync::Mutex;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use admission::RateLimit;
 use tracing::info;
 
 /// Longest that a start says nothing in the log.
-const SAY_EVERY: Duration = Duration::from_secs(1);
+const LOG_EVERY: Duration = Duration::from_secs(1);
 
 /// Bytes of the log that were read, and of how many.
 #[derive(Debug, Default)]
 pub struct Progress {
     done: AtomicU64,
     total: AtomicU64,
-    said: Mutex<Option<Instant>>,
+    /// When reading began, and the limit on lines about it.
+    lines: OnceLock<(Instant, RateLimit)>,
 }
 
 impl Progress {
@@ -30,10 +32,10 @@ impl Progress {
     pub(crate) fn reached(&self, done: u64, total: u64) {
         self.done.store(done, Ordering::Relaxed);
         self.total.store(total, Ordering::Relaxed);
-        let Ok(mut said) = self.said.lock() else { return };
-        let now = Instant::now();
-        if said.is_none_or(|said| now - said >= SAY_EVERY) {
-            *said = Some(now);
+        let (began, lines) = self
+            .lines
+            .get_or_init(|| (Instant::now(), RateLimit::per(LOG_EVERY)));
+        if lines.is_due(began.elapsed()) {
             info!(log_bytes = done, of_log_bytes = total, "reading the log");
         }
     }
