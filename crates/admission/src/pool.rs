@@ -190,10 +190,7 @@ impl<K: Ord + Copy> State<K> {
     }
 
     fn excess_of(&self, own: u64) -> u64 {
-        match self.rule.has_shares {
-            true => own.saturating_sub(self.rule.capacity().div_ceil(2)),
-            false => 0,
-        }
+        own.saturating_sub(self.rule.capacity().div_ceil(2))
     }
 
     fn add(&mut self, key: K, amount: u64) {

@@ -15,8 +15,6 @@ pub enum Shortage {
 #[derive(Debug, Clone, Copy)]
 pub struct Rule {
     pub(crate) capacity: u64,
-    /// Whether an account may hold no more than stays free.
-    pub(crate) has_shares: bool,
     /// The most that one account may hold, unless that is a single request.
     pub(crate) account_max: u64,
     /// Requests up to this size are refused only for `account_max`.
@@ -48,7 +46,6 @@ impl Rule {
     pub(crate) fn shared(capacity: u64) -> Self {
         Self {
             capacity,
-            has_shares: true,
             account_max: u64::MAX,
             small_request: None,
             floor: 0,
@@ -64,11 +61,11 @@ impl Rule {
         Self::shared(u64::MAX).with_account_max(account_max)
     }
 
-    /// Returns a rule without shares, for a resource that is kept fair by eviction.
-    pub(crate) fn unshared(capacity: u64) -> Self {
+    /// Returns a plain limit for each key, without shares. A resource that is kept fair by eviction counts all under one key.
+    pub(crate) fn unshared(max: u64) -> Self {
         Self {
-            has_shares: false,
-            ..Self::shared(capacity)
+            floor: max,
+            ..Self::shared(max).with_account_max(max)
         }
     }
 
@@ -119,7 +116,7 @@ impl Rule {
         let used = all + more + if is_large && own > 0 { unread } else { 0 };
         let free = self.capacity.saturating_sub(used);
         let exceeds_share = wanted - u64::from(self.rounds_up) > free && (own > 0 || is_large);
-        if (self.has_shares && exceeds_share) || self.reserve.kept_from(own, wanted) > free {
+        if exceeds_share || self.reserve.kept_from(own, wanted) > free {
             Err(Shortage::Own)
         } else if used > self.capacity {
             Err(Shortage::All)

@@ -78,29 +78,24 @@ fn take_and_release_at_random(resource: Resource, mut seed: u64) {
             (all, own),
             "{name}"
         );
+        assert!(own == amount || own <= rule.account_max, "{name}");
         if own > amount && own > rule.floor && Some(amount) > rule.small_request {
             let free = rule.capacity.checked_sub(all).expect(&name);
-            assert!(own <= rule.account_max, "{name}");
-            assert!(
-                !rule.has_shares || own <= free + u64::from(rule.rounds_up),
-                "{name}"
-            );
+            assert!(own <= free + u64::from(rule.rounds_up), "{name}");
             let held = own - if rule.reserve.admits_crossing { amount } else { 0 };
             assert!(
                 held <= rule.reserve.holding || free >= rule.reserve.amount,
                 "{name}"
             );
         }
-        if rule.has_shares {
-            let small = rule
-                .floor
-                .max(rule.reserve.holding.min(rule.reserve.amount / 2))
-                .max(1);
-            assert!(
-                pool.try_acquire(u64::MAX, small).is_ok(),
-                "{name}: a new account is refused"
-            );
-        }
+        let small = rule
+            .floor
+            .max(rule.reserve.holding.min(rule.reserve.amount / 2))
+            .max(1);
+        assert!(
+            pool.try_acquire(u64::MAX, small).is_ok(),
+            "{name}: a new account is refused"
+        );
     }
     permits.clear();
     let reading = meters.read(resource);
@@ -132,6 +127,11 @@ fn it_takes_the_documented_number_of_accounts_to_use_a_resource_up() {
         assert!(taken(accounts - 1) < rule.capacity(), "{rule:?}");
         assert_eq!(taken(accounts), rule.capacity());
     }
+}
+
+#[test]
+fn connections_have_a_plain_limit_for_each_key() {
+    assert_eq!(greedy(Resource::Connections.rule(9), 1), [9, 9, 9]);
 }
 
 #[test]
