@@ -290,8 +290,8 @@ const TABLE: &[Row] = &[
         name: "requests",
         noun: "requests in progress, including long polls",
         unit: "requests",
-        option: Some("server.connections_max"),
-        limit: "10,000, one for each client connection; for one account also `server.requests_per_tenant_max`",
+        option: Some("server.requests_per_tenant_max"),
+        limit: "one for each client connection; the option replaces an account's share, and with `--dev` there is none",
         when_full: THROTTLED,
         rule: |requests| Rule {
             floor: 1,

@@ -122,7 +122,7 @@ fn of_account(finding: &Value) -> Option<String> {
         }
         "throttled" if let Some(resource) = finding["resource"].as_str() => {
             let option = finding["option"].as_str();
-            let remedy = option.map_or_else(String::new, |option| format!("; {option} raises its capacity"));
+            let remedy = option.map_or_else(String::new, |option| format!("; {option} raises the limit"));
             format!(
                 "the resource {resource} refused {} within a minute{remedy}",
                 some("refusals", "request")?

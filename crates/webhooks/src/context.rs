@@ -3,6 +3,7 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use admission::Pool;
 use auth::Verifier;
 use broker::Broker;
 use telemetry::Metrics;
@@ -37,6 +38,8 @@ pub struct SenderOptions {
 #[derive(Debug)]
 pub(crate) struct Context {
     pub(crate) options: SenderOptions,
+    /// Requests in flight. The pool exists before the first webhook, so that the metrics show its capacity.
+    pub(crate) slots: Pool,
     /// Kept here so that confirmations do not compete with publishes for the signer's lock.
     pub(crate) signing_key: OnceLock<Arc<SigningKey>>,
 }

@@ -5,7 +5,6 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use std::{io, thread};
 
-use admission::Pool;
 use queue_core::Topic;
 use tokio::runtime::Builder;
 use tokio::sync::{Notify, watch};
@@ -34,6 +33,7 @@ const START_RETRY: Duration = Duration::from_secs(5);
 pub async fn run(options: SenderOptions, mut stop: watch::Receiver<bool>) {
     let (context, for_thread) = (
         Arc::new(Context {
+            slots: slots(options.requests_max.into(), &options.metrics.resources),
             options,
             signing_key: OnceLock::new(),
         }),
@@ -105,7 +105,6 @@ fn webhooks(topic: &Topic) -> impl Iterator<Item = (u32, u64, &QueueName)> {
 
 struct Sender {
     context: Arc<Context>,
-    slots: Pool,
     /// An account stays, so that it cannot get a new share by subscribing again.
     accounts: HashMap<TenantId, Arc<Account>>,
     /// The last revision seen of each topic, and its tasks.
@@ -136,10 +135,6 @@ impl Drop for Task {
 impl Sender {
     fn new(context: Arc<Context>) -> Self {
         Self {
-            slots: slots(
-                context.options.requests_max.into(),
-                &context.options.metrics.resources,
-            ),
             context,
             accounts: HashMap::new(),
             topics: HashMap::new(),
@@ -153,7 +148,7 @@ impl Sender {
         }
         self.topics.clear();
         let ended = async {
-            while self.slots.used() > 0 {
+            while self.context.slots.used() > 0 {
                 sleep_until(Instant::now() + STOP_CHECK).await;
             }
         };
@@ -220,7 +215,7 @@ impl Sender {
         let account = self
             .accounts
             .entry(topic.key.tenant)
-            .or_insert_with(|| Arc::new(Account::new(topic.key.tenant, self.slots.clone())));
+            .or_insert_with(|| Arc::new(Account::new(topic.key.tenant, self.context.slots.clone())));
         let hook = Arc::new(Hook {
             context: self.context.clone(),
             account: account.clone(),

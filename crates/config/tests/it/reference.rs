@@ -45,7 +45,7 @@ fn the_page_on_resources_names_the_limits_that_hold() {
             }
         }
     }
-    assert_eq!(compared, 12);
+    assert_eq!(compared, 11);
 }
 
 #[test]

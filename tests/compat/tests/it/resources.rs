@@ -6,7 +6,7 @@ use compat::{Launch, Server, wait_for};
 use serde_json::{Value, json};
 
 use crate::cluster::LIMIT;
-use crate::operators::done;
+use crate::operators::{done, launch};
 use crate::verbs::Shell;
 
 const MIB: u64 = 1 << 20;
@@ -58,7 +58,7 @@ fn the_resource_that_throttles_a_client_is_named_everywhere() -> Result<()> {
     );
 
     let sentence = format!(
-        "the resource deduplication_ids refused 3 requests within a minute; {option} raises its capacity"
+        "the resource deduplication_ids refused 3 requests within a minute; {option} raises the limit"
     );
     for verb in ["doctor", "status"] {
         let shown = Shell::of(&server).done(&[verb])?;
@@ -80,13 +80,15 @@ fn every_resource_has_its_series_and_the_capacity_that_was_configured() -> Resul
         ("REQUEST_BYTES_IN_FLIGHT_MAX", "50MiB"),
         ("CONNECTIONS_MAX", "300"),
     ];
-    let launch = settings.iter().fold(Launch::dev(), |launch, (name, value)| {
+    // Not `--dev`, where requests in progress have no limit.
+    let launch = settings.iter().fold(launch(), |launch, (name, value)| {
         launch.variable(&format!("HOLDFAST_{name}"), value)
     });
     let server = Server::start(launch)?;
     for (resource, capacity) in [
         (Resource::Queues, 1_500),
         (Resource::QueueNames, 3_000),
+        (Resource::Webhooks, 1_500),
         (Resource::DeduplicationIds, 7_000),
         (Resource::StateMemory, 90 * MIB),
         (Resource::SnapshotMemory, 384 * MIB),
