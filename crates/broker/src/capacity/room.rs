@@ -7,6 +7,8 @@ use admission::Resource;
 use journal::Space;
 use tracing::{info, warn};
 
+/// The manual shows this target, so log alerts may match it.
+const LOG_TARGET: &str = "broker::room";
 /// The reserve is at most this, if nobody chose another.
 const RESERVE_BYTES_MAX: u64 = 2 << 30;
 /// And at most this part of the file system, in percent.
@@ -340,12 +342,14 @@ impl Room {
         };
         if is_short && !self.is_short {
             warn!(
+                target: LOG_TARGET,
                 available_bytes = space.available,
                 reserve_bytes = reserve,
                 "storage is almost full: sends are refused until there is space again, here or on most nodes of a cluster"
             );
         } else if !is_short && self.is_short {
             info!(
+                target: LOG_TARGET,
                 available_bytes = space.available,
                 "there is space again: sends are accepted"
             );
