@@ -88,19 +88,24 @@ impl Committer {
                 return Err(JournalError::Full { file });
             }
         }
-        thread.handle.seals.set(thread.owner.partition().seal_keys());
-        for (key, policy) in thread.owner.policies() {
-            thread.handle.policies.set(key.clone(), Some(policy.into()));
-        }
-        for topic in thread.owner.partition().topics() {
-            thread.handle.topics.follow(thread.owner.partition(), &topic.key);
-        }
-        let operations = thread.owner.partition().operations();
-        thread.handle.options.observer.operated(operations);
-        thread.handle.rights.follow(operations, thread.owner.index());
-        thread.handle.rights.apply(thread.owner.index());
+        thread.fill_tables();
         thread.maintenance.prepare(&mut *thread.journal);
         Ok(thread)
+    }
+
+    /// Fills the tables that reactors read from the recovered state.
+    fn fill_tables(&self) {
+        let (handle, partition) = (&self.handle, self.owner.partition());
+        handle.seals.set(partition.seal_keys());
+        for (key, policy) in self.owner.policies() {
+            handle.policies.set(key.clone(), Some(policy.into()));
+        }
+        for topic in partition.topics() {
+            handle.topics.follow(partition, &topic.key);
+        }
+        handle.options.observer.operated(partition.operations());
+        handle.rights.follow(partition.operations(), self.owner.index());
+        handle.rights.apply(self.owner.index());
     }
 
     /// Takes the last turns: no receive waits any more, what was accepted is answered, the log is sealed.

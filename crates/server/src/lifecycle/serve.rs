@@ -116,24 +116,12 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
     let control_runtime = control_runtime(options, control, plane, tls.clone(), open_files, operators)?;
     data_runtime.spawn(broker.clone().drive());
     let traces = traces(options, &control_runtime).map(Arc::new);
-    control_runtime.spawn(webhook_sender::task(
-        options,
-        &api,
-        &health.drain,
-        &metrics,
-        verifier,
-        open_files,
-    ));
+    let webhooks = webhook_sender::task(options, &api, &health.drain, &metrics, verifier, open_files);
+    control_runtime.spawn(webhooks);
     let recorder = Recorder::new(metrics, actions, traces.clone());
-    let plane = DataPlane::new(
-        &options.server,
-        api.clone(),
-        pages,
-        recorder,
-        addresses,
-        open_files,
-    );
-    let port = DataPort::new(plane, tls, open_files, options.server.idle_timeout);
+    let limits = &options.server;
+    let plane = DataPlane::new(limits, api.clone(), pages, recorder, addresses, open_files);
+    let port = DataPort::new(plane, tls, open_files, limits.idle_timeout);
     let served = data_runtime.block_on(run(port, sqs, &api, &health, options, is_open));
     traces.inspect(|traces| traces.end());
     stop(&broker, commit_thread, &deployment, link_runtime)?;
