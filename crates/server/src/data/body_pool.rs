@@ -73,10 +73,8 @@ enum Held {
     Bytes(u64),
     /// Boxed, so that connections that wait need no memory for it.
     Transfer(Box<TransferKey>),
-    Complete {
-        bytes: u64,
-        share: u64,
-    },
+    /// A body has a few megabytes at most, and the short number keeps the permit small.
+    Complete { bytes: u32, share: u64 },
 }
 
 /// Whose transfers are evicted first. Nobody evicts those of a higher class.
@@ -276,7 +274,10 @@ impl BodyPermit<'_> {
         if bytes > SMALL_BYTES {
             let share = holder.share();
             state.complete.add(share, bytes);
-            self.held = Held::Complete { bytes, share };
+            self.held = Held::Complete {
+                bytes: bytes as u32,
+                share,
+            };
         }
         Some(self)
     }
@@ -291,8 +292,10 @@ impl Drop for BodyPermit<'_> {
                 .remove(**key)
                 .map_or(0, |transfer| transfer.bytes),
             Held::Complete { bytes, share } => {
-                lock(&self.pool.state).complete.subtract(*share, *bytes);
-                *bytes
+                lock(&self.pool.state)
+                    .complete
+                    .subtract(*share, u64::from(*bytes));
+                u64::from(*bytes)
             }
         };
         self.pool.used.fetch_sub(bytes, Ordering::Relaxed);

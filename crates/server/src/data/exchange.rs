@@ -164,35 +164,34 @@ impl DataPlane {
         (request.sender, request.poll) = (Some(&account), Some(&poll));
         let (started, after) = (Instant::now(), &bytes[head.len..]);
         let sender = || self.clients.sender(request.requester, &head);
-        let is_unauthenticated = || self.clients.asks_for_keys() && !self.api.core.knows_key_of(&request);
+        let lacks_key = || self.clients.asks_for_keys() && !self.api.core.knows_key_of(&request);
         // Until the whole answer has left.
         let in_flight;
-        let mut answer =
-            match body::read(socket, &head, after, &self.bodies, sender, is_unauthenticated).await {
-                Ok((body, _permit)) => {
-                    socket.connection().begin_work();
-                    if let Some(page) = self.pages.answer(&request, origin).await {
-                        return Box::pin(self.write_page(socket, asked, &request, page, head.next())).await;
+        let mut answer = {
+            let (body, _permit) =
+                match body::read(socket, &head, after, &self.bodies, sender, lacks_key).await {
+                    Ok(read) => read,
+                    Err(error) => {
+                        return Box::pin(self.refuse_body(socket, &head, after, &request, error, last)).await;
                     }
-                    in_flight = self.pages.health.drain.accept();
-                    match self.screen(&request, in_flight.is_some(), forwarded.as_deref()) {
-                        Some(reason) => refusal(&request, &body, reason),
-                        None => {
-                            let Some(answer) = self.call(socket, &request, &body).await else {
-                                return Ok(Next::Close);
-                            };
-                            let answer = self
-                                .pages
-                                .with_preset(&request, explain_other_service(&request, &body, answer));
-                            self.recorder.trace(&request, &body, &answer, started);
-                            answer
-                        }
-                    }
-                }
-                Err(error) => {
-                    return Box::pin(self.refuse_body(socket, &head, after, &request, error, last)).await;
-                }
-            };
+                };
+            socket.connection().begin_work();
+            if let Some(page) = self.pages.answer(&request, origin).await {
+                return Box::pin(self.write_page(socket, asked, &request, page, head.next())).await;
+            }
+            in_flight = self.pages.health.drain.accept();
+            if let Some(reason) = self.screen(&request, in_flight.is_some(), forwarded.as_deref()) {
+                refusal(&request, &body, reason)
+            } else {
+                let Some(answer) = self.call(socket, &request, &body).await else {
+                    return Ok(Next::Close);
+                };
+                let answer = explain_other_service(&request, &body, answer);
+                let answer = self.pages.with_preset(&request, answer);
+                self.recorder.trace(&request, &body, &answer, started);
+                answer
+            }
+        };
         self.record(socket, &request, &answer, started, last);
         if answer.take.is_some() && started.elapsed() >= WAITED && Box::pin(has_left(socket, &poll)).await {
             return Ok(Next::Close);
@@ -273,36 +272,39 @@ impl DataPlane {
     }
 
     /// Lets the API answer; `None` if the client of a short request leaves before that.
-    async fn call(
+    fn call(
         &self,
         socket: &mut Socket<impl Stream>,
         request: &Request<'_>,
         body: &[u8],
-    ) -> Option<Answer> {
+    ) -> impl Future<Output = Option<Answer>> {
         let connection = socket.connection();
         if !connection.has_known_key() {
             connection.show_key(self.api.core.knows_key_of(request));
         }
         let is_unauthenticated = self.clients.asks_for_keys() && !connection.has_known_key();
-        let mut call = pin!(async {
-            if is_unauthenticated {
-                // Boxed, as connections that wait need no memory for it.
-                Box::pin(self.throttle.wait(Step::Unauthenticated)).await;
-            }
-            self.api.call(request, body).await
-        });
-        let mut departure = Departure::default();
-        poll_fn(|context| match call.as_mut().poll(context) {
-            Poll::Ready(answer) => Poll::Ready(Some(answer)),
-            Poll::Pending if body.len() > CANCELLED_BYTES_MAX => Poll::Pending,
-            Poll::Pending => {
-                let poll = request.poll.and_then(OnceLock::get);
-                ready!(departure.poll(context, socket, poll, self.api.core.broker()));
-                self.recorder.observe_abandoned(request, body);
-                Poll::Ready(None)
-            }
-        })
-        .await
+        // An `async fn` would store its arguments twice in every connection that waits.
+        async move {
+            let mut call = pin!(async {
+                if is_unauthenticated {
+                    // Boxed, as connections that wait need no memory for it.
+                    Box::pin(self.throttle.wait(Step::Unauthenticated)).await;
+                }
+                self.api.call(request, body).await
+            });
+            let mut departure = Departure::default();
+            poll_fn(|context| match call.as_mut().poll(context) {
+                Poll::Ready(answer) => Poll::Ready(Some(answer)),
+                Poll::Pending if body.len() > CANCELLED_BYTES_MAX => Poll::Pending,
+                Poll::Pending => {
+                    let poll = request.poll.and_then(OnceLock::get);
+                    ready!(departure.poll(context, socket, poll, self.api.core.broker()));
+                    self.recorder.observe_abandoned(request, body);
+                    Poll::Ready(None)
+                }
+            })
+            .await
+        }
     }
 
     /// Records an answer, and what it shows of its client.
