@@ -23,6 +23,8 @@ impl Scratch {
         let path = profile_dir()?
             .join("../tmp")
             .join(format!("compat-{label}-{}-{number}", process::id()));
+        // A test that was killed leaves its directory behind, and process ids are reused.
+        let _ = fs::remove_dir_all(&path);
         fs::create_dir_all(&path).with_context(|| format!("cannot make {}", path.display()))?;
         let path = path
             .canonicalize()
