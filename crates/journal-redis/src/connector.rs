@@ -3,7 +3,7 @@
 use std::fmt;
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError, Weak};
 use std::thread;
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use tracing::{debug, info};
 use crate::commands;
 use crate::key::Names;
 use crate::password::Password;
-use crate::redis::Redis;
+use crate::redis::{FailoverWatch, Redis};
 use crate::refusal::{refusal, unreachable, without_arguments};
 use crate::resp::{Command, Connection, Reply};
 use crate::store::{Connect, Store, StoreError};
@@ -79,12 +79,14 @@ pub struct Connector {
     /// The address that last needed a second name for its certificate, and that name.
     certified: Mutex<(String, String)>,
     old_keys: Once,
+    this: Weak<Self>,
 }
 
 impl Connector {
     /// Makes a connector. With Sentinel, a thread watches for failovers as long as it lives.
     pub fn start(endpoint: Endpoint) -> io::Result<Arc<Self>> {
-        let connector = Arc::new(Self {
+        let connector = Arc::new_cyclic(|this| Self {
+            this: this.clone(),
             hosts: Mutex::new(endpoint.hosts.clone()),
             endpoint,
             primary: Mutex::default(),
@@ -92,15 +94,14 @@ impl Connector {
             certified: Mutex::default(),
             old_keys: Once::new(),
         });
-        if let Some(name) = connector.endpoint.sentinel.clone() {
+        if connector.endpoint.sentinel.is_some() {
             let weak = Arc::downgrade(&connector);
             thread::Builder::new()
                 .name("sentinel".to_owned())
                 .spawn(move || {
-                    while let Some(asked) = weak.upgrade().map(|connector| connector.ask_sentinels(&name)) {
-                        if let Err(error) = asked {
-                            debug!(%error, "no Sentinel answers");
-                        }
+                    while let Some(connector) = weak.upgrade() {
+                        connector.refresh();
+                        drop(connector);
                         thread::sleep(SENTINEL_EVERY);
                     }
                 })?;
@@ -248,13 +249,24 @@ impl Connector {
         connection.set_timeout(*timeout).map_err(failed)?;
         let lacks_copy = commands::check(host, replies.pop().expect("the probe has a reply"))?;
         let survey = Survey::new(self.endpoint.maxmemory_bytes, lacks_copy);
-        Ok(Redis::new(connection, host, names, survey, &self.failovers))
+        let (failovers, watch) = (&self.failovers, self.this.clone());
+        Ok(Redis::new(connection, host, names, survey, failovers, watch))
     }
 
     fn learn(&self, host: &str) {
         let mut hosts = lock(&self.hosts);
         if hosts.len() < self.endpoint.hosts.len() + LEARNED_MAX && !hosts.iter().any(|known| known == host) {
             hosts.push(host.to_owned());
+        }
+    }
+}
+
+impl FailoverWatch for Connector {
+    fn refresh(&self) {
+        if let Some(name) = &self.endpoint.sentinel
+            && let Err(error) = self.ask_sentinels(name)
+        {
+            debug!(%error, "no Sentinel answers");
         }
     }
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use journal::Place;
@@ -146,6 +146,12 @@ end
 return redis.call('HGETALL', KEYS[1])"
 );
 
+/// What learns of failovers.
+pub(crate) trait FailoverWatch: Send + Sync {
+    /// Asks for the primary now, and counts a failover if it is another.
+    fn refresh(&self);
+}
+
 #[derive(Debug)]
 pub(crate) struct Redis {
     connection: Connection,
@@ -153,6 +159,7 @@ pub(crate) struct Redis {
     names: Names,
     /// Counts the failovers that Sentinel reports, and how many there were when this connection was opened.
     failovers: (Arc<AtomicU64>, u64),
+    watch: Weak<dyn FailoverWatch>,
     survey: Survey,
     /// The segment in which the log ended at the last look or append.
     newest: u32,
@@ -169,12 +176,14 @@ impl Redis {
         names: Names,
         survey: Survey,
         failovers: &Arc<AtomicU64>,
+        watch: Weak<dyn FailoverWatch>,
     ) -> Self {
         Self {
             connection,
             address: address.to_owned(),
             names,
             failovers: (failovers.clone(), failovers.load(Ordering::Relaxed)),
+            watch,
             survey,
             newest: 1,
             known_lengths: BTreeMap::new(),
@@ -370,6 +379,10 @@ impl Store for Redis {
     }
 
     fn take(&mut self, seen: &Head, fence: Fence, holder: &Holder, ttl: Duration) -> Result<(), StoreError> {
+        // The lease may be free because its holder has moved to a new primary. The old one would take writes that are then lost.
+        if let Some(watch) = self.watch.upgrade() {
+            watch.refresh();
+        }
         let take = self
             .script(TAKE, std::slice::from_ref(&self.names.lease))
             .text(seen.fence)
