@@ -161,10 +161,11 @@ pub enum ApiError {
         limit_of(Resource::Streams)
     )]
     TooManyStreams,
-    /// The disk has no room for more messages.
+    /// The disk has no room for more messages, or the memory none for new jobs. The forwarded form has one code for both.
     #[error(
-        "The server has no room for more messages at the moment. Receive and delete some, or try again later. {}",
-        limit_of(Resource::Disk)
+        "The server has no room for more messages at the moment. Receive and delete some, or try again later. {} For a new job, it can also be {}.",
+        limit_of(Resource::Disk),
+        Resource::JobMemory.noun()
     )]
     NoRoom,
     /// It is not known whether the request was carried out.
@@ -390,7 +391,7 @@ impl ApiError {
     fn of_quota(quota: Quota) -> Self {
         if quota == Quota::Queues {
             return Self::PolicyOverLimit(format!(
-                "The account has reached its limit of queues. {}",
+                "The account has reached its limit of queues. {} It is a quota or a share; a share also counts queues deleted within the last minute.",
                 limit_of(Resource::Queues)
             ));
         }
