@@ -116,87 +116,93 @@ impl DataPlane {
         }
     }
 
-    async fn exchanges(&self, socket: &mut Socket<impl Stream>) -> io::Result<()> {
-        let mut last = LastAccount::default();
-        while self.exchange(socket, &mut last).await? == Next::KeepAlive {
-            if std::mem::take(&mut socket.is_refused) {
-                Box::pin(self.pause_after_refusal(socket.connection())).await;
+    #[allow(clippy::manual_async_fn, reason = "an `async fn` stores its arguments twice")]
+    fn exchanges(&self, socket: &mut Socket<impl Stream>) -> impl Future<Output = io::Result<()>> {
+        async move {
+            let mut last = LastAccount::default();
+            while self.exchange(socket, &mut last).await? == Next::KeepAlive {
+                if std::mem::take(&mut socket.is_refused) {
+                    Box::pin(self.pause_after_refusal(socket.connection())).await;
+                }
+                if socket.has_next() {
+                    // Each connection has one request a turn, however many it has sent.
+                    yield_now().await;
+                }
             }
-            if socket.has_next() {
-                // Each connection has one request a turn, however many it has sent.
-                yield_now().await;
-            }
+            socket.shut_down(&self.throttle).await
         }
-        socket.shut_down(&self.throttle).await
     }
 
     /// Answers one request.
-    async fn exchange(&self, socket: &mut Socket<impl Stream>, last: &mut LastAccount) -> io::Result<Next> {
-        let (mut bytes, mut looked_at, mut blank_lines) = (socket.begin_head(), 0, head::BLANK_LINES_MAX);
-        let mut head_permit = self.bodies.permit();
-        let head = loop {
-            if let Err(error) = head::skip_blank_lines(&mut bytes, &mut blank_lines) {
-                return refuse_head(socket, &bytes, error).await;
-            }
-            if head::may_be_whole(&bytes, looked_at) {
-                match Head::parse(&bytes) {
-                    Ok(Some(head)) => break head,
-                    Ok(None) => {}
-                    Err(error) => return refuse_head(socket, &bytes, error).await,
+    #[allow(clippy::manual_async_fn, reason = "an `async fn` stores its arguments twice")]
+    fn exchange(
+        &self,
+        socket: &mut Socket<impl Stream>,
+        last: &mut LastAccount,
+    ) -> impl Future<Output = io::Result<Next>> {
+        async move {
+            let (mut bytes, mut looked_at, mut blank_lines) = (socket.begin_head(), 0, head::BLANK_LINES_MAX);
+            let mut head_permit = self.bodies.permit();
+            let head = loop {
+                if let Err(error) = head::skip_blank_lines(&mut bytes, &mut blank_lines) {
+                    return refuse_head(socket, &bytes, error).await;
                 }
+                match head::may_be_whole(&bytes, looked_at).then(|| Head::parse(&bytes)) {
+                    Some(Ok(Some(head))) => break head,
+                    Some(Ok(None)) | None => {}
+                    Some(Err(error)) => return refuse_head(socket, &bytes, error).await,
+                }
+                looked_at = bytes.len();
+                let connection = socket.connection();
+                let sender = || self.clients.sender_of_incomplete(connection.client());
+                if !head_permit.grow(looked_at, connection, Connection::close, sender)
+                    || socket.read_head(&mut bytes).await? == 0
+                {
+                    return Ok(Next::Close);
+                }
+            };
+            let forwarded = self.forwarded(socket.connection(), &head);
+            let origin = forwarded.as_ref().map(|forwarded| &forwarded.origin);
+            if self.begin(socket.connection(), &head, &mut head_permit) {
+                yield_now().await;
             }
-            looked_at = bytes.len();
-            let connection = socket.connection();
-            let sender = || self.clients.sender_of_incomplete(connection.client());
-            if !head_permit.grow(looked_at, connection, Connection::close, sender)
-                || socket.read_head(&mut bytes).await? == 0
-            {
-                return Ok(Next::Close);
-            }
-        };
-        let forwarded = self.forwarded(socket.connection(), &head);
-        let origin = forwarded.as_ref().map(|forwarded| &forwarded.origin);
-        if self.begin(socket.connection(), &head, &mut head_permit) {
-            yield_now().await;
-        }
-        let (account, poll, asked) = (OnceLock::new(), OnceLock::new(), head.asked());
-        let mut request = self.request_of(&head, socket.connection(), origin);
-        (request.sender, request.poll) = (Some(&account), Some(&poll));
-        let (started, after) = (Instant::now(), &bytes[head.len..]);
-        let sender = || self.clients.sender(request.requester, &head);
-        let lacks_key = || self.clients.asks_for_keys() && !self.api.core.knows_key_of(&request);
-        // Until the whole answer has left.
-        let in_flight;
-        let mut answer = {
-            let (body, _permit) =
-                match body::read(socket, &head, after, &self.bodies, sender, lacks_key).await {
+            let (account, poll, asked) = (OnceLock::new(), OnceLock::new(), head.asked());
+            let mut request = self.request_of(&head, socket.connection(), origin);
+            (request.sender, request.poll) = (Some(&account), Some(&poll));
+            let (started, after) = (Instant::now(), &bytes[head.len..]);
+            let sender = || self.clients.sender(request.requester, &head);
+            let lacks_key = || self.clients.asks_for_keys() && !self.api.core.knows_key_of(&request);
+            // Until the whole answer has left.
+            let in_flight;
+            let mut answer = {
+                let reading = body::read(socket, &head, after, &self.bodies, sender, lacks_key);
+                let (body, _permit) = match reading.await {
                     Ok(read) => read,
                     Err(error) => {
                         return Box::pin(self.refuse_body(socket, &head, after, &request, error, last)).await;
                     }
                 };
-            socket.connection().begin_work();
-            if let Some(page) = self.pages.answer(&request, origin).await {
-                return Box::pin(self.write_page(socket, asked, &request, page, head.next())).await;
+                socket.connection().begin_work();
+                if let Some(page) = self.pages.answer(&request, origin).await {
+                    return Box::pin(self.write_page(socket, asked, &request, page, head.next())).await;
+                }
+                in_flight = self.pages.health.drain.accept();
+                if let Some(reason) = self.screen(&request, in_flight.is_some(), forwarded.as_deref()) {
+                    refusal(&request, &body, reason)
+                } else {
+                    let Some(answer) = self.call(socket, &request, &body).await else {
+                        return Ok(Next::Close);
+                    };
+                    self.complete(&request, &body, answer, started)
+                }
+            };
+            self.record(socket, &request, &answer, started, last);
+            if answer.take.is_some() && started.elapsed() >= WAITED && Box::pin(has_left(socket, &poll)).await
+            {
+                return Ok(Next::Close);
             }
-            in_flight = self.pages.health.drain.accept();
-            if let Some(reason) = self.screen(&request, in_flight.is_some(), forwarded.as_deref()) {
-                refusal(&request, &body, reason)
-            } else {
-                let Some(answer) = self.call(socket, &request, &body).await else {
-                    return Ok(Next::Close);
-                };
-                let answer = explain_other_service(&request, &body, answer);
-                let answer = self.pages.with_preset(&request, answer);
-                self.recorder.trace(&request, &body, &answer, started);
-                answer
-            }
-        };
-        self.record(socket, &request, &answer, started, last);
-        if answer.take.is_some() && started.elapsed() >= WAITED && Box::pin(has_left(socket, &poll)).await {
-            return Ok(Next::Close);
+            self.deliver(socket, asked, &mut answer, head.next()).await
         }
-        self.deliver(socket, asked, &mut answer, head.next()).await
     }
 
     /// Reads what a trusted proxy says. Boxed, so that other connections need no memory for it.
@@ -305,6 +311,14 @@ impl DataPlane {
             })
             .await
         }
+    }
+
+    /// Adapts the API's answer to this server, and traces it.
+    fn complete(&self, request: &Request<'_>, body: &[u8], answer: Answer, started: Instant) -> Answer {
+        let answer = explain_other_service(request, body, answer);
+        let answer = self.pages.with_preset(request, answer);
+        self.recorder.trace(request, body, &answer, started);
+        answer
     }
 
     /// Records an answer, and what it shows of its client.
