@@ -11,7 +11,9 @@ const HEAD: &str = "\
 
 All accounts use these together. The first column is the label `resource` of the [metrics](metrics.md) `holdfast_resource_used`,
 `holdfast_resource_capacity` and `holdfast_resource_refusals_total`. An error names its resource as the second column does. But all rows
-about memory say \"memory for queues and messages\", and those of the inbox \"requests at a time\": the counter tells them apart.
+about memory say \"memory for queues and messages\", and those of the inbox \"requests at a time\"; queues, their names and webhooks share one error
+with the quota of queues, and new jobs one with storage. The counter tells them apart. Where SQS says `RequestThrottled`, SNS says `Throttled`
+and the plain HTTP API answers 429. Each idle webhook counts as a long poll.
 
 | resource | what | limit for all accounts | unit | option | at the limit |
 |---|---|---|---|---|---|
