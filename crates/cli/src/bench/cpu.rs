@@ -31,8 +31,23 @@ impl Cpu {
     }
 }
 
-/// Returns what the threads of a process have taken, to the nanosecond. Only Linux says that of others.
+/// Returns what a process has taken. Only Linux says that of others.
+///
+/// Its total has steps of 10 ms. The sum of its threads is exact, but lacks those that have ended.
 pub(crate) fn of_process(pid: u32) -> Option<Duration> {
+    let total = total_of(&fs::read_to_string(format!("/proc/{pid}/stat")).ok()?)?;
+    Some(total.max(of_threads(pid)?))
+}
+
+/// Adds `utime` and `stime`, the fields 14 and 15 of `proc_pid_stat(5)`. The name in field 2 can contain anything.
+fn total_of(stat: &str) -> Option<Duration> {
+    const TICK_MILLIS: u64 = 10;
+    let mut times = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
+    let mut ticks = || times.next()?.parse::<u64>().ok();
+    Some(Duration::from_millis((ticks()? + ticks()?) * TICK_MILLIS))
+}
+
+fn of_threads(pid: u32) -> Option<Duration> {
     let mut nanos = 0;
     for thread in fs::read_dir(format!("/proc/{pid}/task")).ok()? {
         // A thread may have ended since.
@@ -42,4 +57,17 @@ pub(crate) fn of_process(pid: u32) -> Option<Duration> {
         nanos += text.split(' ').next()?.parse::<u64>().ok()?;
     }
     Some(Duration::from_nanos(nanos))
+}
+
+#[cfg(all(test, target_os = "linux"))]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_of_a_thread_that_has_ended_still_counts() {
+        let spent = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap();
+        let work = move || while spent() < Duration::from_millis(200) {};
+        std::thread::spawn(work).join().unwrap();
+        assert!(of_process(std::process::id()).unwrap() >= Duration::from_millis(180));
+    }
 }
