@@ -64,6 +64,13 @@ pub struct Plan {
     pub clients: u32,
 }
 
+impl Plan {
+    /// Whether a run that began then has used half of its time.
+    pub(crate) fn is_half_over(&self, began: Instant) -> bool {
+        began.elapsed() >= self.time / 2
+    }
+}
+
 /// What all threads of a run share.
 pub(crate) struct Shared {
     pub(crate) recorder: Recorder,

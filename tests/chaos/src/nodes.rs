@@ -30,8 +30,10 @@ pub(crate) struct Nodes {
     servers: Vec<Server>,
     /// Where the files lie that make disks and clocks fail.
     home: Scratch,
-    /// How far the time of day of each is wrong, in milliseconds. No two starts have the same.
+    /// How far the time of day of each is wrong, in milliseconds.
     dates: [i64; NODES],
+    /// Whether each start has another wrong date.
+    starts_at_any_date: bool,
     random: Random,
     shared: Arc<Shared>,
 }
@@ -51,10 +53,14 @@ fn addresses() -> [(SocketAddr, SocketAddr); NODES] {
 impl Nodes {
     /// Starts three nodes, which form a cluster.
     pub(crate) fn form(shared: &Arc<Shared>, seed: u64) -> Result<Self> {
-        Self::start(shared, seed, |_, launch, seeds| {
+        let nodes = Self::start(shared, seed, |_, launch, seeds| {
             Ok(launch
                 .variable("HOLDFAST_CLUSTER_SEEDS", seeds)
                 .variable("HOLDFAST_CLUSTER_SECRET", SECRET))
+        })?;
+        Ok(Self {
+            starts_at_any_date: true,
+            ..nodes
         })
     }
 
@@ -83,6 +89,7 @@ impl Nodes {
             servers,
             home,
             dates: [0; NODES],
+            starts_at_any_date: false,
             random: Random::new(seed),
             shared: Arc::clone(shared),
         };
@@ -167,8 +174,22 @@ impl Nodes {
 
     /// The same, without waiting until it can serve.
     pub(crate) fn restart_unready(&mut self, node: usize) -> Result<()> {
-        self.set_any_date(node)?;
+        match self.starts_at_any_date {
+            true => self.set_any_date(node)?,
+            false => self.fail(node, "")?,
+        }
         self.servers[node].restart_unready()
+    }
+
+    /// Gives each later start another wrong date, and records that as a fault of the clocks.
+    ///
+    /// A schedule that passes between such clocks leaves ticks out, as its guide says. So only before this can the history show that a
+    /// change of owner loses no tick.
+    pub(crate) fn start_at_any_date(&mut self) -> Result<()> {
+        match std::mem::replace(&mut self.starts_at_any_date, true) {
+            true => Ok(()),
+            false => self.shared.fault("clocks wrong after a start", None, || Ok(())),
+        }
     }
 
     /// Waits until all nodes can serve and have a vote: a further one that loses its disk would be one too many.

@@ -83,7 +83,7 @@ pub(crate) fn run(
         slots_migrated: 0,
     };
     loop {
-        for phase in ROUND {
+        for (place, phase) in ROUND.into_iter().enumerate() {
             if run.round > 0 && began.elapsed() >= plan.time {
                 (0..ACCOUNTS).try_for_each(|account| run.deployment.wait_until_at_rest(account))?;
                 return Ok(vec![
@@ -91,6 +91,10 @@ pub(crate) fn run(
                     ("failovers of a shard", run.failovers),
                     ("slots migrated", run.slots_migrated),
                 ]);
+            }
+            // The last phase starts all instances, so a run of one round ends with wrong dates too.
+            if plan.is_half_over(began) && (run.round > 0 || place + 1 == ROUND.len()) {
+                run.deployment.nodes.start_at_any_date()?;
             }
             run.play(phase)?;
         }

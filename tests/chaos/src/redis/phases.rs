@@ -94,9 +94,13 @@ pub(crate) fn run(
     };
     OPENING.into_iter().try_for_each(|phase| run.play(phase))?;
     loop {
-        for phase in ROUND {
+        for (place, phase) in ROUND.into_iter().enumerate() {
             if run.round > 0 && began.elapsed() >= plan.time {
                 return run.deployment.effects();
+            }
+            // The last phase starts all instances, so a run of one round ends with wrong dates too.
+            if plan.is_half_over(began) && (run.round > 0 || place + 1 == ROUND.len()) {
+                run.deployment.nodes.start_at_any_date()?;
             }
             run.play(phase)?;
         }
