@@ -304,12 +304,6 @@ impl ApiError {
         }
     }
 
-    /// Returns the error of a call that has already changed something, and so must not be repeated at another instance.
-    #[must_use]
-    pub fn after_a_change(self) -> Self {
-        self.not_held().map_or(self, Self::Unavailable)
-    }
-
     /// Returns the partition whose holder has to serve the request, if that is why it was refused.
     pub fn not_held(&self) -> Option<PartitionId> {
         if let Self::NotHeld(partition) = self.innermost() {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use admission::Meters;
 use api_core::{Answer, ApiCore, ApiError, ApiOptions, Exchange, Refusal};
 use auth::Verifier;
-use broker::Broker;
+use broker::{Broker, has_written, track_writes};
 use rest_api::RestApi;
 use sns_api::SnsApi;
 use sqs_api::SqsApi;
@@ -49,14 +49,30 @@ impl Api {
     }
 
     /// Answers a request. A long poll answers when it is over; dropping the future ends it.
-    pub async fn call(&self, request: &Request<'_>, body: &[u8]) -> Answer {
-        let protocol = Protocol::with_body(request, body);
-        match service::of(protocol, request, body) {
-            Dialect::Sqs if protocol == Protocol::Rest => self.rest.call(request, body).await,
-            Dialect::Sqs => self.sqs.call(protocol, request, body).await,
-            dialect @ (Dialect::Sns | Dialect::Sts) => self.sns.call(dialect, protocol, request, body).await,
-        }
+    pub fn call(&self, request: &Request<'_>, body: &[u8]) -> impl Future<Output = Answer> {
+        track_writes(async move {
+            let protocol = Protocol::with_body(request, body);
+            let answer = match service::of(protocol, request, body) {
+                Dialect::Sqs if protocol == Protocol::Rest => self.rest.call(request, body).await,
+                Dialect::Sqs => self.sqs.call(protocol, request, body).await,
+                dialect @ (Dialect::Sns | Dialect::Sts) => {
+                    self.sns.call(dialect, protocol, request, body).await
+                }
+            };
+            match answer.not_held().is_some() && has_written() {
+                true => interrupted(request, body, &answer),
+                false => answer,
+            }
+        })
     }
+}
+
+/// Returns the answer to a call whose account left this instance after its first write. Relayed, it would make that write again.
+#[cold]
+fn interrupted(request: &Request<'_>, body: &[u8], own: &Answer) -> Answer {
+    let mut answer = failure(request, body, ApiError::OutcomeUnknown);
+    (answer.action, answer.tenant, answer.request_bytes) = (own.action, own.tenant, own.request_bytes);
+    answer
 }
 
 /// Returns the answer to a request that the server itself refuses, in the form of its API. `body` is empty if it was not read.

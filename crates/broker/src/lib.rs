@@ -24,7 +24,7 @@ pub use capacity::{
 };
 pub use handle::{
     Asker, Broker, DamagedContent, FoundMessages, Frozen, FrozenContent, JobContent, Listing, PEEK_BYTES_MAX,
-    Peeked, ReceiveOptions, Received, Retry, Right, Take, dry_run,
+    Peeked, ReceiveOptions, Received, Retry, Right, Take, dry_run, has_written, track_writes,
 };
 pub use maintenance::{OsProcess, Peers, Process, Work};
 pub use offline::{

@@ -115,9 +115,8 @@ fn a_partition_that_is_away_is_named_in_an_error_that_clients_retry() {
 }
 
 #[test]
-fn only_a_call_that_has_changed_nothing_is_relayed() {
+fn only_a_partition_that_is_not_held_makes_a_call_be_relayed() {
     let error = ApiError::NotHeld(PartitionId(2)).within("queues[0]");
     assert_eq!(error.not_held(), Some(PartitionId(2)));
-    assert_eq!(error.after_a_change(), ApiError::Unavailable(PartitionId(2)));
     assert_eq!(ApiError::Unavailable(PartitionId(2)).not_held(), None);
 }

@@ -30,6 +30,7 @@ pub use frozen::{DamagedContent, Frozen, FrozenContent};
 pub use jobs::JobContent;
 pub use listing::Listing;
 pub use operators::{PEEK_BYTES_MAX, Peeked};
+pub use partitions::{has_written, track_writes};
 pub use permitted::Right;
 pub use receive::ReceiveOptions;
 pub use retry::Retry;

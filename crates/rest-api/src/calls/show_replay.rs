@@ -61,13 +61,3 @@ pub(super) async fn latest(context: &Context<'_>, key: QueueKey) -> Result<Reply
         max: replay.plan.max,
     }))
 }
-
-/// Does the same after a change. If the account has just moved away, the call must not be relayed: it would make its change again.
-pub(super) async fn latest_after_change(context: &Context<'_>, key: QueueKey) -> Result<Reply, ApiError> {
-    latest(context, key)
-        .await
-        .map_err(|error| match error.not_held() {
-            Some(_) => broker::BrokerError::Unknown.into(),
-            None => error,
-        })
-}

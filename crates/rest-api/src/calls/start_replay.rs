@@ -4,7 +4,7 @@ use job_core::{Picture, ReplayPlan};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::show_replay::{Progress, latest_after_change};
+use super::show_replay::{Progress, latest};
 use super::submit_job::time;
 use super::{Access, ApiError, Call, Context, Place, Reply, Shape, filter, invalid, queue, refused};
 
@@ -71,6 +71,6 @@ impl Call for StartReplay {
             .replay_jobs(key.clone(), Some(plan))
             .await
             .map_err(refused)?;
-        latest_after_change(context, key).await
+        latest(context, key).await
     }
 }

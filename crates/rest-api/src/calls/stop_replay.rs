@@ -1,6 +1,6 @@
 //! Cancels a bulk replay.
 
-use super::show_replay::{Progress, latest_after_change};
+use super::show_replay::{Progress, latest};
 use super::{Access, ApiError, Call, Context, Nothing, Place, Reply, Shape, queue};
 
 pub(crate) struct StopReplay;
@@ -17,6 +17,6 @@ impl Call for StopReplay {
     async fn run<'a>(context: &'a Context<'a>, path: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
         let key = queue(context, path)?;
         context.broker.replay_jobs(key.clone(), None).await?;
-        latest_after_change(context, key).await
+        latest(context, key).await
     }
 }

@@ -80,8 +80,7 @@ impl Call for RequeueMessage {
             context
                 .broker
                 .delete(queue, vec![handle])
-                .await
-                .map_err(|error| ApiError::from(error).after_a_change())?
+                .await?
                 .pop()
                 .transpose()?;
         }

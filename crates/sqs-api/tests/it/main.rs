@@ -18,4 +18,5 @@ mod long_answers;
 mod long_polls;
 mod neighbours;
 mod policies;
+mod relaying;
 mod world;

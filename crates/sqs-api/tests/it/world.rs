@@ -9,14 +9,15 @@ use api_core::{Answer, ApiOptions, Exchange, Refusal};
 use api_router::Api;
 use auth::{Header, Headers, Mode, Verifier};
 use broker::{
-    Broker, BrokerOptions, Commit, HeldLimits, InboxLimits, Limits, ManualClock, Observer, SeededRandom,
+    Broker, BrokerOptions, Commit, HeldLimits, InboxLimits, JournalOpener, Limits, ManualClock, Observer,
+    SeededRandom,
 };
 use http::Request;
 use http::request::Parts;
 use journal::{Disk, LocalJournal, LocalOptions};
-use queue_core::{OperatorChange, Quotas};
+use queue_core::{HostChange, OperatorChange, PlacementChange, Quotas};
 use simulator::SimDisk;
-use types::{Region, WallTime};
+use types::{PartitionId, Region, Timestamp, WallTime};
 use wire::{Dialect, Protocol};
 
 /// The address that clients of a world use.
@@ -93,6 +94,8 @@ pub(crate) struct Response {
     pub(crate) body: String,
     pub(crate) action: &'static str,
     pub(crate) code: &'static str,
+    /// The partition to whose holder the server would relay the request.
+    pub(crate) relayed_to: Option<PartitionId>,
 }
 
 impl Response {
@@ -200,6 +203,34 @@ impl World {
         for change in changes {
             self.runtime.block_on(self.broker.operate(change)).unwrap();
         }
+    }
+
+    /// Adds a second partition, whose commits this observer hears.
+    pub(crate) fn add_partition(&self, observer: Arc<dyn Observer>) -> PartitionId {
+        let (broker, partition) = (&self.broker, PartitionId(1));
+        let (opened, is_open) = std::sync::mpsc::channel();
+        let opened = move |result| opened.send(result).unwrap();
+        let options = options(self.clock.clone(), observer, self.budget);
+        let opener = opener(Arc::new(SimDisk::new(2)));
+        broker.hold(partition, options, opener, opened).unwrap();
+        is_open.recv().unwrap().unwrap();
+        self.runtime.block_on(async {
+            let (known, tags, clock) = (1, vec![7], Timestamp::ZERO);
+            broker
+                .place(PlacementChange::AddPartitions { known, tags })
+                .await
+                .unwrap();
+            let id_space = broker.placement().partitions[&partition].id_space;
+            broker
+                .host(partition, HostChange::Found { id_space, clock })
+                .await
+                .unwrap();
+            broker
+                .place(PlacementChange::Ready { partition, log: 1 })
+                .await
+                .unwrap();
+        });
+        partition
     }
 
     /// Stops the server and starts it on the same disk.
@@ -312,7 +343,19 @@ fn start(
     longest: Arc<LongestEntry>,
     budget: broker::BudgetLimits,
 ) -> (Broker, JoinHandle<()>) {
-    let options = BrokerOptions {
+    let (opened, is_open) = std::sync::mpsc::channel();
+    let opened = move |result| opened.send(result).unwrap();
+    let started = Broker::start(options(clock, longest, budget), opener(disk), opened).unwrap();
+    is_open.recv().unwrap().unwrap();
+    started
+}
+
+fn options(
+    clock: Arc<ManualClock>,
+    observer: Arc<dyn Observer>,
+    budget: broker::BudgetLimits,
+) -> BrokerOptions {
+    BrokerOptions {
         limits: Limits::STRICT,
         inbox: InboxLimits::default(),
         budget,
@@ -330,28 +373,23 @@ fn start(
         clock,
         random: Arc::new(SeededRandom::new(1)),
         process: Arc::new(broker::OsProcess),
-        observer: longest,
+        observer,
         meters: Default::default(),
         forwarder: None,
         peers: None,
-    };
+    }
+}
+
+fn opener(disk: Arc<dyn Disk>) -> JournalOpener {
     let local = LocalOptions {
         first_segment_bytes: 256 << 10,
         segment_bytes: 8 << 20,
         ..LocalOptions::default()
     };
-    let (opened, is_open) = std::sync::mpsc::channel();
-    let (broker, commit_thread) = Broker::start(
-        options,
-        Box::new(move |recovered| {
-            let (journal, _report) = LocalJournal::open(disk, local, recovered)?;
-            Ok(Box::new(journal))
-        }),
-        move |result| opened.send(result).unwrap(),
-    )
-    .unwrap();
-    is_open.recv().unwrap().unwrap();
-    (broker, commit_thread)
+    Box::new(move |recovered| {
+        let (journal, _report) = LocalJournal::open(disk, local, recovered)?;
+        Ok(Box::new(journal))
+    })
 }
 
 fn api(broker: &Broker, mode: Mode, public_url: Option<&str>, requests_per_tenant_max: Option<u32>) -> Api {
@@ -468,5 +506,6 @@ fn response(mut answer: Answer) -> Response {
         body: String::from_utf8(answer.body.to_vec()).unwrap(),
         action: answer.action,
         code: answer.code,
+        relayed_to: answer.not_held().map(|(partition, _)| partition),
     }
 }

@@ -3,3 +3,6 @@
 mod holding;
 mod placement;
 mod routing;
+mod writes;
+
+pub use writes::{has_written, track_writes};
