@@ -181,13 +181,15 @@ impl Connector {
 
     /// Tries the hosts until one answers.
     fn first<T>(&self, ask: impl Fn(&str) -> Result<T, StoreError>) -> Result<T, StoreError> {
-        let (hosts, mut failures) = (lock(&self.hosts).clone(), Vec::new());
+        let (hosts, mut failures) = (lock(&self.hosts).clone(), Vec::<String>::new());
         for host in hosts {
             match ask(&host) {
                 Ok(answer) => {
                     lock(&self.hosts).sort_by_key(|other| *other != host);
                     return Ok(answer);
                 }
+                // In a Redis Cluster every host redirects to the same node, and so fails in the same words.
+                Err(error) if failures.contains(&error.to_string()) => {}
                 Err(error) => failures.push(error.to_string()),
             }
         }

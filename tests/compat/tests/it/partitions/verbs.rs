@@ -175,6 +175,8 @@ fn verbs_say_which_partition_is_missing_and_conclude_nothing_from_it() -> Result
         has_row(&text, &["1", "unavailable"]) && text.contains("partition 1 is unavailable: "),
         "{text}"
     );
+    let mut refusals = text.matches("Connection refused");
+    ensure!(refusals.nth(1).is_none(), "a reason is given once: {text}");
     let (text, code) = shell.run(&words("check ready"))?;
     ensure!(
         code == 1 && text.contains("partition 1 is unavailable"),
