@@ -17,6 +17,8 @@ pub struct PartitionStatus {
     pub is_available: bool,
     /// Why not.
     pub reason: Option<String>,
+    /// Whether it is unavailable because Redis has lost its log.
+    pub is_lost: bool,
     /// The name of the instance that owns it.
     pub owner: Option<String>,
     /// The names of the others that follow its log.
@@ -80,6 +82,7 @@ fn describe(id: PartitionId, is_ready: bool, mut holders: Vec<(&str, &Holding)>)
         id,
         is_available: reason.is_none(),
         reason: reason.map(str::to_owned),
+        is_lost: reason.is_some() && holdings().any(|holding| holding.report.has_lost),
         owner: owner.map(|(name, _)| (*name).to_owned()),
         standbys: standbys.map(|(name, _)| (*name).to_owned()).collect(),
         shard: informed.map(|holding| holding.shard.clone()),
@@ -114,5 +117,10 @@ mod tests {
             (false, Some("away"))
         );
         assert!(!describe(PartitionId(1), false, vec![("c", &new)]).is_available);
+
+        let mut lost = holding(None, "lost");
+        lost.report.has_lost = true;
+        assert!(!status.is_lost && describe(PartitionId(1), true, vec![("a", &lost)]).is_lost);
+        assert!(!describe(PartitionId(1), true, vec![("a", &lost), ("c", &new)]).is_lost);
     }
 }

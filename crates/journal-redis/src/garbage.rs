@@ -111,7 +111,8 @@ impl Garbage {
             warn!("keys of the log were deleted from Redis: writing a new snapshot");
         }
         if !std::mem::replace(&mut self.has_lost_contents, !lost.is_empty()) && !lost.is_empty() {
-            error!(segments = ?lost, "message bodies were deleted from Redis: `holdfast redis accept-loss` on this instance drops their messages");
+            let command = shared.accept_command();
+            error!(segments = ?lost, "message bodies were deleted from Redis: `{command}` on this instance drops their messages");
         }
         Ok(())
     }

@@ -38,9 +38,6 @@ const INSPECT_IDLE_EVERY: Duration = Duration::from_secs(5);
 const CREATE_AFTER: Duration = Duration::from_millis(300);
 /// Bytes of entries that may wait for the owner's thread.
 const EVENT_BYTES_MAX: usize = 16 << 20;
-/// What an operator can do about a loss.
-const AFTER_LOSS: &str =
-    "Bring the data of Redis back, or run `holdfast redis accept-loss` to go on with what is left";
 
 /// Why a step did not get through.
 #[derive(Debug)]
@@ -413,8 +410,8 @@ impl Session {
                 return Err(Stop::Blocked(text.to_owned()));
             }
             let (stored, known) = (head.end.index, head.floor);
-            return Err(Stop::Lost(format!(
-                "Redis has the log up to entry {stored}, but entry {known} was acknowledged. {AFTER_LOSS}"
+            return Err(self.lost(&format!(
+                "Redis has the log up to entry {stored}, but entry {known} was acknowledged"
             )));
         }
         self.check_server()?;
@@ -450,8 +447,11 @@ impl Session {
             return Err(Stop::Lost(format!(
                 "Redis has the log {:032x}, but this instance knows the log {:032x}, up to entry {}. Check redis.url and \
                  redis.prefix. To keep what this instance has, stop the instances of the other log and delete its keys; to forget it \
-                 and join that log, run `holdfast redis accept-loss`",
-                head.identity.log, known.log, known.index
+                 and join that log, run `{}`",
+                head.identity.log,
+                known.log,
+                known.index,
+                self.shared.accept_command()
             )));
         }
         self.join(store, &head)?;
@@ -598,7 +598,7 @@ impl Session {
 
     /// Replaces the state of this instance with the snapshot and log in Redis.
     fn load(&mut self, store: &mut dyn Store, head: &Head) -> Result<(), Stop> {
-        let damaged = |part| Stop::Lost(format!("{part} is missing or damaged in Redis. {AFTER_LOSS}"));
+        let damaged = |part| self.lost(&format!("{part} is missing or damaged in Redis"));
         let loaded = Loaded::fetch(store, head, self.shared.options.tail_bytes)?.map_err(damaged)?;
         let mut state = self.shared.lock();
         let own = state.tail.cursor().end.index;

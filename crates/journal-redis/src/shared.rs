@@ -350,6 +350,17 @@ impl Shared {
         self.options.partition == PartitionId::FIRST
     }
 
+    /// Returns the command with which an operator accepts a loss in this log.
+    pub(crate) fn accept_command(&self) -> String {
+        match self.is_first() {
+            true => "holdfast redis accept-loss".to_owned(),
+            false => format!(
+                "holdfast redis accept-loss --partition {}",
+                self.options.partition
+            ),
+        }
+    }
+
     /// Asks the server about itself. If it hides how much memory it uses, the other logs there count as this one does.
     pub(crate) fn server(&self, store: &mut dyn Store) -> Result<Server, StoreError> {
         let mut server = store.server()?;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use instances::PartitionStatus;
 use journal_redis::AcceptError;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,6 +12,9 @@ use types::PartitionId;
 use crate::endpoint::{
     AdminAnswer, AdminApi, AdminError, Call, Endpoint, Method, Nothing, Runs, Said, StatusCode,
 };
+use crate::messages::conflict;
+
+const REFUSED: &str = "the loss was not accepted";
 
 pub(crate) struct AcceptLoss;
 
@@ -43,9 +47,13 @@ impl Endpoint for AcceptLoss {
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<AcceptedLoss, AdminAnswer> {
         let (instance, partition) = (api.instance()?.clone(), PartitionId(call.query.partition));
         let accepted = spawn_blocking(move || instance.accept_loss_of(partition)).await;
-        let accepted = accepted
-            .unwrap_or_else(|panic| Err(AcceptError::Salvage(panic.into())))
-            .map_err(refusal)?;
+        let accepted = accepted.unwrap_or_else(|panic| Err(AcceptError::Salvage(panic.into())));
+        if matches!(accepted, Err(AcceptError::NothingLost))
+            && let Some(refused) = lost_elsewhere(partition, &api.instance()?.partitions())
+        {
+            return Err(refused);
+        }
+        let accepted = accepted.map_err(refusal)?;
         let dropped = accepted.iter().flat_map(|accepted| &accepted.dropped);
         let dropped = BTreeMap::from_iter(dropped.map(|(queue, count)| (queue.to_string(), *count)));
         let detail = format!("dropped {}", dropped.values().sum::<u64>());
@@ -72,6 +80,18 @@ impl Endpoint for AcceptLoss {
     }
 }
 
+/// Names the other partitions that have lost their logs, if there are any.
+fn lost_elsewhere(asked: PartitionId, all: &[PartitionStatus]) -> Option<AdminAnswer> {
+    let lost = all.iter().filter(|one| one.is_lost && one.id != asked);
+    let lost = Vec::from_iter(lost.map(|one| format!("partition {}", one.id)));
+    let hint = format!("holdfast redis accept-loss --{}", lost.first()?);
+    let cause = format!(
+        "this call is for partition {asked}, but Redis has lost the log of {}",
+        lost.join(" and ")
+    );
+    Some(conflict("conflict", REFUSED.to_owned(), cause, &hint))
+}
+
 fn refusal(error: AcceptError) -> AdminAnswer {
     let (status, code) = match error {
         AcceptError::NothingLost | AcceptError::Elsewhere(_) | AcceptError::NoState => {
@@ -81,7 +101,7 @@ fn refusal(error: AcceptError) -> AdminAnswer {
     };
     let error = AdminError {
         code,
-        message: "the loss was not accepted".to_owned(),
+        message: REFUSED.to_owned(),
         cause: error.to_string(),
         hint: "`holdfast redis status` shows all instances".to_owned(),
         retryable: status.is_server_error(),

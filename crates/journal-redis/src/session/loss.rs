@@ -52,6 +52,14 @@ pub enum AcceptError {
 }
 
 impl Session {
+    /// Says what is lost, and what an operator can do about it.
+    pub(super) fn lost(&self, what: &str) -> Stop {
+        let command = self.shared.accept_command();
+        Stop::Lost(format!(
+            "{what}. Bring the data of Redis back, or run `{command}` to go on with what is left"
+        ))
+    }
+
     /// Goes on after a loss. `salvage` is called if the state in memory has to replace the log.
     pub(crate) fn accept_loss(
         &mut self,
