@@ -168,6 +168,11 @@ impl Loads {
             .map(|load| load.usage)
             .unwrap_or_default()
     }
+
+    /// Returns the partition of an account if that is missing, as documents name it.
+    pub(crate) fn missing_home(&self, home: PartitionId) -> Vec<u32> {
+        Vec::from_iter(self.missing.contains(&home).then_some(home.0))
+    }
 }
 
 impl Account {
@@ -202,7 +207,7 @@ impl Account {
             quotas: tenant.quotas.into(),
             usage,
             per_second,
-            missing_partitions: Vec::from_iter(loads.missing.contains(&home).then_some(home.0)),
+            missing_partitions: loads.missing_home(home),
             near_limits: near.map(|(limit, ..)| *limit).collect(),
         }
     }

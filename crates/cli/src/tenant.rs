@@ -338,9 +338,15 @@ fn tenants(document: &Value) -> String {
                 format!("{used}/{max}")
             }
         };
-        let used = |name: &str| beside(text(&tenant["usage"], name), name);
+        // The server gives zeros for an account whose partition is unavailable.
+        let is_unknown = items(tenant, "missing_partitions").next().is_some();
+        let used = |name: &str| match is_unknown {
+            true => beside("?".to_owned(), name),
+            false => beside(text(&tenant["usage"], name), name),
+        };
         let state = match (tenant["suspended"].as_bool(), tenant["quotas"].is_null()) {
             (Some(true), _) => "suspended",
+            (_, _) if is_unknown => "unavailable",
             (_, true) => "not managed",
             (_, false) => "ok",
         };

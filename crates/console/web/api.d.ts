@@ -1879,6 +1879,8 @@ export type TopicList = {
 export type UnmanagedAccount = {
   /** Account number, 12 digits */
   account: string;
+  /** Its partition, while that is unavailable: `usage` is unknown then, and shown as zero */
+  missing_partitions?: number[];
   /** Its requests on this node */
   per_second: Activity;
   usage: AccountUsage;

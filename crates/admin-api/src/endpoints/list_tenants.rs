@@ -49,6 +49,9 @@ struct UnmanagedAccount {
     usage: AccountUsage,
     /// Its requests on this node
     per_second: Activity,
+    /// Its partition, while that is unavailable: `usage` is unknown then, and shown as zero
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    missing_partitions: Vec<u32>,
 }
 
 impl Endpoint for ListTenants {
@@ -87,6 +90,7 @@ impl Endpoint for ListTenants {
             account: id.to_string(),
             usage: loads.usage(id),
             per_second: activity(id),
+            missing_partitions: loads.missing_home(placement.home(id)),
         });
         Ok(Accounts {
             tenants: shown.collect(),

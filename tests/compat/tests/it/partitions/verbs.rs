@@ -170,6 +170,12 @@ fn verbs_say_which_partition_is_missing_and_conclude_nothing_from_it() -> Result
             .count();
         ensure!(warnings == 1 && text.contains(&served.number), "{look}: {text}");
     }
+    let text = shell.done(&words("tenant list"))?;
+    ensure!(
+        has_row(&text, &[&lost.number, &lost.name, "unavailable", "1", "?", "?"])
+            && has_row(&text, &[&served.number, &served.name, "ok", "1", "1", "0"]),
+        "{text}"
+    );
     let text = shell.done(&words("partition list"))?;
     ensure!(
         has_row(&text, &["1", "unavailable"]) && text.contains("partition 1 is unavailable: "),
