@@ -267,7 +267,9 @@ fn ready(page: &Page, called: &Result<(), Failure>) -> Finding {
     let text = |name: &str| document[name].as_str().unwrap_or_default().to_owned();
     let says = [text("status"), text("reason")].join(": ");
     let (says, is_redis) = (says.trim_end_matches(": "), text("durability") == "redis");
+    let is_partial = serves_in_part(page);
     let next = match text("status").as_str() {
+        _ if is_partial => outage::HINT,
         "draining" => "it was drained: restart it when maintenance is over",
         "stalled" => "look for a disk that hangs or is overloaded: dmesg, iostat -x 1",
         "recovering" if !is_redis => "wait until it has read its log",
@@ -275,6 +277,17 @@ fn ready(page: &Page, called: &Result<(), Failure>) -> Finding {
         _ => "wait, or check its log and `holdfast cluster status URL`",
     };
     match called {
+        Err(failure) if is_outage(failure) && is_partial => Finding {
+            level: Level::Failure,
+            ..Finding::warning(
+                "ready",
+                format!(
+                    "the server serves other accounts, but not this client: {}",
+                    failure.cause
+                ),
+                next,
+            )
+        },
         Err(failure) if is_outage(failure) => Finding {
             level: Level::Failure,
             ..Finding::warning(
@@ -295,7 +308,9 @@ fn ready(page: &Page, called: &Result<(), Failure>) -> Finding {
             reason => Finding::warning(
                 "ready",
                 format!("the server is ready, but {reason}"),
-                if is_redis {
+                if is_partial {
+                    next
+                } else if is_redis {
                     "find the longest queues: holdfast status"
                 } else {
                     "free some disk space: holdfast check disk"
@@ -303,6 +318,13 @@ fn ready(page: &Page, called: &Result<(), Failure>) -> Finding {
             ),
         },
     }
+}
+
+/// Whether some partitions are unavailable while the others serve.
+fn serves_in_part(page: &Page) -> bool {
+    let document = page.document();
+    let serves = page.status == StatusCode::OK || document["status"] == "standby";
+    serves && items(&document, "unavailable_partitions").next().is_some()
 }
 
 /// The other nodes of a cluster, if this one does not reach all of them.
@@ -320,7 +342,10 @@ fn nodes(endpoint: &Endpoint) -> Option<Finding> {
 }
 
 fn partitions(page: &Page) -> Option<Finding> {
-    let found = outage::sentence(&page.document()["unavailable_partitions"])?;
+    let mut found = outage::sentence(&page.document()["unavailable_partitions"])?;
+    if serves_in_part(page) {
+        found.push_str("; the other partitions serve");
+    }
     Some(Finding::warning("partitions", found, outage::HINT))
 }
 

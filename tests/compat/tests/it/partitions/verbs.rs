@@ -189,9 +189,25 @@ fn verbs_say_which_partition_is_missing_and_conclude_nothing_from_it() -> Result
         "{code}: {text}"
     );
 
+    doctor_tells_a_part_from_the_whole(&deployment.instances[0], &lost)?;
     shell.fails(&words("find invoices"), 7, "partition 1")?;
     // Only one account with queues is in sight, but the other may be meant.
     shell.fails(&["queue", "purge", QUEUE, "--yes"], 7, "partition 1")
+}
+
+fn doctor_tells_a_part_from_the_whole(instance: &Server, lost: &Account) -> Result<()> {
+    let mut shell = Shell::of(instance);
+    shell.variables.extend([
+        ("HOLDFAST_ACCESS_KEY_ID", lost.key.id.clone()),
+        ("HOLDFAST_SECRET_ACCESS_KEY", lost.key.secret.clone()),
+    ]);
+    let (text, _) = shell.run(&["doctor"])?;
+    ensure!(
+        text.contains("partition 1 is unavailable; the other partitions serve")
+            && !text.contains("does not serve requests"),
+        "{text}"
+    );
+    Ok(())
 }
 
 #[test]
