@@ -113,7 +113,7 @@ fn judged(refusal: &QueueError) -> (StatusCode, &'static str, &'static str) {
         QueueError::Placement(PlacementError::NoSuchPartition | PlacementError::NoSuchMove) => (
             StatusCode::NOT_FOUND,
             "not_found",
-            "list what exists: holdfast partition list, holdfast ops list",
+            "see holdfast partition list and holdfast ops list",
         ),
         QueueError::Placement(_) => conflict("see holdfast partition list and holdfast ops list"),
         QueueError::Elsewhere => (

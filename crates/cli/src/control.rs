@@ -146,6 +146,8 @@ fn with_verbs(hint: String) -> String {
         ),
         ("GET /api/v1/tenants", "holdfast tenant list"),
         ("GET /api/v1/partitions/moves", "holdfast ops list"),
+        ("GET /api/v1/partitions", "holdfast partition list"),
+        (r#"send {"count": 1}"#, "choose a smaller --count"),
         ("GET /api/v1/topics", "holdfast topic list"),
         ("GET /api/v1/queues", "holdfast status"),
         ("GET /api/v1/operations", "holdfast ops list"),
@@ -191,6 +193,8 @@ mod tests {
                 "list them: GET /api/v1/tenants/ACCOUNT/keys",
                 "list them: holdfast key list --tenant ACCOUNT",
             ),
+            ("GET /api/v1/partitions", "holdfast partition list"),
+            ("GET /api/v1/partitions/moves", "holdfast ops list"),
             ("did you mean acme?", "did you mean acme?"),
         ] {
             assert_eq!(with_verbs(hint.to_owned()), expected);

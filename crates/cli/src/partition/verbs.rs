@@ -19,8 +19,8 @@ Examples:
   holdfast partition move shop --to 2
   holdfast partition rebalance --dry-run
 
-Exit codes: 0 done, 1 the move was cancelled, 2 invalid argument, 3 only some moves were done, 4 no such account or partition, 5 not
-possible in the current state or not confirmed, 6 token not accepted, 7 the server or a partition is unavailable.";
+Exit codes: 0 done, 1 the move was cancelled, 2 invalid argument, 3 only some moves were done, 4 no such partition or account name,
+5 not possible in the current state or not confirmed, 6 token not accepted, 7 the server or a partition is unavailable.";
 
 #[derive(Debug, Parser)]
 struct Arguments {
@@ -41,12 +41,12 @@ enum Verb {
     /// Adds empty partitions, which new accounts go to. A partition cannot be removed.
     Add {
         /// Number of partitions to add.
-        #[arg(long, default_value_t = 1, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+        #[arg(long, default_value_t = 1, value_name = "N", value_parser = at_least_one)]
         count: u32,
     },
     /// Moves an account to another partition while it is in use.
     Move {
-        /// The account, by number or name.
+        /// The account, by number or name. A number that nobody uses yet is placed in advance.
         account: String,
         /// Number of the partition to move it to.
         #[arg(long, value_name = "N")]
@@ -114,6 +114,12 @@ fn perform(Arguments { verb, access }: &Arguments) -> Result<String, Failure> {
         true => with_schema(schema, document),
         false => text(&document),
     })
+}
+
+/// The upper limit is left to the server, which knows how many partitions there are.
+fn at_least_one(text: &str) -> Result<u32, &'static str> {
+    let count = text.parse::<u32>().ok().filter(|count| *count > 0);
+    count.ok_or("expected a number of partitions, at least 1")
 }
 
 fn explained(failure: Failure) -> Failure {

@@ -115,7 +115,14 @@ fn one_account_is_moved(deployment: &Deployment, shell: &Shell, account: &Accoun
     let there = format!("partition move {name} --to {to}");
     let back = format!("partition move {number} --to {from}");
     shell.fails(&words("partition move nobody --to 1"), 4, "nobody")?;
-    shell.fails(&["partition", "move", name, "--to", "9"], 4, "partition")?;
+    shell.fails(
+        &["partition", "move", name, "--to", "9"],
+        4,
+        "holdfast partition list",
+    )?;
+    shell.fails(&words("partition add --count 5000"), 2, "a smaller --count")?;
+    let (text, code) = shell.run(&words("partition add --count 0"))?;
+    ensure!(code == 2 && text.contains("at least 1"), "{code}: {text}");
     shell.fails(&words(&back), 5, "partition")?;
     shell.fails(
         &words("redis accept-loss --partition 1 --yes"),
