@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 
 use crate::accounts::{Accounts, Home};
+use crate::content::Content;
 use crate::directory::{Directory, state_name};
 use crate::error::Error;
 use crate::frame::Source;
@@ -37,6 +38,8 @@ pub struct Gathering<'a> {
     homes: BTreeMap<u32, BTreeMap<u64, Home>>,
     /// The other parts, each with the accounts that it is known to have whole.
     others: BTreeMap<u32, (Part, BTreeSet<u64>)>,
+    /// The contents of the part that was last taken of each partition.
+    listed: BTreeMap<u32, Vec<Content>>,
     misfits: BTreeMap<u32, u32>,
     moved: Moved,
 }
@@ -64,6 +67,7 @@ impl Directory {
             first: None,
             homes: BTreeMap::new(),
             others: BTreeMap::new(),
+            listed: BTreeMap::new(),
             misfits: BTreeMap::new(),
             moved: Moved::default(),
         })
@@ -95,18 +99,19 @@ impl Gathering<'_> {
         let received = self
             .directory
             .receive(answer, name, Some(wanted), &self.packs, progress)?;
-        let (mut part, moved, accounts) = match received {
+        let (mut part, moved, accounts, listed) = match received {
             Received::Again(wider) => {
                 self.wanted.insert(partition, wider);
                 return Ok(());
             }
-            Received::Part(part, moved, accounts) => (*part, moved, accounts),
+            Received::Part(part, moved, accounts, listed) => (*part, moved, accounts, listed),
         };
         let unnamed = || Source::Server.damaged(0, "it is not that of a partition");
         part.through = accounts.ids.ok_or_else(unnamed)?.through;
         part.partition = partition;
         self.directory.add_new_packs(&mut self.packs)?;
         self.wanted.insert(partition, Wanted::new(part.through));
+        self.listed.insert(partition, listed);
         self.moved.contents += moved.contents;
         self.moved.bytes += moved.bytes;
         if partition != FIRST {
@@ -166,8 +171,22 @@ impl Gathering<'_> {
     pub fn finish(self, source: &str) -> Result<Finished, Error> {
         assert!(self.next_request().is_none(), "a backup has all its parts");
         let first = self.first.expect("no request is left");
-        let others = self.others.into_values().map(|(part, _)| part).collect();
+        let mut others = Vec::from_iter(self.others.into_values().map(|(part, _)| part));
+        count_once(&mut others, self.listed);
         let manifest = Manifest::of_partitions(self.id, source, first, others);
         self.directory.finish(manifest, self.moved)
+    }
+}
+
+/// Takes the contents that an earlier part has out of the figures of a part. Source and target of a move both have those of its account.
+fn count_once(others: &mut [Part], mut listed: BTreeMap<u32, Vec<Content>>) {
+    let mut counted = BTreeSet::from_iter(listed.remove(&FIRST).unwrap_or_default());
+    for part in others {
+        for content in listed.remove(&part.partition).unwrap_or_default() {
+            if !counted.insert(content) {
+                part.contents -= 1;
+                part.content_bytes -= u64::from(content.bytes);
+            }
+        }
     }
 }

@@ -44,7 +44,7 @@ pub struct Part {
     pub(crate) through: u64,
     /// The wall time of the last entry, in milliseconds since 1970.
     pub wall_millis: u64,
-    /// Contents of messages in it.
+    /// Contents of messages in it that no earlier part has.
     pub contents: u64,
     /// Bytes of them.
     pub content_bytes: u64,

@@ -85,6 +85,11 @@ impl Plan {
         (self.needed.len() as u64, bytes)
     }
 
+    /// Returns all contents, each once.
+    pub(crate) fn into_needed(self) -> Vec<Content> {
+        self.needed
+    }
+
     /// Takes note that a content has come, which may be in an earlier pack too. Returns false if it is not needed.
     pub(crate) fn came(&mut self, content: &Content) -> bool {
         let place = self.find(content).filter(|place| self.needed[*place] == *content);

@@ -39,8 +39,8 @@ pub struct Finished {
 
 /// What came of the answer for one partition.
 pub(crate) enum Received {
-    /// Its files are all there.
-    Part(Box<Part>, Moved, Accounts),
+    /// Its files are all there, with these contents.
+    Part(Box<Part>, Moved, Accounts, Vec<Content>),
     /// Contents are missing that were not asked for.
     Again(Wanted),
 }
@@ -66,7 +66,7 @@ impl Directory {
     ) -> Result<Taken, Error> {
         match self.receive(answer, state_name(id, 0), None, &self.packs()?, progress)? {
             Received::Again(Wanted { after, .. }) => Ok(Taken::Again { after }),
-            Received::Part(part, moved, _) => {
+            Received::Part(part, moved, ..) => {
                 let manifest = Manifest::new(id, source, *part);
                 self.finish(manifest, moved).map(Taken::Backup)
             }
@@ -132,7 +132,12 @@ impl Directory {
             state: state.keep(&self.root, begin.entry)?,
             packs: kept.into_iter().chain(fresh).collect(),
         };
-        Ok(Received::Part(Box::new(part), moved, accounts))
+        Ok(Received::Part(
+            Box::new(part),
+            moved,
+            accounts,
+            plan.into_needed(),
+        ))
     }
 
     /// Makes a backup count whose files are all there, and removes what no backup needs.

@@ -219,6 +219,20 @@ fn parts_that_a_move_has_outdated_are_taken_again() {
 }
 
 #[test]
+fn an_account_that_is_being_copied_counts_once() {
+    for target in [0, 2] {
+        let (root, mut deployment) = (tempfile::tempdir().unwrap(), Deployment::new());
+        let copy = deployment.partitions[1].contents.clone();
+        deployment.partitions[target].contents.extend(copy);
+        deployment.partitions[target].marks.insert(1, false);
+        let (finished, _) = deployment.back_up(root.path(), "a", |_, _| {}).unwrap();
+        let manifest = finished.manifest;
+        assert_eq!((manifest.contents(), manifest.content_bytes()), (3, 15));
+        assert_eq!(restore(root.path(), "a"), deployment.contents());
+    }
+}
+
+#[test]
 fn a_copy_that_the_new_home_has_lost_makes_no_backup() {
     let (root, mut deployment) = (tempfile::tempdir().unwrap(), Deployment::new());
     *deployment.home(1) = Home {

@@ -144,13 +144,14 @@ fn created_text(manifest: &Manifest, moved: Moved) -> String {
         true => format!(" of {} partitions", manifest.parts().count()),
         false => String::new(),
     };
+    // The bodies of an account that moves may be sent by both of its partitions.
     format!(
         "backup {}{of}: {} message bodies ({}), {} of them new ({})",
         manifest.id,
         manifest.contents(),
         size(manifest.content_bytes()),
-        moved.contents,
-        size(moved.bytes)
+        moved.contents.min(manifest.contents()),
+        size(moved.bytes.min(manifest.content_bytes()))
     )
 }
 
