@@ -11,7 +11,7 @@ use crate::cluster::LIMIT;
 use crate::operators::done;
 use crate::redis::fleet::{eventually, in_parallel, list};
 
-const ENDED: [&str; 2] = ["done", "cancelled"];
+pub(super) const ENDED: [&str; 2] = ["done", "cancelled"];
 
 /// Sends 12 MB, which take many steps to copy, and returns the bodies in sorted order.
 fn fill(account: &Account, instance: &Server) -> Result<Vec<String>> {
@@ -43,7 +43,12 @@ fn wait_for_copying(deployment: &Deployment, id: u64) -> Result<()> {
 }
 
 /// Checks that the account is in this partition, and that the partitions have so many queues.
-fn check_home(deployment: &Deployment, account: &Account, home: usize, queues: &[u64]) -> Result<()> {
+pub(super) fn check_home(
+    deployment: &Deployment,
+    account: &Account,
+    home: usize,
+    queues: &[u64],
+) -> Result<()> {
     eventually(|| {
         let rows = deployment.partitions()?;
         let counted = rows.iter().map(|row| row["queues"].as_u64());

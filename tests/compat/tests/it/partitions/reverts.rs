@@ -1,0 +1,52 @@
+//! The target loses its copy after the switch and before the source is dropped, so the source serves the account again.
+
+use anyhow::{Result, ensure};
+use compat::Redis;
+
+use super::account::Account;
+use super::deployment::{Deployment, launch};
+use super::gate::Gate;
+use super::loss::{lose_unsaved_log, save_log};
+use super::moves::{ENDED, check_home};
+
+const BODIES: [&str; 3] = ["one", "three", "two"];
+
+/// Checks that the move is taken back, and that the source has all messages and takes new ones.
+fn check_reverted(deployment: &Deployment, account: &Account, id: u64) -> Result<()> {
+    let ended = deployment.wait_for_move(id, &ENDED)?;
+    ensure!(
+        ended["state"] == "cancelled" && ended["reason"] == "the shard of the target has lost the copy",
+        "{ended}"
+    );
+    check_home(deployment, account, 0, &[1, 0])?;
+    let instance = &deployment.instances[0];
+    account.send(instance, &["written later"])?;
+    let mut found = account.drain(instance)?;
+    // A send that got 503 may have been stored before it was repeated.
+    found.dedup();
+    ensure!(found == ["one", "three", "two", "written later"], "{found:?}");
+    Ok(())
+}
+
+#[test]
+fn a_move_is_taken_back_if_the_target_forgets_its_copy() -> Result<()> {
+    let redis = Redis::start(&[])?;
+    let gate = Gate::start(&redis)?;
+    let mut deployment = Deployment::start(launch(&gate.url()), 1, 2)?;
+    let [account] = deployment.accounts()?;
+    account.send(&deployment.instances[0], &BODIES)?;
+    save_log(&redis)?;
+    let id = gate.move_until_switch(&deployment, &account)?;
+    lose_unsaved_log(&redis, &mut deployment)?;
+    check_reverted(&deployment, &account, id)?;
+
+    // What is left of that move does not hinder the next.
+    account.send(&deployment.instances[0], &["moves"])?;
+    deployment.settle()?;
+    let moved = deployment.wait_for_move(deployment.start_move(&account, 1)?, &ENDED)?;
+    ensure!(moved["state"] == "done", "{moved}");
+    let mut found = account.drain(&deployment.instances[0])?;
+    found.dedup();
+    ensure!(found == ["moves"], "{found:?}");
+    Ok(())
+}
