@@ -5,12 +5,20 @@ use compat::{Launch, Server};
 use serde_json::{Value, json};
 
 use super::account::{Account, QUEUE};
-use crate::operators::{self, done};
+use crate::operators::{self, TOKEN, done};
 use crate::redis::fleet::{eventually, list};
+use crate::verbs::Shell;
 
 /// Returns a start over this Redis, with the operators' token and no keys.
 pub(super) fn launch(url: &str) -> Launch {
     operators::launch().variable("HOLDFAST_REDIS_URL", url)
+}
+
+/// Returns a command line that has the operators' token.
+pub(super) fn operator(instance: &Server) -> Shell {
+    let mut shell = Shell::of(instance);
+    shell.variables.push(("HOLDFAST_ADMIN_TOKEN", TOKEN.to_owned()));
+    shell
 }
 
 pub(super) struct Deployment {

@@ -2,12 +2,14 @@
 
 use anyhow::{Result, ensure};
 use compat::Redis;
+use serde_json::json;
 
-use super::account::Account;
-use super::deployment::{Deployment, launch};
+use super::account::{Account, QUEUE};
+use super::deployment::{Deployment, launch, operator};
 use super::gate::Gate;
 use super::loss::{lose_unsaved_log, save_log};
 use super::moves::{ENDED, check_home};
+use crate::redis::fleet::eventually;
 
 const BODIES: [&str; 3] = ["one", "three", "two"];
 
@@ -49,4 +51,30 @@ fn a_move_is_taken_back_if_the_target_forgets_its_copy() -> Result<()> {
     found.dedup();
     ensure!(found == ["moves"], "{found:?}");
     Ok(())
+}
+
+#[test]
+fn a_move_is_taken_back_when_the_loss_of_the_target_is_accepted() -> Result<()> {
+    let redis = Redis::start(&[])?;
+    let gate = Gate::start(&redis)?;
+    let mut deployment = Deployment::start(launch(&gate.url()), 1, 2)?;
+    let [account] = deployment.accounts()?;
+    account.send(&deployment.instances[0], &BODIES)?;
+    let id = gate.move_until_switch(&deployment, &account)?;
+    lose_unsaved_log(&redis, &mut deployment)?;
+    eventually(|| {
+        let rows = deployment.partitions()?;
+        ensure!(rows[1]["reason"].to_string().contains("accept-loss"), "{rows:?}");
+        Ok(())
+    })?;
+
+    // The shard's data may still come back, so nothing is decided before the operator has.
+    let instance = &deployment.instances[0];
+    let input = json!({ "QueueUrl": QUEUE, "VisibilityTimeout": 0 });
+    let refusal = account.sqs(instance).refused("ReceiveMessage", input)?;
+    ensure!(refusal.status == 503, "{refusal:?}");
+    deployment.wait_for_move(id, &["switched"])?;
+
+    operator(instance).done(&["redis", "accept-loss", "--partition", "1", "--yes"])?;
+    check_reverted(&deployment, &account, id)
 }
