@@ -62,6 +62,11 @@ impl Gate {
         })?;
         Ok(id)
     }
+
+    /// Lets the move go on.
+    pub(super) fn open(&self) {
+        *lock(&self.state) = State::Open;
+    }
 }
 
 fn serve(client: &TcpStream, to: SocketAddr, state: &Mutex<State>) -> io::Result<()> {

@@ -11,6 +11,7 @@ mod moves;
 mod operators;
 mod outages;
 mod relaying;
+mod repairs;
 mod reverts;
 mod verbs;
 mod writer;
