@@ -13,5 +13,6 @@ mod outages;
 mod relaying;
 mod repairs;
 mod reverts;
+mod upgrade;
 mod verbs;
 mod writer;
