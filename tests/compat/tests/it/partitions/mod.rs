@@ -13,6 +13,7 @@ mod outages;
 mod relaying;
 mod repairs;
 mod reverts;
+mod sentinel;
 mod upgrade;
 mod verbs;
 mod writer;
