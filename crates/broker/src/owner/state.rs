@@ -139,6 +139,8 @@ pub struct Owner<R> {
     pub(super) ticker: Ticker,
     /// The accounts as the first partition has them; none in that one.
     pub(super) accounts: Option<Arc<Tenants>>,
+    /// Whether this is another partition than the first, and has no id space.
+    pub(crate) lacks_id_space: bool,
 }
 
 impl<R> Owner<R> {
@@ -179,6 +181,7 @@ impl<R> Owner<R> {
             job_log: JobLog::default(),
             ticker: Ticker::default(),
             accounts: None,
+            lacks_id_space: false,
         }
     }
 

@@ -138,6 +138,8 @@ impl<R> Owner<R> {
         let done = match request {
             // Before any queue is looked for: one that lives in another partition is not missing.
             _ if self.is_elsewhere(request.account()) => elsewhere(),
+            // A log that was lost is founded again in a moment. Until then it would give out the ids of the first partition.
+            _ if self.lacks_id_space && request.creates() => elsewhere(),
             Request::Write(write) => match self.command(write) {
                 Ok(command) => return self.push_bounded(command, reply, encoder, turn),
                 Err(refused) => refused,

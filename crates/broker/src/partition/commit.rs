@@ -86,7 +86,9 @@ impl Committer {
     /// Makes a batch of what waits. Returns whether there is one.
     fn batch(&mut self, now: Now) -> bool {
         self.look_at_term();
-        if self.handle.id() != PartitionId::FIRST && self.owner.partition().has_schedules() {
+        let is_first = self.handle.id() == PartitionId::FIRST;
+        self.owner.lacks_id_space = !is_first && !self.owner.partition().is_founded();
+        if !is_first && self.owner.partition().has_schedules() {
             // The schedules of a suspended account do not tick.
             self.owner
                 .set_accounts(self.handle.resources.directory.accounts());

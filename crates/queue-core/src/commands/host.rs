@@ -174,8 +174,9 @@ impl Partition {
         if self.hosting.root.id_space == id_space {
             return Ok(());
         }
-        // It has given out ids of another space, or is the first partition.
-        if self.hosting.is_used || self.last_queue != QueueId(0) {
+        // It has given out ids of another space, or is the first partition. Marks alone do not count: a log that was lost can get
+        // the last step of a move before it is founded again.
+        if self.last_queue != QueueId(0) || self.operations.placement.count() > 1 {
             return Err(PlacementError::Changed);
         }
         (self.hosting.is_used, self.hosting.root.id_space) = (true, id_space);

@@ -345,6 +345,7 @@ fn ids_are_apart_in_each_partition() {
     assert_eq!(host.change(found(4)), Err(PlacementError::Changed.into()));
     assert_eq!(host.partition.clock(), Timestamp::ZERO);
     let mut new = Host::new(0, 0);
+    new.step(account(1), 1, TransferStep::Drop).unwrap();
     new.change(found(4)).unwrap();
     assert_eq!(new.partition.clock().as_millis(), 9_000);
 }
