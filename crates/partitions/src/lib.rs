@@ -9,6 +9,7 @@ mod keeper;
 mod mover;
 mod plan;
 mod rebalance;
+mod recovery;
 mod repair;
 
 pub use keeper::keep;

@@ -13,8 +13,10 @@ use queue_core::{
 };
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep_until};
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 use types::PartitionId;
+
+use crate::recovery::follow_marks;
 
 /// What one command carries, so that the target's other accounts wait for no more than that.
 const PIECE_BYTES: usize = 512 << 10;
@@ -76,7 +78,7 @@ fn is(error: &BrokerError, refusal: PlacementError) -> bool {
 /// Carries a move on from wherever it stands, until it has ended.
 pub(crate) async fn carry_out(broker: &Broker, id: u64) {
     let (mut failures, mut pause) = (0, None);
-    while let Some(stands) = broker.placement().moves.get(&id).cloned() {
+    while let Some(stands) = next_phase(broker, id).await {
         let mut mover = Mover { broker, stands };
         let phase = mover.stands.phase;
         let done = match phase {
@@ -104,6 +106,17 @@ pub(crate) async fn carry_out(broker: &Broker, id: u64) {
             sleep_until(Instant::now() + RETRY_AFTER).await;
         }
     }
+}
+
+/// Returns where a move stands, once the table is not behind its source and target.
+async fn next_phase(broker: &Broker, id: u64) -> Option<AccountMove> {
+    let stands = || broker.placement().moves.get(&id).cloned();
+    let account = stands().filter(|one| one.ended.is_none())?.account;
+    // The account may be paused, so a partition that is away is not waited for.
+    if let Err(reason) = follow_marks(broker, account).await {
+        debug!(id, %reason, "the table was not compared with the marks of a move");
+    }
+    stands()
 }
 
 struct Mover<'a> {

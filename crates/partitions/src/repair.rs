@@ -5,6 +5,8 @@ use queue_core::{HostChange, MarkState, PlacementError, QueueError, TransferStep
 use tracing::{error, warn};
 use types::{PartitionId, TenantId};
 
+use crate::recovery::follow_marks;
+
 /// Lets a partition serve the accounts that the table has there, and that no move is responsible for any more.
 pub(crate) async fn reopen_accounts(broker: &Broker, partition: PartitionId) -> Result<(), BrokerError> {
     let state = broker.in_partition(partition)?.state().await?;
@@ -18,25 +20,35 @@ pub(crate) async fn reopen_accounts(broker: &Broker, partition: PartitionId) -> 
         return Ok(());
     }
     broker.has_caught_up().await?;
-    let placement = broker.placement();
     for account in closed {
-        if placement.home(account) == partition && placement.running_move(account).is_none() {
+        let epoch_if_due = || {
+            let placement = broker.placement();
             // A move that starts from now on has a later epoch.
-            reopen(broker, partition, account, placement.epoch).await?;
+            (placement.home(account) == partition && placement.running_move(account).is_none())
+                .then_some(placement.epoch)
+        };
+        if epoch_if_due().is_none() {
+            continue;
+        }
+        // It may be the table that has lost the end of its log.
+        let compared = follow_marks(broker, account).await;
+        if let Some(epoch) = epoch_if_due() {
+            reopen(broker, (partition, account, epoch), compared).await?;
         }
     }
     Ok(())
 }
 
+/// `compared` says whether all other partitions have answered that they do not have the account.
 async fn reopen(
     broker: &Broker,
-    partition: PartitionId,
-    account: TenantId,
-    epoch: u64,
+    (partition, account, epoch): (PartitionId, TenantId, u64),
+    compared: Result<(), BrokerError>,
 ) -> Result<(), BrokerError> {
     let take = |step| broker.host(partition, HostChange::Transfer { account, epoch, step });
     match take(TransferStep::Open).await {
         Err(BrokerError::Queue(QueueError::Placement(PlacementError::NotAdopted))) => {
+            compared?;
             take(TransferStep::Begin).await?;
             take(TransferStep::Adopt { bytes: 0 }).await?;
             take(TransferStep::Open).await?;

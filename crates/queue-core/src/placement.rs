@@ -163,6 +163,18 @@ pub enum PlacementChange {
         /// How long the account was paused.
         pause_millis: Option<u64>,
     },
+    /// Catches up with the marks of an account, after the first partition has lost the end of its log. A new home gets the account by a
+    /// move that has switched; otherwise a move that runs only gets a new epoch.
+    Recover {
+        /// The account.
+        account: TenantId,
+        /// The last epoch of the table before the marks were read. Refused otherwise: a move may have changed them since.
+        known: u64,
+        /// The partition that has the account.
+        home: PartitionId,
+        /// The latest epoch of the marks.
+        epoch: u64,
+    },
 }
 
 /// Why a change of the table, or a step of a move, was refused.

@@ -49,6 +49,7 @@ impl<R> Owner<R> {
             Read::Schedule { key, name } => self.show_schedule(&key, name),
             Read::Schedules { key, after, max } => self.list_schedules(&key, after, max),
             Read::LastEntry | Read::LastEntryFor { .. } => Reply::LastEntry(self.index),
+            Read::Mark { tenant } => Reply::Mark(self.partition.marks().get(&tenant).copied()),
             Read::RequireEmpty { tenant } => match self.partition.queues_and_topics(tenant) {
                 (_, 0) => Reply::Done,
                 _ => Reply::Refused(QueueError::TenantHasQueues),
@@ -122,6 +123,7 @@ impl<R> Owner<R> {
             | Read::LastEntry
             | Read::LastEntryFor { .. }
             | Read::RequireEmpty { .. }
+            | Read::Mark { .. }
             | Read::Settle => Reply::Done,
         };
         turn.replies.push((reply, answer));

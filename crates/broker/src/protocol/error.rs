@@ -86,7 +86,8 @@ impl From<Reply> for BrokerError {
             | Reply::State(_)
             | Reply::Messages(_)
             | Reply::Clock(_)
-            | Reply::LastEntry(_) => Self::Unknown,
+            | Reply::LastEntry(_)
+            | Reply::Mark(_) => Self::Unknown,
         }
     }
 }

@@ -8,7 +8,7 @@ use job_core::{Job, JobId, Picture, Word};
 use journal::File;
 use queue_core::{
     AttributeChange, Command, Counters, Delivery, Enqueued, HostChange, JobAnswer, JobSummary, LimitsStatus,
-    MessageView, MoveTask, OperatorChange, PartitionSnapshot, PeekOptions, Published, QueueAttributes,
+    Mark, MessageView, MoveTask, OperatorChange, PartitionSnapshot, PeekOptions, Published, QueueAttributes,
     QueueError, QueueView, ScheduleAnswer, SchedulePage, TopicStep, TransferStep,
 };
 use tokio::sync::oneshot;
@@ -164,6 +164,10 @@ pub enum Read {
     },
     /// Refused if the account has a queue or a topic.
     RequireEmpty {
+        tenant: TenantId,
+    },
+    /// The mark of an account, served or not.
+    Mark {
         tenant: TenantId,
     },
 }
@@ -355,7 +359,7 @@ impl Read {
             Self::ListQueues { tenant, .. }
             | Self::LastEntryFor { tenant }
             | Self::RequireEmpty { tenant } => Some(*tenant),
-            Self::LastEntry | Self::Settle => None,
+            Self::LastEntry | Self::Settle | Self::Mark { .. } => None,
         }
     }
 }
@@ -505,6 +509,7 @@ pub enum Reply {
     Messages(Option<(QueueId, Vec<MessageView>)>),
     Clock(Timestamp),
     LastEntry(LogIndex),
+    Mark(Option<Mark>),
     Refused(QueueError),
     /// It may have happened or not, and may still happen: the client has to ask again.
     Unknown,
@@ -564,6 +569,7 @@ answers! {
     Messages: Option<(QueueId, Vec<MessageView>)>,
     Clock: Timestamp,
     LastEntry: LogIndex,
+    Mark: Option<Mark>,
 }
 
 impl Reply {

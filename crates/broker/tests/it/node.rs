@@ -270,6 +270,7 @@ pub(crate) fn received(reply: Reply) -> Vec<Taken> {
         | Reply::Queues(_)
         | Reply::State(_)
         | Reply::LastEntry(_)
+        | Reply::Mark(_)
         | Reply::ReceivedAfter { .. }
         | Reply::Refused(_)
         | Reply::Unknown

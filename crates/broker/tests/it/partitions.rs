@@ -572,7 +572,12 @@ fn what_partitions_ask_of_each_other_is_read_back() {
         Command::Host(Box::new(staging)),
     ];
     let writes = commands.map(|command| Request::Write(Write { key: None, command }));
-    let reads = [Read::LastEntryFor { tenant }, Read::RequireEmpty { tenant }].map(Request::Read);
+    let reads = [
+        Read::LastEntryFor { tenant },
+        Read::RequireEmpty { tenant },
+        Read::Mark { tenant },
+    ]
+    .map(Request::Read);
     for request in writes.into_iter().chain(reads) {
         assert_eq!(decode_request(&encode_request(&request)), Ok(request));
     }
@@ -580,7 +585,11 @@ fn what_partitions_ask_of_each_other_is_read_back() {
         QueueError::Elsewhere,
         QueueError::Placement(PlacementError::Stale),
     ];
-    for reply in refusals.map(Reply::Refused) {
+    for reply in refusals
+        .map(Reply::Refused)
+        .into_iter()
+        .chain([Reply::Mark(None)])
+    {
         assert_eq!(decode_reply(&encode_reply(&reply)), Ok(reply));
     }
 }

@@ -12,6 +12,9 @@ use crate::{
     Placement, PlacementChange, PlacementError, QueueError,
 };
 
+/// The latest epoch that a command may name, so that counting on from it cannot overflow.
+const EPOCH_MAX: u64 = u64::MAX / 2;
+
 pub(super) fn apply(
     partition: &mut Partition,
     context: Context,
@@ -85,6 +88,10 @@ fn change_table(
             epoch,
             pause_millis,
         } => finish(table, (*id, *epoch), *pause_millis, now).map(|()| None),
+        PlacementChange::Recover { known, .. } if *known != table.epoch => Err(PlacementError::Changed),
+        PlacementChange::Recover {
+            account, home, epoch, ..
+        } => recover(table, *account, (*home, *epoch), now).map(|()| None),
     }
 }
 
@@ -197,6 +204,30 @@ fn finish(
         table.moves.remove(&old);
     }
     Ok(())
+}
+
+fn recover(
+    table: &mut Placement,
+    account: TenantId,
+    (home, epoch): (PartitionId, u64),
+    now: WallTime,
+) -> Result<(), PlacementError> {
+    if !table.is_ready(home) {
+        return Err(PlacementError::NoSuchPartition);
+    }
+    if epoch > EPOCH_MAX {
+        return Err(PlacementError::Changed);
+    }
+    table.epoch = table.epoch.max(epoch) + 1;
+    let from = table.home(account);
+    let running = table.running_move(account).map(|one| (one.id, one.phase));
+    if from == home {
+        return running.map_or(Ok(()), |(id, phase)| table.enter_phase(id, phase).map(drop));
+    }
+    let id = running.map_or_else(|| start(table, account, home, now), |(id, _)| Ok(id))?;
+    let one = table.moves.get_mut(&id).ok_or(PlacementError::NoSuchMove)?;
+    (one.from, one.to, one.reason) = (from, home, None);
+    table.enter_phase(id, MovePhase::Switched).map(drop)
 }
 
 impl Placement {

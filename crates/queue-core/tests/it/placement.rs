@@ -45,6 +45,7 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
                 pause_millis,
             },
         ),
+        ("place-recover", recover(id, 2, epoch)),
     ];
     changes
         .map(|(name, change)| (name, Command::Place(Box::new(change))))
@@ -81,6 +82,16 @@ fn finish(id: u64, epoch: u64) -> PlacementChange {
         id,
         epoch,
         pause_millis,
+    }
+}
+
+fn recover(known: u64, home: u32, epoch: u64) -> PlacementChange {
+    let (account, home) = (account(1), PartitionId(home));
+    PlacementChange::Recover {
+        account,
+        known,
+        home,
+        epoch,
     }
 }
 
@@ -258,6 +269,38 @@ fn a_cancelled_or_reverted_move_leaves_the_account_at_its_source() {
         );
         assert!(first.partition.serves(account(1)));
     }
+}
+
+#[test]
+fn a_table_that_is_behind_follows_the_marks() {
+    let mut first = first();
+    let running = |first: &mut Host| {
+        first.check();
+        let one = first.table().running_move(account(1))?;
+        Some((one.from.0, one.to.0, one.phase, one.epoch))
+    };
+    assert_eq!(first.place(recover(1, 1, 20)), Err(PlacementError::Changed));
+    assert_eq!(first.place(recover(0, 1, u64::MAX)), Err(PlacementError::Changed));
+    assert_eq!(
+        first.place(recover(0, 3, 20)),
+        Err(PlacementError::NoSuchPartition)
+    );
+
+    first.place(recover(0, 0, 20)).unwrap();
+    assert_eq!((first.table().epoch, running(&mut first)), (21, None));
+    let id = first.place(start(1, 1)).unwrap();
+    first.place(recover(id, 0, 30)).unwrap();
+    assert_eq!(running(&mut first), Some((0, 1, MovePhase::Copying, 32)));
+
+    // The move that runs has switched in truth, whatever has become of it in the table.
+    let cancelled = first.place(cancel(id)).unwrap();
+    first.place(recover(cancelled, 1, 5)).unwrap();
+    assert_eq!(running(&mut first), Some((0, 1, MovePhase::Switched, 35)));
+    first.place(finish(id, 35)).unwrap();
+
+    first.place(recover(35, 2, 50)).unwrap();
+    assert_eq!(running(&mut first), Some((1, 2, MovePhase::Switched, 53)));
+    assert_eq!(first.table().home(account(1)), PartitionId(2));
 }
 
 #[test]

@@ -4,7 +4,9 @@
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use queue_core::{Command, HostChange, Operations, OperatorChange, PlacementChange, QueueError, Quotas};
+use queue_core::{
+    Command, HostChange, Mark, Operations, OperatorChange, PlacementChange, QueueError, Quotas,
+};
 use tokio::time::timeout;
 use tracing::warn;
 use types::{PartitionId, TenantId};
@@ -37,6 +39,12 @@ impl Broker {
     pub async fn host(&self, id: PartitionId, change: HostChange) -> Result<(), BrokerError> {
         let reply = self.write_in(id, Command::Host(Box::new(change))).await?;
         Ok(<()>::of(reply)?)
+    }
+
+    /// Returns the mark that a partition has for an account, whether this node holds it or not.
+    pub async fn mark(&self, id: PartitionId, tenant: TenantId) -> Result<Option<Mark>, BrokerError> {
+        let reply = self.ask_owner(id, Request::Read(Read::Mark { tenant })).await?;
+        Ok(Answer::of(reply)?)
     }
 
     fn write_in(&self, id: PartitionId, command: Command) -> BoxFuture<'_, Result<Reply, BrokerError>> {

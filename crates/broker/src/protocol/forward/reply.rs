@@ -48,6 +48,8 @@ mod kind {
     pub(super) const LIMITS: u8 = 23;
     pub(super) const SCHEDULE: u8 = 24;
     pub(super) const SCHEDULES: u8 = 25;
+    /// From [`PARTITIONS_LEVEL`](queue_core::PARTITIONS_LEVEL) on.
+    pub(super) const MARK: u8 = 26;
     /// Never decoded: what a node shows of itself.
     pub(super) const NONE: u8 = 0;
 }
@@ -89,6 +91,7 @@ fn kind_of(reply: &Reply) -> u8 {
         Reply::Throttled(_) => kind::THROTTLED,
         Reply::NotLeader { .. } => kind::NOT_LEADER,
         Reply::LastEntry(_) => kind::LAST_ENTRY,
+        Reply::Mark(_) => kind::MARK,
     }
 }
 
@@ -141,6 +144,7 @@ pub fn encode_reply(reply: &Reply) -> Vec<u8> {
             put_postcard(out, &jobs);
         }
         Reply::LastEntry(index) => put_u64(out, index.0),
+        Reply::Mark(mark) => put_postcard(out, mark),
         Reply::Tasks(tasks) => put_postcard(out, tasks),
         Reply::Page(page) => {
             put_length(out, page.names.len());
@@ -201,6 +205,7 @@ pub fn decode_reply(bytes: &[u8]) -> Result<Reply, DecodeError> {
         kind::ENTRIES => Reply::Entries(results(&mut decoder, |_| Ok(()))?),
         kind::MOVED => Reply::Moved(decoder.u64()?),
         kind::LAST_ENTRY => Reply::LastEntry(LogIndex(decoder.u64()?)),
+        kind::MARK => Reply::Mark(postcard(&mut decoder)?),
         kind::TASKS => Reply::Tasks(postcard(&mut decoder)?),
         kind::PAGE => Reply::Page(QueuePage {
             names: repeat(&mut decoder, queue_name)?,

@@ -46,9 +46,10 @@ mod kind {
     pub(super) const SHOW_LIMITS: u8 = 34;
     pub(super) const FIND_SCHEDULE: u8 = 36;
     pub(super) const LIST_SCHEDULES: u8 = 37;
-    /// These two from [`PARTITIONS_LEVEL`](queue_core::PARTITIONS_LEVEL) on.
+    /// These three from [`PARTITIONS_LEVEL`](queue_core::PARTITIONS_LEVEL) on.
     pub(super) const LAST_ENTRY_FOR: u8 = 38;
     pub(super) const REQUIRE_EMPTY: u8 = 39;
+    pub(super) const MARK: u8 = 40;
     /// Added to the kind of a command in an entry, for those that have none of their own here.
     pub(super) const COMMAND: u8 = 128;
     /// Never decoded: what a node keeps to itself.
@@ -142,6 +143,7 @@ fn kind_of(request: &Request) -> u8 {
         Request::Read(Read::Settle) => kind::SETTLE,
         Request::Read(Read::LastEntryFor { .. }) => kind::LAST_ENTRY_FOR,
         Request::Read(Read::RequireEmpty { .. }) => kind::REQUIRE_EMPTY,
+        Request::Read(Read::Mark { .. }) => kind::MARK,
         Request::FollowClock { .. }
         | Request::Look(_)
         | Request::Cancel { .. }
@@ -186,6 +188,7 @@ pub fn decode_request(bytes: &[u8]) -> Result<Request, DecodeError> {
         | kind::SETTLE
         | kind::LAST_ENTRY_FOR
         | kind::REQUIRE_EMPTY
+        | kind::MARK
         | kind::FIND_SCHEDULE
         | kind::LIST_SCHEDULES
         | kind::FIND_JOB
@@ -255,7 +258,9 @@ fn put_read(out: &mut Vec<u8>, read: &Read) {
             put_postcard(out, &(key, id));
             put_duration(out, wait);
         }
-        Read::LastEntryFor { tenant } | Read::RequireEmpty { tenant } => put_postcard(out, tenant),
+        Read::LastEntryFor { tenant } | Read::RequireEmpty { tenant } | Read::Mark { tenant } => {
+            put_postcard(out, tenant)
+        }
         Read::LastEntry | Read::Settle => {}
     }
 }
@@ -319,6 +324,7 @@ fn read(kind: u8, decoder: &mut Decoder<'_>) -> Result<Read, DecodeError> {
         kind::SETTLE => Read::Settle,
         kind::LAST_ENTRY_FOR => postcard(decoder).map(|tenant| Read::LastEntryFor { tenant })?,
         kind::REQUIRE_EMPTY => postcard(decoder).map(|tenant| Read::RequireEmpty { tenant })?,
+        kind::MARK => postcard(decoder).map(|tenant| Read::Mark { tenant })?,
         _ => return Err(unknown(kind)),
     })
 }

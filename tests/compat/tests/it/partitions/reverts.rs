@@ -7,13 +7,13 @@ use serde_json::json;
 use super::account::{Account, QUEUE};
 use super::deployment::{Deployment, launch, operator};
 use super::gate::Gate;
-use super::loss::{lose_unsaved_log, save_log};
+use super::loss::{OTHERS, lose_unsaved_log, save_log};
 use super::moves::{ENDED, check_home};
 use crate::redis::fleet::eventually;
 
 const BODIES: [&str; 3] = ["one", "three", "two"];
 
-/// Checks that the move is taken back, and that the source has all messages and takes new ones.
+/// Checks that the move is taken back, that the source has all messages and takes new ones, and that the account can move again.
 fn check_reverted(deployment: &Deployment, account: &Account, id: u64) -> Result<()> {
     let ended = deployment.wait_for_move(id, &ENDED)?;
     ensure!(
@@ -27,6 +27,15 @@ fn check_reverted(deployment: &Deployment, account: &Account, id: u64) -> Result
     // A send that got 503 may have been stored before it was repeated.
     found.dedup();
     ensure!(found == ["one", "three", "two", "written later"], "{found:?}");
+
+    // What is left of that move does not hinder the next.
+    account.send(instance, &["moves"])?;
+    deployment.settle()?;
+    let moved = deployment.wait_for_move(deployment.start_move(account, 1)?, &ENDED)?;
+    ensure!(moved["state"] == "done", "{moved}");
+    let mut found = account.drain(instance)?;
+    found.dedup();
+    ensure!(found == ["moves"], "{found:?}");
     Ok(())
 }
 
@@ -37,20 +46,10 @@ fn a_move_is_taken_back_if_the_target_forgets_its_copy() -> Result<()> {
     let mut deployment = Deployment::start(launch(&gate.url()), 1, 2)?;
     let [account] = deployment.accounts()?;
     account.send(&deployment.instances[0], &BODIES)?;
-    save_log(&redis)?;
+    save_log(&redis, OTHERS)?;
     let id = gate.move_until_switch(&deployment, &account)?;
-    lose_unsaved_log(&redis, &mut deployment)?;
-    check_reverted(&deployment, &account, id)?;
-
-    // What is left of that move does not hinder the next.
-    account.send(&deployment.instances[0], &["moves"])?;
-    deployment.settle()?;
-    let moved = deployment.wait_for_move(deployment.start_move(&account, 1)?, &ENDED)?;
-    ensure!(moved["state"] == "done", "{moved}");
-    let mut found = account.drain(&deployment.instances[0])?;
-    found.dedup();
-    ensure!(found == ["moves"], "{found:?}");
-    Ok(())
+    lose_unsaved_log(&redis, OTHERS, &mut deployment)?;
+    check_reverted(&deployment, &account, id)
 }
 
 #[test]
@@ -61,7 +60,7 @@ fn a_move_is_taken_back_when_the_loss_of_the_target_is_accepted() -> Result<()> 
     let [account] = deployment.accounts()?;
     account.send(&deployment.instances[0], &BODIES)?;
     let id = gate.move_until_switch(&deployment, &account)?;
-    lose_unsaved_log(&redis, &mut deployment)?;
+    lose_unsaved_log(&redis, OTHERS, &mut deployment)?;
     eventually(|| {
         let rows = deployment.partitions()?;
         ensure!(rows[1]["reason"].to_string().contains("accept-loss"), "{rows:?}");

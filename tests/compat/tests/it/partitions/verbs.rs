@@ -7,17 +7,11 @@ use compat::{Redis, RedisCluster, Scratch, Server, run_script};
 use serde_json::Value;
 
 use super::account::{Account, QUEUE};
-use super::deployment::{Deployment, launch};
+use super::deployment::{Deployment, launch, operator};
 use crate::documents::{repository, script};
 use crate::operators::TOKEN;
 use crate::redis::fleet::{eventually, list};
 use crate::verbs::Shell;
-
-fn operator(instance: &Server) -> Shell {
-    let mut shell = Shell::of(instance);
-    shell.variables.push(("HOLDFAST_ADMIN_TOKEN", TOKEN.to_owned()));
-    shell
-}
 
 fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()

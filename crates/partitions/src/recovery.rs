@@ -1,0 +1,67 @@
+//! Brings the placement table back in line with the partitions after the first one's Redis has lost the end of its log.
+//!
+//! Such a table sends an account to a partition that it has left, and gives out epochs that the partitions refuse. Their marks know better.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use broker::{Broker, BrokerError};
+use futures_util::future::join_all;
+use queue_core::{Mark, MarkState, PlacementChange};
+use tokio::time::timeout;
+use tracing::warn;
+use types::{PartitionId, TenantId};
+
+/// How long a partition is waited for.
+const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+
+/// Corrects the table if it is behind the marks of an account. Fails if a partition that may know better has not answered.
+pub(crate) async fn follow_marks(broker: &Broker, account: TenantId) -> Result<(), BrokerError> {
+    let table = broker.placement();
+    let (home, running) = (table.home(account), table.running_move(account));
+    let ask = async |id| {
+        let mark = timeout(ANSWER_WITHIN, broker.mark(id, account)).await;
+        (id, mark.unwrap_or(Err(BrokerError::Unavailable(id))))
+    };
+    let own = ask(home).await.1?;
+    let has_left = own.is_some_and(|mark| mark.state == MarkState::Gone);
+    let may_know = |id: &PartitionId| has_left || running.is_none_or(|one| [one.from, one.to].contains(id));
+    let others = table.ids().filter(|id| *id != home && table.is_ready(*id));
+    let answers = join_all(others.filter(may_know).map(ask)).await;
+    let marks = answers
+        .iter()
+        .filter_map(|(id, mark)| Some((*id, (*mark.as_ref().ok()?)?)));
+    let marks = BTreeMap::from_iter(marks.chain(own.map(|mark| (home, mark))));
+
+    let epoch = marks.values().map(|mark| mark.epoch).max().unwrap_or_default();
+    let found = true_home(&marks, home, epoch);
+    // Without a move, the next step is a repair at the table's epoch, which no mark may have yet.
+    let is_behind = running.map_or(epoch >= table.epoch, |one| epoch > one.epoch);
+    if found != home || is_behind {
+        let recover = PlacementChange::Recover {
+            account,
+            known: table.epoch,
+            home: found,
+            epoch,
+        };
+        broker.place(recover).await?;
+    }
+    if found != home {
+        warn!(%account, from = %home, to = %found, "the placement table had lost a move, and follows it again");
+        return Ok(());
+    }
+    answers.into_iter().try_for_each(|(_, mark)| mark.map(drop))
+}
+
+/// Returns the partition that serves an account by the `latest` of its marks, if `home` has stopped serving it. A home that serves it
+/// stays: it may have acknowledged messages since.
+fn true_home(marks: &BTreeMap<PartitionId, Mark>, home: PartitionId, latest: u64) -> PartitionId {
+    let is_closed = |mark: &Mark| matches!(mark.state, MarkState::Frozen | MarkState::Gone);
+    let serving = marks
+        .iter()
+        .find(|(_, mark)| mark.state == MarkState::Serving && mark.epoch == latest);
+    match serving {
+        Some((id, _)) if marks.get(&home).is_some_and(is_closed) => *id,
+        Some(_) | None => home,
+    }
+}
