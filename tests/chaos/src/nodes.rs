@@ -11,6 +11,7 @@ use anyhow::{Context, Result, bail, ensure};
 use compat::{Launch, Random, Scratch, Server, wait_for};
 use serde_json::Value;
 
+use crate::jobs::wait_for_ticks;
 use crate::proxy::Directory;
 use crate::{NODES, Shared};
 
@@ -186,10 +187,11 @@ impl Nodes {
     /// A schedule that passes between such clocks leaves ticks out, as its guide says. So only before this can the history show that a
     /// change of owner loses no tick.
     pub(crate) fn start_at_any_date(&mut self) -> Result<()> {
-        match std::mem::replace(&mut self.starts_at_any_date, true) {
-            true => Ok(()),
-            false => self.shared.fault("clocks wrong after a start", None, || Ok(())),
+        if std::mem::replace(&mut self.starts_at_any_date, true) {
+            return Ok(());
         }
+        wait_for_ticks(&self.shared)?;
+        self.shared.fault("clocks wrong after a start", None, || Ok(()))
     }
 
     /// Waits until all nodes can serve and have a vote: a further one that loses its disk would be one too many.

@@ -8,6 +8,7 @@ use compat::{Random, Redis};
 use history::coverage;
 
 use super::deployment::{Deployment, HEAD, LEASE, TIMEOUT, TTL, WRITTEN_AGAIN, check_logs, until};
+use crate::jobs::TICKS_MIN;
 use crate::proxy::REDIS;
 use crate::{NODES, Plan, Shared, micros};
 
@@ -24,7 +25,7 @@ pub(crate) const WORK: [(&str, u64); 12] = [
     (coverage::JOB_SUCCEEDED, 5),
     (coverage::JOB_RECLAIMED, 1),
     (coverage::JOB_FOLLOWED, 2),
-    (coverage::JOB_TICKED, 5),
+    (coverage::JOB_TICKED, TICKS_MIN),
 ];
 
 /// Keeps Redis busy for `ARGV[1]` microseconds.
