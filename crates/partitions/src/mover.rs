@@ -112,7 +112,7 @@ pub(crate) async fn carry_out(broker: &Broker, id: u64) {
 async fn next_phase(broker: &Broker, id: u64) -> Option<AccountMove> {
     let stands = || broker.placement().moves.get(&id).cloned();
     let account = stands().filter(|one| one.ended.is_none())?.account;
-    // The account may be paused, so a partition that is away is not waited for.
+    // The account may be paused, so the move goes on without a partition that does not answer in time.
     if let Err(reason) = follow_marks(broker, account).await {
         debug!(id, %reason, "the table was not compared with the marks of a move");
     }
