@@ -53,6 +53,9 @@ END
 printf '#!/bin/sh\nexec "$@"\n' > /run/bin/sudo
 chmod +x /run/bin/*
 ip link set lo up
+# A bridge takes the lowest MAC address of its ports, so a new container can change it. Unless the bridge announces that, the older
+# containers lose their gateway and their name server until their ARP entries expire.
+echo 1 > /proc/sys/net/ipv4/conf/default/arp_notify
 
 status=0
 "$@" || status=$?
