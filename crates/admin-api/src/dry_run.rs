@@ -13,7 +13,7 @@ use crate::api::AdminApi;
 use crate::endpoint::Entry;
 
 /// The endpoints that change things by writes alone, which is where a dry run stops.
-const SUPPORTED: [&str; 16] = [
+const SUPPORTED: [&str; 17] = [
     "AddPartitions",
     "CancelMove",
     "CancelOperation",
@@ -23,6 +23,7 @@ const SUPPORTED: [&str; 16] = [
     "CreateTenant",
     "DeleteMessages",
     "DeleteTenant",
+    "KeepCopy",
     "MoveMessages",
     "PauseQueue",
     "RemoveOperator",

@@ -238,6 +238,13 @@ export type Config = {
   settings: Setting[];
 };
 
+export type CopyChoice = {
+  /** The partition whose copy is served from now on */
+  partition: number;
+  /** Account number (12 digits) or name */
+  tenant: string;
+};
+
 export type DeadLetterSource = {
   account: string;
   max_receive_count: number;
@@ -850,6 +857,16 @@ export type JoinToken = {
   expires_at_millis: number;
   schema: string;
   token: string;
+};
+
+export type KeptCopy = {
+  /** Account number, 12 digits */
+  account: string;
+  /** The partitions whose copies are deleted */
+  deleted: number[];
+  partition: number;
+  /** The move that switches to the kept copy; null if that was served already */
+  switch?: Move | null;
 };
 
 /** The answer to a heartbeat. */

@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{debug, info};
 use types::{PartitionId, TenantId};
 
+use crate::copies::pause_second_copies;
 use crate::mover::carry_out;
 use crate::repair::reopen_accounts;
 
@@ -132,7 +133,8 @@ async fn repair(broker: &Broker, partition: PartitionId) -> Result<(), BrokerErr
         // Its Redis may have lost even that.
         give_id_space(broker, partition).await?;
     }
-    reopen_accounts(broker, partition).await
+    let reopened = reopen_accounts(broker, partition).await;
+    pause_second_copies(broker, partition).await.and(reopened)
 }
 
 async fn copy_quotas(broker: &Broker, partition: PartitionId) -> Result<(), BrokerError> {

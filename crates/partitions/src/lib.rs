@@ -5,6 +5,7 @@
 
 #![forbid(unsafe_code)]
 
+mod copies;
 mod keeper;
 mod mover;
 mod plan;
@@ -12,6 +13,7 @@ mod rebalance;
 mod recovery;
 mod repair;
 
+pub use copies::{KeepCopyError, KeptCopy, keep_copy};
 pub use keeper::keep;
 pub use plan::{Plan, Seats};
 pub use rebalance::{AccountLoad, Proposal, rebalance};

@@ -52,6 +52,10 @@ impl Failure {
     fn reason(&self) -> String {
         match self {
             Self::Broker(BrokerError::NoRoom) => "the shard of the target has no space left".to_owned(),
+            Self::Broker(error) if is(error, PlacementError::AlreadyServed) => {
+                "the target has a second copy of the account: choose one with `holdfast partition keep-copy`"
+                    .to_owned()
+            }
             Self::Broker(error) => error.to_string(),
             Self::Damaged(damage) => damage.to_string(),
         }
@@ -269,6 +273,8 @@ impl Mover<'_> {
         let AccountMove {
             id, epoch, from, to, ..
         } = self.stands;
+        // The source still serves if its Redis has lost the pause, or if an operator has chosen the target's copy.
+        self.pause_source().await?;
         let kept = async {
             self.step(to, TransferStep::Open).await?;
             sleep_until(Instant::now() + SOURCE_STAYS).await;
@@ -292,13 +298,27 @@ impl Mover<'_> {
     /// The source serves first: the target may be away for long, and its copy goes only if the source still has the account.
     async fn undo(&self) -> Result<(), BrokerError> {
         let has_source = self.resume_source().await?;
-        while has_source && let Err(error) = self.step(self.stands.to, TransferStep::Drop).await {
+        while has_source && let Err(error) = self.clear_target().await {
             if matches!(error, BrokerError::Queue(_)) {
                 return Err(error);
             }
             sleep_until(Instant::now() + RETRY_AFTER).await;
         }
         self.finish(None).await
+    }
+
+    /// Drops what this move has copied. A copy that the target has served is paused instead: `Begin` tells the two apart.
+    async fn clear_target(&self) -> Result<(), BrokerError> {
+        let to = self.stands.to;
+        match self.step(to, TransferStep::Begin).await {
+            Ok(()) => self.step(to, TransferStep::Drop).await,
+            Err(error) if is(&error, PlacementError::AlreadyServed) => {
+                self.step(to, TransferStep::Freeze).await
+            }
+            // An earlier try has got through.
+            Err(error) if is(&error, PlacementError::Stale) => Ok(()),
+            Err(error) => Err(error),
+        }
     }
 
     async fn finish(&self, pause: Option<Duration>) -> Result<(), BrokerError> {
@@ -314,13 +334,19 @@ impl Mover<'_> {
     /// Lets the source serve, and refuse the steps of earlier epochs. Returns whether it still has the account.
     async fn resume_source(&self) -> Result<bool, BrokerError> {
         // An account without queues can be opened only once it was frozen.
-        match self.step(self.stands.from, TransferStep::Freeze).await {
-            Err(error) if is(&error, PlacementError::NotAdopted) => return Ok(false),
-            frozen => frozen?,
+        let has_account = self.pause_source().await?;
+        if has_account {
+            self.step(self.stands.from, TransferStep::Open).await?;
         }
-        self.step(self.stands.from, TransferStep::Open)
-            .await
-            .map(|()| true)
+        Ok(has_account)
+    }
+
+    /// Stops the source from serving. Returns whether it still has the account.
+    async fn pause_source(&self) -> Result<bool, BrokerError> {
+        match self.step(self.stands.from, TransferStep::Freeze).await {
+            Err(error) if is(&error, PlacementError::NotAdopted) => Ok(false),
+            frozen => frozen.map(|()| true),
+        }
     }
 
     /// A step whose outcome is unknown is not repeated at this epoch: it could still arrive after a later one.

@@ -68,6 +68,12 @@ pub(crate) struct Cut<'a> {
 }
 
 impl PartitionSnapshot {
+    /// Returns the accounts that have a queue or a topic, whether they are served or not.
+    pub fn accounts(&self) -> BTreeSet<TenantId> {
+        let of_queues = self.queues.iter().map(|(record, ..)| record.settings.key.tenant);
+        of_queues.chain(self.topics.accounts()).collect()
+    }
+
     /// Returns the contents of an account's messages and outputs, each once: a slot that has it, its id and its length.
     pub fn account_contents(&self, account: TenantId) -> Vec<(Slot, PayloadId, u32)> {
         Cut::new(self, &|owner| owner == account).contents()

@@ -39,7 +39,7 @@ pub enum HostChange {
 /// A step of a move, on its source or its target.
 #[derive(Clone, PartialEq, Eq)]
 pub enum TransferStep {
-    /// The target discards any earlier copy, and waits for a new one.
+    /// The target discards a copy that it has never served, and waits for a new one.
     Begin,
     /// The target stages contents under the ids that they have on the source.
     Contents(Vec<(PayloadId, Arc<[u8]>)>),

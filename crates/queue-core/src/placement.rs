@@ -201,7 +201,7 @@ pub enum PlacementError {
     Stale,
     #[error("the partition has no copy of the account that this step could use")]
     NotAdopted,
-    #[error("the target already serves queues or topics of the account")]
+    #[error("the target has a copy of the account that it has served")]
     AlreadyServed,
     #[error("the copy of the account is incomplete or damaged")]
     Damaged,

@@ -122,6 +122,11 @@ impl TopicRoot {
 }
 
 impl TopicsSnapshot {
+    /// Returns the account of each topic.
+    pub(crate) fn accounts(&self) -> impl Iterator<Item = TenantId> {
+        self.topics.iter().map(|(topic, _)| topic.key.tenant)
+    }
+
     /// Returns the topics of some accounts, without the signing keys.
     pub(crate) fn of_accounts(&self, is_wanted: &dyn Fn(TenantId) -> bool) -> Self {
         let topics = self

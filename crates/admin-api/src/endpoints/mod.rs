@@ -20,6 +20,7 @@ mod export_definitions;
 mod find;
 mod import_definitions;
 mod join_cluster;
+mod keep_copy;
 mod list_activity;
 mod list_findings;
 mod list_jobs;
@@ -110,6 +111,7 @@ endpoints! {
     find::Find,
     import_definitions::ImportDefinitions,
     join_cluster::JoinCluster,
+    keep_copy::KeepCopy,
     list_activity::ListActivity,
     list_findings::ListFindings,
     list_jobs::ListJobs,

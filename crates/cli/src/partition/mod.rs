@@ -2,6 +2,7 @@
 //!
 //! The server carries out a move; `moves` only starts it and watches.
 
+mod copies;
 mod lists;
 mod moves;
 mod verbs;

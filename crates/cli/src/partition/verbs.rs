@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
 use serde_json::{Value, json};
 
-use super::{lists, moves};
+use super::{copies, lists, moves};
 use crate::failure::{Failure, Kind, finish};
 use crate::operator::{Operator, OperatorOptions, with_schema};
 
@@ -55,6 +55,17 @@ enum Verb {
         #[arg(long)]
         no_wait: bool,
     },
+    /// Keeps one of the copies that an account has after a loss in Redis, and deletes the others.
+    KeepCopy {
+        /// The account, by number or name.
+        account: String,
+        /// Number of the partition whose copy is served from now on.
+        #[arg(long = "in", value_name = "N")]
+        partition: u32,
+        /// Skips the confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
     /// Evens out the partitions by moving accounts, one at a time.
     Rebalance {
         /// Only shows the moves.
@@ -101,6 +112,15 @@ fn perform(Arguments { verb, access }: &Arguments) -> Result<String, Failure> {
             }
             ("partition.move", moved, moves::line)
         }
+        Verb::KeepCopy {
+            account,
+            partition,
+            yes,
+        } => (
+            "partition.keep_copy",
+            copies::keep(&operator, account, *partition, *yes)?,
+            copies::line,
+        ),
         Verb::Rebalance { dry_run: true, .. } => {
             ("partition.plan", moves::propose(&operator)?, moves::proposed)
         }

@@ -50,7 +50,7 @@ fn transfer(
     let next = match (step, this_attempt) {
         (TransferStep::Begin, Some(MarkState::Arriving | MarkState::Adopted)) => return Ok(()),
         (TransferStep::Begin, Some(_)) => return Err(PlacementError::Stale),
-        (TransferStep::Begin, None) => begin(partition, account)?,
+        (TransferStep::Begin, None) => begin(partition, account, state)?,
         (TransferStep::Contents(contents), Some(MarkState::Arriving)) => {
             stage(partition, context, account, contents)
         }
@@ -83,8 +83,13 @@ fn transfer(
     Ok(())
 }
 
-fn begin(partition: &mut Partition, account: TenantId) -> Result<MarkState, PlacementError> {
-    if partition.serves(account) && partition.has_account(account) {
+fn begin(
+    partition: &mut Partition,
+    account: TenantId,
+    state: Option<MarkState>,
+) -> Result<MarkState, PlacementError> {
+    // A copy that was ever served may have acknowledged messages that no other copy has.
+    if state != Some(MarkState::Adopted) && partition.has_account(account) {
         return Err(PlacementError::AlreadyServed);
     }
     clear(partition, account);

@@ -153,7 +153,7 @@ fn each_step_is_taken_only_in_its_states() {
             5,
             [
                 Err(AlreadyServed),
-                Ok(Arriving),
+                Err(AlreadyServed),
                 Ok(Arriving),
                 Ok(Arriving),
                 Ok(Arriving),

@@ -35,7 +35,7 @@ fn fail(arguments: &[&str], expected: i32, text: &str) -> Result<()> {
     Ok(())
 }
 
-fn back_up(url: &str, to: &str) -> Result<Value> {
+pub(super) fn back_up(url: &str, to: &str) -> Result<Value> {
     let output = succeed(&["backup", "create", url, "--to", to, "--json"])?;
     Ok(serde_json::from_str(&output)?)
 }
@@ -163,7 +163,7 @@ fn accounts_that_move_during_a_backup_are_restored_once_into_a_node_and_a_cluste
 }
 
 /// Restores the newest backup into a single node, or into the first node of a cluster.
-fn start_node(backups: &Path, is_cluster: bool) -> Result<Server> {
+pub(super) fn start_node(backups: &Path, is_cluster: bool) -> Result<Server> {
     let mut node = Server::start_prepared(operators::launch(), |new| {
         restore(backups, None, new)?;
         let (new, [address, ..]) = (new.display().to_string(), own_addresses());

@@ -2,6 +2,7 @@
 
 mod account;
 mod backups;
+mod copies;
 mod declared;
 mod deployment;
 mod gate;

@@ -12,13 +12,13 @@ use super::moves::{ENDED, check_home};
 use crate::cluster::LIMIT;
 use crate::redis::fleet::{eventually, list};
 
-fn wait_until_done(deployment: &Deployment, id: u64) -> Result<()> {
+pub(super) fn wait_until_done(deployment: &Deployment, id: u64) -> Result<()> {
     let moved = deployment.wait_for_move(id, &ENDED)?;
     ensure!(moved["state"] == "done", "{moved}");
     Ok(())
 }
 
-fn wait_until_logged(instance: &Server, text: &str) -> Result<()> {
+pub(super) fn wait_until_logged(instance: &Server, text: &str) -> Result<()> {
     wait_for(text, LIMIT, || Ok(instance.logged(text).then_some(())))
 }
 

@@ -13,7 +13,7 @@ use crate::operators::TOKEN;
 use crate::redis::fleet::{eventually, list};
 use crate::verbs::Shell;
 
-fn words(line: &str) -> Vec<&str> {
+pub(super) fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()
 }
 

@@ -1,0 +1,143 @@
+//! Second copies: what a partition has of an account that the placement table has elsewhere, after a Redis has lost the end of its log.
+//!
+//! Either copy may have acknowledged messages that the other lacks. So the second is paused and kept, until an operator chooses one.
+
+use broker::{Broker, BrokerError};
+use futures_util::future::try_join_all;
+use queue_core::{
+    HostChange, MarkState, Placement, PlacementChange, PlacementError, QueueError, TransferStep,
+};
+use tracing::error;
+use types::{PartitionId, TenantId};
+
+use crate::recovery::follow_marks;
+
+/// What became of an account's copies.
+#[derive(Debug)]
+pub struct KeptCopy {
+    /// The partitions whose copies are deleted.
+    pub deleted: Vec<PartitionId>,
+    /// The move that switches to the kept copy, unless that was served already.
+    pub move_id: Option<u64>,
+}
+
+/// Why no copy was chosen.
+#[derive(Debug)]
+pub enum KeepCopyError {
+    /// The account has only the copy that is served, in this partition.
+    OnlyCopy(PartitionId),
+    /// The chosen partition has no copy. These have one.
+    NoCopy(Vec<PartitionId>),
+    /// A partition has refused or not answered.
+    Broker(BrokerError),
+}
+
+impl From<BrokerError> for KeepCopyError {
+    fn from(error: BrokerError) -> Self {
+        Self::Broker(error)
+    }
+}
+
+/// Returns the table's epoch, if no move is responsible for an account. A move that starts from now on has a later one.
+fn epoch_at_rest(table: &Placement, account: TenantId) -> Option<u64> {
+    table.running_move(account).is_none().then_some(table.epoch)
+}
+
+/// Pauses and reports the second copies that a partition has.
+pub(crate) async fn pause_second_copies(broker: &Broker, partition: PartitionId) -> Result<(), BrokerError> {
+    let accounts = broker.in_partition(partition)?.state().await?.accounts();
+    for account in accounts {
+        let epoch_if_second = || {
+            let table = broker.placement();
+            epoch_at_rest(&table, account).filter(|_| table.home(account) != partition)
+        };
+        if epoch_if_second().is_none() {
+            continue;
+        }
+        broker.has_caught_up().await?;
+        let state = broker.mark(partition, account).await?.map(|mark| mark.state);
+        let is_served = matches!(state, None | Some(MarkState::Serving));
+        if is_served && epoch_if_second().is_some() {
+            claim(broker, partition, account).await?;
+        }
+        let Some(epoch) = epoch_if_second().filter(|_| is_served || state == Some(MarkState::Frozen)) else {
+            continue;
+        };
+        if is_served {
+            let step = TransferStep::Freeze;
+            let pause = HostChange::Transfer { account, epoch, step };
+            broker.host(partition, pause).await?;
+        }
+        error!(
+            %account, %partition, served_by = %broker.home(account),
+            "an account has a second copy, which is paused: choose one with `holdfast partition keep-copy`"
+        );
+    }
+    Ok(())
+}
+
+/// Makes a partition the home of an account that it serves, unless another one serves it too.
+async fn claim(broker: &Broker, partition: PartitionId, account: TenantId) -> Result<(), BrokerError> {
+    let table = broker.placement();
+    if !table.accounts.contains_key(&account) {
+        let avoid = Vec::from_iter(table.ids().filter(|id| *id != partition));
+        broker.place(PlacementChange::Place { account, avoid }).await?;
+    }
+    follow_marks(broker, account).await
+}
+
+/// Serves an account from its copy in one partition, and deletes its other copies. All partitions have to answer.
+pub async fn keep_copy(
+    broker: &Broker,
+    account: TenantId,
+    kept: PartitionId,
+) -> Result<KeptCopy, KeepCopyError> {
+    let refusal = |error| BrokerError::Queue(QueueError::Placement(error));
+    broker.has_caught_up().await?;
+    let table = broker.placement();
+    let known = epoch_at_rest(&table, account).ok_or(refusal(PlacementError::MoveRunning))?;
+    let home = table.home(account);
+    let ready = Vec::from_iter(table.ids().filter(|id| table.is_ready(*id)));
+    let marks = try_join_all(ready.iter().map(|id| broker.mark(*id, account))).await?;
+    let mut copies = Vec::new();
+    for (id, mark) in ready.into_iter().zip(&marks) {
+        copies.extend((id == home || mark.is_some_and(|mark| mark.state == MarkState::Frozen)).then_some(id));
+    }
+    if copies == [home] {
+        return Err(KeepCopyError::OnlyCopy(home));
+    }
+    if !copies.contains(&kept) {
+        return Err(KeepCopyError::NoCopy(copies));
+    }
+    let recover = |known, home, epoch| {
+        broker.place(PlacementChange::Recover {
+            account,
+            known,
+            home,
+            epoch,
+        })
+    };
+    // This takes an epoch beyond all marks, and is refused if a move has begun since they were read.
+    let latest = marks
+        .iter()
+        .flatten()
+        .map(|mark| mark.epoch)
+        .fold(known, u64::max);
+    recover(known, home, latest).await?;
+    let epoch = latest + 1;
+    let take = |id, step| broker.host(id, HostChange::Transfer { account, epoch, step });
+    if kept != home {
+        // With the latest mark on the kept copy, the table is not taken back to the one that still serves.
+        take(kept, TransferStep::Freeze).await?;
+        recover(epoch, kept, epoch).await?;
+    }
+    let switch = broker.placement().running_move(account).map(|one| one.id);
+    copies.retain(|id| *id != kept);
+    for id in copies.iter().filter(|id| **id != home) {
+        take(*id, TransferStep::Drop).await?;
+    }
+    Ok(KeptCopy {
+        deleted: copies,
+        move_id: switch.filter(|_| kept != home),
+    })
+}
