@@ -479,7 +479,9 @@ pub(crate) fn watch(operator: &Operator, id: &str, is_silent: bool) -> Result<Va
     };
     let what = format!("operation {id} did not complete: {}", text(&operation, "state"));
     let hint = match is_move {
-        true => "the account stays where it was, with all its messages; start the move again",
+        true => {
+            "the account stays where it was, with all its messages; once the cause is gone, start the move again"
+        }
         false => "what it has done stays done; start it again for the rest",
     };
     Err(Failure::new(Kind::Failed, what, cause, hint))

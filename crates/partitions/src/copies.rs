@@ -10,6 +10,7 @@ use queue_core::{
 use tracing::error;
 use types::{PartitionId, TenantId};
 
+use crate::mover::aside;
 use crate::recovery::follow_marks;
 
 /// What became of an account's copies.
@@ -68,11 +69,20 @@ pub(crate) async fn pause_second_copies(broker: &Broker, partition: PartitionId)
             let pause = HostChange::Transfer { account, epoch, step };
             broker.host(partition, pause).await?;
         }
-        error!(
-            %account, %partition, served_by = %broker.home(account),
-            "an account has a second copy, which is paused: choose one with `holdfast partition keep-copy`"
-        );
+        report(broker, partition, account).await?;
     }
+    Ok(())
+}
+
+/// Says what a second copy holds, which no list shows.
+async fn report(broker: &Broker, partition: PartitionId, account: TenantId) -> Result<(), BrokerError> {
+    let state = broker.in_partition(partition)?.state().await?;
+    let contents = aside(move || state.account_contents(account)).await?;
+    let bytes: u64 = contents.iter().map(|(_, _, bytes)| u64::from(*bytes)).sum();
+    error!(
+        %account, %partition, bodies = contents.len(), bytes, served_by = %broker.home(account),
+        "an account has a second copy, which is paused: choose one with `holdfast partition keep-copy`"
+    );
     Ok(())
 }
 

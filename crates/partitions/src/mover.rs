@@ -150,7 +150,14 @@ impl Mover<'_> {
         // An earlier attempt may have ended in its pause.
         if !self.resume_source().await? {
             // The source is dropped only after a switch, so the table's Redis has lost that.
-            return Ok(self.switch().await.map(|()| Duration::ZERO)?);
+            let epoch = self.stands.epoch;
+            let recover = PlacementChange::Recover {
+                account,
+                known: epoch,
+                home: to,
+                epoch,
+            };
+            return Ok(self.broker.place(recover).await.map(|_| Duration::ZERO)?);
         }
         self.step(to, TransferStep::Begin).await?;
         if to != PartitionId::FIRST {
@@ -188,9 +195,16 @@ impl Mover<'_> {
     }
 
     async fn switch(&mut self) -> Result<(), BrokerError> {
-        let AccountMove { id, epoch, to, .. } = self.stands;
+        let AccountMove { id, epoch, .. } = self.stands;
         self.stands.epoch = self.broker.place(PlacementChange::Switch { id, epoch }).await?;
-        self.step(to, TransferStep::Open).await
+        self.stands.copy_epoch = epoch;
+        self.open_target().await
+    }
+
+    /// Fails unless the target has the copy that the move has switched to.
+    async fn open_target(&self) -> Result<(), BrokerError> {
+        let since = self.stands.copy_epoch;
+        self.step(self.stands.to, TransferStep::OpenCopy { since }).await
     }
 
     async fn copy_paused(&self, copied: &mut Copied) -> Result<(), Failure> {
@@ -270,15 +284,13 @@ impl Mover<'_> {
 
     /// Drops the source, once the target has kept the account for a while. If the target's Redis has lost it, the source serves again.
     async fn complete(&self, pause: Option<Duration>) -> Result<(), BrokerError> {
-        let AccountMove {
-            id, epoch, from, to, ..
-        } = self.stands;
+        let AccountMove { id, epoch, from, .. } = self.stands;
         // The source still serves if its Redis has lost the pause, or if an operator has chosen the target's copy.
         self.pause_source().await?;
         let kept = async {
-            self.step(to, TransferStep::Open).await?;
+            self.open_target().await?;
             sleep_until(Instant::now() + SOURCE_STAYS).await;
-            self.step(to, TransferStep::Open).await
+            self.open_target().await
         };
         match kept.await {
             Err(error) if is(&error, PlacementError::NotAdopted) => {
@@ -376,7 +388,9 @@ fn fitting(contents: &[FrozenContent]) -> usize {
 }
 
 /// Does work that takes long, or waits for Redis, off the runtime's thread.
-async fn aside<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, BrokerError> {
+pub(crate) async fn aside<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, BrokerError> {
     spawn_blocking(work).await.map_err(|_| BrokerError::Stopping)
 }
 

@@ -34,7 +34,7 @@ pub(crate) async fn follow_marks(broker: &Broker, account: TenantId) -> Result<(
     let marks = BTreeMap::from_iter(marks.chain(own.map(|mark| (home, mark))));
 
     let epoch = marks.values().map(|mark| mark.epoch).max().unwrap_or_default();
-    let found = true_home(&marks, home, epoch);
+    let found = true_home(&marks, home);
     // Without a move, the next step is a repair at the table's epoch, which no mark may have yet.
     let is_behind = running.map_or(epoch >= table.epoch, |one| epoch > one.epoch);
     if found != home || is_behind {
@@ -53,15 +53,19 @@ pub(crate) async fn follow_marks(broker: &Broker, account: TenantId) -> Result<(
     answers.into_iter().try_for_each(|(_, mark)| mark.map(drop))
 }
 
-/// Returns the partition that serves an account by the `latest` of its marks, if `home` has stopped serving it. A home that serves it
-/// stays: it may have acknowledged messages since.
-fn true_home(marks: &BTreeMap<PartitionId, Mark>, home: PartitionId, latest: u64) -> PartitionId {
-    let is_closed = |mark: &Mark| matches!(mark.state, MarkState::Frozen | MarkState::Gone);
+/// Returns the partition that has served an account since `home` stopped, or `home`. A home that serves it stays: it may have
+/// acknowledged messages since.
+fn true_home(marks: &BTreeMap<PartitionId, Mark>, home: PartitionId) -> PartitionId {
+    let since = match marks.get(&home).map(|mark| (mark.state, mark.epoch)) {
+        Some((MarkState::Frozen, epoch)) => epoch,
+        // Any copy is better than none.
+        Some((MarkState::Gone, _)) => 0,
+        Some((MarkState::Serving | MarkState::Arriving | MarkState::Adopted, _)) | None => return home,
+    };
     let serving = marks
         .iter()
-        .find(|(_, mark)| mark.state == MarkState::Serving && mark.epoch == latest);
-    match serving {
-        Some((id, _)) if marks.get(&home).is_some_and(is_closed) => *id,
-        Some(_) | None => home,
-    }
+        .filter(|(_, mark)| mark.state == MarkState::Serving && mark.epoch >= since);
+    serving
+        .max_by_key(|(_, mark)| mark.epoch)
+        .map_or(home, |(id, _)| *id)
 }

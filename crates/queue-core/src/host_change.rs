@@ -61,6 +61,11 @@ pub enum TransferStep {
     Open,
     /// The partition removes everything of the account.
     Drop,
+    /// The target serves the account, unless its log has gone back to a copy from before this move.
+    OpenCopy {
+        /// The epoch at which the copy was made.
+        since: u64,
+    },
 }
 
 impl HostChange {
@@ -106,6 +111,7 @@ impl fmt::Debug for TransferStep {
             Self::Freeze => f.write_str("Freeze"),
             Self::Open => f.write_str("Open"),
             Self::Drop => f.write_str("Drop"),
+            Self::OpenCopy { since } => write!(f, "OpenCopy(since {since})"),
         }
     }
 }

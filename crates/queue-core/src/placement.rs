@@ -55,6 +55,8 @@ pub struct AccountMove {
     pub phase: MovePhase,
     /// The fencing token of its steps. Each attempt and each phase has a new one.
     pub epoch: u64,
+    /// The epoch of the attempt that has switched: a copy from before it is out of date. 0 if the move has copied nothing.
+    pub copy_epoch: u64,
     /// When it started.
     pub started: WallTime,
     /// When it ended.

@@ -75,7 +75,7 @@ impl Endpoint for KeepCopy {
 fn refusal(error: &KeepCopyError, account: TenantId, partition: PartitionId) -> AdminAnswer {
     let (cause, hint) = match error {
         KeepCopyError::OnlyCopy(home) => (
-            format!("account {account} has only one copy, in partition {home}"),
+            format!("account {account} has no second copy; it lives in partition {home}"),
             "to move it, use: holdfast partition move",
         ),
         KeepCopyError::NoCopy(copies) => (

@@ -22,7 +22,7 @@ impl<R> Owner<R> {
                     // An account that is dropped takes its quotas along.
                     turn.has_new_operations = true;
                 }
-                TransferStep::Open => self.resume_schedules(*account),
+                TransferStep::Open | TransferStep::OpenCopy { .. } => self.resume_schedules(*account),
             },
         }
     }

@@ -61,7 +61,7 @@ fn cancelled(moved: &Value) -> Failure {
         format!("the move of account {} was cancelled", text(moved, "account")),
         moved["reason"].as_str().unwrap_or("an operator cancelled it"),
         format!(
-            "the account is still in partition {}, with all its messages; start the move again",
+            "the account is still in partition {}, with all its messages; once the cause is gone, start the move again",
             moved["from"]
         ),
     )

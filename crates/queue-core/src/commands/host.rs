@@ -1,7 +1,7 @@
 //! Host: founds a partition, copies quotas to it, and takes the steps by which an account arrives or leaves.
 //!
 //! ```text
-//! target  Begin -> Arriving -> Adopt -> Adopted -> Open -> Serving
+//! target  Begin -> Arriving -> Adopt -> Adopted -> OpenCopy -> Serving
 //! source  Freeze -> Frozen -> Drop -> Gone, or Open -> Serving
 //! ```
 
@@ -67,7 +67,10 @@ fn transfer(
             repeated.ok_or(PlacementError::NotAdopted)?
         }
         (TransferStep::Freeze, _) => freeze(state)?,
-        (TransferStep::Open, _) => open(partition, account, state)?,
+        (TransferStep::OpenCopy { since }, _) if before.is_none_or(|mark| mark.epoch < *since) => {
+            return Err(PlacementError::NotAdopted);
+        }
+        (TransferStep::Open | TransferStep::OpenCopy { .. }, _) => open(partition, account, state)?,
         (TransferStep::Drop, _) => drop_account(partition, account),
     };
     let mark = Mark {

@@ -75,7 +75,7 @@ fn change_table(
             Ok(None)
         }
         PlacementChange::Switch { id, epoch } => {
-            table.move_in(*id, MovePhase::Copying, Some(*epoch))?;
+            table.move_in(*id, MovePhase::Copying, Some(*epoch))?.copy_epoch = *epoch;
             table.enter_phase(*id, MovePhase::Switched).map(Some)
         }
         PlacementChange::Cancel { id, reason } => cancel(table, *id, reason.clone()),
@@ -157,6 +157,7 @@ fn start(
         to,
         phase: MovePhase::Copying,
         epoch: id,
+        copy_epoch: 0,
         started: now,
         ended: None,
         copied_bytes: 0,
@@ -226,7 +227,7 @@ fn recover(
     }
     let id = running.map_or_else(|| start(table, account, home, now), |(id, _)| Ok(id))?;
     let one = table.moves.get_mut(&id).ok_or(PlacementError::NoSuchMove)?;
-    (one.from, one.to, one.reason) = (from, home, None);
+    (one.from, one.to, one.copy_epoch, one.reason) = (from, home, 0, None);
     table.enter_phase(id, MovePhase::Switched).map(drop)
 }
 

@@ -25,6 +25,7 @@ const ADOPT: u8 = 3;
 const FREEZE: u8 = 4;
 const OPEN: u8 = 5;
 const DROP: u8 = 6;
+const OPEN_COPY: u8 = 7;
 
 pub(super) fn put(out: &mut Vec<u8>, change: &HostChange, contents: &mut Contents) {
     match change {
@@ -70,6 +71,10 @@ fn put_step(out: &mut Vec<u8>, step: &TransferStep, contents: &mut Contents) {
         TransferStep::Freeze => out.push(FREEZE),
         TransferStep::Open => out.push(OPEN),
         TransferStep::Drop => out.push(DROP),
+        TransferStep::OpenCopy { since } => {
+            out.push(OPEN_COPY);
+            put_u64(out, *since);
+        }
     }
 }
 
@@ -120,6 +125,9 @@ fn read_step(
         FREEZE => TransferStep::Freeze,
         OPEN => TransferStep::Open,
         DROP => TransferStep::Drop,
+        OPEN_COPY => TransferStep::OpenCopy {
+            since: decoder.u64()?,
+        },
         _ => return Err(DecodeError::Invalid("step of a move")),
     })
 }

@@ -39,6 +39,7 @@ pub(crate) fn examples() -> Vec<(&'static str, Command)> {
         ("host-freeze", transfer(TransferStep::Freeze)),
         ("host-open", transfer(TransferStep::Open)),
         ("host-drop", transfer(TransferStep::Drop)),
+        ("host-open-copy", transfer(TransferStep::OpenCopy { since: 8 })),
     ];
     changes
         .map(|(name, change)| (name, Command::Host(Box::new(change))))
@@ -167,6 +168,12 @@ fn each_step_is_taken_only_in_its_states() {
             5,
             [Ok(Serving), Ok(Serving), no, Ok(Serving), no],
         ),
+        (
+            TransferStep::OpenCopy { since: 4 },
+            6,
+            [Ok(Serving), Ok(Serving), no, Ok(Serving), no],
+        ),
+        (TransferStep::OpenCopy { since: 5 }, 6, [no; 5]),
         (TransferStep::Drop, 5, [Ok(Gone); 5]),
         (TransferStep::Drop, 3, [Err(Stale); 5]),
         (TransferStep::Open, 3, [Err(Stale); 5]),

@@ -225,6 +225,7 @@ fn only_the_last_attempt_switches() {
     first.place(progress(epoch)).unwrap();
     let switched = first.place(PlacementChange::Switch { id, epoch }).unwrap();
     assert!(id < old && old < epoch && epoch < switched);
+    assert_eq!(first.table().moves[&id].copy_epoch, epoch);
     assert_eq!(first.table().home(account(1)), PartitionId(1));
     assert!(!first.partition.serves(account(1)));
     assert_eq!(first.place(cancel(id)), Err(PlacementError::TooLate));

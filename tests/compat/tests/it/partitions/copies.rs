@@ -1,4 +1,4 @@
-//! Partition 0 forgets where an account went. What another partition has of it is found, and deleted only when an operator says so.
+//! A lost end of a log leaves an account in a partition that is not its home. That copy is deleted only when an operator says so.
 
 use anyhow::{Result, ensure};
 use compat::{Redis, Scratch, Server};
@@ -7,8 +7,9 @@ use serde_json::json;
 use super::account::{Account, QUEUE};
 use super::backups::{back_up, start_node};
 use super::deployment::{Deployment, launch, operator};
-use super::loss::{FIRST, lose_unsaved_log, save_log};
-use super::moves::check_home;
+use super::gate::Gate;
+use super::loss::{FIRST, OTHERS, lose_unsaved_log, save_log};
+use super::moves::{ENDED, check_home};
 use super::repairs::{wait_until_done, wait_until_logged};
 use super::verbs::words;
 
@@ -31,6 +32,7 @@ fn account_with_two_copies(redis: &Redis) -> Result<(Deployment, Account)> {
 
     lose_unsaved_log(redis, FIRST, &mut deployment)?;
     wait_until_logged(&deployment.instances[0], "an account has a second copy")?;
+    ensure!(deployment.instances[0].logged("partition=1 bodies="));
     account.send(&deployment.instances[0], &["first"])?;
     deployment.settle()?;
     check_home(&deployment, &account, 0, &[1, 0, 0])?;
@@ -68,7 +70,7 @@ fn no_message_of_two_copies_is_lost_if_the_served_one_is_emptied_and_the_other_k
     shell.fails(
         &words("partition keep-copy team0 --in 2 --yes"),
         5,
-        "only one copy",
+        "no second copy",
     )
 }
 
@@ -104,4 +106,42 @@ fn a_table_that_forgets_where_it_placed_an_account_finds_it() -> Result<()> {
     lose_unsaved_log(&redis, FIRST, &mut deployment)?;
     check_home(&deployment, &account, 1, &[1, 1])?;
     check_drained(&account, &deployment.instances[0], &["kept"])
+}
+
+#[test]
+fn a_target_that_falls_back_to_an_older_copy_does_not_replace_the_source() -> Result<()> {
+    let redis = Redis::start(&[])?;
+    let gate = Gate::start(&redis)?;
+    let mut deployment = Deployment::start(launch(&gate.url()), 1, 2)?;
+    let [_, account] = deployment.accounts()?;
+    account.send(&deployment.instances[0], &["before"])?;
+    save_log(&redis, OTHERS)?;
+    wait_until_done(&deployment, deployment.start_move(&account, 0)?)?;
+    account.send(&deployment.instances[0], &["between"])?;
+    let id = gate.move_until_switch(&deployment, &account)?;
+
+    lose_unsaved_log(&redis, OTHERS, &mut deployment)?;
+    let ended = deployment.wait_for_move(id, &ENDED)?;
+    ensure!(ended["state"] == "cancelled", "{ended}");
+    let instance = &deployment.instances[0];
+    let kept = operator(instance).json(&words("partition keep-copy team1 --in 0 --yes"))?;
+    ensure!(kept["deleted"] == json!([1]), "{kept}");
+    check_drained(&account, instance, &["before", "between"])
+}
+
+#[test]
+fn a_table_that_forgets_a_move_and_the_choice_of_a_copy_finds_the_account() -> Result<()> {
+    let redis = Redis::start(&[])?;
+    let (mut deployment, account) = account_with_two_copies(&redis)?;
+    deployment.instances[0].add_partitions(1)?;
+    deployment.settle()?;
+    wait_until_done(&deployment, deployment.start_move(&account, 2)?)?;
+    save_log(&redis, FIRST)?;
+    wait_until_done(&deployment, deployment.start_move(&account, 3)?)?;
+    // The deleted copy leaves the latest mark.
+    operator(&deployment.instances[0]).done(&words("partition keep-copy team0 --in 3 --yes"))?;
+
+    lose_unsaved_log(&redis, FIRST, &mut deployment)?;
+    check_home(&deployment, &account, 3, &[0, 0, 0, 1])?;
+    check_drained(&account, &deployment.instances[0], &["both", "first"])
 }
