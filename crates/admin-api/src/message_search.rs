@@ -13,6 +13,8 @@ pub(crate) const SEARCHED_MAX: usize = 10_000;
 const TIME_MAX: Duration = Duration::from_millis(200);
 /// Messages that are read together.
 const BATCH: usize = 256;
+/// A shorter text counts only at the start of an id. Ids are random digits: `404` is somewhere in about one of 100.
+const INSIDE_ID_BYTES_MIN: usize = 8;
 
 /// What is looked for. Case is ignored.
 #[derive(Debug)]
@@ -72,6 +74,30 @@ impl Search {
             has_it(attribute.name) || matches!(attribute.value, AttributeValue::Text(text) if has_it(text))
         };
         let is_in_content = || has_it(content.body) || content.attributes.iter().any(is_in);
-        has_it(&id.to_string()) || (self.in_bodies && is_in_content())
+        self.matches_id(&id.to_string()) || (self.in_bodies && is_in_content())
+    }
+
+    fn matches_id(&self, id: &str) -> bool {
+        match self.lowercase.len() < INSIDE_ID_BYTES_MIN {
+            true => id.starts_with(&self.lowercase),
+            false => id.contains(&self.lowercase),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Search;
+
+    #[test]
+    fn a_short_text_counts_only_at_the_start_of_an_id() {
+        let id = "5fea7756-0ea4-451a-a703-a558b2404e27";
+        let finds = |text| Search::new(text, true).matches_id(id);
+        for text in [id, "5F", "5fea7756", "A558B2404E27", "b2404e27"] {
+            assert!(finds(text), "{text}");
+        }
+        for text in ["404", "b2", "-", "2404e27", "b2404e28"] {
+            assert!(!finds(text), "{text}");
+        }
     }
 }

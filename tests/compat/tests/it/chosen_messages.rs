@@ -183,7 +183,10 @@ fn messages_are_searched_filtered_and_cut_without_being_received() -> Result<()>
     };
     assert_eq!(from("source=a")?, ["a1", "a2", "a3"]);
     assert_eq!(from("source=a&newest=true&max=2")?, ["a2", "a3"]);
-    assert_eq!(from("source=b&text=B2")?, ["b2"]);
+    // The body "b2" could also be the start of another message's id.
+    let id = &column(&queues.get("dead/messages?source=b")?, "message_id")[1];
+    assert_eq!(from(&format!("source=b&text={}", id.to_uppercase()))?, ["b2"]);
+    assert_eq!(from(&format!("source=a&text={id}"))?, [""; 0]);
     assert_eq!(from("source=")?, ["own"]);
     Ok(())
 }
