@@ -26,13 +26,15 @@ impl Port {
     pub fn reserve() -> Result<Self> {
         let start = usize::try_from(process::id())? * 61 + NEXT.fetch_add(1, Ordering::Relaxed);
         let mut numbers = PORTS.cycle().skip(start % PORTS.len()).take(PORTS.len());
-        let found = numbers.find_map(|number| {
-            let lock = UdpSocket::bind((Ipv4Addr::LOCALHOST, number)).ok()?;
-            // Probing with a listener would leak it into a process that another thread is starting.
-            let is_free = TcpStream::connect((Ipv4Addr::LOCALHOST, number)).is_err();
-            is_free.then_some(Self { number, _lock: lock })
-        });
-        found.context("no port is free")
+        numbers.find_map(Self::try_reserve).context("no port is free")
+    }
+
+    /// Reserves this port, unless another test has it or something listens on it.
+    pub fn try_reserve(number: u16) -> Option<Self> {
+        let lock = UdpSocket::bind((Ipv4Addr::LOCALHOST, number)).ok()?;
+        // Probing with a listener would leak it into a process that another thread is starting.
+        let is_free = TcpStream::connect((Ipv4Addr::LOCALHOST, number)).is_err();
+        is_free.then_some(Self { number, _lock: lock })
     }
 
     /// Returns the port number.

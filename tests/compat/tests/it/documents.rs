@@ -1,12 +1,12 @@
 //! The documents that people follow first: every command, program and file in them, in order and in one shell.
 
 use std::fs;
-use std::net::TcpListener;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
+use std::process;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Scratch, run_script};
+use compat::{Port, Scratch, run_script};
 
 /// Runs a document, or one section of it, and checks that it printed these texts.
 fn follow(document: &str, section: Option<&str>, expected: &[&str]) -> Result<()> {
@@ -85,32 +85,38 @@ pub(crate) fn script(text: &str) -> String {
 }
 
 /// Free ports in the place of those that documents name, by all digits but the last.
-struct Ports(Vec<(&'static str, String)>);
+struct Ports {
+    moved: Vec<(&'static str, String)>,
+    _reserved: Vec<Port>,
+}
 
 impl Ports {
     fn free() -> Result<Self> {
-        // Below those that clients get.
-        let mut tens = (1_100..3_200).filter(|tens| {
-            let is_free = |last: u16| TcpListener::bind(("127.0.0.1", tens * 10 + last)).is_ok();
-            (0..4).all(is_free)
+        // Below those that clients get. Each test starts elsewhere, so that it seldom gets ports that were just in use.
+        let mut blocks = (1_100 + process::id() % 2_000..3_200).filter_map(|tens| {
+            let block = (0..4).map(|last| Port::try_reserve(u16::try_from(tens * 10 + last).ok()?));
+            Some((tens, block.collect::<Option<Vec<_>>>()?))
         });
-        // Tests that run at the same time look at other places first.
-        let mut next = || {
-            let skipped = std::process::id() as usize % 250;
-            tens.nth(skipped)
-                .context("no free ports")
-                .map(|tens| tens.to_string())
-        };
-        let named = ["410", "411", "412", "413", "414", "424", "790"];
-        let moved = named.map(|named| Ok((named, next()?)));
-        Ok(Self(moved.into_iter().collect::<Result<_>>()?))
+        let (mut moved, mut reserved) = (Vec::new(), Vec::new());
+        for named in ["410", "411", "412", "413", "414", "424", "790"] {
+            let (tens, block) = blocks.next().context("no free ports")?;
+            moved.push((named, tens.to_string()));
+            reserved.extend(block);
+        }
+        Ok(Self {
+            moved,
+            _reserved: reserved,
+        })
     }
 
     /// Replaces all in one pass: a free port can have the digits of a named one in it.
     fn moved(&self, text: &str) -> String {
         let (mut moved, mut rest) = (String::new(), text);
         let next = |rest: &str| {
-            let places = self.0.iter().filter_map(|port| Some((rest.find(port.0)?, port)));
+            let places = self
+                .moved
+                .iter()
+                .filter_map(|port| Some((rest.find(port.0)?, port)));
             places.min_by_key(|(at, _)| *at)
         };
         while let Some((at, (named, free))) = next(rest) {
@@ -123,8 +129,18 @@ impl Ports {
 
 #[test]
 fn named_ports_are_moved_once() {
-    let ports = Ports(vec![("411", "1413".to_owned()), ("413", "2411".to_owned())]);
+    let ports = Ports {
+        moved: vec![("411", "1413".to_owned()), ("413", "2411".to_owned())],
+        _reserved: Vec::new(),
+    };
     assert_eq!(ports.moved("4110, 4131 and 9324"), "14130, 24111 and 9324");
+}
+
+#[test]
+fn two_documents_get_different_ports() -> Result<()> {
+    let (first, second) = (Ports::free()?, Ports::free()?);
+    assert!(first.moved.iter().all(|block| !second.moved.contains(block)));
+    Ok(())
 }
 
 #[test]
