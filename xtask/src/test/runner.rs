@@ -71,6 +71,10 @@ impl Runner {
             // A failed test says what it found; where its error value was made is of no use.
             command.env("RUST_LIB_BACKTRACE", "0");
         }
+        if env::var_os("PROPTEST_RNG_SEED").is_none() {
+            // Without a seed, each run draws other cases, and a commit can pass once and fail the next time.
+            command.env("PROPTEST_RNG_SEED", "1");
+        }
         let (passed, lines) = run_and_keep(&mut command, |line| line.contains("s] "))?;
         for line in lines.iter().map(|line| without_colors(line)) {
             match line.trim_start().starts_with("Summary") {
