@@ -47,7 +47,7 @@ pub(crate) fn install() -> Result<Variables> {
 }
 
 /// Returns a command that runs one of the scripts which drive the browser.
-pub(crate) fn script(name: &str) -> Result<Command> {
+pub fn script(name: &str) -> Result<Command> {
     let variables = install()?;
     let modules = variables.iter().find(|(_, path)| path.ends_with("node_modules"));
     let (_, modules) = modules.context("please install chromium")?;

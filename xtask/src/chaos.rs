@@ -9,7 +9,7 @@ use crate::tools::{root, run as run_command, target_dir};
 use crate::{build, clients};
 
 /// Builds the program and the binary that it drives, and runs it.
-pub(crate) fn run(arguments: &[&str]) -> Result<()> {
+pub fn run(arguments: &[&str]) -> Result<()> {
     build::all()?;
     let mut chaos = Command::new(target_dir().join("debug/chaos"));
     if arguments.contains(&"--redis") || arguments.contains(&"--partitions") {

@@ -100,7 +100,7 @@ pub(crate) fn install() -> Result<Installed> {
 /// Returns the path of `redis-server`, with `redis-cli` and `redis-benchmark` in the same directory.
 ///
 /// If the system has none, unpacks the distribution's package: installing it would start a service.
-pub(crate) fn redis() -> Result<PathBuf> {
+pub fn redis() -> Result<PathBuf> {
     let has_tools = |server: &PathBuf| {
         ["redis-cli", "redis-benchmark"]
             .iter()

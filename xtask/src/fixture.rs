@@ -17,7 +17,7 @@ use crate::{build, clients};
 const ID_LENGTH: usize = 7;
 
 /// Runs the verb.
-pub(crate) fn run(options: &[&str]) -> Result<()> {
+pub fn run(options: &[&str]) -> Result<()> {
     let (commit, binary) = match options {
         [commit] => (commit, None),
         [commit, "--binary", path] => (commit, Some(path)),

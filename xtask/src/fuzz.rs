@@ -34,14 +34,14 @@ const FLAGS: &str = "-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-leve
 
 /// How a run ended that did not fail.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Ended {
+pub enum Ended {
     Ran,
     /// There is no nightly compiler.
     CannotRun,
 }
 
 /// Runs the verb.
-pub(crate) fn run(options: &[&str]) -> Result<Ended> {
+pub fn run(options: &[&str]) -> Result<Ended> {
     let (only, seconds) = read(options)?;
     let known = targets()?;
     let targets: Vec<&String> = known

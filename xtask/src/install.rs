@@ -11,14 +11,14 @@ use crate::tools::{capture, target_dir, works};
 const NODE_MAJOR_MIN: u32 = 20;
 
 /// Returns the folder below which everything is installed.
-pub(crate) fn home() -> Result<PathBuf> {
+pub fn home() -> Result<PathBuf> {
     let home = target_dir().join("clients");
     fs::create_dir_all(&home).with_context(|| format!("cannot make {}", home.display()))?;
     Ok(home.canonicalize()?)
 }
 
 /// Does `work` in a new `folder` unless it was done there for the same `list` before.
-pub(crate) fn once(folder: &Path, list: &str, work: impl FnOnce() -> Result<()>) -> Result<()> {
+pub fn once(folder: &Path, list: &str, work: impl FnOnce() -> Result<()>) -> Result<()> {
     let done = folder.join("installed.txt");
     if fs::read_to_string(&done).is_ok_and(|installed| installed == list) {
         return Ok(());
@@ -81,7 +81,7 @@ pub(crate) fn can_apt_install() -> bool {
 }
 
 /// Installs packages of the system; a machine without apt has to bring them itself.
-pub(crate) fn apt_install(packages: &[&str]) -> Result<()> {
+pub fn apt_install(packages: &[&str]) -> Result<()> {
     let wanted = packages.join(" ");
     ensure!(
         works(Command::new("apt-get").arg("--version")),
@@ -126,7 +126,7 @@ pub(crate) fn conda_package(folder: &Path, package: &str) -> Result<()> {
 }
 
 /// Makes a virtual environment and installs a list of packages in it, each with its version on a line of its own.
-pub(crate) fn python_packages(folder: &Path, list: &str) -> Result<()> {
+pub fn python_packages(folder: &Path, list: &str) -> Result<()> {
     once(folder, list, || {
         let packages = list
             .lines()
@@ -146,7 +146,7 @@ pub(crate) fn python_packages(folder: &Path, list: &str) -> Result<()> {
 }
 
 /// Installs the npm packages that the lock file in `manifests` lists.
-pub(crate) fn node_packages(folder: &Path, manifests: &Path) -> Result<()> {
+pub fn node_packages(folder: &Path, manifests: &Path) -> Result<()> {
     let lock = fs::read_to_string(manifests.join("package-lock.json"))?;
     once(folder, &lock, || {
         eprintln!("    npm ci in {}", folder.display());
@@ -189,12 +189,12 @@ fn python_module(module: &str) -> Command {
 }
 
 /// Returns the path of node; a name alone stays one when it is nowhere in `PATH`.
-pub(crate) fn node() -> PathBuf {
+pub fn node() -> PathBuf {
     in_path("node").unwrap_or_else(|| PathBuf::from("node"))
 }
 
 /// Looks a program up in `PATH`.
-pub(crate) fn in_path(program: &str) -> Option<PathBuf> {
+pub fn in_path(program: &str) -> Option<PathBuf> {
     let path = std::env::var_os("PATH").unwrap_or_default();
     std::env::split_paths(&path)
         .map(|folder| folder.join(program))

@@ -1,28 +1,9 @@
-//! The project's entry points: `cargo xtask test`, `cargo xtask tidy`, `cargo xtask bench` and others.
-//!
-//! They set up what they need, and CI calls nothing else, so that green here is green there. This program knows the
-//! repository and its tools, not the product.
-
-mod bench;
-mod browser;
-mod build;
-mod chaos;
-mod clients;
-mod fixture;
-mod fuzz;
-mod install;
-mod package;
-mod recipes;
-mod screenshot;
-mod signatures;
-mod sim;
-mod step;
-mod test;
-mod tidy;
-mod tools;
+//! The command line of `cargo xtask`.
 
 use std::env;
 use std::process::ExitCode;
+
+use xtask::{bench, chaos, fixture, fuzz, package, screenshot, signatures, sim, test, tidy};
 
 const USAGE: &str = "\
 usage: cargo xtask VERB

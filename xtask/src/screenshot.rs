@@ -8,7 +8,7 @@ use crate::tools::{root, run as run_command, target_dir};
 use crate::{browser, build};
 
 /// Writes the picture of the README, or with `--all` every screen into a folder.
-pub(crate) fn run(mut arguments: &[&str]) -> Result<()> {
+pub fn run(mut arguments: &[&str]) -> Result<()> {
     let (mut binary, mut all) = (None, None);
     loop {
         arguments = match arguments {

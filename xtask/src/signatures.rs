@@ -13,7 +13,7 @@ const COUNT: u64 = 1_000_000;
 const TEST: &str = "mutations::a_changed_bit_is_refused_unless_it_changes_nothing_that_is_signed";
 
 /// Runs the verb.
-pub(crate) fn run(options: &[&str]) -> Result<()> {
+pub fn run(options: &[&str]) -> Result<()> {
     let count = match options {
         [] => COUNT,
         ["--count", count] => count.parse().context("--count wants a number")?,

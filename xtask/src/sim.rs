@@ -34,7 +34,7 @@ struct Tally {
 }
 
 /// Runs the verb.
-pub(crate) fn run(options: &[&str]) -> Result<()> {
+pub fn run(options: &[&str]) -> Result<()> {
     match options {
         ["--seed", seed, rest @ ..] => {
             build()?;

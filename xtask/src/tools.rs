@@ -8,17 +8,17 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 
 /// Returns the root of the repository.
-pub(crate) fn root() -> &'static Path {
+pub fn root() -> &'static Path {
     Path::new(concat!(env!("CARGO_MANIFEST_DIR"), "/.."))
 }
 
 /// Returns where the build puts its results.
-pub(crate) fn target_dir() -> PathBuf {
+pub fn target_dir() -> PathBuf {
     env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
 }
 
 /// Returns the cargo that runs this program, at the root of the repository.
-pub(crate) fn cargo() -> Command {
+pub fn cargo() -> Command {
     let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.current_dir(root());
     // Set by `cargo run` for this program; cargo started from here must not see them.
@@ -52,7 +52,7 @@ pub(crate) fn tracked_files() -> Result<Vec<String>> {
 }
 
 /// Runs a command that must succeed; its output is the user's.
-pub(crate) fn run(command: &mut Command) -> Result<()> {
+pub fn run(command: &mut Command) -> Result<()> {
     let shown = show(command);
     eprintln!("    {shown}");
     let status = command
@@ -63,7 +63,7 @@ pub(crate) fn run(command: &mut Command) -> Result<()> {
 }
 
 /// Runs a command that must succeed and returns what it printed.
-pub(crate) fn capture(command: &mut Command) -> Result<String> {
+pub fn capture(command: &mut Command) -> Result<String> {
     let shown = show(command);
     let output = command
         .stdin(Stdio::null())
@@ -122,7 +122,7 @@ fn pass_on(from: impl Read, wanted: impl Fn(&str) -> bool) -> Result<Vec<String>
 }
 
 /// Returns true when a program can be started and ends with success.
-pub(crate) fn works(command: &mut Command) -> bool {
+pub fn works(command: &mut Command) -> bool {
     let quiet = command
         .stdin(Stdio::null())
         .stdout(Stdio::null())

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use compat::{Random, Refusal, Signer, Sqs, wait_for};
+use harness::{Random, Refusal, Signer, Sqs, wait_for};
 use history::{Call, DeadLetters, Delivery, Queue, Reply, jobs};
 use serde_json::{Value, json};
 

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use compat::{Connection, Random, wait_for};
+use harness::{Connection, Random, wait_for};
 use history::job_features::{
     CHAINED, CONCURRENCY, CONCURRENCY_PER_GROUP, LIMITED, PERIOD_SECONDS, RATE, SCHEDULE, follow_up, tick_of,
     timeout_seconds,

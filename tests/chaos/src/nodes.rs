@@ -8,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use compat::{Launch, Random, Scratch, Server, wait_for};
+use harness::{Launch, Random, Scratch, Server, wait_for};
 use serde_json::Value;
 
 use crate::jobs::wait_for_ticks;

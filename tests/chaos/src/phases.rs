@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
-use compat::{Random, wait_for};
+use harness::{Random, wait_for};
 use history::coverage;
 
 use crate::nodes::{LIMIT, Nodes};

@@ -137,7 +137,7 @@ const SECTIONS: [(&str, Section); 43] = [
 ];
 
 /// Runs the verb.
-pub(crate) fn run(arguments: &[&str]) -> Result<()> {
+pub fn run(arguments: &[&str]) -> Result<()> {
     let options = Options::parse(arguments)?;
     let names = SECTIONS.map(|(name, _)| name);
     let is_chosen = |name: &str| options.only.map_or(name != RIVALS, |word| name.contains(word));
@@ -187,7 +187,7 @@ fn build() -> Result<Binaries> {
         "--profile",
         "dist",
         "--package",
-        "compat",
+        "bench",
         "--bin",
         "hello",
     ]))?;

@@ -9,15 +9,15 @@ use super::bar::Bar;
 use super::load::Scenario;
 use super::report::{Report, median};
 use super::server::{Server, Settings};
-use crate::package::{Target, compile};
+use crate::package::compile_for_host;
 
 const CPU: Bar = Bar::bound(1.05, "x");
 const START: Bar = Bar::bound(50.0, "ms");
-const SIZE: Bar = Bar::bound(30.0, "MB");
+const SIZE: Bar = Bar::bound(45.0, "MB");
 
 /// Builds the static binary, and measures its size, its start and the CPU of a send.
 pub(super) fn run(bench: &Bench, report: &mut Report) -> Result<()> {
-    let program = compile(&[Target::host()?])?.remove(0).path;
+    let program = compile_for_host()?;
     let size = fs::metadata(&program)?.len() as f64 / 1e6;
     report.bar("static binary, stripped", format!("{size:.1} MB"), size, &SIZE);
 

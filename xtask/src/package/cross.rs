@@ -37,8 +37,13 @@ pub(crate) fn compile(targets: &[Target]) -> Result<Vec<Binary>> {
     Ok(targets.iter().map(binary).collect())
 }
 
+/// Returns the binary that the packages for this machine contain.
+pub fn compile_for_host() -> Result<PathBuf> {
+    Ok(compile(&[Target::host()?])?.remove(0).path)
+}
+
 /// `cargo xtask check-macos`: type-checks the program for macOS. Nothing is linked or run.
-pub(crate) fn check_macos() -> Result<()> {
+pub fn check_macos() -> Result<()> {
     run(&mut zigbuild("check", &[Target::named("aarch64-apple-darwin")?])?)
 }
 

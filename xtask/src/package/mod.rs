@@ -20,7 +20,8 @@ use std::process::Command;
 
 use anyhow::{Context, Result, bail, ensure};
 
-pub(crate) use self::cross::{check_macos, compile};
+use self::cross::compile;
+pub use self::cross::{check_macos, compile_for_host};
 pub(crate) use self::job::{Binary, Job};
 pub(crate) use self::target::{Arch, Os, Target};
 use crate::clients::Variables;
@@ -68,7 +69,7 @@ struct Options {
 }
 
 /// Runs the verb.
-pub(crate) fn run(words: &[&str]) -> Result<()> {
+pub fn run(words: &[&str]) -> Result<()> {
     let options = Options::parse(words)?;
     // Before the compiler runs for an hour.
     let variables = install(&options.kinds)?;
@@ -152,7 +153,7 @@ impl Options {
         };
         let native = match binaries.iter().find(|binary| binary.target == host) {
             Some(binary) => binary.path.clone(),
-            None => compile(&[host])?.remove(0).path,
+            None => compile_for_host()?,
         };
         let out = self.out.clone().unwrap_or_else(|| target_dir().join("packages"));
         fs::create_dir_all(&out).with_context(|| format!("cannot make {}", out.display()))?;

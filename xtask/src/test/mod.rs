@@ -24,7 +24,7 @@ const USAGE: &str = "usage: cargo xtask test [--changed [COMMIT] | --only FILTER
 const SLOWEST: usize = 8;
 
 /// Runs the verb and says how it ended.
-pub(crate) fn run(options: &[&str]) -> Result<()> {
+pub fn run(options: &[&str]) -> Result<()> {
     run_with(options, Variables::new())
 }
 

@@ -28,7 +28,7 @@ use crate::step::step;
 use crate::tools::{root, tracked_files};
 
 /// Runs the verb.
-pub(crate) fn run() -> Result<()> {
+pub fn run() -> Result<()> {
     step("tidy", check)
 }
 

@@ -5,7 +5,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use compat::{RedisCluster, wait_for};
+use harness::{RedisCluster, wait_for};
 use serde_json::{Value, json};
 
 use crate::clients::{ACCOUNTS, account_number};

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use compat::Random;
+use harness::Random;
 use serde_json::json;
 
 use super::deployment::Deployment;

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use compat::{Redis, wait_for};
+use harness::{Redis, wait_for};
 use serde_json::Value;
 
 use crate::nodes::{LIMIT, Nodes};

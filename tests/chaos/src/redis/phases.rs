@@ -4,7 +4,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use compat::{Random, Redis};
+use harness::{Random, Redis};
 use history::coverage;
 
 use super::deployment::{Deployment, HEAD, LEASE, TIMEOUT, TTL, WRITTEN_AGAIN, check_logs, until};

@@ -4,7 +4,7 @@ use std::env;
 use std::path::PathBuf;
 
 use anyhow::{Result, bail};
-use compat::release::{Program, make_fixture};
+use harness::release::{Program, make_fixture};
 
 fn main() -> Result<()> {
     let arguments = Vec::from_iter(env::args_os().skip(1).map(PathBuf::from));

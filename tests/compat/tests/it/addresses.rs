@@ -9,7 +9,7 @@ use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpListener, TcpStream, ToSocketA
 use std::thread;
 
 use anyhow::{Context, Result, bail, ensure};
-use compat::{ACCESS_KEY_ID, Client, Connection, Launch, SECRET_ACCESS_KEY, Server, decode, run_client};
+use harness::{ACCESS_KEY_ID, Client, Connection, Launch, SECRET_ACCESS_KEY, Server, decode, run_client};
 use serde_json::{Value, json};
 
 const FORM: (&str, &str) = ("content-type", "application/x-www-form-urlencoded");

@@ -6,11 +6,11 @@ use std::os::unix::fs::symlink;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use compat::{
+use harness::cluster::LIMIT;
+use harness::{
     ACCESS_KEY_ID, Client, Launch, SECRET_ACCESS_KEY, Scratch, Server, holdfast, run_client, run_to_end,
 };
 
-use crate::cluster::LIMIT;
 use crate::documents::repository;
 
 /// Returns a folder in which the binary has both names.

@@ -5,10 +5,9 @@ use std::io::Write;
 use std::process::{Child, Command, ExitStatus, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use compat::{Scratch, wait_for, wait_for_end};
+use harness::cluster::LIMIT;
+use harness::{Scratch, wait_for, wait_for_end};
 use rustix::process::{Pid, Signal, kill_process};
-
-use crate::cluster::LIMIT;
 
 pub(crate) struct Background {
     child: Child,

@@ -11,10 +11,9 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Scratch, Server, holdfast, interrupt, run_to_end, wait_for, wait_for_end};
+use harness::cluster::{LIMIT, QUEUE, Trio, create_queue, drain, own_addresses, patiently};
+use harness::{Launch, Scratch, Server, holdfast, interrupt, run_to_end, wait_for, wait_for_end};
 use serde_json::{Value, json};
-
-use crate::cluster::{LIMIT, QUEUE, Trio, create_queue, drain, own_addresses, patiently};
 
 /// Runs a verb with a token; returns what it printed, what it said besides, and its exit code.
 pub(crate) fn run_with(token: Option<&str>, arguments: &[&str]) -> Result<(String, String, i32)> {

@@ -4,7 +4,7 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use compat::{Connection, Random, Refusal, Reply, Server, Sqs, decode, post_json};
+use harness::{Connection, Random, Refusal, Reply, Server, Sqs, decode, post_json};
 use serde_json::json;
 
 /// One queue, whose emptiness is looked at after each request.

@@ -8,7 +8,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{
+use harness::{
     ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Scratch, Server, holdfast, interrupt, run_to_end, wait_for,
     wait_for_end,
 };

@@ -1,7 +1,7 @@
 //! What clients send and what opens doors never reaches a log, a metric or another client's error, whatever level the log has.
 
 use anyhow::{Result, ensure};
-use compat::{Launch, Server, Signer};
+use harness::{Launch, Server, Signer};
 use serde_json::json;
 
 use crate::operators::{TOKEN, done, make_key};

@@ -4,10 +4,10 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Scratch, Server, wait_for};
+use harness::cluster::{LIMIT, Trio, patiently};
+use harness::{Scratch, Server, wait_for};
 use serde_json::{Value, json};
 
-use crate::cluster::{LIMIT, Trio, patiently};
 use crate::operators::{TOKEN, call_as, done, managed};
 use crate::roles::token_of;
 use crate::verbs::Shell;

@@ -1,7 +1,7 @@
 //! The SDKs of other languages and the AWS CLI, each through the same flows.
 
 use anyhow::{Context, Result, ensure};
-use compat::{Client, Server, aws_cli, run_client};
+use harness::{Client, Server, aws_cli, run_client};
 use serde_json::Value;
 
 const IN_FLIGHT: &str = "ApproximateNumberOfMessagesNotVisible";

@@ -3,12 +3,11 @@
 use std::thread;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Launch, Reply, Server, holdfast, run_to_end, wait_for};
-use serde_json::{Value, json};
-
-use crate::cluster::{
+use harness::cluster::{
     LIMIT, QUEUE, SECRET, Trio, create_queue, drain as receive_all, own_addresses, patiently,
 };
+use harness::{Connection, Launch, Reply, Server, holdfast, run_to_end, wait_for};
+use serde_json::{Value, json};
 
 const TOKEN: &str = "the token of the operators";
 

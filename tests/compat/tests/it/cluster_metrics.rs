@@ -1,10 +1,9 @@
 //! What `/metrics` says of a cluster.
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Server, wait_for};
+use harness::cluster::{LIMIT, Trio, create_queue, own_addresses};
+use harness::{Launch, Server, wait_for};
 use serde_json::Value;
-
-use crate::cluster::{LIMIT, Trio, create_queue, own_addresses};
 
 /// Returns what a server says of its cluster; none if there is no such sample.
 fn reading(server: &Server, name: &str) -> Result<Option<u64>> {

@@ -8,9 +8,9 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Port, Redis, Server, skip, tool};
+use harness::cluster::Trio;
+use harness::{Launch, Port, Redis, Server, skip, tool};
 
-use crate::cluster::Trio;
 use crate::operators::TOKEN;
 
 /// Runs a scenario. It can have the server killed and started again, by printing a line that says so.

@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 
 use anyhow::{Context, Result, ensure};
-use compat::{ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Scratch, Server};
+use harness::{ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Scratch, Server};
 
 use crate::verbs::Shell;
 

@@ -5,10 +5,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Server, holdfast, run_to_end, wait_for};
+use harness::cluster::{LIMIT, QUEUE, SECRET, drain, own_addresses, patiently};
+use harness::{Launch, Server, holdfast, run_to_end, wait_for};
 use serde_json::{Value, json};
-
-use crate::cluster::{LIMIT, QUEUE, SECRET, drain, own_addresses, patiently};
 
 /// Runs a verb; returns what it printed and its exit code.
 fn run(arguments: &[&str]) -> Result<(String, i32)> {
@@ -252,7 +251,7 @@ fn a_single_nodes_directory_is_not_started_as_a_clusters() -> Result<()> {
 
 #[test]
 fn what_cannot_be_converted_says_why() -> Result<()> {
-    let home = compat::Scratch::new("init")?;
+    let home = harness::Scratch::new("init")?;
     let directory = home.path().display().to_string();
     for (arguments, code, text) in [
         (

@@ -3,10 +3,9 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Scratch, Server, Sqs, holdfast, wait_for};
+use harness::cluster::{LIMIT, Trio};
+use harness::{Launch, Scratch, Server, Sqs, holdfast, wait_for};
 use serde_json::{Value, json};
-
-use crate::cluster::{LIMIT, Trio};
 
 const QUEUES: &str = "
 [[queue]]
@@ -121,7 +120,7 @@ fn a_server_on_every_address_names_the_one_that_was_asked() -> Result<()> {
     let [sqs, control] = [server.sqs_address().port(), server.control_address().port()];
     for port in [sqs, control] {
         let host = format!("127.0.0.1:{port}");
-        let reply = compat::Connection::open(host.parse()?)?.request("GET", "/health", &[], b"")?;
+        let reply = harness::Connection::open(host.parse()?)?.request("GET", "/health", &[], b"")?;
         let health: Value = serde_json::from_slice(&reply.body)?;
         ensure!(health["sqs"] == format!("http://127.0.0.1:{sqs}"), "{health}");
         ensure!(

@@ -5,10 +5,9 @@ use std::os::unix::net::UnixDatagram;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Server, holdfast, run_to_end, wait_for};
+use harness::cluster::{LIMIT, SECRET, own_addresses};
+use harness::{Launch, Server, holdfast, run_to_end, wait_for};
 use serde_json::Value;
-
-use crate::cluster::{LIMIT, SECRET, own_addresses};
 
 mod commands;
 

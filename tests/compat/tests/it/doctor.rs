@@ -1,7 +1,7 @@
 //! What `holdfast doctor` finds, and what `holdfast check` answers.
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Server};
+use harness::{Launch, Server};
 use serde_json::{Value, json};
 
 use crate::operators::{TOKEN, done, make_key};

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Port, Scratch, run_script};
+use harness::{Port, Scratch, run_script};
 
 /// Runs a document, or one section of it, and checks that it printed these texts.
 fn follow(document: &str, section: Option<&str>, expected: &[&str]) -> Result<()> {

@@ -4,7 +4,7 @@ use std::fs;
 use std::net::SocketAddr;
 
 use anyhow::Result;
-use compat::{Client, Connection, Launch, Reply, Server, holdfast, run_client};
+use harness::{Client, Connection, Launch, Reply, Server, holdfast, run_client};
 use serde_json::{Value, json};
 
 const ACCEPT_JSON: (&str, &str) = ("accept", "application/json");

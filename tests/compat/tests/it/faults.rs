@@ -5,7 +5,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Scratch, Server, Sqs, wait_for};
+use harness::{Launch, Scratch, Server, Sqs, wait_for};
 use serde_json::{Value, json};
 
 use crate::job_api::call;
@@ -39,7 +39,7 @@ impl Faulty {
     }
 }
 
-fn send(sqs: &mut Sqs, queue: &str, body: &str) -> Result<std::result::Result<Value, compat::Refusal>> {
+fn send(sqs: &mut Sqs, queue: &str, body: &str) -> Result<std::result::Result<Value, harness::Refusal>> {
     sqs.try_call("SendMessage", &json!({ "QueueUrl": queue, "MessageBody": body }))
 }
 

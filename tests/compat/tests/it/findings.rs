@@ -6,12 +6,12 @@ use std::thread;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Launch, Redis, Scratch, Server, Signer, Trust, wait_for};
+use harness::cluster::{LIMIT, Trio, create_queue};
+use harness::{Connection, Launch, Redis, Scratch, Server, Signer, Trust, wait_for};
 use rcgen::{CertificateParams, KeyPair};
 use serde_json::{Value, json};
 
 use crate::backup::back_up;
-use crate::cluster::{LIMIT, Trio, create_queue};
 use crate::job_api;
 use crate::operators::{TOKEN, call_as, done, make_key, managed};
 use crate::verbs::Shell;

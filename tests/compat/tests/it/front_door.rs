@@ -4,11 +4,10 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use compat::{Connection, Launch, Reply, Server, decode, wait_for};
+use harness::cluster::LIMIT;
+use harness::{Connection, Launch, Reply, Server, decode, wait_for};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde_json::{Value, json};
-
-use crate::cluster::LIMIT;
 
 /// Returns a sample of a metric, by its name with its labels.
 pub(crate) fn metric(server: &Server, name: &str) -> Result<u64> {

@@ -4,10 +4,10 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use compat::{Launch, Refusal, Server, Sqs, wait_for};
+use harness::cluster::{LIMIT, QUEUE, Trio, create_queue, drain, patiently};
+use harness::{Launch, Refusal, Server, Sqs, wait_for};
 use serde_json::{Value, json};
 
-use crate::cluster::{LIMIT, QUEUE, Trio, create_queue, drain, patiently};
 use crate::verbs::Shell;
 
 const DISK_MEBIBYTES: u32 = 32;

@@ -6,9 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
 
 use anyhow::{Result, ensure};
-use compat::{Connection, Server, wait_for};
-
-use crate::cluster::LIMIT;
+use harness::cluster::LIMIT;
+use harness::{Connection, Server, wait_for};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fault {

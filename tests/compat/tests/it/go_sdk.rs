@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::Result;
-use compat::{
+use harness::{
     ACCESS_KEY_ID, Launch, Port, SECRET_ACCESS_KEY, Scratch, Server, Signer, run_script, skip, tool,
 };
 

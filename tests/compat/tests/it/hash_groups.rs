@@ -1,7 +1,7 @@
 //! Requests that arrive together are hashed together. Each must still get its own digests, and its own verdict.
 
 use anyhow::{Context, Result};
-use compat::{ACCESS_KEY_ID, Launch, Random, SECRET_ACCESS_KEY, Server, Signer, decode};
+use harness::{ACCESS_KEY_ID, Launch, Random, SECRET_ACCESS_KEY, Server, Signer, decode};
 use md5::{Digest, Md5};
 use serde_json::{Value, json};
 

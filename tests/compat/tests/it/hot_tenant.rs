@@ -5,10 +5,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use compat::{Server, Signer, wait_for};
+use harness::cluster::LIMIT;
+use harness::{Server, Signer, wait_for};
 use serde_json::{Value, json};
 
-use crate::cluster::LIMIT;
 use crate::operators::{TOKEN, done, make_key, managed};
 use crate::verbs::Shell;
 

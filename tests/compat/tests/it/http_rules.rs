@@ -5,7 +5,7 @@ use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Launch, Reply, Server, decode, wait_for};
+use harness::{Connection, Launch, Reply, Server, decode, wait_for};
 use serde_json::{Value, json};
 
 const LIMIT: Duration = Duration::from_secs(30);
@@ -132,7 +132,7 @@ fn both_ports_name_the_same_process_and_a_restart_another() -> Result<()> {
     };
     let first = id(server.control_address())?;
     ensure!(first.as_str().is_some_and(|id| id.len() == 32), "{first}");
-    if std::env::var_os(compat::OVER_REDIS).is_none() {
+    if std::env::var_os(harness::OVER_REDIS).is_none() {
         ensure!(id(server.sqs_address())? == first);
     }
     server.kill()?;

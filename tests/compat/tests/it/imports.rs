@@ -4,10 +4,10 @@ use std::fs;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Scratch, Server, holdfast, run_to_end};
+use harness::cluster::LIMIT;
+use harness::{Scratch, Server, holdfast, run_to_end};
 use serde_json::{Value, json};
 
-use crate::cluster::LIMIT;
 use crate::transfer::drain;
 use crate::verbs::Shell;
 
@@ -162,7 +162,7 @@ fn f18_what_other_tools_print_is_imported() -> Result<()> {
         "10",
     ];
     let all = ["--attribute-names", "All", "--message-attribute-names", "All"];
-    let printed = compat::aws_cli(&desk.server, &[&receive[..], &all].concat())?;
+    let printed = harness::aws_cli(&desk.server, &[&receive[..], &all].concat())?;
     let parsed: Value = serde_json::from_str(&printed)?;
     desk.write("printed", printed)?;
     desk.write("line", parsed.to_string())?;

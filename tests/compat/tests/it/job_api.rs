@@ -5,35 +5,14 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use compat::{Server, Signer, wait_for};
+use harness::cluster::{LIMIT, Trio};
+use harness::rest::{basic, call_as};
+use harness::{Server, Signer, wait_for};
 use serde_json::{Value, json};
 
-use crate::cluster::{LIMIT, Trio};
 use crate::operators::{self, TOKEN, done, make_key};
 use crate::traces::collector;
 use crate::verbs::Shell;
-
-/// Makes a request such as `GET /jobs/exports`, with a key as user name and password; returns the status and the document.
-pub(crate) fn call_as(server: &Server, key: &Signer, request: &str, body: &Value) -> Result<(u16, Value)> {
-    let (method, path) = request.split_once(' ').context("a method and a path")?;
-    let body = if body.is_null() {
-        String::new()
-    } else {
-        body.to_string()
-    };
-    let reply =
-        server
-            .connect()?
-            .request(method, path, &[("authorization", &basic(key))], body.as_bytes())?;
-    Ok((reply.status, serde_json::from_slice(&reply.body)?))
-}
-
-/// Returns a key as the value of an `Authorization` header.
-pub(crate) fn basic(key: &Signer) -> String {
-    format!("Basic {}", STANDARD.encode(format!("{}:{}", key.id, key.secret)))
-}
 
 /// Makes a request of a development server that has to succeed, once a leader answers.
 pub(crate) fn call(server: &Server, request: &str, body: &Value) -> Result<Value> {

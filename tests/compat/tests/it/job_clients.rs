@@ -9,12 +9,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use compat::{ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Scratch, Server, Signer, run_script, wait_for};
+use harness::cluster::LIMIT;
+use harness::{ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Scratch, Server, Signer, run_script, wait_for};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::background::Background;
-use crate::cluster::LIMIT;
 use crate::documents::repository;
 use crate::gateway::{Fault, Gateway, PAGES};
 

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use compat::{ACCESS_KEY_ID, SECRET_ACCESS_KEY, Server, Signer};
+use harness::rest::call_as;
+use harness::{ACCESS_KEY_ID, SECRET_ACCESS_KEY, Server, Signer};
 use serde_json::{Value, json};
 
-use crate::job_api::{call, call_as, work};
+use crate::job_api::{call, work};
 
 const DAY: Duration = Duration::from_secs(24 * 3_600);
 

@@ -7,12 +7,13 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Redis, Server, Signer, wait_for};
+use harness::cluster::{LIMIT, Trio};
+use harness::rest::call_as;
+use harness::{Launch, Redis, Server, Signer, wait_for};
 use serde_json::{Value, json};
 
-use crate::cluster::{LIMIT, Trio};
 use crate::documents::follow_with;
-use crate::job_api::{call, call_as};
+use crate::job_api::call;
 use crate::operators::{self, done, make_key};
 
 /// Requests that are refused, each with the field that the error names.
@@ -33,7 +34,7 @@ POST /claims | {"queues":["a","b","c","d","e","f","g","h","i","j","k","l","m","n
 
 fn create_queues(server: &Server) -> Result<()> {
     for name in ["high", "low"] {
-        crate::cluster::patiently(&mut server.sqs(), "CreateQueue", json!({ "QueueName": name }))?;
+        harness::cluster::patiently(&mut server.sqs(), "CreateQueue", json!({ "QueueName": name }))?;
     }
     Ok(())
 }
@@ -154,7 +155,7 @@ fn limits_bind_sqs_clients_too_and_outlast_a_restart() -> Result<()> {
     submit(&server, "high", 0..10)?;
     let receive = |server: &Server| -> Result<usize> {
         let input = json!({ "QueueUrl": format!("{}/000000000000/high", server.sqs_url()), "MaxNumberOfMessages": 10, "VisibilityTimeout": 600 });
-        let answer = crate::cluster::patiently(&mut server.sqs(), "ReceiveMessage", input)?;
+        let answer = harness::cluster::patiently(&mut server.sqs(), "ReceiveMessage", input)?;
         Ok(answer["Messages"].as_array().map_or(0, Vec::len))
     };
     let running = claim(&server, 0)?;

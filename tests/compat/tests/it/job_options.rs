@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::Server;
+use harness::Server;
+use harness::rest::call_as;
 use serde_json::{Value, json};
 
 use crate::front_door::wait_for_metric;
-use crate::job_api::{account, call, call_as};
+use crate::job_api::{account, call};
 use crate::operators::{self, done, make_key};
 use crate::roles::token_of;
 
@@ -64,7 +65,7 @@ fn a_job_waits_for_longer_than_the_retention_and_can_be_run_now() -> Result<()> 
     let run = || {
         call_as(
             &server,
-            &compat::Signer::new("any", "any"),
+            &harness::Signer::new("any", "any"),
             "POST /jobs/exports/a/run",
             &Value::Null,
         )
@@ -176,7 +177,7 @@ fn a_bad_value_is_refused_with_its_field_and_rule_and_changes_nothing() -> Resul
             (method, body["lease"]) = ("POST", lease.clone());
         }
         let request = format!("{method} /jobs/exports/{}", parts[0]);
-        let (status, refusal) = call_as(&server, &compat::Signer::new("any", "any"), &request, &body)?;
+        let (status, refusal) = call_as(&server, &harness::Signer::new("any", "any"), &request, &body)?;
         let message = refusal["error"]["message"].as_str().unwrap_or_default();
         ensure!(status == 400 && message.contains(parts[2]), "{line}: {refusal}");
     }

@@ -1,12 +1,13 @@
 //! `POST /reports/{queue}`: many calls of a worker in one request, each with its own result and right.
 
 use anyhow::{Context, Result, ensure};
-use compat::Server;
+use harness::Server;
+use harness::cluster::{self, Trio};
+use harness::rest::call_as;
 use serde_json::{Value, json};
 
-use crate::cluster::{self, Trio};
 use crate::front_door::metric;
-use crate::job_api::{account, call, call_as};
+use crate::job_api::{account, call};
 use crate::operators::{self, make_key};
 
 /// Submits so many jobs, claims them, and returns for each the beginning of a report.

@@ -3,13 +3,13 @@
 use std::thread;
 
 use anyhow::{Context, Result, ensure};
-use compat::{ACCESS_KEY_ID, SECRET_ACCESS_KEY, Scratch, Server, Signer, wait_for};
+use harness::cluster::{LIMIT, Trio, patiently};
+use harness::rest::call_as;
+use harness::{ACCESS_KEY_ID, SECRET_ACCESS_KEY, Scratch, Server, Signer, wait_for};
 use serde_json::{Value, json};
 
 use crate::backup::{back_up, restored};
-use crate::cluster::{LIMIT, Trio, patiently};
 use crate::documents::follow_with;
-use crate::job_api::call_as;
 use crate::operators::{self, done, make_key};
 use crate::verbs::Shell;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use compat::{Connection, Server};
+use harness::{Connection, Server};
 use serde_json::{Value, json};
 
 /// Method, path as described, what stands for its last name and its query, and body. `LEASE` is that of the last claim.

@@ -6,10 +6,10 @@ use std::thread;
 
 use anyhow::{Context, Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use compat::{Server, wait_for};
+use harness::cluster::{LIMIT, Trio};
+use harness::{Server, wait_for};
 use serde_json::{Value, json};
 
-use crate::cluster::{LIMIT, Trio};
 use crate::operators::{TOKEN, call_as, done, launch, make_key};
 use crate::verbs::Shell;
 

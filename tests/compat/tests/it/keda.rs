@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{ACCESS_KEY_ID, ACCOUNT, Launch, SECRET_ACCESS_KEY, Server, Signer, holdfast, run_to_end};
+use harness::{ACCESS_KEY_ID, ACCOUNT, Launch, SECRET_ACCESS_KEY, Server, Signer, holdfast, run_to_end};
 use serde_json::{Value, json};
 
 use crate::documents::repository;

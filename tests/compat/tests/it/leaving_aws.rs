@@ -10,13 +10,13 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{
+use harness::cluster::LIMIT;
+use harness::{
     ACCESS_KEY_ID, Launch, Port, SECRET_ACCESS_KEY, Scratch, Server, holdfast, interrupt, run_to_end, tool,
     wait_for, wait_for_end,
 };
 use serde_json::{Value, json};
 
-use crate::cluster::LIMIT;
 use crate::documents::{repository, script, section_of};
 use crate::transfer::drain;
 

@@ -4,7 +4,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Server, Sqs, decode, post_json};
+use harness::{Connection, Server, Sqs, decode, post_json};
 use serde_json::{Value, json};
 
 fn poll_request(connection: &Connection, url: &str, wait: u32) -> Result<Vec<u8>> {

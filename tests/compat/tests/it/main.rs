@@ -1,6 +1,6 @@
 //! Real clients and real processes against the `holdfast` binary of this build.
 //!
-//! `cargo xtask test` runs them: it builds the binary, installs the SDKs of other languages and says where they are.
+//! `cargo xtask test --rest` runs them: it builds the binary, installs the SDKs of other languages and says where they are.
 
 mod addresses;
 mod awslocal;
@@ -18,16 +18,12 @@ mod console;
 #[cfg(test)]
 mod contexts;
 mod convert;
-mod crash;
-mod damage;
 mod declared_queues;
 mod deploy;
 #[cfg(test)]
 mod doctor;
 mod documents;
 mod dry_run_rights;
-#[cfg(test)]
-mod durability;
 mod emulation;
 mod fan_out;
 mod faults;
@@ -50,10 +46,8 @@ mod job_results;
 mod job_schemas;
 mod job_search;
 mod job_workers;
-mod jobs;
 mod keda;
 mod leaving_aws;
-mod lifecycle;
 mod long_poll;
 mod manifests;
 mod mapped_ports;
@@ -78,7 +72,6 @@ mod queue_metrics;
 mod queue_samples;
 mod queue_urls;
 mod redis;
-mod releases;
 mod resources;
 mod rest;
 mod rights;

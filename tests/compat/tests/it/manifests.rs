@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::Result;
-use compat::check_manifests;
+use harness::check_manifests;
 
 #[test]
 fn the_manifests_are_valid_and_name_what_there_is() -> Result<()> {

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 
 use anyhow::{Result, ensure};
-use compat::{Launch, Scratch, Server};
+use harness::{Launch, Scratch, Server};
 
 use crate::operators::TOKEN;
 use crate::verbs::Shell;

@@ -1,7 +1,7 @@
 //! Regions and accounts that a configuration carries from somewhere else: `--dev` takes them, and a server with keys does not.
 
 use anyhow::{Context, Result, ensure};
-use compat::{ACCESS_KEY_ID, ACCOUNT, Launch, SECRET_ACCESS_KEY, Server, Signer};
+use harness::{ACCESS_KEY_ID, ACCOUNT, Launch, SECRET_ACCESS_KEY, Server, Signer};
 use serde_json::{Value, json};
 
 const DEV: &str = "000000000000";

@@ -10,10 +10,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Launch, Server, Signer, wait_for};
+use harness::rest::{basic, call_as};
+use harness::{Connection, Launch, Server, Signer, wait_for};
 use serde_json::{Value, json};
 
-use crate::job_api::{basic, call_as};
 use crate::operators::{TOKEN, done, make_key};
 
 /// How many messages the neighbour sends, receives and deletes beside each attack.

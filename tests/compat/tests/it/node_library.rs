@@ -1,7 +1,7 @@
 //! The tests in `clients/typescript/tests`, each file against a server of its own that requires keys.
 
 use anyhow::Result;
-use compat::{ACCESS_KEY_ID, Launch, Postgres, SECRET_ACCESS_KEY, Server, run_script};
+use harness::{ACCESS_KEY_ID, Launch, Postgres, SECRET_ACCESS_KEY, Server, run_script};
 
 use crate::documents::repository;
 

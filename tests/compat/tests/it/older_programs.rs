@@ -4,10 +4,10 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Launch, Port, Redis, Scratch, Server, Signer, run_to_end};
+use harness::cluster::{LIMIT, SECRET, Trio, create_queue};
+use harness::{Connection, Launch, Port, Redis, Scratch, Server, Signer, run_to_end};
 use serde_json::{Value, json};
 
-use crate::cluster::{LIMIT, SECRET, Trio, create_queue};
 use crate::operators::{TOKEN, call_as, done, make_key, managed};
 use crate::verbs::Shell;
 

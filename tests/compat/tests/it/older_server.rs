@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::thread;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Server};
+use harness::{Connection, Server};
 use serde_json::{Value, json};
 
 use crate::operators::{TOKEN, managed};

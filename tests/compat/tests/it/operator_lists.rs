@@ -4,10 +4,10 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 
 use anyhow::{Context, Result, bail, ensure};
-use compat::{Server, wait_for};
+use harness::cluster::LIMIT;
+use harness::{Server, wait_for};
 use serde_json::{Value, json};
 
-use crate::cluster::LIMIT;
 use crate::operators::done;
 use crate::verbs::Shell;
 

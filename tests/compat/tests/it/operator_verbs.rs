@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Scratch, Server, Signer};
+use harness::{Launch, Scratch, Server, Signer};
 use serde_json::{Value, json};
 
 use crate::verbs::Shell;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Launch, Server, Signer, wait_for};
+use harness::{Connection, Launch, Server, Signer, wait_for};
 use serde_json::{Value, json};
 
 pub(crate) const TOKEN: &str = "the token of operators";
@@ -383,7 +383,7 @@ fn a_paused_queue_delivers_when_it_is_resumed() -> Result<()> {
     let address = server.sqs_address();
     let waiting = std::thread::spawn(move || {
         let input = json!({ "QueueUrl": "orders", "WaitTimeSeconds": 20 });
-        compat::Sqs::new(address).call("ReceiveMessage", input)
+        harness::Sqs::new(address).call("ReceiveMessage", input)
     });
     wait_for("a poll to wait", Duration::from_secs(10), || {
         let metrics = server.get("/metrics")?.text();

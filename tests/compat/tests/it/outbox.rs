@@ -5,14 +5,14 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Postgres, Scratch, Server, wait_for};
+use harness::cluster::LIMIT;
+use harness::{Connection, Postgres, Scratch, Server, wait_for};
 use holdfast_worker::outbox::{enqueue_postgres, enqueue_sqlite};
 use holdfast_worker::{Backoff, NewJob, tokio_postgres};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::background::Background;
-use crate::cluster::LIMIT;
 use crate::documents::follow_with;
 use crate::gateway::{Fault, Gateway};
 use crate::verbs::Shell;

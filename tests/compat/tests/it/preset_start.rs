@@ -7,7 +7,7 @@ use std::process::Child;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Launch, Scratch, Server, Sqs, holdfast, interrupt, wait_for, wait_for_end};
+use harness::{Connection, Launch, Scratch, Server, Sqs, holdfast, interrupt, wait_for, wait_for_end};
 use serde_json::{Value, json};
 
 use crate::documents::follow_with;

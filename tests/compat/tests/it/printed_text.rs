@@ -4,10 +4,10 @@ use std::io::ErrorKind;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use compat::{Server, run_to_end};
+use harness::cluster::LIMIT;
+use harness::{Server, run_to_end};
 use serde_json::Value;
 
-use crate::cluster::LIMIT;
 use crate::verbs::Shell;
 
 const BODY: &str = "handle Y\r\u{9b}2J\u{202e}\u{7f}\nhandle Z";

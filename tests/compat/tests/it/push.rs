@@ -7,11 +7,11 @@ use std::process::{Child, ExitStatus};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Port, Scratch, Server, wait_for, wait_for_end};
+use harness::cluster::LIMIT;
+use harness::{Launch, Port, Scratch, Server, wait_for, wait_for_end};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use crate::cluster::LIMIT;
 use crate::documents::follow_with;
 use crate::verbs::Shell;
 

@@ -1,7 +1,7 @@
 //! The Python job library's own suite, in `clients/python/tests/jobs`. Each run starts a real server through `holdfast.testing`.
 
 use anyhow::Result;
-use compat::{Postgres, run_script};
+use harness::{Postgres, run_script};
 
 use crate::documents::repository;
 

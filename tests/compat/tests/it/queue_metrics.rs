@@ -1,7 +1,7 @@
 //! Series of queues: they say what is there, and leave nothing behind.
 
 use anyhow::{Result, ensure};
-use compat::Server;
+use harness::Server;
 use serde_json::json;
 
 #[test]
@@ -25,7 +25,7 @@ fn receives_that_find_nothing_are_counted() -> Result<()> {
 #[test]
 fn d39_queues_that_are_gone_leave_no_series() -> Result<()> {
     const QUEUES: usize = 300;
-    let server = Server::start(compat::Launch::dev().argument("--limits").argument("relaxed"))?;
+    let server = Server::start(harness::Launch::dev().argument("--limits").argument("relaxed"))?;
     let mut sqs = server.sqs();
     let before = server.get("/metrics")?.text().lines().count();
     for number in 0..QUEUES {

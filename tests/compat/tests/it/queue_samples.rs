@@ -4,10 +4,10 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Server, Sqs, wait_for};
+use harness::cluster::{LIMIT, Trio};
+use harness::{Server, Sqs, wait_for};
 use serde_json::{Value, json};
 
-use crate::cluster::{LIMIT, Trio};
 use crate::operators::{call_as, done, managed};
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -294,7 +294,7 @@ fn history_fills_by_the_state_clock_and_begins_anew_with_a_new_queue_and_a_reset
         "{history}"
     );
     ensure!(known(&get(&server, "/history")?["visible"]).contains(&72.0));
-    let mut control = compat::Connection::open(server.control_address())?;
+    let mut control = harness::Connection::open(server.control_address())?;
     ensure!(control.request("POST", "/_holdfast/reset", &[], b"")?.status == 200);
     let history = get(&server, "/history")?;
     ensure!(

@@ -1,7 +1,7 @@
 //! How a queue is addressed: by account and name, whatever host or form a client happens to use.
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Server, decode, post_json};
+use harness::{Connection, Server, decode, post_json};
 use serde_json::{Value, json};
 
 /// Asks as a client does that reached the server under another name.
@@ -54,7 +54,7 @@ fn any_url_of_a_queue_finds_it() -> Result<()> {
     // An account that owns nothing would mean the caller's.
     let mut other = server
         .sqs()
-        .signing(compat::Signer::new("111111111111", "secret"));
+        .signing(harness::Signer::new("111111111111", "secret"));
     other.create_queue("other", json!({}))?;
     let other_account = url.replace("000000000000", "111111111111");
     let refusal = sqs.refused(

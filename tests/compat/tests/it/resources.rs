@@ -2,10 +2,10 @@
 
 use admission::Resource;
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Server, wait_for};
+use harness::cluster::LIMIT;
+use harness::{Launch, Server, wait_for};
 use serde_json::{Value, json};
 
-use crate::cluster::LIMIT;
 use crate::operators::{done, launch};
 use crate::verbs::Shell;
 

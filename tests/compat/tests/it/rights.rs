@@ -5,10 +5,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use compat::{Server, Signer, wait_for};
+use harness::cluster::{LIMIT, Trio};
+use harness::{Server, Signer, wait_for};
 use serde_json::{Value, json};
 
-use crate::cluster::{LIMIT, Trio};
 use crate::operators::{done, launch, make_key, managed};
 
 const OWNER: &str = "200000000001";

@@ -1,7 +1,7 @@
 //! Operators with personal tokens: each route holds them to their role and accounts, and no side door leads to bodies.
 
 use anyhow::{Context, Result, ensure};
-use compat::{Scratch, Server};
+use harness::{Scratch, Server};
 use serde_json::{Value, json};
 
 use crate::backup::{restore, run_with};
@@ -60,7 +60,7 @@ fn call_route(
     let path = Vec::from_iter(path.split('/').map(fill)).join("/");
     let token = token.map(|token| format!("Bearer {token}"));
     let headers = Vec::from_iter(token.as_deref().map(|token| ("authorization", token)));
-    let reply = compat::Connection::open(server.control_address())?.request(method, &path, &headers, b"")?;
+    let reply = harness::Connection::open(server.control_address())?.request(method, &path, &headers, b"")?;
     Ok((
         reply.status,
         serde_json::from_slice(&reply.body).with_context(|| reply.text())?,
@@ -426,7 +426,7 @@ fn the_command_line_manages_operators_and_a_backup_keeps_them() -> Result<()> {
     ana.fails(&words("tenant list"), 6, "the token is wrong")?;
     ensure!(!server.logged(token));
 
-    let without_admin_token = compat::Launch::without_keys();
+    let without_admin_token = harness::Launch::without_keys();
     let mut restored = Server::start_prepared(without_admin_token, |new| restore(backups.path(), None, new))?;
     restored.wait_until_ready()?;
     ensure!(

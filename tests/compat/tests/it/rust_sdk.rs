@@ -19,7 +19,7 @@ use aws_smithy_runtime_api::client::result::ConnectorError;
 use aws_smithy_runtime_api::client::runtime_components::RuntimeComponents;
 use aws_smithy_types::body::SdkBody;
 use aws_smithy_types::retry::RetryConfig;
-use compat::{ACCESS_KEY_ID, Connection, Launch, Reply, SECRET_ACCESS_KEY, Server};
+use harness::{ACCESS_KEY_ID, Connection, Launch, Reply, SECRET_ACCESS_KEY, Server};
 use tokio::task::spawn_blocking;
 
 /// Carries the SDK's requests over the harness's own connections: the SDK's usual HTTP client would bring TLS.

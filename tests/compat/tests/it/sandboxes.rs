@@ -5,10 +5,10 @@ use std::net::TcpListener;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use compat::{Launch, Server, holdfast, run_to_end};
+use harness::cluster::LIMIT;
+use harness::{Launch, Server, holdfast, run_to_end};
 use serde_json::json;
 
-use crate::cluster::LIMIT;
 use crate::documents::repository;
 
 #[test]

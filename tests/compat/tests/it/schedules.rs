@@ -3,13 +3,14 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Scratch, Server, Signer, holdfast, run_to_end, wait_for};
+use harness::cluster::{LIMIT, Trio, patiently};
+use harness::rest::call_as;
+use harness::{Launch, Scratch, Server, Signer, holdfast, run_to_end, wait_for};
 use serde_json::{Value, json};
 
 use crate::backup::{back_up, restored};
-use crate::cluster::{LIMIT, Trio, patiently};
 use crate::documents::follow_with;
-use crate::job_api::{call, call_as};
+use crate::job_api::call;
 use crate::operators::{done, make_key, managed};
 
 /// Makes a request of a development server.

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
-use compat::{Connection, Server, Signer};
+use harness::{Connection, Server, Signer};
 use serde_json::{Value, json};
 
 use crate::operators::{call_as, done, make_key, managed};

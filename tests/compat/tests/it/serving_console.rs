@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Launch, Scratch, Server, run_to_end};
+use harness::cluster::LIMIT;
+use harness::{Connection, Launch, Scratch, Server, run_to_end};
 
-use crate::cluster::LIMIT;
 use crate::documents::repository;
 use crate::verbs::Shell;
 

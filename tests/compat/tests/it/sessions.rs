@@ -6,10 +6,10 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Reply, Scratch, Server, wait_for};
+use harness::cluster::{LIMIT, Trio};
+use harness::{Connection, Reply, Scratch, Server, wait_for};
 use serde_json::{Value, json};
 
-use crate::cluster::{LIMIT, Trio};
 use crate::operators::{TOKEN, call_as, done, launch, managed};
 use crate::roles::token_of;
 

@@ -1,7 +1,7 @@
 //! SigV4 as boto3 makes it, right and wrong, against a server with keys.
 
 use anyhow::Result;
-use compat::{ACCESS_KEY_ID, ACCOUNT, Client, Launch, SECRET_ACCESS_KEY, Server, run_client};
+use harness::{ACCESS_KEY_ID, ACCOUNT, Client, Launch, SECRET_ACCESS_KEY, Server, run_client};
 
 #[test]
 fn json_signatures_are_verified() -> Result<()> {

@@ -4,7 +4,7 @@ use anyhow::{Context, Result};
 use aws_sdk_sns::config::{BehaviorVersion, Credentials, Region};
 use aws_sdk_sns::types::PublishBatchRequestEntry;
 use aws_smithy_types::retry::RetryConfig;
-use compat::{ACCESS_KEY_ID, ACCOUNT, Client, Launch, SECRET_ACCESS_KEY, Server, Signer, run_client};
+use harness::{ACCESS_KEY_ID, ACCOUNT, Client, Launch, SECRET_ACCESS_KEY, Server, Signer, run_client};
 use serde_json::json;
 
 use crate::rust_sdk::PlainHttp;

@@ -3,10 +3,9 @@
 use std::fs;
 
 use anyhow::{Context, Result};
-use compat::{Scratch, Server, wait_for};
+use harness::cluster::{LIMIT, Trio};
+use harness::{Scratch, Server, wait_for};
 use serde_json::Value;
-
-use crate::cluster::{LIMIT, Trio};
 
 const TOPIC: &str = "TopicArn=arn:aws:sns:us-east-1:000000000000:t";
 

@@ -3,11 +3,11 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Scratch, Server, holdfast, run_to_end};
+use harness::cluster::LIMIT;
+use harness::{Launch, Scratch, Server, holdfast, run_to_end};
 use rcgen::KeyPair;
 use serde_json::{Value, json};
 
-use crate::cluster::LIMIT;
 use crate::tls::{Authority, Files};
 use crate::verbs::Shell;
 

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use compat::{ACCESS_KEY_ID, Connection, Launch, SECRET_ACCESS_KEY, Server, Signer, Trust};
+use harness::{ACCESS_KEY_ID, Connection, Launch, SECRET_ACCESS_KEY, Server, Signer, Trust};
 use serde_json::json;
 
 use crate::front_door::{refusals, wait_for_metric};

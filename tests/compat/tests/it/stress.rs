@@ -3,7 +3,7 @@
 use std::thread;
 
 use anyhow::{Result, ensure};
-use compat::{Server, Sqs};
+use harness::{Server, Sqs};
 use serde_json::{Value, json};
 
 const ROUNDS: usize = 3;

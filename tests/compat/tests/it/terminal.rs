@@ -5,11 +5,11 @@ use std::io::Write;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use compat::{Scratch, Server, wait_for, wait_for_end};
+use harness::cluster::LIMIT;
+use harness::{Scratch, Server, wait_for, wait_for_end};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
-use crate::cluster::LIMIT;
 use crate::verbs::Shell;
 
 const CLEAR: &str = "\x1b[H\x1b[J";

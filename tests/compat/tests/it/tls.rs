@@ -6,7 +6,8 @@ use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
-use compat::{
+use harness::cluster::LIMIT;
+use harness::{
     Client, Connection, Launch, Scratch, Server, Trust, decode, holdfast, run_client, run_to_end, wait_for,
 };
 use rcgen::{
@@ -15,7 +16,6 @@ use rcgen::{
 };
 use serde_json::{Value, json};
 
-use crate::cluster::LIMIT;
 use crate::strangers::crowd_the_control_port;
 use crate::unread_answers;
 use crate::verbs::Shell;

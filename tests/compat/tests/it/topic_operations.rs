@@ -3,10 +3,10 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Scratch, Server, wait_for};
+use harness::cluster::{LIMIT, Trio};
+use harness::{Launch, Scratch, Server, wait_for};
 use serde_json::{Value, json};
 
-use crate::cluster::{LIMIT, Trio};
 use crate::operators::{TOKEN, call_as, done, make_key, managed};
 use crate::verbs::Shell;
 

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Server};
+use harness::{Launch, Server};
 use serde_json::json;
 
 const LIMIT: Duration = Duration::from_secs(20);

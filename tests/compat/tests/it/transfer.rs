@@ -6,7 +6,7 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Scratch, Server, Sqs, interrupt, wait_for, wait_for_end};
+use harness::{Scratch, Server, Sqs, interrupt, wait_for, wait_for_end};
 use serde_json::{Value, json};
 
 use crate::verbs::Shell;

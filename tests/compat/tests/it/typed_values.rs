@@ -1,7 +1,7 @@
 //! Times and words on the command line, as people type them.
 
 use anyhow::{Result, ensure};
-use compat::Server;
+use harness::Server;
 use serde_json::json;
 
 use crate::verbs::Shell;

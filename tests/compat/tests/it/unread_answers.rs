@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Server, wait_for};
+use harness::{Launch, Server, wait_for};
 use serde_json::json;
 
 /// Together more than the buffers of both sockets hold, and less.

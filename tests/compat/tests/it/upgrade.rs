@@ -6,11 +6,11 @@ use std::fs;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Scratch, Server, wait_for};
+use harness::cluster::{LIMIT, QUEUE, Trio, create_queue, drain, patiently};
+use harness::topic::{Publisher, create_topic};
+use harness::{Launch, Scratch, Server, wait_for};
 use serde_json::json;
 
-use crate::cluster::{LIMIT, QUEUE, Trio, create_queue, drain, patiently};
-use crate::fan_out::{Publisher, create_topic};
 use crate::verbs::Shell;
 
 /// What the log says when the rules of this version count, and when an old one comes across them.

@@ -3,9 +3,9 @@
 use std::fs::{self, File};
 
 use anyhow::{Context, Result, ensure};
-use compat::{Scratch, Server, run_to_end};
+use harness::cluster::LIMIT;
+use harness::{Scratch, Server, run_to_end};
 
-use crate::cluster::LIMIT;
 use crate::operators::{TOKEN, managed};
 use crate::verbs::Shell;
 

@@ -4,10 +4,9 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use compat::{ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Server, holdfast, run_to_end, wait_for};
+use harness::cluster::LIMIT;
+use harness::{ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Server, holdfast, run_to_end, wait_for};
 use serde_json::Value;
-
-use crate::cluster::LIMIT;
 
 /// A shell that works with one server.
 pub(crate) struct Shell {

@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Scratch, Server, Signer, Trust};
+use harness::{Launch, Scratch, Server, Signer, Trust};
 use serde_json::json;
 
 use crate::start_checks::{run, write};

@@ -1,7 +1,7 @@
 //! Libraries that run tasks from a queue, unpatched, each with a small real workload.
 
 use anyhow::Result;
-use compat::{Client, Server, run_client};
+use harness::{Client, Server, run_client};
 
 use crate::documents::follow_with;
 

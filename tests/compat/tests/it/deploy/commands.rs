@@ -7,12 +7,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 
 use anyhow::{Context, Result, bail, ensure};
-use compat::{Scratch, holdfast, run_to_end, wait_for, wait_for_end};
+use harness::cluster::LIMIT;
+use harness::{Scratch, holdfast, run_to_end, wait_for, wait_for_end};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use super::deploy;
-use crate::cluster::LIMIT;
 use crate::documents::repository;
 
 /// Where the installation guide and the image put the binary.

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use std::thread;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Scratch, Server, holdfast, interrupt, run_to_end, wait_for};
+use harness::{Scratch, Server, holdfast, interrupt, run_to_end, wait_for};
 use serde_json::json;
 
 use super::harness::{LIMIT, Process, call, events, server, show, submit, wait_for_state};

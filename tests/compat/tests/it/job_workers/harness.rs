@@ -5,7 +5,7 @@ use std::process::{Child, Command, ExitStatus};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Server, wait_for, wait_for_end};
+use harness::{Server, wait_for, wait_for_end};
 use holdfast_worker::{Client, Credentials, Worker};
 use serde_json::{Value, json};
 use tokio::time::{interval, timeout};

@@ -8,13 +8,13 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Postgres, Scratch, Server, wait_for};
+use harness::cluster::{Trio, patiently};
+use harness::{Postgres, Scratch, Server, wait_for};
 use holdfast_worker::rusqlite::Connection;
 use holdfast_worker::{Boundary, Saved};
 use serde_json::{Value, json};
 
 use super::harness::{LIMIT, Process, call, events, show, wait_for_state};
-use crate::cluster::{Trio, patiently};
 
 /// Leases end only when the test advances the clock: first those of the killed workers, and never those of their successors.
 const FIRST_LEASE_SECONDS: u64 = 600;

@@ -3,7 +3,7 @@
 use std::future::pending;
 
 use anyhow::{Result, ensure};
-use compat::{Postgres, Scratch};
+use harness::{Postgres, Scratch};
 use holdfast_worker::rusqlite::{Connection, OpenFlags};
 use holdfast_worker::testing::{
     Completion, Run, State, kill_at_every_step_with, kill_at_every_step_with_completions,

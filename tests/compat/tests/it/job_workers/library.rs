@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use compat::{ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Server, Signer, wait_for};
+use harness::{ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Server, Signer, wait_for};
 use holdfast_worker::{Client, Credentials, Error, Job, JobError, Saved, Steps, Submission, Worker};
 use serde_json::json;
 use tokio::sync::{Barrier, Notify, Semaphore};

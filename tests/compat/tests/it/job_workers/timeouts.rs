@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::wait_for;
+use harness::wait_for;
 use holdfast_worker::{Backoff, Event, Handler, Job, NewJob, Steps, Worker};
 use tokio::sync::mpsc;
 use tokio::time::timeout;

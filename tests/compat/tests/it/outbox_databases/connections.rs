@@ -6,9 +6,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use compat::{Postgres, Scratch, holdfast, run_to_end};
-
-use crate::cluster::LIMIT;
+use harness::cluster::LIMIT;
+use harness::{Postgres, Scratch, holdfast, run_to_end};
 
 /// Each role is admitted in one way only, so that a login shows how it connected.
 const ACCESS: &str = "local all secret scram-sha-256

@@ -3,12 +3,12 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use compat::{Scratch, Server, wait_for};
+use harness::cluster::LIMIT;
+use harness::{Scratch, Server, wait_for};
 use rusqlite::Connection;
 use serde_json::json;
 
 use crate::background::Background;
-use crate::cluster::LIMIT;
 use crate::verbs::Shell;
 
 const INSERT: &str = "insert into holdfast_outbox (queue, job_id, kind, payload, order_key)";

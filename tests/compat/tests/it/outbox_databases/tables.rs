@@ -1,11 +1,11 @@
 //! Outbox tables in PostgreSQL with row security, few privileges, neighbours in other schemas, and other encodings.
 
 use anyhow::{Context, Result, ensure};
-use compat::{Postgres, Server, wait_for};
+use harness::cluster::LIMIT;
+use harness::{Postgres, Server, wait_for};
 use serde_json::json;
 
 use crate::background::Background;
-use crate::cluster::LIMIT;
 use crate::gateway::{Fault, Gateway};
 use crate::verbs::Shell;
 

@@ -10,7 +10,7 @@ use std::process::Command;
 use std::thread;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Port, are_packages_real, holdfast, packages, run_to_end, skip, tool, wait_for};
+use harness::{Port, are_packages_real, holdfast, packages, run_to_end, skip, tool, wait_for};
 use sha2::{Digest, Sha256};
 
 use super::first_minute::{Background, Home, LIMIT, first_minute, succeed};

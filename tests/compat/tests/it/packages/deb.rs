@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Port, are_packages_real, packages, run_to_end, skip, tool};
+use harness::{Port, are_packages_real, packages, run_to_end, skip, tool};
 use serde_json::Value;
 
 use super::archive::VERSION;

@@ -11,7 +11,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use compat::{Connection, Port, run_to_end, wait_for};
+use harness::{Connection, Port, run_to_end, wait_for};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tempfile::TempDir;
 

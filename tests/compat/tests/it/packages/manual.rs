@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use compat::{holdfast, run_to_end, skip};
+use harness::{holdfast, run_to_end, skip};
 
 use super::first_minute::{Home, LIMIT, succeed};
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 use anyhow::{Result, ensure};
-use compat::{Port, packages};
+use harness::{Port, packages};
 
 use super::first_minute::{Background, first_minute};
 use super::project::{PLATFORM, Project, installed};

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Port, packages, tool, wait_for};
+use harness::{Port, packages, tool, wait_for};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::first_minute::{Background, Home, LIMIT, succeed};

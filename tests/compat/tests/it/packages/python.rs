@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use compat::are_packages_real;
+use harness::are_packages_real;
 
 use super::first_minute::first_minute;
 use super::project::{Project, installed};

@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::symlink;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Podman, holdfast, packages};
+use harness::{Podman, holdfast, packages};
 
 use super::first_minute::{Background, succeed};
 use super::project::{PLATFORM, Project, installed};

@@ -1,7 +1,7 @@
 //! `examples/spring`: Spring Cloud AWS, with Testcontainers' own LocalStack module on our image.
 
 use anyhow::Result;
-use compat::{Podman, skip, tool};
+use harness::{Podman, skip, tool};
 
 const PAGE: &str = include_str!("../../../../../docs/languages/java.md");
 const SOURCE: [&str; 2] = [

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Server, Signer, Sqs, wait_for};
+use harness::cluster::{LIMIT, patiently};
+use harness::{Server, Signer, Sqs, wait_for};
 use serde_json::{Value, json};
 
-use crate::cluster::{LIMIT, patiently};
 use crate::job_api;
 use crate::operators::{done, make_key};
 use crate::redis::fleet::{eventually, list};

@@ -8,13 +8,13 @@ use std::sync::{Arc, Mutex};
 use std::thread;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Redis, RedisCluster, Scratch, Server};
+use harness::cluster::{LIMIT, own_addresses};
+use harness::{Redis, RedisCluster, Scratch, Server};
 use serde_json::{Value, json};
 
 use super::account::{Account, QUEUE};
 use super::deployment::{Deployment, launch};
 use crate::backup::{restore, run_with};
-use crate::cluster::{LIMIT, own_addresses};
 use crate::operators::{self, TOKEN};
 use crate::redis::fleet::{eventually, list};
 

@@ -1,7 +1,7 @@
 //! A lost end of a log leaves an account in a partition that is not its home. That copy is deleted only when an operator says so.
 
 use anyhow::{Result, ensure};
-use compat::{Redis, Scratch, Server};
+use harness::{Redis, Scratch, Server};
 use serde_json::json;
 
 use super::account::{Account, QUEUE};

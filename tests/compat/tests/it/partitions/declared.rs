@@ -1,7 +1,7 @@
 //! What the configuration declares, and a reset, reach the partitions that an instance does not hold.
 
 use anyhow::{Result, ensure};
-use compat::{Redis, Scratch, Server};
+use harness::{Redis, Scratch, Server};
 use serde_json::{Value, json};
 
 use super::deployment::{Deployment, launch};

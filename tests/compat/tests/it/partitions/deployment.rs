@@ -1,7 +1,7 @@
 //! Instances that share several partitions, and what they report about who holds which.
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Server};
+use harness::{Launch, Server};
 use serde_json::{Value, json};
 
 use super::account::{Account, QUEUE};

@@ -9,12 +9,12 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread;
 
 use anyhow::{Result, ensure};
-use compat::{Connection, Redis, wait_for};
+use harness::cluster::LIMIT;
+use harness::{Connection, Redis, wait_for};
 use serde_json::Value;
 
 use super::account::Account;
 use super::deployment::Deployment;
-use crate::cluster::LIMIT;
 use crate::operators::TOKEN;
 use crate::redis::fleet::list;
 

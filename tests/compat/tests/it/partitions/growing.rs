@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, ensure};
-use compat::{Redis, RedisCluster, Server};
+use harness::cluster::Trio;
+use harness::{Redis, RedisCluster, Server};
 use serde_json::{Value, json};
 
 use super::account::{Account, QUEUE};
 use super::deployment::{Deployment, launch};
 use super::writer::write_during;
-use crate::cluster::Trio;
 use crate::redis::fleet::{eventually, in_parallel, list};
 
 /// Returns how many logs a Redis stores.

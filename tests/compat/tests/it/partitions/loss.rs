@@ -1,7 +1,7 @@
 //! Makes Redis lose some logs or their ends, while the others keep theirs.
 
 use anyhow::Result;
-use compat::{Redis, Server};
+use harness::{Redis, Server};
 
 use super::deployment::{Deployment, launch};
 

@@ -1,13 +1,13 @@
 //! An account moves to another partition while it is in use.
 
 use anyhow::{Context, Result, bail, ensure};
-use compat::{Redis, RedisCluster, Server, wait_for};
+use harness::cluster::LIMIT;
+use harness::{Redis, RedisCluster, Server, wait_for};
 use serde_json::{Value, json};
 
 use super::account::{Account, QUEUE};
 use super::deployment::{Deployment, launch};
 use super::writer::write_during;
-use crate::cluster::LIMIT;
 use crate::operators::done;
 use crate::redis::fleet::{eventually, in_parallel, list};
 

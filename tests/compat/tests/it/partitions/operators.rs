@@ -4,12 +4,12 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 
 use anyhow::{Context, Result, bail, ensure};
-use compat::{Redis, RedisCluster, Server};
+use harness::cluster::LIMIT;
+use harness::{Redis, RedisCluster, Server};
 use serde_json::{Value, json};
 
 use super::account::{Account, QUEUE};
 use super::deployment::{Deployment, launch, metric};
-use crate::cluster::LIMIT;
 use crate::operators::{TOKEN, call_as, done};
 use crate::redis::fleet::{eventually, list};
 use crate::roles::token_of;
@@ -313,7 +313,7 @@ fn check_move(deployment: &Deployment, account: &Account) -> Result<()> {
         ensure!(status == expected, "to {to}: {status} {answer}");
     }
     let id = deployment.start_move(account, 1)?;
-    compat::wait_for("the end of the move", 2 * LIMIT, || {
+    harness::wait_for("the end of the move", 2 * LIMIT, || {
         let has_ended = get(instance, &format!("/partitions/moves/{id}"))?["state"] == "done";
         for instance in &deployment.instances {
             let queues = get(instance, "/queues?prefix=orders&max_age=30")?;

@@ -1,7 +1,7 @@
 //! A shard that is away stops only its own accounts, and an instance without Redis serves through the others.
 
 use anyhow::{Result, ensure};
-use compat::{Redis, RedisCluster, Server};
+use harness::{Redis, RedisCluster, Server};
 use serde_json::{Value, json};
 
 use super::account::{Account, QUEUE};

@@ -1,7 +1,7 @@
 //! An instance that does not hold an account's partition relays its calls, and the caller notices no difference.
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Launch, Redis, Server, decode};
+use harness::{Connection, Launch, Redis, Server, decode};
 use serde_json::{Value, json};
 
 use super::account::{Account, QUEUE};

@@ -1,7 +1,8 @@
 //! A partition loses the end of its log after a move has ended. The account must not stay closed, nor lose what another partition has of it.
 
 use anyhow::{Result, ensure};
-use compat::{Redis, Server, wait_for};
+use harness::cluster::LIMIT;
+use harness::{Redis, Server, wait_for};
 use serde_json::json;
 
 use super::account::QUEUE;
@@ -9,7 +10,6 @@ use super::deployment::{Deployment, launch};
 use super::gate::Gate;
 use super::loss::{FIRST, OTHERS, lose_unsaved_log, save_log};
 use super::moves::{ENDED, check_home};
-use crate::cluster::LIMIT;
 use crate::redis::fleet::{eventually, list};
 
 pub(super) fn wait_until_done(deployment: &Deployment, id: u64) -> Result<()> {

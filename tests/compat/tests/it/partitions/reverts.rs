@@ -1,7 +1,7 @@
 //! The target loses its copy after the switch and before the source is dropped, so the source serves the account again.
 
 use anyhow::{Result, ensure};
-use compat::Redis;
+use harness::Redis;
 use serde_json::json;
 
 use super::account::{Account, QUEUE};

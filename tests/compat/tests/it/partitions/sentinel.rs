@@ -1,7 +1,7 @@
 //! Each partition has its own connection to Redis, and each must follow a failover by Sentinel.
 
 use anyhow::{Result, ensure};
-use compat::Redis;
+use harness::Redis;
 
 use super::account::Account;
 use super::deployment::{Deployment, launch};

@@ -5,11 +5,11 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Redis, Scratch, Server};
+use harness::cluster::{QUEUE, drain, patiently};
+use harness::{Redis, Scratch, Server};
 use serde_json::json;
 
 use super::deployment::{launch, operator};
-use crate::cluster::{QUEUE, drain, patiently};
 use crate::redis::fleet::{eventually, get};
 
 /// The feature level of the release 9852436, the last without partitions.

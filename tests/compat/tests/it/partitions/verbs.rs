@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Redis, RedisCluster, Scratch, Server, run_script};
+use harness::{Redis, RedisCluster, Scratch, Server, run_script};
 use serde_json::Value;
 
 use super::account::{Account, QUEUE};

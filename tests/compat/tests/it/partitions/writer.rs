@@ -5,11 +5,11 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Server, wait_for};
+use harness::cluster::{LIMIT, patiently};
+use harness::{Server, wait_for};
 use serde_json::{Value, json};
 
 use super::account::Account;
-use crate::cluster::{LIMIT, patiently};
 use crate::redis::fleet::list;
 
 const QUEUE: &str = "numbers.fifo";

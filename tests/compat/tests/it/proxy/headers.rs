@@ -3,13 +3,13 @@
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use compat::{
+use harness::cluster::LIMIT;
+use harness::{
     ACCESS_KEY_ID, ACCOUNT, Connection, Launch, Redis, Reply, SECRET_ACCESS_KEY, Server, Signer, wait_for,
 };
 use serde_json::{Value, json};
 
 use super::{only_from, only_over_tls};
-use crate::cluster::LIMIT;
 
 const TRUSTED: &str = "HOLDFAST_TRUSTED_PROXIES";
 

@@ -5,11 +5,11 @@ use std::net::TcpStream;
 use std::process::{Child, Command};
 
 use anyhow::{Context, Result, ensure};
-use compat::{ACCESS_KEY_ID, ACCOUNT, Launch, Port, SECRET_ACCESS_KEY, Server, run_to_end, wait_for};
+use harness::cluster::LIMIT;
+use harness::{ACCESS_KEY_ID, ACCOUNT, Launch, Port, SECRET_ACCESS_KEY, Server, run_to_end, wait_for};
 use serde_json::{Value, json};
 
 use super::{TOKEN, only_from, only_over_tls};
-use crate::cluster::LIMIT;
 use crate::serving_console::linked_files;
 use crate::tls::{Authority, Files};
 

@@ -1,10 +1,10 @@
 //! The primary changes: by hand, through Sentinel, or because a hash slot moves in a Redis Cluster.
 
 use anyhow::{Context, Result, ensure};
-use compat::{Port, Redis, wait_for};
+use harness::cluster::LIMIT;
+use harness::{Port, Redis, wait_for};
 
 use super::fleet::{Fleet, eventually, get, in_parallel, launch, list, start_blocked};
-use crate::cluster::LIMIT;
 
 /// Returns a primary, its replica, and a URL that leads to the replica once the primary is gone.
 fn replicated() -> Result<(Redis, Redis, String)> {

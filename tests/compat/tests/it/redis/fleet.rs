@@ -6,10 +6,12 @@ use std::thread;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Server, Signer, Sqs, holdfast, run_to_end, wait_for};
+use harness::cluster::{LIMIT, QUEUE, patiently};
+use harness::{
+    ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Server, Signer, Sqs, holdfast, run_to_end, wait_for,
+};
 use serde_json::{Value, json};
 
-use crate::cluster::{LIMIT, QUEUE, patiently};
 use crate::operators::{TOKEN, done};
 
 /// Returns a start with a short lease. It has keys, because `--dev` would accept a loss by itself.

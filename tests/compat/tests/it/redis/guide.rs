@@ -3,11 +3,11 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use compat::{ACCESS_KEY_ID, Flavor, Launch, Port, Redis, SECRET_ACCESS_KEY, Scratch, Server, run_script};
+use harness::cluster::patiently;
+use harness::{ACCESS_KEY_ID, Flavor, Launch, Port, Redis, SECRET_ACCESS_KEY, Scratch, Server, run_script};
 use serde_json::json;
 
 use super::fleet::{launch, list, sqs};
-use crate::cluster::patiently;
 use crate::documents::{repository, script, section_of};
 
 pub(super) fn section(heading: &str) -> Result<String> {

@@ -3,15 +3,16 @@
 use std::thread;
 
 use anyhow::{Context, Result, ensure};
-use compat::{ACCOUNT, Flavor, Launch, Redis, Scratch, Server, Signer, wait_for};
+use harness::cluster::{LIMIT, QUEUE, patiently};
+use harness::topic::{create_topic, numbers};
+use harness::{ACCOUNT, Flavor, Launch, Redis, Scratch, Server, Signer, wait_for};
 use serde_json::{Value, json};
 
 use super::fleet::{
     Fleet, drain, eventually, get, in_parallel, launch, launch_with_snapshots, list, redis_verb, sqs,
 };
 use crate::backup::{back_up, restore, run_with};
-use crate::cluster::{LIMIT, QUEUE, patiently};
-use crate::fan_out::{create_topic, numbers, subscribe_then_publish};
+use crate::fan_out::subscribe_then_publish;
 use crate::operators::{TOKEN, done, make_key};
 
 #[derive(Debug)]

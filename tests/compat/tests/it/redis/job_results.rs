@@ -1,7 +1,7 @@
 //! Outputs, follow-ups and waiting for a job through instances that share a Redis.
 
 use anyhow::Result;
-use compat::Redis;
+use harness::Redis;
 
 use super::fleet::{Fleet, launch_with_snapshots};
 use crate::job_results::{Caller, succeed_while_waiting};

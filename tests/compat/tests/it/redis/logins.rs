@@ -4,10 +4,10 @@ use std::fs;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use compat::{Launch, Port, Redis, Scratch, run_to_end};
+use harness::cluster::LIMIT;
+use harness::{Launch, Port, Redis, Scratch, run_to_end};
 
 use super::fleet::{Fleet, in_parallel, launch, start_blocked};
-use crate::cluster::LIMIT;
 
 #[test]
 fn sentinel_has_a_user_of_its_own_and_its_refusal_is_shown() -> Result<()> {

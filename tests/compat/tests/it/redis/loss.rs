@@ -1,11 +1,11 @@
 //! A Redis that forgets: instances write again what they still have, and otherwise stop until an operator decides.
 
 use anyhow::{Context, Result, ensure};
-use compat::Redis;
+use harness::Redis;
+use harness::cluster::{QUEUE, patiently};
 use serde_json::{Value, json};
 
 use super::fleet::{Fleet, drain, eventually, in_parallel, launch, launch_with_snapshots, redis_verb, sqs};
-use crate::cluster::{QUEUE, patiently};
 use crate::operators::{done, make_key};
 
 #[derive(Debug, PartialEq)]

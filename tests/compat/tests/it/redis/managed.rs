@@ -4,14 +4,14 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Flavor, Redis, Server, wait_for};
+use harness::cluster::LIMIT;
+use harness::{Flavor, Redis, Server, wait_for};
 use serde_json::Value;
 
 use super::fleet::{
     Fleet, eventually, get, in_parallel, launch, launch_with_snapshots, list, redis_verb, start_blocked,
 };
 use super::relay::relay;
-use crate::cluster::LIMIT;
 
 const NOTHING_IS_LOST: &str = "nothing is lost, even in a power cut of Redis and of all instances";
 

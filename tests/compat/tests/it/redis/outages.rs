@@ -4,11 +4,11 @@ use std::io::Write;
 use std::net::TcpStream;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Flavor, Port, Redis, wait_for};
+use harness::cluster::LIMIT;
+use harness::{Flavor, Port, Redis, wait_for};
 
 use super::fleet::{Fleet, eventually, get, in_parallel, launch, launch_with_snapshots, list, start_blocked};
 use super::guide::section;
-use crate::cluster::LIMIT;
 use crate::tls::{Authority, Files};
 
 const PASSWORD: &str = "never-in-a-log";

@@ -5,7 +5,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::thread;
 
 use anyhow::Result;
-use compat::Redis;
+use harness::Redis;
 
 /// The limit of ElastiCache Serverless.
 const ARGUMENTS_MAX: usize = 3_999;

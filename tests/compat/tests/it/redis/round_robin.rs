@@ -2,37 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::env;
-use std::process::Command;
 
 use anyhow::{Result, ensure};
-use compat::{Launch, OVER_REDIS, Server, run_to_end};
+use harness::{Launch, OVER_REDIS, Server, run_over_redis};
 use serde_json::{Value, json};
 
 use super::fleet::list;
-use crate::cluster::LIMIT;
-
-/// Runs the tests of this executable whose names begin with one of `prefixes`.
-fn run_over_redis(prefixes: &[&str]) -> Result<()> {
-    let listed = run_to_end(Command::new(env::current_exe()?).arg("--list"), LIMIT)?;
-    let listed = String::from_utf8(listed.stdout)?;
-    let mut command = Command::new(env::current_exe()?);
-    command
-        .env(OVER_REDIS, "1")
-        .args(["--exact", "--test-threads", "3"]);
-    for prefix in prefixes {
-        let names = listed.lines().filter_map(|line| line.strip_suffix(": test"));
-        let names = Vec::from_iter(names.filter(|name| name.starts_with(prefix)));
-        ensure!(!names.is_empty(), "no test begins with {prefix}");
-        command.args(names);
-    }
-    let output = run_to_end(&mut command, 4 * LIMIT)?;
-    ensure!(
-        output.status.success(),
-        "{}",
-        String::from_utf8_lossy(&[output.stdout, output.stderr].concat())
-    );
-    Ok(())
-}
 
 #[test]
 fn requests_on_one_connection_reach_all_three_instances() -> Result<()> {
@@ -78,7 +53,6 @@ fn long_polls_and_jobs_pass() -> Result<()> {
         "long_poll::a_lease",
         "long_poll::a_group",
         "long_poll::a_dead_letter",
-        "jobs::",
         "job_api::a_list",
         "job_api::a_new_payload",
     ])

@@ -1,11 +1,11 @@
 //! Schedules over Redis.
 
 use anyhow::{Result, ensure};
-use compat::{ACCESS_KEY_ID, Redis, SECRET_ACCESS_KEY, Server, Signer};
+use harness::rest::call_as;
+use harness::{ACCESS_KEY_ID, Redis, SECRET_ACCESS_KEY, Server, Signer};
 use serde_json::Value;
 
 use super::fleet::{Fleet, eventually, launch};
-use crate::job_api::call_as;
 use crate::schedules::{each_second, wait_for_ticks};
 
 fn call(instance: &Server, request: &str, body: &Value) -> Result<Value> {

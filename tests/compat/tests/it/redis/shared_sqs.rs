@@ -1,7 +1,7 @@
 //! Holdfast in the place of shared-sqs: the commands, flags, variables and keys of its operators work unchanged.
 
 use anyhow::Result;
-use compat::{Flavor, Port, Redis, Scratch, run_script};
+use harness::{Flavor, Port, Redis, Scratch, run_script};
 
 /// Runs one function of the script.
 fn run(function: &str, password: Option<&str>) -> Result<()> {

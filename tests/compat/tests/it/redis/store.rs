@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Flavor, Redis};
+use harness::cluster::LIMIT;
+use harness::{Flavor, Redis};
 use journal::conformance::{self, Driver};
 use journal::{Journal, JournalError, Place, Replay};
 use journal_redis::StoreError::{Fenced, Length};
@@ -19,7 +20,6 @@ use types::{LogIndex, Term};
 
 use super::fleet::{eventually, in_parallel};
 use super::relay::relay;
-use crate::cluster::LIMIT;
 
 const TTL: Duration = Duration::from_secs(600);
 const FIRST: Fence = Fence {

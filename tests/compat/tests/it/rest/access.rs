@@ -1,7 +1,7 @@
 //! Tokens, scopes, policies and accounts.
 
 use anyhow::Result;
-use compat::Server;
+use harness::Server;
 use serde_json::{Value, json};
 
 use super::caller::{Caller, assert_says, text};

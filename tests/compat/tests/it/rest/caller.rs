@@ -5,10 +5,9 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use compat::{Server, Signer, wait_for};
+use harness::rest::basic;
+use harness::{Server, Signer, wait_for};
 use serde_json::Value;
-
-use crate::job_api::basic;
 
 pub(super) const LIMIT: Duration = Duration::from_secs(60);
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use compat::Server;
+use harness::Server;
 use serde_json::json;
 
 use super::caller::{Caller, assert_says, text, wait_for_counters};

@@ -1,7 +1,7 @@
 //! Server-sent events.
 
 use anyhow::Result;
-use compat::{Server, wait_for};
+use harness::{Server, wait_for};
 
 use super::caller::{Caller, LIMIT};
 

@@ -1,7 +1,7 @@
 //! The binary under the name `tmq`, and the page for users of TinyMQ.
 
 use anyhow::Result;
-use compat::{ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Scratch, Server, run_script};
+use harness::{ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Scratch, Server, run_script};
 
 use crate::documents::follow_with;
 

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Server, wait_for};
+use harness::cluster::{LIMIT, Trio};
+use harness::{Launch, Server, wait_for};
 use serde_json::{Value, json};
 
 use super::endpoint::Endpoint;
 use super::sns::{Subscription, TOPIC, call, publish, text, verify, visit};
 use super::{BROKEN, OK, counted, logged};
-use crate::cluster::{LIMIT, Trio};
 use crate::verbs::Shell;
 
 const QUEUES: &str = "arn:aws:sqs:us-east-1:000000000000";

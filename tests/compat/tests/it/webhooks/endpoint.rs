@@ -6,13 +6,13 @@ use std::net::TcpListener;
 use std::sync::Arc;
 
 use anyhow::{Context, Result};
-use compat::wait_for;
+use harness::cluster::LIMIT;
+use harness::wait_for;
 use serde_json::Value;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ServerConfig, ServerConnection, StreamOwned};
 
-use crate::cluster::LIMIT;
 use crate::tls::Files;
 
 trait Stream: Read + Write {}

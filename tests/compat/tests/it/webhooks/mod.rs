@@ -6,9 +6,8 @@ mod plain;
 mod sns;
 
 use anyhow::Result;
-use compat::{Server, wait_for};
-
-use crate::cluster::LIMIT;
+use harness::cluster::LIMIT;
+use harness::{Server, wait_for};
 
 const OK: &str = "200 OK";
 const BROKEN: &str = "500 Broken";
@@ -23,7 +22,7 @@ fn counted(server: &Server, name: &str, result: &str, count: u32) -> Result<()> 
 
 fn metrics(server: &Server) -> Result<String> {
     let token = format!("Bearer {}", crate::operators::TOKEN);
-    let mut connection = compat::Connection::open(server.control_address())?;
+    let mut connection = harness::Connection::open(server.control_address())?;
     Ok(connection
         .request("GET", "/metrics", &[("authorization", &token)], b"")?
         .text())

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use compat::Server;
+use harness::Server;
 use serde_json::json;
 
 use super::endpoint::Endpoint;

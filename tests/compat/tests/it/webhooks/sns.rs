@@ -4,7 +4,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use compat::{Launch, Redis, Server, wait_for};
+use harness::cluster::{LIMIT, Trio};
+use harness::{Launch, Redis, Server, wait_for};
 use ring::signature::{
     RSA_PKCS1_2048_8192_SHA1_FOR_LEGACY_USE_ONLY, RSA_PKCS1_2048_8192_SHA256, UnparsedPublicKey,
 };
@@ -15,7 +16,6 @@ use tokio_rustls::rustls::server::ParsedCertificate;
 
 use super::endpoint::Endpoint;
 use super::{BROKEN, OK, counted, logged};
-use crate::cluster::{LIMIT, Trio};
 use crate::tls::{Authority, Files};
 
 pub(super) const TOPIC: &str = "arn:aws:sns:us-east-1:000000000000:events";

@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Port, tool, wait_for};
+use harness::{Port, tool, wait_for};
 use serde_json::json;
 
 use super::helm::Helm;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use compat::{Scratch, packages, run_to_end, tool};
+use harness::{Scratch, packages, run_to_end, tool};
 use serde_json::Value;
 
 use crate::documents::{repository, section_of};

@@ -1,7 +1,7 @@
 //! The commands of the page against a real API server, which is shared because it takes seconds to start.
 
 use anyhow::{Context, Result};
-use compat::skip;
+use harness::skip;
 use serde_json::{Value, json};
 
 use super::api_server::ApiServer;

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use compat::{Connection, Podman, Trust, wait_for};
+use harness::{Connection, Podman, Trust, wait_for};
 use serde_json::Value;
 
 use super::helm::{items, of_kind, secret_value, text};

@@ -3,12 +3,12 @@
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use compat::{Podman, Redis, Signer, Sqs, Trust, skip};
+use harness::cluster::patiently;
+use harness::{Podman, Redis, Signer, Sqs, Trust, skip};
 use serde_json::{Map, Value, json};
 
 use super::helm::{Helm, NEEDS, blocks, items};
 use super::kubelet::{Kubelet, NODE_IP};
-use crate::cluster::patiently;
 use crate::redis::fleet::eventually;
 
 /// The values of the page, with the image that the test has loaded.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::{env, fs};
 
 use anyhow::{Context, Result};
-use compat::{ACCESS_KEY_ID, ACCOUNT, Launch, Server, Signer, skip};
+use harness::{ACCESS_KEY_ID, ACCOUNT, Launch, Server, Signer, skip};
 use serde_json::{Value, json};
 
 use super::helm::{CHART, Helm, NEEDS, items, of_kind, secret_value};

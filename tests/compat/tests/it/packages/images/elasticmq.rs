@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use compat::Sqs;
+use harness::Sqs;
 use serde_json::json;
 
 use super::{bodies, follow, load_console, published, with_compose};

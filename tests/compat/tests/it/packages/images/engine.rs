@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Result, ensure};
-use compat::Podman;
+use harness::Podman;
 
 #[test]
 fn processes_files_and_the_network_end_with_the_engine() -> Result<()> {

@@ -5,10 +5,9 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Podman, Scratch, are_packages_real, packages, run_to_end, skip, tool};
+use harness::cluster::LIMIT;
+use harness::{Podman, Scratch, are_packages_real, packages, run_to_end, skip, tool};
 use serde_json::{Value, json};
-
-use crate::cluster::LIMIT;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 

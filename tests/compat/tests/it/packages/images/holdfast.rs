@@ -3,11 +3,11 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Flavor, Podman, Sqs, holdfast, run_to_end, wait_for};
+use harness::cluster::{LIMIT, patiently};
+use harness::{Connection, Flavor, Podman, Sqs, holdfast, run_to_end, wait_for};
 use serde_json::json;
 
 use super::{bodies, follow, load_console, published, section, with_compose};
-use crate::cluster::{LIMIT, patiently};
 use crate::tls::{Authority, Files};
 use crate::webhooks::endpoint::Endpoint;
 
@@ -214,6 +214,6 @@ fn the_compose_file_for_redis_runs_instances_that_share_partitions() -> Result<(
 fn signed(podman: &Podman, port: u16) -> Result<Sqs> {
     let key: serde_json::Value = serde_json::from_slice(&fs::read(podman.folder().join("key.json"))?)?;
     let field = |name: &str| key[name].as_str().with_context(|| format!("no {name} in {key}"));
-    let signer = compat::Signer::new(field("access_key_id")?, field("secret_access_key")?);
+    let signer = harness::Signer::new(field("access_key_id")?, field("secret_access_key")?);
     Ok(Sqs::new(published(port)).signing(signer))
 }

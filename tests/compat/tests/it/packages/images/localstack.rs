@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Podman, Sqs, tool};
+use harness::{Podman, Sqs, tool};
 use serde_json::json;
 
 use super::{bodies, follow, load_console, published};

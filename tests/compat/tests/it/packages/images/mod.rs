@@ -10,7 +10,7 @@ use std::fs;
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result};
-use compat::{Connection, Podman, Sqs, packages, skip, tool};
+use harness::{Connection, Podman, Sqs, packages, skip, tool};
 
 use crate::documents::{repository, script, section_of};
 use crate::serving_console;

@@ -7,7 +7,7 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Scratch, Server, run_to_end};
+use harness::{Launch, Scratch, Server, run_to_end};
 use serde_json::{Value, json};
 
 const LIMIT: Duration = Duration::from_secs(20);

@@ -2,7 +2,6 @@
 
 use std::env;
 use std::fs::{self, File};
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -47,24 +46,5 @@ fn pack(xtask: &Path, binary: &Path, kind: &str, out: &Path) -> Result<()> {
     let output = run_to_end(command.arg("--out").arg(out), PACK_LIMIT)?;
     let printed = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "cannot pack {kind}:\n{printed}");
-    Ok(())
-}
-
-/// Returns the path that `cargo xtask test` put into a variable, or nothing if this machine cannot have that tool.
-pub fn tool(variable: &str) -> Option<PathBuf> {
-    env::var_os(variable)
-        .map(PathBuf::from)
-        .filter(|path| path.exists())
-}
-
-/// Reports that the calling test cannot run on this machine, for the summary of the run: `return skip("needs root")`.
-pub fn skip(reason: &str) -> Result<()> {
-    let thread = std::thread::current();
-    let line = format!("skipped {}: {reason}\n", thread.name().unwrap_or("a test"));
-    eprint!("{line}");
-    if let Some(path) = env::var_os("HOLDFAST_TEST_SKIPS") {
-        let mut file = File::options().create(true).append(true).open(path)?;
-        file.write_all(line.as_bytes())?;
-    }
     Ok(())
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard};
 
 use anyhow::{Context, Result, ensure};
-use compat::{Random, Refusal, Sqs};
+use harness::{Random, Refusal, Sqs};
 use serde_json::{Value, json};
 
 use super::ledger::{Lease, Ledger, Progress};

@@ -1,7 +1,7 @@
 //! What an answer means: the disk has it, or the server says at every place that it may not.
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Server};
+use harness::{Launch, Server};
 use serde_json::json;
 
 const SENT: u64 = 20;

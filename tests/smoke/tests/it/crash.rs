@@ -13,7 +13,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use compat::{Launch, Random, Server};
+use harness::{Launch, Random, Server};
 use serde_json::json;
 
 use self::ledger::Ledger;

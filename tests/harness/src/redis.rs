@@ -11,7 +11,7 @@ use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::clients::installed;
+use crate::needs::installed;
 use crate::port::Port;
 use crate::process::{signal, wait_for};
 use crate::scratch::Scratch;

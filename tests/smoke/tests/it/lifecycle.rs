@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use compat::{Connection, Launch, Scratch, Server, decode, run_to_end};
+use harness::{Connection, Launch, Scratch, Server, decode, run_to_end};
 use serde_json::{Value, json};
 
 const REFUSAL_LIMIT: Duration = Duration::from_secs(20);

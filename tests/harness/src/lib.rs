@@ -1,12 +1,14 @@
-//! The harness of the compatibility tests: a real `holdfast` process and small clients that see every byte.
+//! The harness of tests and benchmarks: a real `holdfast` process and small clients that see every byte.
 //!
-//! The tests in `tests/it` use it to start, kill and restart the binary that the test build made, to speak HTTP
+//! They use it to start, kill and restart the binary, to speak HTTP
 //! on plain sockets, and to run the SDKs of other languages. It knows nothing of the crates inside the binary:
 //! whatever is checked here is checked from the outside. Start reading at [`Server`].
 
 mod balancer;
 mod clients;
+pub mod cluster;
 mod http;
+mod needs;
 mod packages;
 mod podman;
 mod port;
@@ -16,16 +18,20 @@ mod random;
 mod redis;
 mod redis_cluster;
 pub mod release;
+mod rerun;
+pub mod rest;
 mod scratch;
 mod server;
 mod signer;
 mod small_disk;
 mod sqs;
 mod stream;
+pub mod topic;
 
 pub use clients::{Client, aws_cli, check_manifests, run_client, run_script};
 pub use http::{Connection, Reply};
-pub use packages::{are_packages_real, packages, skip, tool};
+pub use needs::{installed, lacks, program, skip, tool};
+pub use packages::{are_packages_real, packages};
 pub use podman::Podman;
 pub use port::Port;
 pub use postgres::Postgres;
@@ -33,6 +39,7 @@ pub use process::{interrupt, run_to_end, wait_for, wait_for_end};
 pub use random::Random;
 pub use redis::{Flavor, Redis};
 pub use redis_cluster::RedisCluster;
+pub use rerun::run_over_redis;
 pub use scratch::Scratch;
 pub use server::{ACCESS_KEY_ID, ACCOUNT, Launch, OVER_REDIS, SECRET_ACCESS_KEY, Server, holdfast};
 pub use signer::Signer;

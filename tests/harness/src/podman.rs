@@ -17,7 +17,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
-use crate::packages::{packages, skip, tool};
+use crate::needs::{skip, tool};
+use crate::packages::packages;
 use crate::process::{run_to_end, wait_for, wait_for_end};
 use crate::scratch::Scratch;
 

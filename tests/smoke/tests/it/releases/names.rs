@@ -1,7 +1,7 @@
 //! Today's binary and source tree have every name of every release.
 
 use anyhow::{Result, ensure};
-use compat::release::{Kind, Names, Program, extract_names, missing_names};
+use harness::release::{Kind, Names, Program, extract_names, missing_names};
 
 use super::fixtures;
 

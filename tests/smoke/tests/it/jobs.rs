@@ -1,10 +1,9 @@
 //! Background jobs by clients that know nothing but SQS.
 
 use anyhow::{Result, ensure};
-use compat::{ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Server, Signer};
+use harness::rest::call_as;
+use harness::{ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Server, Signer};
 use serde_json::{Value, json};
-
-use crate::job_api::call_as;
 
 struct Clients {
     server: Server,
@@ -177,4 +176,9 @@ fn a_job_over_http_succeeds_once_and_tells_its_story() -> Result<()> {
     ensure!(shown["late_calls"] == 1 && shown["repetitions"] == 1, "{shown}");
     ensure!(shown["result"]["key"] == "reports/export-42.csv", "{shown}");
     Ok(())
+}
+
+#[test]
+fn pass_over_redis_too() -> Result<()> {
+    harness::run_over_redis(&["jobs::a_"])
 }

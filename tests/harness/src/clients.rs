@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 
+use crate::needs::installed;
 use crate::process::run_to_end;
 use crate::server::{Server, holdfast};
 
@@ -158,13 +159,6 @@ fn without_aws_settings(command: &mut Command) {
         .env("PYTHONDONTWRITEBYTECODE", "1");
 }
 
-pub(crate) fn installed(variable: &str) -> Result<PathBuf> {
-    let path = env::var_os(variable).map(PathBuf::from);
-    path.filter(|path| path.exists()).with_context(|| {
-        format!("{variable} does not name an installed client: run the tests with `cargo xtask test`")
-    })
-}
-
 fn folder() -> PathBuf {
-    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("clients")
+    PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../compat/clients")
 }

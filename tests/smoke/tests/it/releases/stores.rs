@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use compat::release::{Kind, Names, Program, Store, check_store};
+use harness::release::{Kind, Names, Program, Store, check_store};
 
 use super::fixtures;
 

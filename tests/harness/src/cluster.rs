@@ -1,0 +1,161 @@
+//! A Raft cluster of three real processes, and calls that wait out its elections.
+
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::thread;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail};
+use serde_json::{Value, json};
+
+use crate::port::Port;
+use crate::process::wait_for;
+use crate::server::{Launch, Server};
+use crate::sqs::{Refusal, Sqs};
+
+/// How long a test waits for a condition.
+pub const LIMIT: Duration = Duration::from_secs(30);
+/// The cluster secret of a [`Trio`].
+pub const SECRET: &str = "a secret of the tests that is long enough";
+/// The queue that [`create_queue`] creates and [`drain`] empties.
+pub const QUEUE: &str = "jobs";
+const LEASE_SECONDS: u64 = 600;
+
+/// Returns three addresses that nobody else uses: of this process, on the loopback network. A port that was free a moment ago
+/// may be taken by an outgoing connection.
+pub fn own_addresses() -> [String; 3] {
+    static NEXT: AtomicU8 = AtomicU8::new(1);
+    if cfg!(not(target_os = "linux")) {
+        // Only Linux answers on all of 127.0.0.0/8. The ports stay reserved until the process ends.
+        let reserve = || Box::leak(Box::new(Port::reserve().expect("a thousand ports suffice")));
+        return [(); 3].map(|()| reserve().address().to_string());
+    }
+    let first = NEXT.fetch_add(3, Ordering::Relaxed);
+    let [high, low] = [std::process::id() / 250 % 250 + 1, std::process::id() % 250];
+    [0, 1, 2].map(|number| format!("127.{high}.{low}.{}:7901", first + number))
+}
+
+/// Three nodes.
+#[derive(Debug)]
+pub struct Trio {
+    pub nodes: Vec<Server>,
+}
+
+impl Trio {
+    /// Starts three nodes, which form a cluster.
+    pub fn form() -> Result<Self> {
+        Self::form_with(&[])
+    }
+
+    /// The same, with these variables set on all nodes.
+    pub fn form_with(variables: &[(&str, &str)]) -> Result<Self> {
+        Self::form_of(|_, launch| {
+            let set = |launch: Launch, (name, value): &(&str, &str)| launch.variable(name, value);
+            variables.iter().fold(launch, set)
+        })
+    }
+
+    /// The same, with a change to how each is started, by its number.
+    pub fn form_of(change: impl Fn(usize, Launch) -> Launch) -> Result<Self> {
+        Self::form_from(&Launch::dev(), change)
+    }
+
+    /// The same, for nodes that are started in another way.
+    pub fn form_from(launch: &Launch, change: impl Fn(usize, Launch) -> Launch) -> Result<Self> {
+        let addresses = own_addresses();
+        let seeds = addresses.join(",");
+        let starts = addresses.iter().enumerate().map(|(number, address)| {
+            let launch = launch
+                .clone()
+                .variable("HOLDFAST_CLUSTER_LISTEN", address)
+                .variable("HOLDFAST_CLUSTER_SEEDS", &seeds)
+                .variable("HOLDFAST_CLUSTER_SECRET", SECRET);
+            let launch = change(number, launch);
+            thread::spawn(move || Server::start(launch))
+        });
+        let starts: Vec<_> = starts.collect();
+        let nodes = starts
+            .into_iter()
+            .map(|start| start.join().expect("a start does not panic"));
+        Ok(Self {
+            nodes: nodes.collect::<Result<_>>()?,
+        })
+    }
+
+    /// Returns the number of the node that leads.
+    pub fn leader(&self) -> Result<usize> {
+        wait_for("a leader", LIMIT, || {
+            for (number, node) in self.nodes.iter().enumerate() {
+                let Ok(reply) = node.get("/api/cluster/status") else {
+                    continue;
+                };
+                let status: Value = serde_json::from_slice(&reply.body)?;
+                if status["role"] == "leader" {
+                    return Ok(Some(number));
+                }
+            }
+            Ok(None)
+        })
+    }
+
+    pub fn logs(&self) -> String {
+        self.nodes
+            .iter()
+            .map(Server::log_tail)
+            .collect::<Vec<_>>()
+            .join("\n")
+    }
+}
+
+fn body_of(message: &Value) -> Result<String> {
+    Ok(message["Body"]
+        .as_str()
+        .context("a message without a body")?
+        .to_owned())
+}
+
+/// Returns true if an SDK would retry the call.
+pub fn is_retryable(refusal: &Refusal) -> bool {
+    refusal.status == 503
+}
+
+/// Calls again what nobody could answer, as an SDK does: while a leader is elected, calls are refused for a moment.
+pub fn patiently(sqs: &mut Sqs, action: &str, input: Value) -> Result<Value> {
+    wait_for(action, LIMIT, || match sqs.try_call(action, &input)? {
+        Ok(output) => Ok(Some(output)),
+        Err(refusal) if is_retryable(&refusal) => Ok(None),
+        Err(refusal) => bail!("{action} was refused: {refusal:?}"),
+    })
+}
+
+pub fn create_queue(trio: &Trio) -> Result<()> {
+    let input = json!({ "QueueName": QUEUE });
+    patiently(&mut trio.nodes[0].sqs(), "CreateQueue", input).map(|_| ())
+}
+
+/// Receives and deletes until nothing is visible.
+pub fn drain(sqs: &mut Sqs) -> Result<Vec<String>> {
+    let mut bodies = Vec::new();
+    loop {
+        let input =
+            json!({ "QueueUrl": QUEUE, "MaxNumberOfMessages": 10, "VisibilityTimeout": LEASE_SECONDS });
+        let mut output = patiently(sqs, "ReceiveMessage", input)?;
+        let Value::Array(messages) = output["Messages"].take() else {
+            return Ok(bodies);
+        };
+        if messages.is_empty() {
+            return Ok(bodies);
+        }
+        for message in messages {
+            bodies.push(body_of(&message)?);
+            let input = json!({ "QueueUrl": QUEUE, "ReceiptHandle": message["ReceiptHandle"] });
+            patiently(sqs, "DeleteMessage", input)?;
+        }
+    }
+}
+
+/// Turns the clock behind every lease.
+pub fn advance(node: &Server) -> Result<()> {
+    wait_for("the clock to be turned", LIMIT, || {
+        Ok(node.advance(Duration::from_secs(LEASE_SECONDS + 1)).ok())
+    })
+}

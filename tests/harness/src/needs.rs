@@ -1,0 +1,58 @@
+//! Tools and rights that a test needs from its machine.
+//!
+//! `cargo xtask test` installs the tools and names them in variables. Each use and each unmet need is appended to a file, from which it
+//! reports skipped tests (`xtask/src/test/notes.rs`).
+
+use std::fs::File;
+use std::io::Write;
+use std::path::PathBuf;
+use std::{env, thread};
+
+use anyhow::{Error, Result, anyhow};
+
+/// Returns the path of a tool, or nothing if it is not installed.
+pub fn tool(variable: &str) -> Option<PathBuf> {
+    note("uses", variable);
+    env::var_os(variable)
+        .map(PathBuf::from)
+        .filter(|path| path.exists())
+}
+
+/// Returns the path of a tool, or an error that skips the test.
+pub fn installed(variable: &str) -> Result<PathBuf> {
+    tool(variable).ok_or_else(|| lacks(&format!("the tool that `cargo xtask test` names in {variable}")))
+}
+
+/// Returns the path of a program in `PATH`, or an error that skips the test.
+pub fn program(name: &str) -> Result<PathBuf> {
+    let folders = env::var_os("PATH").unwrap_or_default();
+    let mut files = env::split_paths(&folders).map(|folder| folder.join(name));
+    files.find(|file| file.is_file()).ok_or_else(|| lacks(name))
+}
+
+/// Returns an error that skips the test from within a helper: `xtask/test-wrapper.sh` does not count it as a failure.
+pub fn lacks(need: &str) -> Error {
+    note("skips", &format!("needs {need}"));
+    anyhow!("this test needs {need}")
+}
+
+/// Reports that the calling test cannot run on this machine: `return skip("needs root")`.
+pub fn skip(reason: &str) -> Result<()> {
+    eprintln!("skipped: {reason}");
+    note("skips", reason);
+    Ok(())
+}
+
+fn note(kind: &str, text: &str) {
+    let Some(path) = env::var_os("HOLDFAST_TEST_NOTES") else {
+        return;
+    };
+    let package = env::var("CARGO_PKG_NAME").unwrap_or_default();
+    let test = env::var("NEXTEST_TEST_NAME")
+        .unwrap_or_else(|_| thread::current().name().unwrap_or("a test").to_owned());
+    // One write, so that the lines of concurrent tests do not interleave.
+    let line = format!("{kind}\t{package}\t{test}\t{text}\n");
+    let file = File::options().append(true).open(path);
+    file.and_then(|mut file| file.write_all(line.as_bytes()))
+        .expect("xtask has created the file");
+}

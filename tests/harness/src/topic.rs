@@ -1,0 +1,93 @@
+//! A small SNS client, for a topic that fans out to queues.
+
+use std::collections::BTreeSet;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::json;
+
+use crate::cluster::{LIMIT, patiently};
+use crate::http::Connection;
+use crate::process::wait_for;
+use crate::server::Server;
+
+/// A client of one topic on one node.
+#[derive(Debug)]
+pub struct Publisher {
+    connection: Connection,
+    name: String,
+}
+
+impl Publisher {
+    pub fn new(node: &Server, name: &str) -> Result<Self> {
+        Ok(Self {
+            connection: node.connect()?,
+            name: name.to_owned(),
+        })
+    }
+
+    /// Returns the answer; none if it is to be tried again.
+    pub fn try_call(&mut self, action: &str) -> Result<Option<String>> {
+        let form = format!(
+            "Name={0}&TopicArn=arn:aws:sns:us-east-1:000000000000:{0}&Action={action}",
+            self.name
+        );
+        let reply = self.connection.request("POST", "/", &[], form.as_bytes())?;
+        ensure!([200, 503].contains(&reply.status), "{}", reply.text());
+        Ok((reply.status == 200).then(|| reply.text()))
+    }
+
+    pub fn call(&mut self, action: &str) -> Result<String> {
+        wait_for("an answer of SNS", LIMIT, || self.try_call(action))
+    }
+
+    /// Returns the ARN of the subscription.
+    pub fn subscribe(&mut self, queue: &str) -> Result<String> {
+        let answer = self.call(&format!(
+            "Subscribe&Protocol=sqs&Endpoint=arn:aws:sqs:us-east-1:000000000000:{queue}\
+             &Attributes.entry.1.key=RawMessageDelivery&Attributes.entry.1.value=true"
+        ))?;
+        Ok(answer
+            .split(['<', '>'])
+            .find(|text| text.starts_with("arn:"))
+            .context("no ARN")?
+            .to_owned())
+    }
+}
+
+/// Makes the topic `t` with the queues `q0`, `q1` and so on.
+pub fn create_topic(node: &Server, queues: usize) -> Result<Publisher> {
+    let mut topic = Publisher::new(node, "t")?;
+    topic.call("CreateTopic")?;
+    for queue in (0..queues).map(|number| format!("q{number}")) {
+        patiently(&mut node.sqs(), "CreateQueue", json!({ "QueueName": queue }))?;
+        topic.subscribe(&queue)?;
+    }
+    Ok(topic)
+}
+
+/// Receives everything, and returns the numbers that the bodies begin with.
+pub fn numbers(node: &Server, queue: &str) -> Result<BTreeSet<usize>> {
+    let (mut sqs, mut numbers) = (node.sqs(), BTreeSet::new());
+    loop {
+        let output = patiently(
+            &mut sqs,
+            "ReceiveMessage",
+            json!({ "QueueUrl": queue, "MaxNumberOfMessages": 10, "VisibilityTimeout": 600 }),
+        )?;
+        let Some(messages) = output["Messages"]
+            .as_array()
+            .filter(|messages| !messages.is_empty())
+        else {
+            return Ok(numbers);
+        };
+        for message in messages {
+            numbers.insert(
+                message["Body"]
+                    .as_str()
+                    .context("no body")?
+                    .trim_end_matches('x')
+                    .parse()?,
+            );
+        }
+    }
+}
