@@ -1,4 +1,4 @@
-//! The commands and the program in `docs/operations/redis.md` work as written.
+//! The commands in `docs/operations/redis.md` and the program in `docs/migrate/shared-sqs.md` work as written.
 
 use std::fs;
 
@@ -11,9 +11,13 @@ use super::fleet::{launch, list, sqs};
 use crate::documents::{repository, script, section_of};
 
 pub(super) fn section(heading: &str) -> Result<String> {
-    let text = fs::read_to_string(repository().join("docs/operations/redis.md"))?;
+    section_in("docs/operations/redis.md", heading)
+}
+
+fn section_in(page: &str, heading: &str) -> Result<String> {
+    let text = fs::read_to_string(repository().join(page))?;
     Ok(section_of(&text, heading)
-        .with_context(|| format!("no section {heading}"))?
+        .with_context(|| format!("{page} has no section {heading}"))?
         .to_owned())
 }
 
@@ -62,11 +66,8 @@ fn the_migration_recipe_moves_bodies_attributes_and_groups() -> Result<()> {
     let mut variables = vec![("OLD_ENDPOINT", old.sqs_url()), ("NEW_ENDPOINT", new.sqs_url())];
     variables.extend(["OLD_KEY", "NEW_KEY"].map(|name| (name, ACCESS_KEY_ID.to_owned())));
     variables.extend(["OLD_SECRET", "NEW_SECRET"].map(|name| (name, SECRET_ACCESS_KEY.to_owned())));
-    let printed = run_script(
-        Scratch::new("guide")?.path(),
-        &script(&section("From shared-sqs")?),
-        &variables,
-    )?;
+    let recipe = section_in("docs/migrate/shared-sqs.md", "Moving queues and messages")?;
+    let printed = run_script(Scratch::new("guide")?.path(), &script(&recipe), &variables)?;
 
     for queue in ["plain", "steps.fifo"] {
         ensure!(printed.contains(&format!("{queue}: moved 12")), "{printed}");
