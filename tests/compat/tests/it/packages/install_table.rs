@@ -1,4 +1,4 @@
-//! The table at the top of README: each line leads from a package file to a server that answers.
+//! The table at the top of `docs/operations/install.md`: each line leads from a package file to a server that answers.
 
 use std::env::consts::ARCH;
 use std::fs;
@@ -10,13 +10,13 @@ use harness::{Podman, holdfast, packages};
 use super::first_minute::{Background, succeed};
 use super::project::{PLATFORM, Project, installed};
 
-const README: &str = include_str!("../../../../../README.md");
+const PAGE: &str = include_str!("../../../../../docs/operations/install.md");
 
 /// Returns the command of a row, with the file names of this machine's architecture.
 fn command_of(row: &str) -> Result<String> {
-    let (_, rest) = README
+    let (_, rest) = PAGE
         .split_once(&format!("\n| {row} | `"))
-        .context("README has no such row")?;
+        .context("the page has no such row")?;
     let command = rest.split('`').next().unwrap_or_default();
     Ok(command
         .replace("linux-x64", PLATFORM)
