@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use clap::{Arg, ArgMatches, Command, value_parser};
 use clap_complete::{Shell, generate};
+use queue_core::LEVEL;
 use serde_json::json;
 
 use crate::verify::json_argument;
@@ -12,7 +13,7 @@ use crate::verify::json_argument;
 /// Describes `version`.
 pub(crate) fn version_command() -> Command {
     Command::new("version")
-        .about("Prints the version")
+        .about("Prints the version, the feature level and, if known, the commit")
         .after_help("Exit codes: 0.")
         .arg(json_argument())
 }
@@ -38,12 +39,23 @@ pub(crate) fn completions_command() -> Command {
 /// Prints the version.
 pub(crate) fn version(matches: &ArgMatches) -> ExitCode {
     let version = env!("CARGO_PKG_VERSION");
+    let commit = Some(env!("BUILD_COMMIT")).filter(|commit| !commit.is_empty());
     if matches.get_flag("json") {
-        cli::print_line(
-            json!({ "schema": "holdfast.version/v1", "version": version, "os": OS, "arch": ARCH }),
-        )
+        cli::print_line(json!({
+            "schema": "holdfast.version/v1",
+            "version": version,
+            "os": OS,
+            "arch": ARCH,
+            "feature_level": LEVEL,
+            "commit": commit,
+        }))
     } else {
-        cli::print_line(format_args!("holdfast {version} ({OS}, {ARCH})"))
+        let commit = commit
+            .map(|commit| format!(", commit {commit:.12}"))
+            .unwrap_or_default();
+        cli::print_line(format_args!(
+            "holdfast {version} ({OS}, {ARCH}), feature level {LEVEL}{commit}"
+        ))
     }
 }
 

@@ -5,11 +5,13 @@ mod allocator;
 mod any_case;
 mod backup_states;
 mod dry_run;
+mod help;
 mod init;
 mod join;
 mod manual;
 mod meant;
 mod node_file;
+mod pages;
 #[cfg(test)]
 mod reference;
 mod repair;
@@ -32,12 +34,12 @@ use clap::Command;
 /// Describes all verbs.
 fn command() -> Command {
     let command = Command::new("holdfast")
-        .about("A durable message queue that speaks Amazon SQS")
+        .about("A durable message queue that speaks Amazon SQS and SNS")
         .version(env!("CARGO_PKG_VERSION"))
         .subcommand_required(true)
         .arg_required_else_help(true)
         .subcommands(verbs::commands());
-    any_case::declare(dry_run::declare(command))
+    help::declare(any_case::declare(dry_run::declare(command)))
 }
 
 fn main() -> ExitCode {

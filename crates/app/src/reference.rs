@@ -1,12 +1,28 @@
 //! The page of all verbs, `docs/reference/cli.md`, from what the verbs say of themselves.
 
-use clap::Command;
+use clap::{Arg, Command};
+
+use crate::help::{GROUPS, summary};
+
+/// Options that the page explains once, each with a command that has it in its usual meaning.
+const SHARED: [(&str, &str); 6] = [
+    ("endpoint", "send"),
+    ("control-endpoint", "send"),
+    ("context", "send"),
+    ("tenant", "send"),
+    ("token", "tenant"),
+    ("json", "send"),
+];
 
 const TOP: &str = "\
 # Command line
 
 One binary is both server and client. Commands that work with queues, messages and clusters use the public HTTP APIs of a server. This
-page is generated from `--help`.
+page is generated from `--help`. [Conventions](#conventions) and [shared options](#shared-options) follow the index.
+";
+
+const CONVENTIONS: &str = "
+## Conventions
 
 **Server.** The first of these that is set: `--endpoint URL`, `--context NAME`, `HOLDFAST_ENDPOINT`, `HOLDFAST_CONTEXT`,
 `TINYMQ_URL`, `AWS_ENDPOINT_URL_SQS`, `AWS_ENDPOINT_URL`, the current context, `http://127.0.0.1:4100`. Use the URL of either port.
@@ -55,17 +71,43 @@ not allowed, 7 unavailable (try again), 8 damage found, 130 interrupted.
 /// Returns the page.
 pub(crate) fn page(mut command: Command) -> String {
     command.build();
-    let mut page = TOP.to_owned();
-    for verb in command
-        .get_subcommands_mut()
-        .filter(|verb| verb.get_name() != "help")
-    {
-        add(&mut page, verb, "holdfast");
+    let shared = SHARED.map(|(long, name)| {
+        let mut options = command.find_subcommand(name).unwrap().get_arguments();
+        options.find(|option| option.get_long() == Some(long)).unwrap()
+    });
+    let mut page = [TOP, &index(&command), CONVENTIONS, &shared_options(&shared)].concat();
+    for name in GROUPS.iter().flat_map(|(_, names)| *names) {
+        add(
+            &mut page,
+            command.find_subcommand(name).unwrap(),
+            "holdfast",
+            &shared,
+        );
     }
     page
 }
 
-fn add(page: &mut String, verb: &mut Command, before: &str) {
+fn index(command: &Command) -> String {
+    let mut index = "\n## Index\n\n| command | what it does |\n|---|---|\n".to_owned();
+    for (heading, names) in GROUPS {
+        index += &format!("| **{heading}** | |\n");
+        for name in names {
+            index += &format!("| [`{name}`](#holdfast-{name}) | {} |\n", summary(command, name));
+        }
+    }
+    index
+}
+
+fn shared_options(shared: &[&Arg]) -> String {
+    let mut section = "\n## Shared options\n\nEach command lists the shared options that it takes. All take `-h` and `--help`.\n\n\
+                       | option | meaning |\n|---|---|\n".to_owned();
+    for option in shared {
+        section += &format!("| `{option}` | {} |\n", option.get_help().unwrap());
+    }
+    section
+}
+
+fn add(page: &mut String, verb: &Command, before: &str, shared: &[&Arg]) {
     let name = format!("{before} {}", verb.get_name());
     if before == "holdfast config" {
         // Its options are those of `serve`, beside few of its own.
@@ -84,20 +126,35 @@ fn add(page: &mut String, verb: &mut Command, before: &str) {
         *page += "\n## holdfast serve\n\nFor its options, see [the configuration](configuration.md).\n";
         return;
     }
-    let help = verb
-        .clone()
-        .bin_name(name.clone())
-        .disable_help_flag(true)
-        .render_help()
-        .to_string();
-    let lines: Vec<&str> = help.lines().map(str::trim_end).collect();
-    *page += &format!("\n## {name}\n\n```text\n{}\n```\n", lines.join("\n").trim_end());
-    for inner in verb
-        .get_subcommands_mut()
-        .filter(|inner| inner.get_name() != "help")
-    {
-        add(page, inner, &name);
+    *page += &format!("\n## {name}\n\n{}", help(verb.clone().bin_name(&name), shared));
+    for inner in verb.get_subcommands().filter(|inner| inner.get_name() != "help") {
+        add(page, inner, &name, shared);
     }
+}
+
+/// Returns the help of a command, with only the names of its shared options.
+fn help(mut command: Command, shared: &[&Arg]) -> String {
+    // Some commands have an option of the same name with another meaning, so the description must match too.
+    let is_shared = |option: &Arg| {
+        let is_same =
+            |other: &&Arg| other.get_long() == option.get_long() && other.get_help() == option.get_help();
+        !option.is_hide_set() && shared.iter().any(is_same)
+    };
+    let taken = command.get_arguments().filter(|option| is_shared(option));
+    let names = Vec::from_iter(taken.filter_map(Arg::get_long).map(|long| format!("`--{long}`")));
+    // The usage line is rendered first, because it loses `[OPTIONS]` once all options are hidden.
+    let usage = command.render_usage().to_string().replacen("Usage: ", "", 1);
+    let mut command = command.override_usage(usage).mut_args(|option| {
+        let is_hidden = option.is_hide_set() || is_shared(&option) || option.get_long() == Some("help");
+        option.hide(is_hidden)
+    });
+    let help = command.render_help().to_string();
+    let lines = Vec::from_iter(help.lines().map(str::trim_end));
+    let mut text = format!("```text\n{}\n```\n", lines.join("\n").trim_end());
+    if !names.is_empty() {
+        text += &format!("\n[Shared options](#shared-options): {}\n", names.join(", "));
+    }
+    text
 }
 
 #[cfg(test)]

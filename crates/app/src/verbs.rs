@@ -4,11 +4,11 @@ use std::process::ExitCode;
 
 use clap::{ArgMatches, Command};
 use cli::{
-    backup, bench, check, cluster, context, doctor, environment, health, jobs, look, message, outbox, queue,
-    redis, redrive, tail, tenant, top, topics, transfer,
+    backup, bench, check, cluster, context, docs, doctor, environment, health, jobs, look, message, outbox,
+    queue, redis, redrive, tail, tenant, top, topics, transfer,
 };
 
-use crate::{about, init, join, manual, repair, restore, serve, settings, verify};
+use crate::{about, init, join, manual, pages, repair, restore, serve, settings, verify};
 
 /// A verb, or some that share a file.
 pub(crate) struct Verb {
@@ -28,7 +28,7 @@ macro_rules! verb {
     };
 }
 
-/// In the order of the help.
+/// In the order of the manual page. Each also needs a place in `help::GROUPS`.
 static VERBS: &[Verb] = &[
     verb!(serve::command, serve::run, ["serve"]),
     verb!(queue::command, queue::run, ["queue list", "queue show"]),
@@ -103,12 +103,12 @@ static VERBS: &[Verb] = &[
     },
     verb!(health::command, health::run, ["health"]),
     verb!(check::command, check::run, ["check"]),
-    verb!(doctor::command, doctor::run, ["doctor"]),
+    verb!(doctor::command, run_doctor, ["doctor"]),
     verb!(context::command, context::run, ["context list", "context show"]),
     verb!(environment::env_command, environment::run_env, ["env"]),
     verb!(environment::aws_command, environment::run_aws, ["aws"]),
     verb!(settings::command, settings::run, ["config"]),
-    verb!(bench::command, bench::run, ["bench"]),
+    verb!(bench::command, run_bench, ["bench"]),
     verb!(cluster_command, run_cluster, ["cluster status"]),
     verb!(redis::command, redis::run, ["redis status"]),
     verb!(cli::partition::command, cli::partition::run, ["partition list"]),
@@ -118,6 +118,7 @@ static VERBS: &[Verb] = &[
     verb!(repair::command, repair::run, []),
     verb!(about::version_command, about::version, ["version"]),
     verb!(about::completions_command, about::completions, ["completions"]),
+    verb!(docs::command, run_docs, ["docs"]),
     verb!(manual::command, manual::run, ["manual"]),
 ];
 
@@ -136,6 +137,18 @@ pub(crate) fn run(name: &str, matches: &ArgMatches) -> Option<ExitCode> {
 /// Returns the paths of what only reads.
 pub(crate) fn reading() -> impl Iterator<Item = &'static str> {
     VERBS.iter().flat_map(|verb| verb.reads).copied()
+}
+
+fn run_doctor(matches: &ArgMatches) -> ExitCode {
+    doctor::run(matches, queue_core::LEVEL)
+}
+
+fn run_bench(matches: &ArgMatches) -> ExitCode {
+    bench::run(matches, env!("BUILD_PROFILE") != "debug")
+}
+
+fn run_docs(matches: &ArgMatches) -> ExitCode {
+    docs::run(matches, pages::PAGES)
 }
 
 /// The verbs for a cluster: most ask its nodes, and those that make a node are of this machine.

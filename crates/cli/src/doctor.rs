@@ -1,6 +1,7 @@
 //! `holdfast doctor`: what is wrong between this shell and its server, in the order in which one thing needs the other.
 
 mod reported;
+mod version;
 
 use std::env;
 use std::fs::{self, File};
@@ -84,12 +85,12 @@ pub fn command() -> Command {
         .after_help(AFTER_HELP)
 }
 
-/// Looks, and returns the exit code.
-pub fn run(matches: &ArgMatches) -> ExitCode {
+/// Looks, and returns the exit code. `feature_level` is the highest that this binary supports.
+pub fn run(matches: &ArgMatches, feature_level: u32) -> ExitCode {
     let arguments = Arguments::from_arg_matches(matches).expect("the matches are those of this command");
     let mut findings = Vec::new();
     match Access::find(&arguments.common.target) {
-        Ok(access) => server(&access, &arguments.common, &mut findings),
+        Ok(access) => server(&access, &arguments.common, feature_level, &mut findings),
         Err(failure) => findings.push(Finding::failure("settings", &failure)),
     }
     findings.extend(contexts());
@@ -133,7 +134,7 @@ impl Finding {
 }
 
 /// Looks at the server: what follows the first failure would only repeat it.
-fn server(access: &Access, common: &Common, findings: &mut Vec<Finding>) {
+fn server(access: &Access, common: &Common, feature_level: u32, findings: &mut Vec<Finding>) {
     let health = match probe::get(&access.endpoint, "health") {
         Ok(page) if page.status == StatusCode::OK => page,
         Ok(page) => {
@@ -162,6 +163,7 @@ fn server(access: &Access, common: &Common, findings: &mut Vec<Finding>) {
     findings.extend(control_port(access));
     findings.extend(sdk(endpoint, sqs));
     let called = call(common);
+    let serves = !called.as_ref().is_err_and(is_outage);
     if let Ok(page) = probe::get(endpoint, "ready") {
         findings.push(ready(&page, &called));
         findings.extend(nodes(endpoint));
@@ -169,7 +171,10 @@ fn server(access: &Access, common: &Common, findings: &mut Vec<Finding>) {
         findings.push(durability(&page));
     }
     if let Ok(metrics) = crate::check::metrics(access) {
-        findings.extend(version(metrics.label("holdfast_build_info")));
+        if let Some(number) = metrics.label("holdfast_build_info") {
+            let level = serves.then(|| version::supported_level(common)).flatten();
+            findings.push(version::compare(number, level, feature_level));
+        }
         findings.extend(unsealed(metrics.metric("holdfast_access_keys_unsealed")));
         findings.extend(rejected(metrics.metric("holdfast_access_keys_rejected")));
         findings.extend(blocked(
@@ -179,7 +184,7 @@ fn server(access: &Access, common: &Common, findings: &mut Vec<Finding>) {
     }
     findings.extend(credentials(access, &called));
     // The calls for queues and topics would wait for a leader too.
-    if !called.as_ref().is_err_and(is_outage) {
+    if serves {
         findings.extend(closed(common));
         findings.extend(missing_queues(common));
     }
@@ -273,7 +278,7 @@ fn ready(page: &Page, called: &Result<(), Failure>) -> Finding {
         "draining" => "it was drained: restart it when maintenance is over",
         "stalled" => "look for a disk that hangs or is overloaded: dmesg, iostat -x 1",
         "recovering" if !is_redis => "wait until it has read its log",
-        _ if is_redis => "do not restart it; see `holdfast redis status` and docs/operations/redis.md",
+        _ if is_redis => "do not restart it; see `holdfast redis status` and `holdfast docs runbooks redis`",
         _ => "wait, or check its log and `holdfast cluster status URL`",
     };
     match called {
@@ -375,16 +380,6 @@ fn redis_durability(ready: &Value) -> Finding {
         (false, false) => Finding::warning("durability", stored, warnings),
         (false, true) => Finding::ok("durability", stored),
     }
-}
-
-fn version(server: Option<&str>) -> Option<Finding> {
-    let (server, ours) = (server?, env!("CARGO_PKG_VERSION"));
-    Some(if server == ours {
-        Finding::ok("version", format!("client and server are version {ours}"))
-    } else {
-        let found = format!("the server is version {server}, the client {ours}");
-        Finding::warning("version", found, "install the same version on both")
-    })
 }
 
 /// Secrets of access keys that whoever reads the data directory can read.
@@ -532,7 +527,7 @@ fn often_refused(tenants: &Value) -> impl Iterator<Item = Finding> {
             Finding::warning(
                 "accounts",
                 format!("the server refuses {refused:.0} requests a second of account {name}"),
-                "see `holdfast tenant list`, and \"Hot tenant\" in docs/operations/runbooks.md",
+                "see `holdfast tenant list` and `holdfast docs runbooks hot-tenant`",
             )
         })
     })

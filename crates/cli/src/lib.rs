@@ -17,6 +17,7 @@ pub mod console;
 pub mod context;
 mod control;
 mod definitions;
+pub mod docs;
 pub mod doctor;
 mod dry_run;
 pub mod environment;

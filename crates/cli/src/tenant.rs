@@ -187,7 +187,8 @@ struct KeyArguments {
 /// Returns the command `tenant` with its verbs.
 pub fn tenant_command() -> Command {
     TenantArguments::augment_args(Command::new("tenant"))
-        .about("Manages accounts")
+        .visible_alias("account")
+        .about("Manages accounts; `account` is an alias")
         .long_about(None)
         .after_help(AFTER_HELP)
 }

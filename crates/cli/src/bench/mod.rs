@@ -48,6 +48,9 @@ Examples:
   holdfast bench receive --fifo --groups 100 --batch 10 --messages 100000
   holdfast bench --compare base.json run.json";
 
+const NOT_OPTIMIZED: &str = "\
+warning: this binary is not an optimized build, so its rates are too low; build it and the server with `cargo build --release`";
+
 /// Returns the command with its arguments.
 pub fn command() -> Command {
     // Said after the arguments were added: they would put their own description in its place.
@@ -58,9 +61,9 @@ pub fn command() -> Command {
 }
 
 /// Measures, or compares, as the arguments say, and returns the exit code.
-pub fn run(matches: &ArgMatches) -> ExitCode {
+pub fn run(matches: &ArgMatches, is_optimized: bool) -> ExitCode {
     let arguments = arguments(matches);
-    match perform(&arguments) {
+    match perform(&arguments, is_optimized) {
         Ok(()) => ExitCode::SUCCESS,
         Err(failure) => failure.report(arguments.json),
     }
@@ -70,16 +73,24 @@ fn arguments(matches: &ArgMatches) -> Arguments {
     Arguments::from_arg_matches(matches).expect("the matches are those of this command")
 }
 
-fn perform(arguments: &Arguments) -> Result<(), Failure> {
+fn perform(arguments: &Arguments, is_optimized: bool) -> Result<(), Failure> {
     let Some(verb) = arguments.verb else {
         let files = arguments.compare.as_deref().unwrap_or_default();
         return compare::print(files, arguments.json);
     };
     let scenario = Scenario::new(verb, arguments)?;
     let target = Target::new(arguments)?;
+    if !is_optimized && !arguments.json {
+        output::complain(NOT_OPTIMIZED);
+    }
     let (report, ended) = run::run(scenario, &target, !arguments.json)?;
     print(&report, arguments.json);
-    report.verdict(&ended)
+    report.verdict(&ended)?;
+    // With `--json` the warning waits for success: programs parse the standard error of a failed run as one document.
+    if !is_optimized && arguments.json {
+        output::complain(NOT_OPTIMIZED);
+    }
+    Ok(())
 }
 
 fn print(report: &Report, as_json: bool) {

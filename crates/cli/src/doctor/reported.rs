@@ -25,7 +25,7 @@ pub(super) fn reported(common: &Common, said: &[Finding]) -> Vec<Finding> {
             _ if finding["subject"]["account"].is_string() => "accounts",
             _ => "nodes",
         };
-        let next = format!("see docs/operations/runbooks.md#{}", text(finding, "runbook"));
+        let next = format!("see `holdfast docs runbooks {}`", text(finding, "runbook"));
         Finding::warning(check, findings::sentence(finding), next)
     };
     new.map(warning).collect()
