@@ -350,7 +350,7 @@ impl Connect for Connector {
             let has_old_keys = redis.has_old_keys()?;
             self.old_keys.call_once(|| {
                 if has_old_keys {
-                    info!("Redis has keys of shared-sqs: they are neither read nor changed, see docs/operations/redis.md");
+                    info!("Redis has keys of shared-sqs: they are neither read nor changed, see `holdfast docs shared-sqs`");
                 }
             });
         }

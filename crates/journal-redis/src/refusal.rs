@@ -14,7 +14,7 @@ pub const TLS_SETTINGS: Settings = Settings {
     server_name: "redis.tls_server_name",
 };
 
-pub(crate) const RIGHTS: &str = "give its user the ACL in docs/operations/redis.md";
+pub(crate) const RIGHTS: &str = "give its user the ACL in `holdfast docs redis`";
 
 /// Explains a failure of the connection.
 pub(crate) fn unreachable(address: &str, error: &io::Error) -> StoreError {

@@ -129,7 +129,7 @@ static WORDS: &[(&[Code], Words)] = &[
         Words(
             "method_not_allowed",
             "this path accepts other methods",
-            "see docs/reference/jobs.md",
+            "see `holdfast docs jobs`",
         ),
     ),
     (
@@ -169,7 +169,7 @@ fn topic_words(error: &ApiError) -> Words {
         (_, Code::Conflict) => Words(
             "conflict",
             "the request conflicts with the current state of a topic, group or queue",
-            "see docs/reference/rest.md",
+            "see `holdfast docs rest`",
         ),
         (_, Code::QueueDeletedRecently) => Words(
             "unavailable",
@@ -179,7 +179,7 @@ fn topic_words(error: &ApiError) -> Words {
         (_, Code::NoSuchPath) => Words(
             code,
             "no call has this path",
-            "see docs/reference/rest.md; to delete a topic, use DELETE /api/queues/delete?queue=NAME",
+            "see `holdfast docs rest`; to delete a topic, use DELETE /api/queues/delete?queue=NAME",
         ),
         (_, Code::MissingAuthenticationToken) => Words(
             code,
@@ -212,7 +212,7 @@ fn topic_words(error: &ApiError) -> Words {
             "the credentials were not accepted",
             "check the key id and the secret",
         ),
-        ("invalid" | "method_not_allowed", _) => Words(code, cause, "see docs/reference/rest.md"),
+        ("invalid" | "method_not_allowed", _) => Words(code, cause, "see `holdfast docs rest`"),
         _ => general,
     }
 }
@@ -234,10 +234,6 @@ const fn words_by_status(status: u16) -> Words {
             "the server cannot do this at the moment",
             "repeat the same call; it is idempotent",
         ),
-        _ => Words(
-            "invalid",
-            "the request is not valid",
-            "see docs/reference/jobs.md",
-        ),
+        _ => Words("invalid", "the request is not valid", "see `holdfast docs jobs`"),
     }
 }
