@@ -3,6 +3,7 @@
 //! These tests are in the first tier, so they use no SDK and no installed tool. The few that need Redis are assigned to the suite
 //! `server` in `xtask/src/test/tier.rs`.
 
+mod about;
 mod cluster;
 mod crash;
 mod damage;
