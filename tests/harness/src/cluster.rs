@@ -18,6 +18,7 @@ pub const LIMIT: Duration = Duration::from_secs(30);
 pub const SECRET: &str = "a secret of the tests that is long enough";
 /// The queue that [`create_queue`] creates and [`drain`] empties.
 pub const QUEUE: &str = "jobs";
+const SEEDS_VARIABLE: &str = "HOLDFAST_CLUSTER_SEEDS";
 const LEASE_SECONDS: u64 = 600;
 
 /// Returns three addresses that nobody else uses: of this process, on the loopback network. A port that was free a moment ago
@@ -64,12 +65,7 @@ impl Trio {
         let addresses = own_addresses();
         let seeds = addresses.join(",");
         let starts = addresses.iter().enumerate().map(|(number, address)| {
-            let launch = launch
-                .clone()
-                .variable("HOLDFAST_CLUSTER_LISTEN", address)
-                .variable("HOLDFAST_CLUSTER_SEEDS", &seeds)
-                .variable("HOLDFAST_CLUSTER_SECRET", SECRET);
-            let launch = change(number, launch);
+            let launch = change(number, member(launch.clone(), address, &seeds));
             thread::spawn(move || Server::start(launch))
         });
         let starts: Vec<_> = starts.collect();
@@ -79,6 +75,16 @@ impl Trio {
         Ok(Self {
             nodes: nodes.collect::<Result<_>>()?,
         })
+    }
+
+    /// Starts a further node, which joins the three.
+    pub fn join(&self, launch: Launch) -> Result<Server> {
+        let seeds = self.nodes[0]
+            .launch
+            .value_of(SEEDS_VARIABLE)
+            .context("the first node has no seeds")?;
+        let [address, ..] = own_addresses();
+        Server::start(member(launch, &address, &format!("{seeds},{address}")))
     }
 
     /// Returns the number of the node that leads.
@@ -104,6 +110,13 @@ impl Trio {
             .collect::<Vec<_>>()
             .join("\n")
     }
+}
+
+fn member(launch: Launch, address: &str, seeds: &str) -> Launch {
+    launch
+        .variable("HOLDFAST_CLUSTER_LISTEN", address)
+        .variable(SEEDS_VARIABLE, seeds)
+        .variable("HOLDFAST_CLUSTER_SECRET", SECRET)
 }
 
 fn body_of(message: &Value) -> Result<String> {

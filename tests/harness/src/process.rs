@@ -11,12 +11,18 @@ use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use crate::scratch::Scratch;
 
 /// How often a condition outside this process is looked at again.
-const LOOK_AGAIN: Duration = Duration::from_millis(2);
+pub(crate) const LOOK_AGAIN: Duration = Duration::from_millis(2);
 
 /// Looks at `condition` until it yields a value, and fails with `what` when `limit` has passed.
-pub fn wait_for<T>(
+pub fn wait_for<T>(what: &str, limit: Duration, condition: impl FnMut() -> Result<Option<T>>) -> Result<T> {
+    poll(what, limit, LOOK_AGAIN, condition)
+}
+
+/// Does what [`wait_for`] does, with a pause of `interval` between two checks.
+pub(crate) fn poll<T>(
     what: &str,
     limit: Duration,
+    interval: Duration,
     mut condition: impl FnMut() -> Result<Option<T>>,
 ) -> Result<T> {
     let deadline = Instant::now() + limit;
@@ -27,7 +33,7 @@ pub fn wait_for<T>(
         if Instant::now() >= deadline {
             bail!("waited {limit:?} for {what}");
         }
-        thread::sleep(LOOK_AGAIN);
+        thread::sleep(interval);
     }
 }
 

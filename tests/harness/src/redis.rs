@@ -42,7 +42,7 @@ impl Flavor {
 /// A running server. Dropping it kills the process and removes its files.
 #[derive(Debug)]
 pub struct Redis {
-    flavor: Flavor,
+    program: PathBuf,
     arguments: Vec<String>,
     child: Child,
     port: Port,
@@ -57,13 +57,18 @@ impl Redis {
 
     /// Starts the given server program and waits until it answers.
     pub fn start_as(flavor: Flavor, arguments: &[&str]) -> Result<Self> {
+        Self::start_program(&flavor.program()?, arguments)
+    }
+
+    /// Starts the server program at this path and waits until it answers.
+    pub fn start_program(program: &Path, arguments: &[&str]) -> Result<Self> {
         let (home, port) = (Scratch::new("redis")?, Port::reserve()?);
         let settings = format!("bind 127.0.0.1\nport {}\n{SETTINGS}", port.number());
         fs::write(home.path().join("redis.conf"), settings)?;
         let arguments: Vec<_> = arguments.iter().map(ToString::to_string).collect();
         let mut redis = Self {
-            child: spawn(flavor, home.path(), &arguments)?,
-            flavor,
+            child: spawn(program, home.path(), &arguments)?,
+            program: program.to_owned(),
             arguments,
             port,
             home,
@@ -74,7 +79,7 @@ impl Redis {
 
     /// Starts a replica of this server and waits until it has caught up.
     pub fn replica(&self, arguments: &[&str]) -> Result<Self> {
-        let replica = Self::start_as(self.flavor, arguments)?;
+        let replica = Self::start_program(&self.program, arguments)?;
         replica.follow(self)?;
         Ok(replica)
     }
@@ -179,7 +184,7 @@ impl Redis {
     /// Kills the process if it still runs, starts it on the same port and directory, and waits until it has loaded its data.
     pub fn restart(&mut self) -> Result<()> {
         self.kill()?;
-        self.child = spawn(self.flavor, self.home.path(), &self.arguments)?;
+        self.child = spawn(&self.program, self.home.path(), &self.arguments)?;
         self.wait_until_ready()
     }
 
@@ -200,12 +205,12 @@ impl Drop for Redis {
     }
 }
 
-fn spawn(flavor: Flavor, home: &Path, arguments: &[String]) -> Result<Child> {
+fn spawn(program: &Path, home: &Path, arguments: &[String]) -> Result<Child> {
     let log = OpenOptions::new()
         .create(true)
         .append(true)
         .open(home.join("redis.log"))?;
-    Command::new(flavor.program()?)
+    Command::new(program)
         .arg("redis.conf")
         .args(arguments)
         .current_dir(home)
@@ -215,7 +220,7 @@ fn spawn(flavor: Flavor, home: &Path, arguments: &[String]) -> Result<Child> {
         .stdout(log.try_clone()?)
         .stderr(log)
         .spawn()
-        .with_context(|| format!("cannot start {flavor:?}"))
+        .with_context(|| format!("cannot start {}", program.display()))
 }
 
 fn exchange(stream: &mut BufReader<TcpStream>, words: &[&str]) -> Result<Value> {

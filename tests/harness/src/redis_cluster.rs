@@ -1,12 +1,13 @@
 //! A real Redis Cluster for one test: its shards, their failovers, and the migration of hash slots.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
 use crate::port::Port;
 use crate::process::wait_for;
-use crate::redis::Redis;
+use crate::redis::{Flavor, Redis};
 
 const LIMIT: Duration = Duration::from_secs(60);
 const SLOTS: usize = 16_384;
@@ -26,21 +27,26 @@ pub struct RedisCluster {
 impl RedisCluster {
     /// Starts primaries with equal shares of the hash slots. With three or more, the others go on while one is away.
     pub fn start(shards: usize, arguments: &[&str]) -> Result<Self> {
-        Self::form(shards, shards, arguments)
+        Self::start_program(&Flavor::Redis.program()?, shards, arguments)
+    }
+
+    /// Starts such primaries with the server program at this path.
+    pub fn start_program(program: &Path, shards: usize, arguments: &[&str]) -> Result<Self> {
+        Self::form(program, shards, shards, arguments)
     }
 
     /// Starts primaries with one replica each.
     pub fn start_with_replicas(shards: usize, arguments: &[&str]) -> Result<Self> {
-        Self::form(shards, 2 * shards, arguments)
+        Self::form(&Flavor::Redis.program()?, shards, 2 * shards, arguments)
     }
 
-    fn form(shards: usize, count: usize, arguments: &[&str]) -> Result<Self> {
+    fn form(program: &Path, shards: usize, count: usize, arguments: &[&str]) -> Result<Self> {
         let (mut nodes, mut buses) = (Vec::<Redis>::new(), Vec::new());
         for position in 0..count {
             let bus = Port::reserve()?;
             let settings = format!("{SETTINGS} --cluster-port {}", bus.number());
             let words = settings.split_whitespace().chain(arguments.iter().copied());
-            let node = Redis::start(&Vec::from_iter(words))?;
+            let node = Redis::start_program(program, &Vec::from_iter(words))?;
             node.run(&format!("CLUSTER SET-CONFIG-EPOCH {}", position + 1))?;
             if position < shards {
                 let (first, end) = (position * SLOTS / shards, (position + 1) * SLOTS / shards);

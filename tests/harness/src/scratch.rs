@@ -19,10 +19,13 @@ pub struct Scratch {
 impl Scratch {
     /// Makes a new, empty directory whose name carries `label`.
     pub fn new(label: &str) -> Result<Self> {
+        Self::below(&profile_dir()?.join("../tmp"), label)
+    }
+
+    /// Makes the directory in `parent` instead.
+    pub(crate) fn below(parent: &Path, label: &str) -> Result<Self> {
         let number = NEXT.fetch_add(1, Ordering::Relaxed);
-        let path = profile_dir()?
-            .join("../tmp")
-            .join(format!("compat-{label}-{}-{number}", process::id()));
+        let path = parent.join(format!("compat-{label}-{}-{number}", process::id()));
         // A test that was killed leaves its directory behind, and process ids are reused.
         let _ = fs::remove_dir_all(&path);
         fs::create_dir_all(&path).with_context(|| format!("cannot make {}", path.display()))?;

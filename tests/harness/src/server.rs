@@ -1,32 +1,29 @@
 //! A running `holdfast serve`: started, asked, killed, stopped and started again on the same data.
 
+mod launch;
+
 use std::collections::BTreeSet;
 use std::env;
 use std::fs::{self, File, OpenOptions};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::Duration;
+use std::process::{Child, ExitStatus, Stdio};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
+pub use self::launch::{ACCESS_KEY_ID, ACCOUNT, Launch, SECRET_ACCESS_KEY, holdfast};
+use self::launch::{TOKEN_VARIABLE, data_dir};
 use crate::balancer::Balancer;
 use crate::http::{Connection, Reply};
-use crate::process::{signal, wait_for, wait_for_end};
+use crate::process::{LOOK_AGAIN, poll, signal, wait_for, wait_for_end};
 use crate::redis::Redis;
-use crate::scratch::{Scratch, profile_dir};
+use crate::scratch::Scratch;
 use crate::small_disk::SmallDisk;
 use crate::sqs::Sqs;
 use crate::stream::Trust;
-
-/// The account of the key in the config file of [`Launch::with_keys`].
-pub const ACCOUNT: &str = "123456789012";
-/// The access key id in that file.
-pub const ACCESS_KEY_ID: &str = "AKIAHOLDFASTCOMPAT01";
-/// The secret in that file.
-pub const SECRET_ACCESS_KEY: &str = "compat/secret+of/the/tests+0123456789abcd";
 
 /// If this variable is set, [`Server::start`] starts a Redis and three instances with four partitions in the place of a single server.
 ///
@@ -35,140 +32,25 @@ pub const SECRET_ACCESS_KEY: &str = "compat/secret+of/the/tests+0123456789abcd";
 /// and restart with it.
 pub const OVER_REDIS: &str = "HOLDFAST_TEST_OVER_REDIS";
 const PARTITIONS: usize = 4;
-const TOKEN_VARIABLE: &str = "HOLDFAST_ADMIN_TOKEN";
 
 /// Generous, because several servers may start at once on a small machine.
 const START_LIMIT: Duration = Duration::from_secs(30);
 const STOP_LIMIT: Duration = Duration::from_secs(20);
-
-/// How a server is started.
-#[derive(Clone, Debug)]
-pub struct Launch {
-    arguments: Vec<String>,
-    variables: Vec<(String, String)>,
-    with_keys: bool,
-    control_port: u16,
-    disk_mebibytes: Option<u32>,
-    wrapper: Vec<String>,
-    trust: Option<Trust>,
-}
-
-impl Launch {
-    /// Returns a start with `--dev`: no keys, and a clock that tests can turn.
-    pub fn dev() -> Self {
-        Self::without_keys().argument("--dev")
-    }
-
-    /// Returns a start with neither `--dev` nor keys.
-    pub fn without_keys() -> Self {
-        Self {
-            with_keys: false,
-            ..Self::with_keys()
-        }
-    }
-
-    /// Returns a start with one key in a config file, so that every request must be signed.
-    pub fn with_keys() -> Self {
-        Self {
-            arguments: Vec::new(),
-            variables: Vec::new(),
-            with_keys: true,
-            control_port: 0,
-            disk_mebibytes: None,
-            wrapper: Vec::new(),
-            trust: None,
-        }
-    }
-
-    /// Adds a command-line argument.
-    #[must_use]
-    pub fn argument(mut self, argument: impl Into<String>) -> Self {
-        self.arguments.push(argument.into());
-        self
-    }
-
-    /// Sets a variable of the environment.
-    #[must_use]
-    pub fn variable(mut self, name: &str, value: &str) -> Self {
-        self.variables.push((name.to_owned(), value.to_owned()));
-        self
-    }
-
-    /// Fixes the control port, so that it stays the same after a restart.
-    #[must_use]
-    pub fn control_port(mut self, number: u16) -> Self {
-        self.control_port = number;
-        self
-    }
-
-    /// Gives the data directory a file system of its own, of this size.
-    #[must_use]
-    pub fn small_disk(mut self, mebibytes: u32) -> Self {
-        self.disk_mebibytes = Some(mebibytes);
-        self
-    }
-
-    /// Lets the process open no more files than this.
-    #[must_use]
-    pub fn open_files_max(self, files: u32) -> Self {
-        self.through(&["sh", "-c", &format!("ulimit -n {files} && exec \"$0\" \"$@\"")])
-    }
-
-    /// Starts the server through a program that prepares the process, and then executes its remaining arguments.
-    #[must_use]
-    pub fn through(mut self, wrapper: &[&str]) -> Self {
-        self.wrapper = wrapper.iter().map(|word| (*word).to_owned()).collect();
-        self
-    }
-
-    /// Has the harness speak HTTPS to the server, which must be given its certificate.
-    #[must_use]
-    pub fn trust(mut self, trust: Trust) -> Self {
-        self.trust = Some(trust);
-        self
-    }
-
-    /// Returns the operators' token, if one is set.
-    fn token(&self) -> Option<&str> {
-        let mut variables = self.variables.iter().rev();
-        variables.find_map(|(name, value)| (name == TOKEN_VARIABLE).then_some(value.as_str()))
-    }
-
-    /// Whether the test has chosen where messages are stored.
-    fn has_storage(&self) -> bool {
-        let chooses = |name: &str| name.contains("CLUSTER") || name.contains("REDIS");
-        self.disk_mebibytes.is_some() || self.variables.iter().any(|(name, _)| chooses(name))
-    }
-
-    /// Returns the command that starts the binary of this build with free ports and its data in `home`.
-    pub fn command(&self, home: &Path) -> Result<Command> {
-        let mut command = holdfast()?;
-        command
-            .args(["serve", "--port", "0", "--control-port"])
-            .args([&self.control_port.to_string(), "--data-dir"])
-            .arg(data_dir(home));
-        if self.with_keys {
-            let path = home.join("holdfast.toml");
-            fs::write(&path, config_file())?;
-            command.arg("--config").arg(path);
-        }
-        command.args(&self.arguments).current_dir(home);
-        command.envs(self.variables.iter().map(|(name, value)| (name, value)));
-        Ok(match self.wrapper.split_first() {
-            Some((program, arguments)) => wrapped(&command, program, arguments),
-            None => command,
-        })
-    }
-}
+/// Both limits under [`Launch::timed`]: long enough to recover the largest backlog on a slow disk.
+const TIMED_LIMIT: Duration = Duration::from_secs(300);
+/// The resolution of a timed start.
+const TIMED_INTERVAL: Duration = Duration::from_micros(500);
 
 /// A process that serves; it is killed when this value is dropped.
 #[derive(Debug)]
 pub struct Server {
-    launch: Launch,
+    pub(crate) launch: Launch,
     // Before the directory that it is mounted in.
     _disk: Option<SmallDisk>,
     home: Scratch,
     child: Child,
+    spawned_at: Instant,
+    started_in: Duration,
     sqs: SocketAddr,
     control: SocketAddr,
     /// With [`OVER_REDIS`]: the balancer and the other instances.
@@ -200,17 +82,23 @@ impl Server {
 
     /// Starts a server on a data directory that is prepared first; it is not made before.
     pub fn start_prepared(launch: Launch, prepare: impl FnOnce(&Path) -> Result<()>) -> Result<Self> {
-        let home = Scratch::new("server")?;
+        let home = if launch.is_in_memory {
+            Scratch::below(Path::new("/dev/shm"), "server")?
+        } else {
+            Scratch::new("server")?
+        };
         prepare(&data_dir(home.path()))?;
         let mount = |mebibytes| SmallDisk::mount(&data_dir(home.path()), mebibytes);
         let disk = launch.disk_mebibytes.map(mount).transpose()?;
-        let child = spawn(&launch, home.path())?;
+        let (child, spawned_at) = spawn(&launch, home.path())?;
         let unknown = SocketAddr::from(([127, 0, 0, 1], 0));
         Ok(Self {
             launch,
             _disk: disk,
             home,
             child,
+            spawned_at,
+            started_in: Duration::ZERO,
             sqs: unknown,
             control: unknown,
             balanced: None,
@@ -345,6 +233,11 @@ impl Server {
         self.child.id()
     }
 
+    /// Returns the time from the last start of the process until it was seen to be ready.
+    pub fn started_in(&self) -> Duration {
+        self.started_in
+    }
+
     /// Makes the process stand still, as a machine that is suspended does.
     pub fn suspend(&self) -> Result<()> {
         crate::process::suspend(&self.child)
@@ -372,7 +265,12 @@ impl Server {
 
     /// Waits until the process has ended by itself.
     pub fn wait_for_exit(&mut self) -> Result<ExitStatus> {
-        let status = wait_for_end(&mut self.child, STOP_LIMIT).with_context(|| self.log_tail());
+        let limit = if self.launch.is_timed {
+            TIMED_LIMIT
+        } else {
+            STOP_LIMIT
+        };
+        let status = wait_for_end(&mut self.child, limit).with_context(|| self.log_tail());
         self.balanced = None;
         status
     }
@@ -392,7 +290,7 @@ impl Server {
     /// Starts the process again and does not wait until it can serve.
     pub fn restart_unready(&mut self) -> Result<()> {
         ensure!(self.child.try_wait()?.is_some(), "the server still runs");
-        self.child = spawn(&self.launch, self.home.path())?;
+        (self.child, self.spawned_at) = spawn(&self.launch, self.home.path())?;
         Ok(())
     }
 
@@ -419,8 +317,9 @@ impl Server {
     /// Waits until the process listens.
     pub fn wait_until_it_listens(&mut self) -> Result<()> {
         let endpoints = self.data_dir().join("endpoints.json");
+        let (limit, interval) = self.start_polling();
         let child = &mut self.child;
-        let text = wait_for("endpoints.json", START_LIMIT, || {
+        let text = poll("endpoints.json", limit, interval, || {
             if let Some(status) = child.try_wait()? {
                 bail!("the server ended with {status} instead of serving");
             }
@@ -435,15 +334,23 @@ impl Server {
     /// Waits until the process can serve.
     pub fn wait_until_ready(&mut self) -> Result<()> {
         self.wait_until_it_listens()?;
-        wait_for("/ready to answer 200", START_LIMIT, || {
+        let (limit, interval) = self.start_polling();
+        // A measured server stays idle until its load begins, so its data port gets no request.
+        let address = if self.launch.is_timed {
+            self.control
+        } else {
+            self.sqs
+        };
+        poll("/ready to answer 200", limit, interval, || {
             if let Some(status) = self.child.try_wait()? {
                 bail!("the server ended with {status} before it was ready");
             }
             let ready = self
-                .connect()
+                .open(address)
                 .and_then(|mut c| c.request("GET", "/ready", &[], b""));
             Ok(ready.ok().filter(|reply| reply.status == 200))
         })?;
+        self.started_in = self.spawned_at.elapsed();
         if self.redis.is_some() {
             let others = vec![
                 Self::start(self.launch.clone())?,
@@ -455,6 +362,15 @@ impl Server {
             self.balanced = Some((balancer, others));
         }
         Ok(())
+    }
+
+    /// Returns how long a start may take, and how often it is checked.
+    fn start_polling(&self) -> (Duration, Duration) {
+        if self.launch.is_timed {
+            (TIMED_LIMIT, TIMED_INTERVAL)
+        } else {
+            (START_LIMIT, LOOK_AGAIN)
+        }
     }
 
     /// Adds the partitions of [`OVER_REDIS`] unless an earlier start has, and waits until three instances share them.
@@ -497,7 +413,7 @@ impl Drop for Server {
     }
 }
 
-fn spawn(launch: &Launch, home: &Path) -> Result<Child> {
+fn spawn(launch: &Launch, home: &Path) -> Result<(Child, Instant)> {
     // Removed here as well as by the server: a restart must not read the addresses of the run before.
     match fs::remove_file(data_dir(home).join("endpoints.json")) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error.into()),
@@ -507,67 +423,14 @@ fn spawn(launch: &Launch, home: &Path) -> Result<Child> {
         .create(true)
         .append(true)
         .open(log_file(home))?;
-    launch
-        .command(home)?
-        .stdin(Stdio::null())
-        .stdout(log.try_clone()?)
-        .stderr(log)
-        .spawn()
-        .context("cannot start holdfast")
-}
-
-/// Returns a command of the binary of this build, without settings of whoever runs the tests.
-pub fn holdfast() -> Result<Command> {
-    let program = profile_dir()?.join("holdfast");
-    ensure!(
-        program.is_file(),
-        "{} is missing: run `cargo xtask test`",
-        program.display()
-    );
-    let mut command = Command::new(program);
-    // Nobody has contexts there.
-    command.env("XDG_CONFIG_HOME", profile_dir()?.join("no-contexts"));
-    for (variable, _) in env::vars_os() {
-        // They would change what is tested.
-        if variable.to_string_lossy().starts_with("HOLDFAST_") {
-            command.env_remove(variable);
-        }
-    }
-    Ok(command)
-}
-
-/// Returns a command that runs another one through a program.
-fn wrapped(command: &Command, program: &str, arguments: &[String]) -> Command {
-    let mut wrapped = Command::new(program);
-    wrapped
-        .args(arguments)
-        .arg(command.get_program())
-        .args(command.get_args());
-    for (name, value) in command.get_envs() {
-        match value {
-            Some(value) => wrapped.env(name, value),
-            None => wrapped.env_remove(name),
-        };
-    }
-    if let Some(folder) = command.get_current_dir() {
-        wrapped.current_dir(folder);
-    }
-    wrapped
-}
-
-fn data_dir(home: &Path) -> PathBuf {
-    home.join("data")
+    let mut command = launch.command(home)?;
+    command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+    let spawned_at = Instant::now();
+    Ok((command.spawn().context("cannot start holdfast")?, spawned_at))
 }
 
 fn log_file(home: &Path) -> PathBuf {
     home.join("holdfast.log")
-}
-
-fn config_file() -> String {
-    format!(
-        "[[key]]\naccount = \"{ACCOUNT}\"\naccess_key_id = \"{ACCESS_KEY_ID}\"\n\
-         secret_access_key = \"{SECRET_ACCESS_KEY}\"\n"
-    )
 }
 
 fn address(endpoints: &Value, name: &str) -> Result<SocketAddr> {

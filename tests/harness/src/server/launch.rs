@@ -1,0 +1,224 @@
+//! How a `holdfast serve` is started: its program, arguments, variables and keys.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::{env, fs};
+
+use anyhow::{Result, ensure};
+
+use crate::scratch::profile_dir;
+use crate::stream::Trust;
+
+/// The account of the key in the config file of [`Launch::with_keys`].
+pub const ACCOUNT: &str = "123456789012";
+/// The access key id in that file.
+pub const ACCESS_KEY_ID: &str = "AKIAHOLDFASTCOMPAT01";
+/// The secret in that file.
+pub const SECRET_ACCESS_KEY: &str = "compat/secret+of/the/tests+0123456789abcd";
+
+pub(super) const TOKEN_VARIABLE: &str = "HOLDFAST_ADMIN_TOKEN";
+
+/// How a server is started.
+#[derive(Clone, Debug)]
+pub struct Launch {
+    program: Option<PathBuf>,
+    pub(super) arguments: Vec<String>,
+    pub(super) variables: Vec<(String, String)>,
+    with_keys: bool,
+    control_port: u16,
+    pub(super) disk_mebibytes: Option<u32>,
+    pub(super) is_in_memory: bool,
+    pub(super) is_timed: bool,
+    wrapper: Vec<String>,
+    pub(super) trust: Option<Trust>,
+}
+
+impl Launch {
+    /// Returns a start with `--dev`: no keys, and a clock that tests can turn.
+    pub fn dev() -> Self {
+        Self::without_keys().argument("--dev")
+    }
+
+    /// Returns a start with neither `--dev` nor keys.
+    pub fn without_keys() -> Self {
+        Self {
+            with_keys: false,
+            ..Self::with_keys()
+        }
+    }
+
+    /// Returns a start with one key in a config file, so that every request must be signed.
+    pub fn with_keys() -> Self {
+        Self {
+            program: None,
+            arguments: Vec::new(),
+            variables: Vec::new(),
+            with_keys: true,
+            control_port: 0,
+            disk_mebibytes: None,
+            is_in_memory: false,
+            is_timed: false,
+            wrapper: Vec::new(),
+            trust: None,
+        }
+    }
+
+    /// Starts this program instead of the binary of this build. The program inherits the whole environment, also `HOLDFAST_*`.
+    #[must_use]
+    pub fn program(mut self, path: &Path) -> Self {
+        self.program = Some(path.to_owned());
+        self
+    }
+
+    /// Makes [`crate::Server::started_in`] precise, and allows a start or a stop the minutes that a deep backlog may take.
+    #[must_use]
+    pub fn timed(mut self) -> Self {
+        self.is_timed = true;
+        self
+    }
+
+    /// Puts the data directory in memory, which stands for a disk that nothing else uses. Needs Linux.
+    #[must_use]
+    pub fn in_memory(mut self) -> Self {
+        self.is_in_memory = true;
+        self
+    }
+
+    /// Adds a command-line argument.
+    #[must_use]
+    pub fn argument(mut self, argument: impl Into<String>) -> Self {
+        self.arguments.push(argument.into());
+        self
+    }
+
+    /// Sets a variable of the environment.
+    #[must_use]
+    pub fn variable(mut self, name: &str, value: &str) -> Self {
+        self.variables.push((name.to_owned(), value.to_owned()));
+        self
+    }
+
+    /// Fixes the control port, so that it stays the same after a restart.
+    #[must_use]
+    pub fn control_port(mut self, number: u16) -> Self {
+        self.control_port = number;
+        self
+    }
+
+    /// Gives the data directory a file system of its own, of this size.
+    #[must_use]
+    pub fn small_disk(mut self, mebibytes: u32) -> Self {
+        self.disk_mebibytes = Some(mebibytes);
+        self
+    }
+
+    /// Lets the process open no more files than this.
+    #[must_use]
+    pub fn open_files_max(self, files: u32) -> Self {
+        self.through(&["sh", "-c", &format!("ulimit -n {files} && exec \"$0\" \"$@\"")])
+    }
+
+    /// Starts the server through a program that prepares the process, and then executes its remaining arguments.
+    #[must_use]
+    pub fn through(mut self, wrapper: &[&str]) -> Self {
+        self.wrapper = wrapper.iter().map(|word| (*word).to_owned()).collect();
+        self
+    }
+
+    /// Has the harness speak HTTPS to the server, which must be given its certificate.
+    #[must_use]
+    pub fn trust(mut self, trust: Trust) -> Self {
+        self.trust = Some(trust);
+        self
+    }
+
+    /// Returns the operators' token, if one is set.
+    pub(super) fn token(&self) -> Option<&str> {
+        self.value_of(TOKEN_VARIABLE)
+    }
+
+    /// Returns the value that a variable was last set to.
+    pub(crate) fn value_of(&self, variable: &str) -> Option<&str> {
+        let mut variables = self.variables.iter().rev();
+        variables.find_map(|(name, value)| (name == variable).then_some(value.as_str()))
+    }
+
+    /// Whether the test has chosen where messages are stored.
+    pub(super) fn has_storage(&self) -> bool {
+        let chooses = |name: &str| name.contains("CLUSTER") || name.contains("REDIS");
+        self.disk_mebibytes.is_some() || self.variables.iter().any(|(name, _)| chooses(name))
+    }
+
+    /// Returns the command that starts the server with free ports and its data in `home`.
+    pub fn command(&self, home: &Path) -> Result<Command> {
+        let mut command = match &self.program {
+            Some(program) => Command::new(program),
+            None => holdfast()?,
+        };
+        command
+            .args(["serve", "--port", "0", "--control-port"])
+            .args([&self.control_port.to_string(), "--data-dir"])
+            .arg(data_dir(home));
+        if self.with_keys {
+            let path = home.join("holdfast.toml");
+            fs::write(&path, config_file())?;
+            command.arg("--config").arg(path);
+        }
+        command.args(&self.arguments).current_dir(home);
+        command.envs(self.variables.iter().map(|(name, value)| (name, value)));
+        Ok(match self.wrapper.split_first() {
+            Some((program, arguments)) => wrapped(&command, program, arguments),
+            None => command,
+        })
+    }
+}
+
+/// Returns a command of the binary of this build, without settings of whoever runs the tests.
+pub fn holdfast() -> Result<Command> {
+    let program = profile_dir()?.join("holdfast");
+    ensure!(
+        program.is_file(),
+        "{} is missing: run `cargo xtask test`",
+        program.display()
+    );
+    let mut command = Command::new(program);
+    // Nobody has contexts there.
+    command.env("XDG_CONFIG_HOME", profile_dir()?.join("no-contexts"));
+    for (variable, _) in env::vars_os() {
+        // They would change what is tested.
+        if variable.to_string_lossy().starts_with("HOLDFAST_") {
+            command.env_remove(variable);
+        }
+    }
+    Ok(command)
+}
+
+/// Returns a command that runs another one through a program.
+fn wrapped(command: &Command, program: &str, arguments: &[String]) -> Command {
+    let mut wrapped = Command::new(program);
+    wrapped
+        .args(arguments)
+        .arg(command.get_program())
+        .args(command.get_args());
+    for (name, value) in command.get_envs() {
+        match value {
+            Some(value) => wrapped.env(name, value),
+            None => wrapped.env_remove(name),
+        };
+    }
+    if let Some(folder) = command.get_current_dir() {
+        wrapped.current_dir(folder);
+    }
+    wrapped
+}
+
+pub(super) fn data_dir(home: &Path) -> PathBuf {
+    home.join("data")
+}
+
+fn config_file() -> String {
+    format!(
+        "[[key]]\naccount = \"{ACCOUNT}\"\naccess_key_id = \"{ACCESS_KEY_ID}\"\n\
+         secret_access_key = \"{SECRET_ACCESS_KEY}\"\n"
+    )
+}
