@@ -1,6 +1,6 @@
 //! What a command costs to apply, and how that depends on how much waits.
 //!
-//! `cargo bench -p queue-core`. State is built outside the measured time and kept at its size while it is measured.
+//! `cargo bench -p bench --bench core`. State is built outside the measured time and kept at its size while it is measured.
 //! The journal, the contents and the network are not part of it.
 
 use std::hint::black_box;

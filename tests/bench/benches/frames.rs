@@ -1,6 +1,6 @@
 //! How many bytes a second a link moves over loopback TCP, both ends in one process, by security.
 //!
-//! `cargo bench -p cluster`. Sealing and opening are both in it, as are the copies and the kernel.
+//! `cargo bench -p bench --bench frames`. Sealing and opening are both in it, as are the copies and the kernel.
 
 use std::hint::black_box;
 use std::sync::Arc;

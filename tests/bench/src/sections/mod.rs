@@ -1,0 +1,88 @@
+//! The sections of the report, in the order in which they run.
+
+mod cluster;
+mod console;
+mod depth;
+mod disk;
+mod durability;
+mod emulator;
+mod idle_queues;
+mod instances;
+mod job_libraries;
+mod jobs;
+mod memory;
+mod micro;
+mod operations;
+mod partitions;
+mod polls;
+mod recovery;
+mod rivals;
+mod schedules;
+mod sends;
+mod signing;
+mod snapshots;
+mod start;
+mod static_binary;
+mod topics;
+
+use anyhow::Result;
+
+use crate::Bench;
+use crate::report::Report;
+
+type Section = fn(&Bench, &mut Report) -> Result<()>;
+
+/// Takes more than half an hour and installs other brokers, so it runs only when `--only` asks for it.
+pub(crate) const RIVALS: &str = "rivals";
+
+pub(crate) const SECTIONS: [(&str, Section); 43] = [
+    ("micro-benchmarks", micro::run),
+    ("start and idle", start::run),
+    ("sends, 1 connection", |bench, report| {
+        sends::run(bench, sends::ONE, report)
+    }),
+    ("sends, 16 connections", |bench, report| {
+        sends::run(bench, sends::SIXTEEN, report)
+    }),
+    ("sends, 64 connections", |bench, report| {
+        sends::run(bench, sends::SIXTY_FOUR, report)
+    }),
+    ("reactors", rivals::reactors),
+    ("instructions", rivals::instructions),
+    ("static binary", static_binary::run),
+    ("emulator", emulator::run),
+    ("durability", durability::run),
+    ("signing", signing::run),
+    ("depth waiting", depth::waiting),
+    ("depth in flight", depth::in_flight),
+    ("idle queues", idle_queues::run),
+    ("memory", memory::run),
+    ("polls", polls::run),
+    ("recovery", recovery::run),
+    ("disk", disk::run),
+    ("snapshots", snapshots::run),
+    ("jobs, rate", jobs::rate),
+    ("jobs, lists", jobs::lists),
+    ("job-libraries, node", job_libraries::node),
+    ("job-libraries, python", job_libraries::python),
+    ("job-libraries, round trip", job_libraries::round_trip),
+    ("jobs, schedules through failovers", schedules::failover),
+    ("jobs, idle schedules", schedules::idle),
+    ("topics", topics::run),
+    ("console", console::run),
+    ("cluster", cluster::run),
+    ("joining", cluster::join),
+    ("redis, take-over", instances::take_over),
+    ("redis, planned stop", instances::planned_stop),
+    ("redis, start", instances::start),
+    ("redis, sends", instances::sends),
+    ("redis, memory", instances::memory),
+    ("redis, forwarding", instances::forwarding),
+    ("partitions, storage", partitions::storage),
+    ("partitions, commit threads", partitions::commit_threads),
+    ("partitions, state", partitions::state),
+    ("partitions, previous version", partitions::previous_version),
+    ("partitions, take-over", partitions::take_over),
+    ("partitions, move", partitions::move_account),
+    (RIVALS, rivals::compare),
+];
