@@ -23,6 +23,8 @@ pub(super) enum Call {
         path: String,
         body: Value,
     },
+    /// A read from the control port of the first node, with an operator's personal token.
+    Personal { token: String, path: String },
     /// A plain HTTP request to the SQS port, with the key as user name and password.
     Rest {
         key: Key,
@@ -101,6 +103,7 @@ impl fmt::Display for Call {
             Self::Control {
                 node, method, path, ..
             } => write!(f, "{method} {path} on node {node}"),
+            Self::Personal { token, path } => write!(f, "GET {path} with {token}"),
             Self::Rest { method, path, .. } => write!(f, "{method} {path}"),
             Self::Sqs { action, input, .. } => write!(f, "{action} {}", input["QueueUrl"]),
             Self::Verb { line, .. } => write!(f, "holdfast {line}"),

@@ -3,10 +3,10 @@
 //! The fields of these calls are listed as names, so a call is added here but never changed or removed.
 
 use anyhow::{Context, Result, ensure};
-use holdfast_worker::rusqlite;
 use serde_json::{Value, json};
 
 use super::call::{Call, Key};
+use super::features::{deliveries, job_options, operators, schedules};
 use super::site::{LIMIT, NODE_ADDRESSES, SNAPSHOT_LOG_BYTES, Site};
 use crate::wait_for;
 
@@ -24,6 +24,8 @@ pub(super) struct Abilities {
     pub(super) has_topics: bool,
     pub(super) has_redis: bool,
     pub(super) has_outbox: bool,
+    /// Feature levels 12 to 15, which came in one release.
+    pub(super) has_level_15: bool,
 }
 
 /// An account with content, and the secrets that only its clients have.
@@ -39,15 +41,20 @@ pub(super) struct Account {
     pub(super) in_flight: Vec<(&'static str, Value)>,
     /// The lease of the job `running`.
     pub(super) job_lease: Value,
+    /// The lease of the job `progressing`.
+    pub(super) report_lease: Value,
+    /// The token that restores a deleted webhook.
+    pub(super) webhook_token: Value,
+    pub(super) operator_tokens: Vec<String>,
 }
 
 /// Fills two accounts alike, with a snapshot between them, and adds a suspended one.
 pub(super) fn fill(site: &mut Site, abilities: Abilities) -> Result<[Account; 2]> {
-    let first = fill_account(site, FIRST, abilities)?;
+    let first = fill_stored_account(site, FIRST, abilities)?;
     add_disputed_settings(site, &first)?;
-    force_snapshot(site, &first)?;
+    force_snapshot(site, &first, "filler")?;
     let snapshots = site.metric(0, "holdfast_snapshot_seconds_count")?;
-    let second = fill_account(site, SECOND, abilities)?;
+    let second = fill_stored_account(site, SECOND, abilities)?;
     site.control(
         "POST /api/v1/tenants",
         json!({ "name": "suspended", "account": "333333333333" }),
@@ -58,6 +65,21 @@ pub(super) fn fill(site: &mut Site, abilities: Abilities) -> Result<[Account; 2]
         "the second account is in a snapshot too, so the log would go untested"
     );
     Ok([first, second])
+}
+
+/// Fills an account, also with what the tour of names cannot use: it takes seconds, never ends, or needs a stored address.
+fn fill_stored_account(
+    site: &mut Site,
+    id: (&'static str, &'static str),
+    abilities: Abilities,
+) -> Result<Account> {
+    let mut account = fill_account(site, id, abilities)?;
+    if abilities.has_level_15 {
+        account.webhook_token = deliveries::cancel_webhook(site, &account)?;
+        operators::dispose_of_messages(site, &account)?;
+        schedules::add_ticks(site, &account)?;
+    }
+    Ok(account)
 }
 
 /// Creates an account without limits, with one key.
@@ -123,6 +145,12 @@ pub(super) fn fill_account(
     if abilities.has_topics {
         add_topics(site, &account)?;
     }
+    if abilities.has_level_15 {
+        deliveries::add(site, &account)?;
+        account.operator_tokens = operators::add(site, name)?;
+        account.report_lease = job_options::add(site, &account)?;
+        schedules::add(site, &account)?;
+    }
     Ok(account)
 }
 
@@ -143,7 +171,7 @@ impl Account {
     }
 
     /// Receives one message, and returns its receipt handle.
-    fn receive(&self, site: &mut Site, queue: &str, lease_seconds: u32) -> Result<Value> {
+    pub(super) fn receive(&self, site: &mut Site, queue: &str, lease_seconds: u32) -> Result<Value> {
         let output = site.sqs(
             &self.key,
             "ReceiveMessage",
@@ -403,16 +431,16 @@ fn add_disputed_settings(site: &mut Site, account: &Account) -> Result<()> {
         .map(drop)
 }
 
-/// Writes to the log until every node has taken a snapshot.
-fn force_snapshot(site: &mut Site, account: &Account) -> Result<()> {
+/// Writes to a new queue until every node has taken a snapshot of the account's partition, and deletes the queue.
+pub(super) fn force_snapshot(site: &mut Site, account: &Account, queue: &str) -> Result<()> {
     let count = |site: &Site, node| site.metric(node, "holdfast_snapshot_seconds_count");
     let before = (0..site.node_count())
         .map(|node| count(site, node))
         .collect::<Result<Vec<_>>>()?;
-    account.create_queue(site, "filler", json!({}))?;
+    account.create_queue(site, queue, json!({}))?;
     account.send(
         site,
-        "filler",
+        queue,
         json!({ "MessageBody": "x".repeat(SNAPSHOT_LOG_BYTES) }),
     )?;
     for (node, before) in before.into_iter().enumerate() {
@@ -420,8 +448,7 @@ fn force_snapshot(site: &mut Site, account: &Account) -> Result<()> {
             Ok((count(site, node)? > before).then_some(()))
         })?;
     }
-    site.sqs(&account.key, "DeleteQueue", "filler", json!({}))
-        .map(drop)
+    site.sqs(&account.key, "DeleteQueue", queue, json!({})).map(drop)
 }
 
 /// Adds jobs for the queue `exports` to the outbox table, as an application does.
@@ -431,5 +458,16 @@ pub(super) fn insert_outbox_rows(site: &Site, job_ids: &[&str]) -> Result<()> {
         let insert = "insert into holdfast_outbox (queue, job_id, kind, payload_version, payload) values ('exports', ?1, 'export', 2, ?2)";
         database.execute(insert, (id, json!({ "report": id }).to_string()))?;
     }
+    Ok(())
+}
+
+/// Fills the column `options` of a row in the outbox table.
+pub(super) fn set_outbox_options(site: &Site, job_id: &str) -> Result<()> {
+    let options = json!({ "max_attempts": 3, "timeout_seconds": 60, "unique_key": job_id, "metadata": { "customer": "acme" } });
+    let database = rusqlite::Connection::open(site.home().join("outbox.db"))?;
+    database.execute(
+        "update holdfast_outbox set options = ?1 where job_id = ?2",
+        (options.to_string(), job_id),
+    )?;
     Ok(())
 }

@@ -8,18 +8,23 @@ use serde_json::json;
 
 use super::archive::{REDIS_FILE, dump_redis, pack, unpack};
 use super::call::{Call, Step};
-use super::content::{Abilities, Account, FIRST, create_account, fill, insert_outbox_rows};
+use super::content::{
+    Abilities, Account, FIRST, create_account, fill, insert_outbox_rows, set_outbox_options,
+};
+use super::features::partitions;
 use super::names::{abilities, extract_names};
 use super::program::Program;
 use super::site::{Site, TOKEN};
 use super::store::{OUTBOX, OUTBOX_KEY_FILE, Store, check_store, empty_outbox};
 use super::survey::{read_everything, receive_all, use_everything};
 use super::transcript::{self, Transcript, forget, replay, take_steps};
+use super::version::Version;
 use crate::{Redis, Scratch};
 
 /// Writes the fixture of a release, given its binary and its source tree, into a folder. It replaces what is there.
 pub fn make_fixture(program: &Program, source: &Path, folder: &Path) -> Result<()> {
     let draft = Scratch::new("fixture")?;
+    let version = Version::of(program)?;
     let names = extract_names(program, source).context("cannot extract the names")?;
     let maker = Maker {
         program,
@@ -32,14 +37,15 @@ pub fn make_fixture(program: &Program, source: &Path, folder: &Path) -> Result<(
     if maker.abilities.has_redis {
         maker.redis()?;
     }
+    if maker.abilities.has_level_15 {
+        maker.partitions()?;
+    }
     if folder.exists() {
         fs::remove_dir_all(folder)?;
     }
     names.write(folder)?;
-    for store in Store::ALL
-        .into_iter()
-        .filter(|store| store.archive(draft.path()).exists())
-    {
+    version.write(folder)?;
+    for store in Store::ALL.into_iter().filter(|store| store.is_in(&names)) {
         fs::copy(store.archive(draft.path()), store.archive(folder))?;
     }
     Ok(())
@@ -91,6 +97,24 @@ impl Maker<'_> {
         self.keep_filled(Store::Redis, &site, &["data", REDIS_FILE], &filled)
     }
 
+    fn partitions(&self) -> Result<()> {
+        let mut site = Site::new(self.program)?;
+        site.serve_redis(Redis::start(&[])?)?;
+        let mut filled = self.fill(&mut site)?;
+        partitions::spread(&mut site, &filled.accounts)?;
+        site.verb(None, "backup create $CONTROL --to backup")?;
+        // Restored into one partition, the accounts must be as they were before they moved.
+        self.keep_filled(Store::PartitionsBackup, &site, &["backup"], &filled)?;
+        partitions::place_accounts(&mut site)?;
+        site.steps.clear();
+        read_everything(&mut site, &filled.accounts, self.abilities)?;
+        partitions::read(&mut site)?;
+        filled.inventory = take_steps(&mut site);
+        let redis = site.kill().context("the instance had no Redis")?;
+        dump_redis(&redis, site.home())?;
+        self.keep_filled(Store::Partitions, &site, &["data", REDIS_FILE], &filled)
+    }
+
     fn fill(&self, site: &mut Site) -> Result<Filled> {
         let accounts = fill(site, self.abilities).context("cannot fill the server")?;
         site.steps.clear();
@@ -103,14 +127,14 @@ impl Maker<'_> {
 
     fn keep_filled(&self, store: Store, writer: &Site, entries: &[&str], filled: &Filled) -> Result<()> {
         let mut verbs = Vec::new();
-        if store != Store::Redis {
+        if !entries.contains(&REDIS_FILE) {
             verbs.extend(
                 entries
                     .iter()
                     .map(|entry| format!("verify {entry} --deep --json")),
             );
         }
-        if store == Store::Backup {
+        if matches!(store, Store::Backup | Store::PartitionsBackup) {
             verbs.extend(
                 [
                     "backup list backup --json",
@@ -205,6 +229,14 @@ impl Maker<'_> {
             empty_outbox(&site)?;
             insert_outbox_rows(&site, &["pending-1", "pending-2"])?;
         }
+        if self.abilities.has_level_15 {
+            let key = "--access-key-id temporary --secret-access-key secret --session-token token";
+            site.verb(
+                None,
+                &format!("{add} mapped --control-endpoint http://127.0.0.1:4101 {key}"),
+            )?;
+            set_outbox_options(&site, "pending-2")?;
+        }
         site.stop()?;
         self.keep(
             Store::Contexts,
@@ -219,13 +251,17 @@ impl Maker<'_> {
                 Ok(())
             },
         )?;
-        if !self.abilities.has_outbox {
-            return Ok(());
+        if self.abilities.has_outbox {
+            self.outbox(&site)?;
         }
+        Ok(())
+    }
+
+    fn outbox(&self, writer: &Site) -> Result<()> {
         let status = format!("outbox status {OUTBOX} --json");
         self.keep(
             Store::Outbox,
-            &site,
+            writer,
             &["outbox.db", OUTBOX_KEY_FILE, "data"],
             std::slice::from_ref(&status),
             |site| {

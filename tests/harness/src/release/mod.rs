@@ -6,15 +6,20 @@
 mod archive;
 mod call;
 mod content;
+mod features;
 mod maker;
 mod names;
 mod program;
+mod receiver;
 mod site;
 mod store;
 mod survey;
 mod transcript;
+mod version;
 
 pub use maker::make_fixture;
-pub use names::{Kind, Names, extract_names, missing_names};
+pub use names::{Kind, Names, extract_names, extract_names_without_redis, missing_names};
 pub use program::Program;
+pub use site::can_bind_stored_addresses;
 pub use store::{Store, check_store};
+pub use version::Version;

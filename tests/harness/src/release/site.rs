@@ -28,8 +28,18 @@ const CLUSTER_SECRET: &str = "cluster secret of the release fixtures";
 pub(super) const NODE_ADDRESSES: [&str; 3] = ["127.251.0.1:9790", "127.251.0.2:9790", "127.251.0.3:9790"];
 /// Redis has the address of the last owner, which the next instance calls.
 const INSTANCE_ADDRESS: &str = "127.251.0.4:9790";
+/// The only host that webhooks may call.
+pub(super) const WEBHOOK_HOST: &str = "127.251.0.1";
 /// A snapshot is taken when the log has grown by this much.
 pub(super) const SNAPSHOT_LOG_BYTES: usize = 768 << 10;
+
+/// Returns whether this machine has the addresses that clusters and Redis have stored. By default, macOS has only 127.0.0.1.
+pub fn can_bind_stored_addresses() -> bool {
+    let addresses = NODE_ADDRESSES.into_iter().chain([INSTANCE_ADDRESS]);
+    addresses
+        .filter_map(|address| address.split_once(':'))
+        .all(|(host, _)| UdpSocket::bind((host, 0)).is_ok())
+}
 
 /// The directory and its processes, which are killed when it is dropped.
 #[derive(Debug)]
@@ -95,6 +105,11 @@ impl Site {
         self.nodes.len()
     }
 
+    /// Returns the address of the first server's data port.
+    pub(super) fn data_address(&self) -> SocketAddr {
+        self.nodes[0].sqs
+    }
+
     /// Starts one more server on this data directory, and waits until all are ready.
     pub(super) fn serve(&mut self, data_dir: &str) -> Result<()> {
         self.serve_with(data_dir, &[])
@@ -134,7 +149,12 @@ impl Site {
         ];
         self.start("data", &[], &variables)?;
         self.redis = Some(redis);
-        self.wait_until_ready()
+        self.wait_until_ready()?;
+        // An instance is ready with its first partition, and its lists leave out the others until it has them.
+        wait_for("all partitions", LIMIT, || {
+            let step = self.ask(Call::get(0, "/api/v1/queues"))?;
+            Ok((step.is_success() && step.answer["missing_partitions"][0].is_null()).then_some(()))
+        })
     }
 
     /// Waits until no other test uses an address. Its UDP port serves as the lock.
@@ -168,7 +188,7 @@ impl Site {
                 "HOLDFAST_SNAPSHOT_LOG_BYTES",
                 SNAPSHOT_LOG_BYTES.to_string().as_str(),
             ),
-            ("HOLDFAST_TOPICS_WEBHOOK_ALLOW", "127.251.0.1"),
+            ("HOLDFAST_TOPICS_WEBHOOK_ALLOW", WEBHOOK_HOST),
         ]);
         let mut process = self.spawn(command)?;
         let text = wait_for("endpoints.json", LIMIT, || match process.0.try_wait()? {
@@ -255,6 +275,7 @@ impl Site {
         let mut command = self.program.command();
         command
             .current_dir(self.home())
+            .env("TMPDIR", self.home())
             .env("XDG_CONFIG_HOME", self.home().join("config"));
         command
     }
@@ -316,6 +337,13 @@ impl Site {
                 method,
                 path,
                 body,
+            ),
+            Call::Personal { token, path } => request(
+                node(0)?.control,
+                &format!("Bearer {token}"),
+                "GET",
+                path,
+                &Value::Null,
             ),
             Call::Rest {
                 key,

@@ -7,6 +7,7 @@ use anyhow::{Context, Result};
 
 use super::archive::{load_redis, unpack};
 use super::call::Call;
+use super::names::{Names, abilities};
 use super::program::Program;
 use super::site::{LIMIT, Site};
 use super::transcript::{Transcript, replay};
@@ -30,6 +31,10 @@ pub enum Store {
     Backup,
     /// The content of a Redis, with the data directory of its killed instance.
     Redis,
+    /// The same with three partitions, and two accounts that have moved.
+    Partitions,
+    /// A backup of those partitions, which is restored into one data directory.
+    PartitionsBackup,
     /// The output of `definitions export`.
     Definitions,
     /// Files of `export`.
@@ -42,12 +47,14 @@ pub enum Store {
 
 impl Store {
     /// All kinds.
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 11] = [
         Self::Killed,
         Self::Stopped,
         Self::Cluster,
         Self::Backup,
         Self::Redis,
+        Self::Partitions,
+        Self::PartitionsBackup,
         Self::Definitions,
         Self::Messages,
         Self::Contexts,
@@ -56,18 +63,39 @@ impl Store {
 
     /// Returns the path of its archive in a fixture.
     pub fn archive(self, fixture: &Path) -> PathBuf {
+        if self == Self::PartitionsBackup {
+            return fixture.join("partitions-backup.tar.gz");
+        }
         fixture.join(format!("{self:?}.tar.gz").to_lowercase())
+    }
+
+    /// Returns whether a release with these names has the store. Its commands decide, not its files, so that a lost archive fails.
+    pub fn is_in(self, release: &Names) -> bool {
+        let abilities = abilities(release);
+        match self {
+            Self::Redis => abilities.has_redis,
+            Self::Partitions | Self::PartitionsBackup => abilities.has_level_15,
+            Self::Outbox => abilities.has_outbox,
+            Self::Killed
+            | Self::Stopped
+            | Self::Cluster
+            | Self::Backup
+            | Self::Definitions
+            | Self::Messages
+            | Self::Contexts => true,
+        }
     }
 
     /// Starts what works with the unpacked store.
     pub(super) fn start(self, site: &mut Site) -> Result<()> {
         match self {
             Self::Cluster => site.serve_cluster(),
-            Self::Redis => site.serve_redis(load_redis(site.home())?),
+            Self::Redis | Self::Partitions => site.serve_redis(load_redis(site.home())?),
             Self::Outbox => site.serve("data").and_then(|()| empty_outbox(site)),
             Self::Killed
             | Self::Stopped
             | Self::Backup
+            | Self::PartitionsBackup
             | Self::Definitions
             | Self::Messages
             | Self::Contexts => site.serve("data"),

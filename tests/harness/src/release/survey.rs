@@ -5,14 +5,18 @@ use serde_json::{Value, json};
 
 use super::call::Call;
 use super::content::{Abilities, Account, LEASE_SECONDS, fifo_message};
+use super::features::{deliveries, job_options, operators, schedules};
 use super::site::Site;
 use super::transcript::forget;
 
-/// Reads all accounts, keys, queues, messages, jobs and topics. Only the audit log changes by that.
+/// Reads all accounts, keys, queues, messages, jobs, schedules, operators and topics. Only the audit log changes by that.
 pub(super) fn read_everything(site: &mut Site, accounts: &[Account], abilities: Abilities) -> Result<()> {
     site.wait_until_caught_up()?;
     for path in ["tenants", "definitions", "operations"] {
         site.get(&format!("/api/v1/{path}"))?;
+    }
+    if abilities.has_level_15 {
+        site.get("/api/v1/operators")?;
     }
     for queue in list(&site.get("/api/v1/queues")?, "queues") {
         let path = format!(
@@ -36,13 +40,11 @@ pub(super) fn read_everything(site: &mut Site, accounts: &[Account], abilities: 
         }
         if abilities.has_jobs {
             site.rest(&account.key, "GET /quarantine/exports", Value::Null)?;
-            for job in list(
-                &site.rest(&account.key, "GET /jobs/exports", Value::Null)?,
-                "jobs",
-            ) {
-                let request = format!("GET /jobs/exports/{}?payload=true", text(job, "id")?);
-                site.rest(&account.key, &request, Value::Null)?;
-            }
+            read_jobs(site, account, "exports", "payload=true")?;
+        }
+        if abilities.has_level_15 {
+            job_options::read(site, account)?;
+            schedules::read(site, account)?;
         }
         if abilities.has_topics {
             let arn = account.arn("sns", "news");
@@ -58,6 +60,19 @@ pub(super) fn read_everything(site: &mut Site, accounts: &[Account], abilities: 
                 text(topic, "name")?
             ))?;
         }
+    }
+    Ok(())
+}
+
+/// Lists the jobs of a queue, and reads each with this query.
+pub(super) fn read_jobs(site: &mut Site, account: &Account, queue: &str, query: &str) -> Result<()> {
+    let request = format!("GET /jobs/{queue}");
+    for job in list(&site.rest(&account.key, &request, Value::Null)?, "jobs") {
+        site.rest(
+            &account.key,
+            &format!("{request}/{}?{query}", text(job, "id")?),
+            Value::Null,
+        )?;
     }
     Ok(())
 }
@@ -100,6 +115,14 @@ pub(super) fn use_everything(site: &mut Site, accounts: &[Account; 2], abilities
     // The counters show that the handles deleted their messages and that the duplicates added none.
     site.get("/api/v1/queues")?;
     forget(site, &["bytes"]);
+    if abilities.has_level_15 {
+        for (account, neighbour) in accounts.iter().zip(accounts.iter().rev()) {
+            deliveries::exercise(site, account)?;
+            operators::exercise(site, account, neighbour)?;
+            job_options::exercise(site, account)?;
+        }
+        schedules::exercise(site, accounts)?;
+    }
     Ok(())
 }
 
@@ -183,11 +206,13 @@ fn use_topics(site: &mut Site, account: &Account) -> Result<()> {
     Ok(())
 }
 
-fn list<'a>(document: &'a Value, field: &str) -> &'a [Value] {
+/// Returns the elements of a field; none if it is absent.
+pub(super) fn list<'a>(document: &'a Value, field: &str) -> &'a [Value] {
     document[field].as_array().map_or(&[], Vec::as_slice)
 }
 
-fn text<'a>(document: &'a Value, field: &str) -> Result<&'a str> {
+/// Returns a field that must be a string.
+pub(super) fn text<'a>(document: &'a Value, field: &str) -> Result<&'a str> {
     document[field]
         .as_str()
         .with_context(|| format!("{document} has no {field}"))

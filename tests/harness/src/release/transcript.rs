@@ -14,23 +14,40 @@ use crate::wait_for;
 /// The name of the transcript in each archive.
 pub(super) const FILE: &str = "transcript.json";
 /// Fields that are no stored data: they are new with each process, each receive or each day.
-const TRANSIENT: [&str; 13] = [
+const TRANSIENT: [&str; 26] = [
     "ApproximateFirstReceiveTimestamp",
     "ReceiptHandle",
     "age_seconds",
+    "deleted_per_second",
     "deleted_total",
     "dropped_total",
     "expired",
+    "expires_in_seconds",
+    "last_received",
+    "last_received_seconds",
+    "last_seen",
     "lease",
     "lease_until",
+    "listeners",
+    "outlook",
     "per_second",
+    "published_per_second",
     "published_total",
+    "received_per_second",
     "received_total",
     "remembers_since",
+    "sample_age_seconds",
+    "sampled",
+    "seconds_left",
+    "sent_per_second",
     "sent_total",
 ];
 /// Fields that follow the state clock, which runs while a server does.
-const TIMERS: [&str; 2] = ["oldest_age_seconds", "visible_in_seconds"];
+const TIMERS: [&str; 3] = [
+    "first_expires_in_seconds",
+    "oldest_age_seconds",
+    "visible_in_seconds",
+];
 /// Longer than a test may run, and shorter than the delays and leases in a fixture.
 const TIMER_TOLERANCE_SECONDS: f64 = 280.0;
 

@@ -70,10 +70,13 @@ impl Help {
         let output = ask_for_help(program, verb)?;
         let error = String::from_utf8_lossy(&output.stderr);
         ensure!(output.status.success(), "`{verb} -h` failed: {error}");
-        Ok(Self::parse(&String::from_utf8(output.stdout)?))
+        Ok(Self::parse(
+            &String::from_utf8(output.stdout)?,
+            !verb.contains(' '),
+        ))
     }
 
-    fn parse(text: &str) -> Self {
+    fn parse(text: &str, is_top_level: bool) -> Self {
         let mut help = Self {
             exit_codes: exit_codes(text),
             ..Self::default()
@@ -85,7 +88,7 @@ impl Help {
             match (section, line.len() - entry.len()) {
                 (_, 0) => section = line,
                 ("Examples:", _) => {}
-                ("Commands:", 2) if first != "help" => {
+                (_, 2) if first != "help" && is_command(section, entry, is_top_level) => {
                     help.verbs.insert(first.to_owned());
                 }
                 ("Arguments:", 2) => {
@@ -114,6 +117,13 @@ impl Help {
     }
 }
 
+/// Returns whether an entry names a command. The top level may group its commands under any headings.
+fn is_command(heading: &str, entry: &str, is_top_level: bool) -> bool {
+    let name = entry.split_once("  ").map_or("", |(name, _)| name);
+    let is_name = name.starts_with(char::is_lowercase) && !name.contains(' ');
+    heading == "Commands:" || (is_top_level && heading.ends_with(':') && is_name)
+}
+
 /// Returns the words of a note such as `[possible values: a, b]`.
 fn listed<'a>(line: &'a str, opening: &str) -> impl Iterator<Item = &'a str> + use<'a> {
     let list = line
@@ -130,4 +140,22 @@ fn exit_codes(text: &str) -> BTreeSet<u8> {
     clauses
         .filter_map(|clause| clause.split_whitespace().next()?.parse().ok())
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn commands_are_found_in_one_list_and_in_groups() {
+        let end = "  help  Prints help\n\nOptions:\n  -V, --version  Prints it\n\nExamples:\n  holdfast  serve --dev\n";
+        for start in [
+            "Commands:\n  serve  Runs\n  tenant  Manages [alias: account]\n",
+            "Run a server:\n  serve  Runs\n\nAccounts:\n  tenant  Manages [alias: account]\n",
+        ] {
+            let help = Help::parse(&format!("{start}{end}"), true);
+            assert_eq!(Vec::from_iter(help.verbs), ["serve", "tenant"]);
+            assert_eq!(Vec::from_iter(help.words), ["--version", "-V", "account"]);
+        }
+    }
 }

@@ -11,11 +11,22 @@ use crate::release::program::Program;
 
 /// Returns the names of the version that has this binary and this source tree.
 pub fn extract_names(program: &Program, source: &Path) -> Result<Names> {
+    extract(program, source, true)
+}
+
+/// Returns those names without the fields that only an instance over Redis gives. It needs no other program.
+pub fn extract_names_without_redis(program: &Program, source: &Path) -> Result<Names> {
+    extract(program, source, false)
+}
+
+fn extract(program: &Program, source: &Path, uses_redis: bool) -> Result<Names> {
     let mut names = Names::default();
     commands::add(program, &mut names)?;
     references::add(source, &mut names)?;
     libraries::add(source, &mut names)?;
-    tour::add(program, abilities(&names), &mut names)?;
+    let mut abilities = abilities(&names);
+    abilities.has_redis &= uses_redis;
+    tour::add(program, abilities, &mut names)?;
     Ok(names)
 }
 
@@ -27,6 +38,7 @@ pub(in crate::release) fn abilities(names: &Names) -> Abilities {
         has_topics: has("topic"),
         has_redis: has("redis"),
         has_outbox: has("outbox"),
+        has_level_15: has("partition"),
     }
 }
 

@@ -4,6 +4,9 @@ use serde_json::Value;
 
 use super::list::{Kind, Names};
 
+/// Fields whose members depend on timing and on the machine. OpenAPI describes them all.
+const UNSTEADY: [&str; 2] = [".outlook", "holdfast status gives .findings"];
+
 /// Adds what an OpenAPI document describes, and returns its paths.
 pub(super) fn add_described(port: &str, document: &Value, names: &mut Names) -> Vec<String> {
     let mut paths = Vec::new();
@@ -62,6 +65,9 @@ pub(super) fn route_of<'a>(request: &'a str, described: &'a [String]) -> &'a str
 
 /// Adds the path of each field of a document, such as `.queues[].name`, and the format that `schema` names.
 pub(super) fn add_fields(path: &str, document: &Value, names: &mut Names) {
+    if UNSTEADY.iter().any(|field| path.ends_with(field)) {
+        return;
+    }
     for element in elements(document) {
         add_fields(&format!("{path}[]"), element, names);
     }

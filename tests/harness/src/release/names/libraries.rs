@@ -29,6 +29,7 @@ pub(super) fn add(source: &Path, names: &mut Names) -> Result<()> {
     if typescript.exists() {
         add_typescript(&typescript, names)?;
         add_variables(Kind::TypeScript, &read_all(&typescript, "js")?, names);
+        add_variables(Kind::TypeScript, &read_all(&typescript, "cjs")?, names);
     }
     Ok(())
 }
@@ -191,38 +192,74 @@ fn without_keywords(mut declaration: &str) -> &str {
 }
 
 fn add_python(package: &Path, names: &mut Names) -> Result<()> {
-    let init = read(&package.join("__init__.py"))?;
-    let all = items(init.split_once("__all__ =").map_or("", |(_, list)| list), '[');
-    let exported = Vec::from_iter(all.iter().map(|name| name.trim_matches('"')));
-    for text in read_all(package, "py")? {
-        let mut class = None;
-        for (indent, line) in lines(&text) {
-            let name = identifier(without_keywords(line));
-            let is_function = line.starts_with("def ") || line.starts_with("async def ");
-            if indent == 0 {
-                let is_exported = exported.contains(&name);
-                class = (is_exported && line.starts_with("class ")).then_some(name);
-                if is_exported && is_function {
-                    add_python_function(name, line, names);
-                } else if is_exported {
-                    names.add(Kind::Python, name);
-                }
+    let texts = read_all(package, "py")?;
+    for (file, module) in [("__init__.py", ""), ("testing.py", "testing.")] {
+        if !package.join(file).exists() {
+            continue;
+        }
+        let source = read(&package.join(file))?;
+        for item in items(source.split_once("__all__ =").map_or("", |(_, list)| list), '[') {
+            let item = item.trim_matches('"');
+            for text in &texts {
+                add_python_item(text, item, &format!("{module}{item}"), names);
             }
-            let Some(class) = class else { continue };
-            let is_public = !name.is_empty() && (!name.starts_with('_') || name == "__init__");
-            if indent == 4 && is_public && is_function {
-                add_python_function(&format!("{class}.{name}"), line, names);
-            } else if indent == 4 && is_public && line[name.len()..].starts_with(": ") {
-                names.add(Kind::Python, format!("{class}.{name}"));
-            }
-            let assigned = line.lines().next().and_then(|line| line.split_once(" = "));
-            let targets = assigned.map_or("", |(targets, _)| targets).split("self.").skip(1);
-            for attribute in targets.map(identifier).filter(|name| !name.starts_with('_')) {
-                names.add(Kind::Python, format!("{class}.{attribute}"));
+        }
+    }
+    let plugin = package.with_file_name("pytest_holdfast");
+    if plugin.exists() {
+        for decorated in read_all(&plugin, "py")?
+            .concat()
+            .split("\n@pytest.fixture")
+            .skip(1)
+        {
+            let name = identifier(decorated.split_once("def ").map_or("", |(_, rest)| rest));
+            if !name.starts_with('_') {
+                names.add(Kind::Python, format!("pytest fixture {name}"));
             }
         }
     }
     Ok(())
+}
+
+/// Adds an item under its public name, if this file declares it. A class also gets the members of its bases in the file.
+fn add_python_item(text: &str, item: &str, public: &str, names: &mut Names) {
+    let mut is_in_class = false;
+    for (indent, line) in lines(text) {
+        let name = identifier(without_keywords(line));
+        let is_function = line.starts_with("def ") || line.starts_with("async def ");
+        let first_line = line.lines().next().unwrap_or_default();
+        if indent == 0 {
+            is_in_class = name == item && line.starts_with("class ");
+            if name == item && is_function {
+                add_python_function(public, line, names);
+            } else if name == item {
+                names.add(Kind::Python, public);
+            }
+            if is_in_class {
+                for base in items(first_line, '(').iter().filter(|base| *base != item) {
+                    add_python_item(text, base, public, names);
+                }
+            }
+        }
+        if !is_in_class {
+            continue;
+        }
+        let is_public =
+            !name.is_empty() && (!name.starts_with('_') || (name == "__init__" && !item.starts_with('_')));
+        if indent == 4 && is_public && is_function {
+            add_python_function(&format!("{public}.{name}"), line, names);
+        } else if indent == 4 && is_public && line[name.len()..].starts_with(": ") {
+            names.add(Kind::Python, format!("{public}.{name}"));
+        }
+        let targets = first_line
+            .split_once(" = ")
+            .map_or("", |(targets, _)| targets)
+            .split("self.")
+            .skip(1);
+        for attribute in targets.map(identifier).filter(|name| !name.starts_with('_')) {
+            names.add(Kind::Python, format!("{public}.{attribute}"));
+        }
+    }
 }
 
 fn add_python_function(function: &str, declaration: &str, names: &mut Names) {
@@ -258,17 +295,24 @@ fn add_typescript(folder: &Path, names: &mut Names) -> Result<()> {
             );
         }
     }
-    let declarations = read(&folder.join("index.d.ts"))?;
-    let mut owner = "";
-    for (indent, line) in lines(&declarations) {
-        if let (0, Some(declaration)) = (indent, line.strip_prefix("export ")) {
-            owner = identifier(without_keywords(declaration));
-            add_typescript_member("", declaration, names);
-        } else if indent == 2 && line.starts_with(char::is_alphabetic) && !line.starts_with("private ") {
-            add_typescript_member(&format!("{owner}."), line, names);
-        }
+    add_declarations("", &read(&folder.join("index.d.ts"))?, names);
+    let testing = folder.join("testing/index.d.cts");
+    if testing.exists() {
+        add_declarations("testing.", &read(&testing)?, names);
     }
     Ok(())
+}
+
+fn add_declarations(module: &str, declarations: &str, names: &mut Names) {
+    let mut owner = "";
+    for (indent, line) in lines(declarations).filter(|(_, line)| !line.starts_with("export {}")) {
+        if let (0, Some(declaration)) = (indent, line.strip_prefix("export ")) {
+            owner = identifier(without_keywords(declaration));
+            add_typescript_member(module, declaration, names);
+        } else if indent == 2 && line.starts_with(char::is_alphabetic) && !line.starts_with("private ") {
+            add_typescript_member(&format!("{module}{owner}."), line, names);
+        }
+    }
 }
 
 fn add_typescript_member(prefix: &str, declaration: &str, names: &mut Names) {

@@ -10,5 +10,5 @@ mod source;
 mod tour;
 
 pub(super) use extract::abilities;
-pub use extract::{extract_names, missing_names};
+pub use extract::{extract_names, extract_names_without_redis, missing_names};
 pub use list::{Kind, Names};

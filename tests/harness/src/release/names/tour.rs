@@ -14,11 +14,13 @@ use super::references::add_scraped_metrics;
 use crate::release::call::{Call, Key, Step};
 use crate::release::content::{Abilities, FIRST, fill_account, insert_outbox_rows};
 use crate::release::program::Program;
+use crate::release::receiver::Receiver;
 use crate::release::site::{LIMIT, Site};
 use crate::release::survey::read_everything;
 use crate::{Connection, Port, Redis, wait_for};
 
 /// Verbs, one a line; those that a version lacks are skipped. `> NAME POINTER` keeps a part of the output as `$NAME`.
+/// A line that starts with `? ` judges the machine, so it may end with any exit code.
 ///
 /// `bench` needs three messages: it measures until its last send, and only the third has to wait for a delete.
 const VERBS: &str = include_str!("verbs.txt");
@@ -80,6 +82,10 @@ pub(super) fn add(program: &Program, abilities: Abilities, names: &mut Names) ->
     )?;
     tour.run_verbs("server")?;
     tour.fail_verbs()?;
+    if abilities.has_level_15 {
+        tour.run_verbs("level 15")?;
+        tour.push()?;
+    }
     if abilities.has_outbox {
         insert_outbox_rows(&tour.site, &["dropped"])?;
         tour.run_verbs("outbox")?;
@@ -90,12 +96,18 @@ pub(super) fn add(program: &Program, abilities: Abilities, names: &mut Names) ->
     tour.site.serve_with("dev", &["--dev"])?;
     tour.site
         .attempt(Call::control("POST /_holdfast/clock/advance?by=1s", Value::Null))?;
+    if abilities.has_level_15 {
+        tour.call_development_routes()?;
+    }
     if abilities.has_redis {
         tour.site.kill();
         fs::remove_dir_all(tour.site.home().join("data"))?;
         tour.site.serve_redis(Redis::start(&[])?)?;
         tour.call_routes()?;
         tour.run_verbs("redis")?;
+        if abilities.has_level_15 {
+            tour.run_verbs("partitions")?;
+        }
     }
     tour.add_steps();
     Ok(())
@@ -187,6 +199,51 @@ impl Tour<'_> {
         Ok(())
     }
 
+    /// Calls the routes that test suites use, which no OpenAPI document describes.
+    fn call_development_routes(&mut self) -> Result<()> {
+        self.site.kill();
+        self.site.serve_with(
+            "dev",
+            &[
+                "--dev",
+                "--compat",
+                "localstack",
+                "--init-dir",
+                ".",
+                "--bind",
+                "127.0.0.1",
+            ],
+        )?;
+        for request in [
+            "GET /_localstack/health",
+            "GET /_localstack/info",
+            "GET /_localstack/init",
+            "GET /_localstack/init/ready",
+            "GET /_aws/sqs/messages",
+            "POST /_holdfast/reset",
+        ] {
+            self.site.attempt(Call::rest(&self.key, request, Value::Null))?;
+        }
+        self.site.control("POST /_holdfast/reset", Value::Null)?;
+        self.site.get("/console/").map(drop)
+    }
+
+    /// Adds the fields that `push` posts, and those of its report on standard error.
+    fn push(&mut self) -> Result<()> {
+        let receiver = Receiver::bind("127.0.0.1")?;
+        let _pusher = self
+            .site
+            .spawn_verb(&self.key, &format!("push pushed {} --json", receiver.url()?))?;
+        add_fields("holdfast push posts ", &receiver.accept()?, self.names);
+        let report = wait_for("the report of push", LIMIT, || {
+            let log = self.site.log();
+            let line = log.lines().find(|line| line.contains("holdfast.push/"));
+            Ok(line.and_then(|line| serde_json::from_str::<Value>(line).ok()))
+        })?;
+        add_fields("holdfast push gives ", &report, self.names);
+        Ok(())
+    }
+
     /// Runs the lines below `[section]`.
     fn run_verbs(&mut self, section: &str) -> Result<()> {
         let heading = format!("[{section}]");
@@ -195,6 +252,7 @@ impl Tour<'_> {
             .take_while(|line| !line.starts_with('['))
             .filter(|line| !line.is_empty())
         {
+            let (may_fail, line) = (line.starts_with("? "), line.trim_start_matches("? "));
             if self.verb_of(line).is_empty() {
                 continue;
             }
@@ -203,7 +261,12 @@ impl Tour<'_> {
             for (name, value) in &self.variables {
                 line = line.replace(&format!("${name}"), value);
             }
-            let output = self.site.verb(Some(&self.key), &line)?;
+            let call = Call::verb(Some(&self.key), &line);
+            let output = if may_fail {
+                self.site.attempt(call)?.answer
+            } else {
+                self.site.call(call)?
+            };
             for (name, pointer) in parts.filter_map(|capture| capture.split_once(' ')) {
                 let value = output.pointer(pointer).and_then(Value::as_str);
                 let value = value.with_context(|| format!("`{line}` printed no {pointer}: {output}"))?;
@@ -321,8 +384,9 @@ impl Tour<'_> {
     fn add_steps(&mut self) {
         for Step { call, status, answer } in std::mem::take(&mut self.site.steps) {
             let (port, method, path) = match &call {
-                Call::Control { method, path, .. } => ("control", method, path),
-                Call::Rest { method, path, .. } => ("sqs", method, path),
+                Call::Control { method, path, .. } => ("control", method.as_str(), path),
+                Call::Personal { path, .. } => ("control", "GET", path),
+                Call::Rest { method, path, .. } => ("sqs", method.as_str(), path),
                 // AWS defines these, and the actions are listed with their parameters.
                 Call::Sqs { .. } => continue,
                 Call::Verb { line, .. } => {

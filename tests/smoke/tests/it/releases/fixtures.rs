@@ -5,6 +5,9 @@ use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
 
+/// Why a test of clusters or Redis is skipped.
+pub(super) const NEEDS_ADDRESSES: &str = "needs 127.251.0.1 to 127.251.0.4 on the loopback interface";
+
 /// Returns the root of the repository.
 pub(super) fn root() -> PathBuf {
     PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..")

@@ -2,4 +2,6 @@
 
 mod fixtures;
 mod names;
+mod redis;
 mod stores;
+mod versions;

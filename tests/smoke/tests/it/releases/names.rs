@@ -1,7 +1,7 @@
 //! Today's binary and source tree have every name of every release.
 
 use anyhow::{Result, ensure};
-use harness::release::{Kind, Names, Program, extract_names, missing_names};
+use harness::release::{Kind, Names, Program, extract_names_without_redis, missing_names};
 
 use super::fixtures;
 
@@ -11,14 +11,34 @@ const CORRECTED: [(Kind, &str); 1] = [
     (Kind::Fields, "holdfast env gives .variables.AWS_ENDPOINT_URL"),
 ];
 
+/// Parts of the fields that only an instance over Redis gives. The test in `redis.rs` checks those too.
+const ONLY_OVER_REDIS: [&str; 8] = [
+    "GET /ready gives .owner",
+    "GET /ready gives .promise",
+    "GET /ready gives .redis",
+    "GET /ready gives .role",
+    "holdfast backup create gives .backup.partitions",
+    "holdfast backup list gives .backups[].partitions",
+    "holdfast partition ",
+    "holdfast redis ",
+];
+
 #[test]
 fn no_released_name_is_gone() -> Result<()> {
     let program = Program::of_this_build()?;
-    let today = extract_names(&program, &fixtures::root())?;
+    let today = extract_names_without_redis(&program, &fixtures::root())?;
+    check_names(&program, &today, &ONLY_OVER_REDIS)
+}
+
+/// Fails unless today's names include those of every release, except for fields that contain one of the given texts.
+pub(super) fn check_names(program: &Program, today: &Names, unchecked_fields: &[&str]) -> Result<()> {
     let mut gone = Vec::new();
     for fixture in fixtures::all()? {
         let released = Names::read(&fixture)?;
-        let missing = missing_names(&program, &today, &released)?;
+        let mut missing = missing_names(program, today, &released)?;
+        missing.retain(|(kind, name)| {
+            *kind != Kind::Fields || !unchecked_fields.iter().any(|part| name.contains(part))
+        });
         let release = fixture.file_name().unwrap_or_default().to_string_lossy();
         let missing = missing.into_iter().filter(|name| !CORRECTED.contains(name));
         gone.extend(missing.map(|(kind, name)| format!("{release}: {kind:?}: {name}")));

@@ -4,23 +4,17 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use harness::release::{Kind, Names, Program, Store, check_store};
+use harness::release::{Names, Program, Store, can_bind_stored_addresses, check_store};
 
 use super::fixtures;
 
-fn open_all(stores: &[Store]) -> Result<()> {
+/// Opens these stores of every release that has them.
+pub(super) fn open_all(stores: &[Store]) -> Result<()> {
     let program = Program::of_this_build()?;
     let mut failures = Vec::new();
     for fixture in fixtures::all()? {
         let names = Names::read(&fixture)?;
-        let has = |verb| names.contains(Kind::Commands, verb);
-        for &store in stores {
-            // The verbs decide, not the files, so that a lost archive fails.
-            if (store == Store::Redis && !has("holdfast redis"))
-                || (store == Store::Outbox && !has("holdfast outbox"))
-            {
-                continue;
-            }
+        for &store in stores.iter().filter(|store| store.is_in(&names)) {
             if let Err(error) = check_store(&program, &fixture, store, |_| Ok(())) {
                 failures.push(format!("{error:#}"));
             }
@@ -37,17 +31,15 @@ fn data_directories_open_whole() -> Result<()> {
 
 #[test]
 fn clusters_open_whole() -> Result<()> {
+    if !can_bind_stored_addresses() {
+        return harness::skip(fixtures::NEEDS_ADDRESSES);
+    }
     open_all(&[Store::Cluster])
 }
 
 #[test]
 fn backups_restore_whole() -> Result<()> {
-    open_all(&[Store::Backup])
-}
-
-#[test]
-fn logs_in_redis_open_whole() -> Result<()> {
-    open_all(&[Store::Redis])
+    open_all(&[Store::Backup, Store::PartitionsBackup])
 }
 
 #[test]
@@ -60,9 +52,9 @@ fn contexts_and_outbox_tables_open_whole() -> Result<()> {
     open_all(&[Store::Contexts, Store::Outbox])
 }
 
-/// Returns why a store of the first fixture fails after a text is replaced in all files of one of its entries.
+/// Returns why a store of the oldest release fails after a text is replaced in all files of one of its entries.
 fn failure_after_replacing(store: Store, entry: &str, old: &str, new: &str) -> Result<String> {
-    let fixture = &fixtures::all()?[0];
+    let fixture = &fixtures::root().join("tests/releases/111d1fa");
     let damage = |home: &Path| replace(&home.join(entry), old.as_bytes(), new.as_bytes());
     let error = check_store(&Program::of_this_build()?, fixture, store, damage).err();
     Ok(format!("{:#}", error.context("the damage was not noticed")?))

@@ -1,0 +1,9 @@
+//! Stored data of feature levels 12 and above. Each module adds one feature's data, reads it, and uses it after a restart.
+//!
+//! As in [`super::content`], a call is added but never changed or removed.
+
+pub(super) mod deliveries;
+pub(super) mod job_options;
+pub(super) mod operators;
+pub(super) mod partitions;
+pub(super) mod schedules;

@@ -1,0 +1,44 @@
+//! Feature level 15: several partitions in Redis, and accounts that have moved between them.
+
+use anyhow::Result;
+use serde_json::json;
+
+use crate::release::content::{Account, create_account, force_snapshot};
+use crate::release::site::Site;
+use crate::release::transcript::forget;
+
+/// Adds two partitions and moves an account to each. The first move is in snapshots, the second only in logs.
+pub(in crate::release) fn spread(site: &mut Site, accounts: &[Account; 2]) -> Result<()> {
+    let [first, second] = accounts;
+    site.verb(None, "partition add --count 2")?;
+    site.verb(None, &format!("partition move {} --to 1", first.name))?;
+    // One account now lives in the target of that move, the other in its source.
+    for account in accounts {
+        force_snapshot(site, account, "filler-after-move")?;
+    }
+    site.verb(None, &format!("partition move {} --to 2", second.name))
+        .map(drop)
+}
+
+/// Adds accounts that the server places. Of three, at least one gets its ids from a partition other than 0.
+pub(in crate::release) fn place_accounts(site: &mut Site) -> Result<()> {
+    for id in [
+        ("placed-1", "444444444444"),
+        ("placed-2", "555555555555"),
+        ("placed-3", "666666666666"),
+    ] {
+        let account = create_account(site, id)?;
+        account.create_queue(site, "orders", json!({}))?;
+        account.send(site, "orders", json!({ "MessageBody": account.name }))?;
+    }
+    Ok(())
+}
+
+/// Reads the placement table and the moves.
+pub(in crate::release) fn read(site: &mut Site) -> Result<()> {
+    for path in ["", "/accounts", "/moves"] {
+        site.get(&format!("/api/v1/partitions{path}"))?;
+        forget(site, &["bytes", "owner", "redis_bytes", "shard", "standbys"]);
+    }
+    Ok(())
+}

@@ -1,0 +1,72 @@
+//! The version number and the feature level of a release or a binary.
+
+use std::fs;
+use std::path::Path;
+
+use anyhow::{Context, Result, ensure};
+use serde::{Deserialize, Serialize};
+
+use super::program::Program;
+use super::site::Site;
+
+const FILE: &str = "version.json";
+
+/// What a build calls itself, and what it can store.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Version {
+    /// The version number, such as `0.1.0`.
+    #[serde(rename = "version")]
+    pub number: String,
+    /// The highest feature level that the build knows.
+    pub feature_level: u32,
+}
+
+impl Version {
+    /// Asks a binary.
+    pub fn of(program: &Program) -> Result<Self> {
+        let mut site = Site::new(program)?;
+        let mut answer = site.verb(None, "version --json")?;
+        // Before 0.2.0, only a running server tells its level.
+        if answer["feature_level"].is_null() {
+            site.serve("data")?;
+            answer = site.get("/api/v1/server")?;
+        }
+        Ok(serde_json::from_value(answer)?)
+    }
+
+    /// Reads the version of the fixture in this folder.
+    pub fn read(fixture: &Path) -> Result<Self> {
+        let path = fixture.join(FILE);
+        let bytes = fs::read(&path).with_context(|| format!("cannot read {}", path.display()))?;
+        Ok(serde_json::from_slice(&bytes)?)
+    }
+
+    /// Writes the version into the folder of a fixture.
+    pub(super) fn write(&self, fixture: &Path) -> Result<()> {
+        Ok(fs::write(
+            fixture.join(FILE),
+            serde_json::to_string(self)? + "\n",
+        )?)
+    }
+
+    /// Fails if the feature level is above that of a release, and the version number is not.
+    pub fn check_against(&self, release: &Self) -> Result<()> {
+        ensure!(
+            self.feature_level <= release.feature_level || self.parts()? > release.parts()?,
+            "the feature level has risen from {} to {}, so the version in Cargo.toml must be above {}; it is {}",
+            release.feature_level,
+            self.feature_level,
+            release.number,
+            self.number
+        );
+        Ok(())
+    }
+
+    /// Returns the major, minor and patch numbers. A suffix such as `-rc.1` does not make a version higher.
+    fn parts(&self) -> Result<Vec<u32>> {
+        let parts = self.number.split(['.', '-', '+']).take(3).map(str::parse);
+        parts
+            .collect::<Result<_, _>>()
+            .with_context(|| format!("{} is no version number", self.number))
+    }
+}

@@ -1,0 +1,37 @@
+//! The checks of stores and names that need Redis, and are therefore not in the first tier.
+
+use anyhow::Result;
+use harness::release::{Program, Store, can_bind_stored_addresses, extract_names};
+use harness::{Flavor, skip};
+
+use super::fixtures;
+use super::names::check_names;
+use super::stores::open_all;
+
+fn over_redis(test: impl FnOnce() -> Result<()>) -> Result<()> {
+    if Flavor::Redis.program().is_err() {
+        return skip("needs Redis");
+    }
+    if !can_bind_stored_addresses() {
+        return skip(fixtures::NEEDS_ADDRESSES);
+    }
+    test()
+}
+
+#[test]
+fn logs_in_redis_open_whole() -> Result<()> {
+    over_redis(|| open_all(&[Store::Redis]))
+}
+
+#[test]
+fn partitions_with_moved_accounts_open_whole() -> Result<()> {
+    over_redis(|| open_all(&[Store::Partitions]))
+}
+
+#[test]
+fn no_released_name_is_gone() -> Result<()> {
+    over_redis(|| {
+        let program = Program::of_this_build()?;
+        check_names(&program, &extract_names(&program, &fixtures::root())?, &[])
+    })
+}
