@@ -7,7 +7,7 @@ use std::process::Command;
 use anyhow::{Context, Result};
 
 use crate::clients::Variables;
-use crate::install::{apt_install, apt_unpack, can_apt_install, home, in_path, node, node_packages, once};
+use crate::install::{apt_unpack, home, in_path, node, node_packages, once, system_program};
 use crate::tools::root;
 
 /// The first is Chromium without its windows, and also the name of its package. It opens a page in two thirds of the time.
@@ -28,15 +28,10 @@ const FONT_CONFIG: &str = r#"<fontconfig>
 </fontconfig>
 "#;
 
-/// Returns the variables by which tests find the browser, or none if this machine has none and may not install one.
+/// Returns the variables by which tests find the browser.
 pub(crate) fn install() -> Result<Variables> {
-    let find = || PROGRAMS.into_iter().find_map(in_path);
-    if find().is_none() && can_apt_install() {
-        apt_install(&PROGRAMS[..1])?;
-    }
-    let Some(chromium) = find() else {
-        return Ok(Variables::new());
-    };
+    let found = PROGRAMS.into_iter().find_map(in_path);
+    let chromium = found.map_or_else(|| system_program(PROGRAMS[0], PROGRAMS[0]), Ok)?;
     let (packages, fonts) = (home()?.join("node-browser"), home()?.join("fonts"));
     node_packages(&packages, &scripts())?;
     Ok(vec![
@@ -50,7 +45,7 @@ pub(crate) fn install() -> Result<Variables> {
 pub fn script(name: &str) -> Result<Command> {
     let variables = install()?;
     let modules = variables.iter().find(|(_, path)| path.ends_with("node_modules"));
-    let (_, modules) = modules.context("please install chromium")?;
+    let (_, modules) = modules.context("Playwright is not installed")?;
     let mut command = Command::new(node());
     command.arg(scripts().join(name)).env("NODE_PATH", modules);
     command.envs(variables);

@@ -11,8 +11,34 @@ use serde::Deserialize;
 
 use crate::tools::{cargo, root, target_dir};
 
-/// What every command selects. Another selection would give dependencies other features, and compile them again.
-pub(crate) const SELECTION: [&str; 3] = ["--workspace", "--features", "app/otel"];
+/// The packages that the first tier does not build: they bring the AWS SDKs and criterion, or take long to compile.
+pub(crate) const LATER_PACKAGES: [&str; 4] = ["bench", "chaos", "cluster-sim", "compat"];
+
+/// Which packages a command selects. Both give dependencies the same features (`tidy/features.rs`), so they share one build.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Scope {
+    FirstTier,
+    Workspace,
+}
+
+impl Scope {
+    /// Returns the arguments for cargo.
+    pub(crate) fn arguments(self) -> Vec<&'static str> {
+        let mut arguments = vec!["--workspace", "--features", "app/otel"];
+        if self == Self::FirstTier {
+            arguments.extend(LATER_PACKAGES.iter().flat_map(|name| ["--exclude", name]));
+        }
+        arguments
+    }
+
+    fn was_built(self) -> bool {
+        let program = match self {
+            Self::FirstTier => "debug/holdfast",
+            Self::Workspace => "debug/chaos",
+        };
+        target_dir().join(program).exists()
+    }
+}
 
 /// What a successful build found.
 #[derive(Debug)]
@@ -32,12 +58,30 @@ pub(crate) fn linting_cargo() -> Command {
 
 /// Builds and lints every library, binary, test and benchmark that has changed since the last build.
 pub(crate) fn all() -> Result<Built> {
+    of(Scope::Workspace)
+}
+
+/// Does the same for the packages of a scope.
+pub(crate) fn of(scope: Scope) -> Result<Built> {
     let mut command = linting_cargo();
-    command.args(["build", "--all-targets", "--timings", "--message-format=json"]);
-    if !target_dir().join("debug/holdfast").exists() {
+    command
+        .args(["build", "--all-targets", "--timings"])
+        .args(scope.arguments());
+    if !scope.was_built() {
         command.env("HOLDFAST_FIRST_BUILD", "1");
     }
-    let started = command.args(SELECTION).stdout(Stdio::piped()).spawn();
+    Ok(Built {
+        warnings: count_warnings(&mut command)?,
+        times: crate_times(&take_timings()?),
+    })
+}
+
+/// Runs a cargo command that compiles, shows each diagnostic once, and returns their number.
+pub(crate) fn count_warnings(command: &mut Command) -> Result<usize> {
+    let started = command
+        .arg("--message-format=json")
+        .stdout(Stdio::piped())
+        .spawn();
     let mut child = started.context("cannot start cargo")?;
     let mut shown = BTreeSet::new();
     for line in BufReader::new(child.stdout.take().context("no stdout")?).lines() {
@@ -50,11 +94,8 @@ pub(crate) fn all() -> Result<Built> {
         }
     }
     let status = child.wait().context("cannot wait for cargo")?;
-    ensure!(status.success(), "`cargo build` ended with {status}");
-    Ok(Built {
-        warnings: shown.len(),
-        times: crate_times(&take_timings()?),
-    })
+    ensure!(status.success(), "cargo ended with {status}");
+    Ok(shown.len())
 }
 
 /// Returns the text of the warning or error in a line of cargo's JSON output.

@@ -3,6 +3,7 @@
 //! They set up what they need, and CI calls nothing else, so that green here is green there. This program knows the
 //! repository and its tools, not the product. It is also a library, so that `tests/bench` installs its peers in the same way.
 
+pub mod advisories;
 pub mod bench;
 pub mod browser;
 mod build;

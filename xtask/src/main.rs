@@ -3,12 +3,15 @@
 use std::env;
 use std::process::ExitCode;
 
-use xtask::{bench, chaos, fixture, fuzz, package, screenshot, signatures, sim, test, tidy};
+use xtask::{advisories, bench, chaos, fixture, fuzz, package, screenshot, signatures, sim, test, tidy};
 
 const USAGE: &str = "\
-usage: cargo xtask VERB
+usage: cargo xtask COMMAND
 
-  test            format, lints, tidy, build, all tests, real clients: what CI runs
+  test            format, tidy, lints and the first tier of tests; needs only Rust, a C compiler and git
+  test --suite sim|server|clients|packages | --rest | --all
+                  one of the other suites, all four, or everything; each installs its tools below target/.
+                  A missing tool skips its tests, and with --strict fails the run
   test --changed [COMMIT]
                   the same checks, but only the tests that your changes since COMMIT or the upstream branch can reach
   test --only FILTER
@@ -27,13 +30,15 @@ usage: cargo xtask VERB
   package [--target T]... [--binary FILE]... [--only KIND]... [--out DIR] [--check]
                   binaries for Linux and macOS, and from them every package, in target/packages; --binary packs a finished
                   binary instead, one for each --target, and --check runs the packages' tests on what was made
-  package --tools [--only KIND]...
-                  installs what packing and its tests need, and prints the variables that lead to it
+  package --tools installs what packing and its tests need, and prints the variables that lead to it
   screenshot [--all DIR] [--binary FILE]
                   docs/console.png, from a server with an hour of traffic; --all writes every screen into DIR instead,
                   light and dark, wide and narrow
-  check-macos     type-checks the program for macOS
+  check-macos     lints xtask, the program and the first tier of tests for macOS
+  advisories      checks Cargo.lock against the RustSec database; needs the network
   signatures [--count 1000000]    changed bits of signed requests, of which none may be accepted
+
+test, bench and package take --install-system, without which nothing calls sudo or installs system packages.
 ";
 
 fn main() -> ExitCode {
@@ -52,6 +57,7 @@ fn main() -> ExitCode {
         ["fixture", options @ ..] => fixture::run(options),
         ["package", options @ ..] => package::run(options),
         ["screenshot", options @ ..] => screenshot::run(options),
+        ["advisories"] => advisories::run(),
         ["check-macos"] => package::check_macos(),
         ["signatures", options @ ..] => signatures::run(options),
         ["sim", options @ ..] => sim::run(options),

@@ -17,6 +17,13 @@ pub fn target_dir() -> PathBuf {
     env::var_os("CARGO_TARGET_DIR").map_or_else(|| root().join("target"), PathBuf::from)
 }
 
+/// Returns the folder for temporary files, which is below `target/` so that a run leaves nothing elsewhere.
+pub(crate) fn temporary_dir() -> Result<PathBuf> {
+    let folder = target_dir().join("tmp");
+    std::fs::create_dir_all(&folder).with_context(|| format!("cannot make {}", folder.display()))?;
+    Ok(folder.canonicalize()?)
+}
+
 /// Returns the cargo that runs this program, at the root of the repository.
 pub fn cargo() -> Command {
     let mut command = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));

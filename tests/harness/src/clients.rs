@@ -57,6 +57,7 @@ pub fn run_client(client: Client, script: &str, server: &Server, arguments: &[&s
 
 /// Checks the manifests of a folder, with the reference of all options beside them.
 pub fn check_manifests(deploy: &Path, reference: &Path) -> Result<()> {
+    installed("HOLDFAST_TEST_PROMTOOL")?;
     let mut command = Client::PythonWorkers.command()?;
     command
         .arg(folder().join("manifests.py"))
@@ -101,6 +102,12 @@ pub fn aws_cli(server: &Server, arguments: &[&str]) -> Result<String> {
 /// Runs the commands of a document in one shell, as a reader would who has installed everything that it names, and returns what they
 /// printed. Whatever they left running ends with them.
 pub fn run_script(folder: &Path, script: &str, variables: &[(&str, String)]) -> Result<String> {
+    // The tools that the script names count as used by the test.
+    let words = script.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+    for variable in words.filter(|word| word.starts_with("HOLDFAST_TEST_")) {
+        installed(variable)?;
+    }
+    installed("HOLDFAST_TEST_CURL")?;
     let server = holdfast()?;
     let installed = [
         installed("HOLDFAST_TEST_AWS")?,

@@ -30,7 +30,7 @@ pub mod topic;
 
 pub use clients::{Client, aws_cli, check_manifests, run_client, run_script};
 pub use http::{Connection, Reply};
-pub use needs::{installed, lacks, program, skip, tool};
+pub use needs::{installed, skip, tool};
 pub use packages::{are_packages_real, packages};
 pub use podman::Podman;
 pub use port::Port;

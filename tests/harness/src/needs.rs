@@ -8,7 +8,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::{env, thread};
 
-use anyhow::{Error, Result, anyhow};
+use anyhow::{Result, anyhow};
 
 /// Returns the path of a tool, or nothing if it is not installed.
 pub fn tool(variable: &str) -> Option<PathBuf> {
@@ -18,22 +18,13 @@ pub fn tool(variable: &str) -> Option<PathBuf> {
         .filter(|path| path.exists())
 }
 
-/// Returns the path of a tool, or an error that skips the test.
+/// Returns the path of a tool, or an error that skips the test: `xtask/test-wrapper.sh` does not count it as a failure.
 pub fn installed(variable: &str) -> Result<PathBuf> {
-    tool(variable).ok_or_else(|| lacks(&format!("the tool that `cargo xtask test` names in {variable}")))
-}
-
-/// Returns the path of a program in `PATH`, or an error that skips the test.
-pub fn program(name: &str) -> Result<PathBuf> {
-    let folders = env::var_os("PATH").unwrap_or_default();
-    let mut files = env::split_paths(&folders).map(|folder| folder.join(name));
-    files.find(|file| file.is_file()).ok_or_else(|| lacks(name))
-}
-
-/// Returns an error that skips the test from within a helper: `xtask/test-wrapper.sh` does not count it as a failure.
-pub fn lacks(need: &str) -> Error {
-    note("skips", &format!("needs {need}"));
-    anyhow!("this test needs {need}")
+    tool(variable).ok_or_else(|| {
+        let name = variable.trim_start_matches("HOLDFAST_TEST_").to_lowercase();
+        note("skips", &format!("needs {name}"));
+        anyhow!("{variable} names no installed tool: run this test with `cargo xtask test --only`")
+    })
 }
 
 /// Reports that the calling test cannot run on this machine: `return skip("needs root")`.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
+use crate::needs::installed;
 use crate::process::run_to_end;
 use crate::server::holdfast;
 
@@ -24,6 +25,12 @@ pub fn packages(kind: &str) -> Result<PathBuf> {
     if let Some(folder) = env::var_os(REAL) {
         return Ok(folder.into());
     }
+    let packer = match kind {
+        "deb" => Some("HOLDFAST_TEST_DPKG"),
+        "wheel" => Some("HOLDFAST_TEST_PYTHON_PACKAGING"),
+        _ => None,
+    };
+    packer.map(installed).transpose()?;
     let binary = PathBuf::from(holdfast()?.get_program());
     let build = binary.parent().context("the binary is in no folder")?;
     let home = build.with_file_name("tmp").join("packages");

@@ -1,6 +1,5 @@
 //! A PostgreSQL server for one test, on a Unix socket of its own.
 
-use std::env;
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
@@ -12,6 +11,7 @@ use anyhow::{Context, Result, ensure};
 use rustix::process::{Signal, geteuid};
 use tempfile::TempDir;
 
+use crate::needs::installed;
 use crate::process::{run_to_end, signal, wait_for, wait_for_end};
 
 const LIMIT: Duration = Duration::from_secs(60);
@@ -133,7 +133,7 @@ impl Drop for Postgres {
 
 /// Finds the programs: those that `cargo xtask test` unpacked, or else the system's.
 fn programs(home: &Path) -> Result<PathBuf> {
-    let mut prefix = PathBuf::from(env::var_os("HOLDFAST_TEST_POSTGRES").unwrap_or_else(|| "/usr".into()));
+    let mut prefix = installed("HOLDFAST_TEST_POSTGRES")?;
     if prefix != Path::new("/usr") && geteuid().is_root() {
         // The clone may be in a directory that only root can enter.
         let copy = home.join("usr");

@@ -6,6 +6,8 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
+use crate::needs::installed;
+
 /// A file system in memory, taken away when dropped.
 #[derive(Debug)]
 pub(crate) struct SmallDisk {
@@ -17,7 +19,7 @@ impl SmallDisk {
     pub(crate) fn mount(path: &Path, mebibytes: u32) -> Result<Self> {
         fs::create_dir_all(path)?;
         let size = format!("size={mebibytes}m");
-        let status = Command::new("mount")
+        let status = Command::new(installed("HOLDFAST_TEST_MOUNT")?)
             .args(["-t", "tmpfs", "-o", &size, "tmpfs"])
             .arg(path)
             .status()

@@ -2,26 +2,18 @@
 
 use std::env;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::Result;
 
 use super::tree::{copy, timestamp};
 use super::{Arch, Binary, Job, Os, Target, VERSION, notices, sha256, share};
-use crate::clients::Variables;
-use crate::install::{apt_unpack, home, in_path, once};
+use crate::clients::{Variables, debian_program};
 use crate::tools::{capture, root};
 
 /// The URL at which the archives will be served, for the formula. Without it, the formula names the local files.
 const URL: &str = "HOLDFAST_PACKAGES_URL";
-
-pub(super) fn install() -> Result<Variables> {
-    let shellcheck = debian_program("shellcheck", "shellcheck")?;
-    Ok(Variables::from_iter(
-        shellcheck.map(|path| ("HOLDFAST_TEST_SHELLCHECK", path)),
-    ))
-}
 
 /// Installs the emulator for the binary of the other architecture. It is large, so only `--check` does.
 pub(super) fn install_for_check() -> Result<Variables> {
@@ -30,20 +22,7 @@ pub(super) fn install_for_check() -> Result<Variables> {
         Arch::Aarch64 => "qemu-x86_64-static",
     };
     let qemu = debian_program("qemu-user-static", program)?;
-    Ok(Variables::from_iter(
-        qemu.map(|path| ("HOLDFAST_TEST_QEMU", path)),
-    ))
-}
-
-/// Returns a program from `PATH`, or else unpacked from a Debian package; nothing on a machine without apt.
-fn debian_program(package: &str, program: &str) -> Result<Option<PathBuf>> {
-    let installed = in_path(program);
-    if installed.is_some() || in_path("apt-get").is_none() {
-        return Ok(installed);
-    }
-    let folder = home()?.join(package);
-    once(&folder, package, || apt_unpack(package, &folder))?;
-    Ok(Some(folder.join("usr/bin").join(program)))
+    Ok(vec![("HOLDFAST_TEST_QEMU", qemu)])
 }
 
 pub(super) fn pack(job: &Job) -> Result<()> {

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 
 use super::{Job, VERSION};
 use crate::clients::Variables;
-use crate::install::{conda_package, home, in_path, once};
+use crate::install::{Missing, conda_package, home, in_path, once};
 use crate::tools::{capture, root};
 
 const HELM: &str = "kubernetes-helm=4.2.0";
@@ -15,11 +15,8 @@ const KUBERNETES: &str = "kubernetes-server=1.34.3";
 const KUBECTL: &str = "kubernetes-client=1.34.3";
 const ETCD: &str = "etcd=3.4.16";
 
-/// Installs the programs from conda-forge. Without micromamba, the tests of the chart are skipped.
-pub(super) fn install() -> Result<Variables> {
-    if in_path("micromamba").is_none() {
-        return Ok(Variables::new());
-    }
+/// Installs the programs of the tests from conda-forge.
+pub(crate) fn install() -> Result<Variables> {
     let kubernetes = programs("kubernetes", KUBERNETES)?;
     Ok(vec![
         ("HOLDFAST_TEST_HELM", helm()?),
@@ -42,10 +39,10 @@ pub(super) fn pack(job: &Job) -> Result<()> {
 }
 
 /// Returns the path of `helm`: conda-forge's, else the system's.
-fn helm() -> Result<PathBuf> {
+pub(super) fn helm() -> Result<PathBuf> {
     match in_path("micromamba") {
         Some(_) => Ok(programs("helm", HELM)?.join("helm")),
-        None => in_path("helm").context("the chart needs Helm: please install helm or micromamba"),
+        None => Ok(in_path("helm").ok_or(Missing::new("install helm or micromamba"))?),
     }
 }
 

@@ -6,14 +6,17 @@ use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
 use super::{Binary, Os, Target};
+use crate::build::{Scope, count_warnings};
 use crate::install::{conda_package, home, once, python_packages};
 use crate::step::step;
 use crate::tools::{capture, root, run, target_dir, works};
 
+/// A guard against accidents, such as debug information left in. It is no reason to optimize for size.
+const BINARY_BYTES_MAX: u64 = 45_000_000;
 const ZIG: &str = "ziglang==0.17.1\ncargo-zigbuild==0.24.1\n";
 /// What `whoami` and `iana-time-zone` take from Apple's frameworks. Zig has only libSystem, and the linker needs no more than the names.
 const FRAMEWORKS: [(&str, &str); 2] = [
@@ -28,13 +31,30 @@ const FRAMEWORKS: [(&str, &str); 2] = [
 /// Returns a stripped `dist` binary with traces for each target.
 pub(crate) fn compile(targets: &[Target]) -> Result<Vec<Binary>> {
     // One command for all, so that the long last step of each, which takes one core, runs beside the others.
-    step("compile", || run(&mut zigbuild("zigbuild", targets)?))?;
+    let mut command = zigbuild("zigbuild", targets)?;
+    command.args(["--profile", "dist", "--package", "app", "--features", "otel"]);
+    command.args([
+        "--config",
+        "profile.dist.debug=false",
+        "--config",
+        "profile.dist.strip=true",
+    ]);
+    step("compile", || run(&mut command))?;
     let folder = std::path::absolute(target_dir())?;
     let binary = |target: &Target| Binary {
         target: *target,
         path: folder.join(target.triple).join("dist/holdfast"),
     };
-    Ok(targets.iter().map(binary).collect())
+    let binaries = Vec::from_iter(targets.iter().map(binary));
+    for Binary { path, .. } in &binaries {
+        let bytes = fs::metadata(path)?.len();
+        ensure!(
+            bytes <= BINARY_BYTES_MAX,
+            "{} has {bytes} bytes; the limit is {BINARY_BYTES_MAX}",
+            path.display()
+        );
+    }
+    Ok(binaries)
 }
 
 /// Returns the binary that the packages for this machine contain.
@@ -42,33 +62,23 @@ pub fn compile_for_host() -> Result<PathBuf> {
     Ok(compile(&[Target::host()?])?.remove(0).path)
 }
 
-/// `cargo xtask check-macos`: type-checks the program for macOS. Nothing is linked or run.
+/// `cargo xtask check-macos`: type-checks xtask, the program and the first tier of tests for macOS. Nothing is linked or run.
 pub fn check_macos() -> Result<()> {
-    run(&mut zigbuild("check", &[Target::named("aarch64-apple-darwin")?])?)
+    let mut command = zigbuild("clippy", &[Target::named("aarch64-apple-darwin")?])?;
+    command
+        .args(["--all-targets", "--keep-going"])
+        .args(Scope::FirstTier.arguments());
+    // A warning fails the first tier, and code that only Linux uses is dead code on a Mac.
+    let warnings = count_warnings(&mut command)?;
+    ensure!(warnings == 0, "{warnings} warnings");
+    Ok(())
 }
 
 fn zigbuild(verb: &str, targets: &[Target]) -> Result<Command> {
     let zig = home()?.join("zig");
     python_packages(&zig, ZIG)?;
     let mut command = Command::new(zig.join("bin/cargo-zigbuild"));
-    command.current_dir(root()).arg(verb);
-    command.args([
-        "--locked",
-        "--profile",
-        "dist",
-        "--package",
-        "app",
-        "--features",
-        "otel",
-    ]);
-    command.args([
-        "--config",
-        "profile.dist.debug=false",
-        "--config",
-        "profile.dist.strip=true",
-    ]);
-    // For the size limit of the images. Not in the profile, whose `holdfast bench` is the load generator of the benchmarks.
-    command.args(["--config", r#"profile.dist.package.cli.opt-level="z""#]);
+    command.current_dir(root()).args([verb, "--locked"]);
     // Without it, the binaries would need the newest macOS that Zig knows.
     command.env("MACOSX_DEPLOYMENT_TARGET", Target::MACOS_MIN);
     let mut path = vec![zig.join("bin")];

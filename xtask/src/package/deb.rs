@@ -10,7 +10,7 @@ use anyhow::{Context, Result};
 use super::tree::{copy, set_mode, timestamp};
 use super::{Arch, Binary, Job, Os, VERSION, notices, share};
 use crate::clients::Variables;
-use crate::install::{apt_install, in_path};
+use crate::install::system_program;
 use crate::tools::{capture, root};
 
 const DOC: &str = "usr/share/doc/holdfast";
@@ -34,18 +34,12 @@ const CONTROL_FILES: [(&str, u32); 4] = [
     ("postrm", 0o755),
 ];
 
-pub(super) fn install() -> Result<Variables> {
-    Ok(Variables::new())
-}
-
 /// Installs lintian. It needs some 70 other packages and judges only a stripped binary, so only `--check` does.
 pub(super) fn install_for_check() -> Result<Variables> {
-    if in_path("lintian").is_none() {
-        apt_install(&["lintian"])?;
-    }
-    Ok(Variables::from_iter(
-        in_path("lintian").map(|path| ("HOLDFAST_TEST_LINTIAN", path)),
-    ))
+    Ok(vec![(
+        "HOLDFAST_TEST_LINTIAN",
+        system_program("lintian", "lintian")?,
+    )])
 }
 
 pub(super) fn pack(job: &Job) -> Result<()> {

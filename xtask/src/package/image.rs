@@ -10,7 +10,6 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 
 use super::{Arch, Binary, Job, Os, VERSION, image_tools, notices};
-use crate::clients::Variables;
 use crate::tools::{capture, root};
 
 /// The version of LocalStack in the tags. Some Testcontainers modules read it, and ask for a licence token above it.
@@ -25,17 +24,7 @@ struct Image {
     tags: [String; 2],
 }
 
-pub(super) fn install() -> Result<Variables> {
-    image_tools::install()
-}
-
 pub(super) fn pack(job: &Job) -> Result<()> {
-    if let Some(need) = image_tools::unmet_need() {
-        let why = format!("building the images needs {need}; `docker build -f deploy/Dockerfile .` does not");
-        ensure!(job.may_skip, "{why}");
-        eprintln!("    skipped: {why}");
-        return Ok(());
-    }
     let linux = job.binaries.iter().filter(|binary| binary.target.os == Os::Linux);
     for binary in linux {
         pack_for(job, binary)?;

@@ -5,45 +5,34 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 
 use crate::clients::Variables;
-use crate::install::{apt_install, conda_package, home, in_path, once, python_packages, remove};
+use crate::install::{Missing, conda_package, home, in_path, once, private_apt, remove};
 use crate::tools::{capture, root, works};
 
 const ENGINE: &str =
     "podman buildah runc conmon netavark aardvark-dns iptables iproute2 golang-github-containers-common";
 const COMPOSE: &str = "docker-compose=5.5.1";
 
-/// Returns what this machine lacks to build and run images, if anything.
-pub(super) fn unmet_need() -> Option<&'static str> {
-    if in_path("apt-get").is_none() {
-        return Some("Debian's packages");
-    }
+/// Installs the container engine, and collects the programs that go into the images.
+pub(crate) fn install() -> Result<Variables> {
     let mut namespaces = Command::new("unshare");
     namespaces.args(["--net", "--mount", "--pid", "--fork", "--mount-proc", "true"]);
-    (!works(&mut namespaces)).then_some("root, with the right to make namespaces")
-}
-
-/// Installs the engine and the clients of the tests. Without the variables, the tests report that they were skipped.
-pub(super) fn install() -> Result<Variables> {
-    if unmet_need().is_some() {
-        return Ok(Variables::new());
-    }
-    let mut variables = vec![("HOLDFAST_TEST_PODMAN", sandbox()?)];
+    ensure!(
+        in_path("apt-get").is_some() && works(&mut namespaces),
+        Missing::new("run as root on Debian; `docker build -f deploy/Dockerfile .` builds an image anywhere")
+    );
     // Here, so that no test waits for a download.
     collected(capture(Command::new("dpkg").arg("--print-architecture"))?.trim())?;
+    Ok(vec![("HOLDFAST_TEST_PODMAN", sandbox()?)])
+}
 
-    let python = home()?.join("python-testcontainers");
-    let list = root().join("tests/compat/clients/requirements-testcontainers.txt");
-    python_packages(&python, &fs::read_to_string(list)?)?;
-    variables.push(("HOLDFAST_TEST_PYTHON_TESTCONTAINERS", python.join("bin/python")));
-    if in_path("micromamba").is_some() {
-        let compose = home()?.join("compose");
-        once(&compose, COMPOSE, || conda_package(&compose, COMPOSE))?;
-        variables.push(("HOLDFAST_TEST_COMPOSE", compose.join("bin/docker-compose")));
-    }
-    Ok(variables)
+/// Returns the path of Docker Compose.
+pub(crate) fn compose() -> Result<PathBuf> {
+    let folder = home()?.join("compose");
+    once(&folder, COMPOSE, || conda_package(&folder, COMPOSE))?;
+    Ok(folder.join("bin/docker-compose"))
 }
 
 /// Returns the script that runs a command where podman and buildah work: `xtask/podman-sandbox.sh`, beside their unpacked packages.
@@ -70,23 +59,16 @@ fn unpack_engine(folder: &Path) -> Result<()> {
     let archives = folder.join("archives");
     fs::create_dir_all(archives.join("partial"))?;
     eprintln!("    apt-get download {ENGINE}");
-    let download = || {
-        let mut apt = Command::new("apt-get");
-        apt.args([
-            "install",
-            "--download-only",
-            "--reinstall",
-            "--no-install-recommends",
-        ]);
-        apt.args(["--yes", "--quiet", "-o", "Debug::NoLocking=1", "-o"]);
-        apt.arg(format!("Dir::Cache::archives={}", archives.display()));
-        capture(apt.args(ENGINE.split(' ')))
-    };
-    // The lists of packages may be missing or out of date.
-    if download().is_err() {
-        apt_install(&[])?;
-        download()?;
-    }
+    let mut apt = private_apt("apt-get", ENGINE)?;
+    apt.args([
+        "install",
+        "--download-only",
+        "--reinstall",
+        "--no-install-recommends",
+    ]);
+    apt.args(["--yes", "--quiet", "-o"]);
+    apt.arg(format!("Dir::Cache::archives={}", archives.display()));
+    capture(apt.args(ENGINE.split(' ')))?;
     // Debian 12 still packs some files outside `/usr`, which the system has merged into it.
     for name in ["bin", "sbin", "lib"] {
         fs::create_dir_all(folder.join("usr").join(name))?;

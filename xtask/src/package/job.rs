@@ -23,8 +23,6 @@ pub(crate) struct Job {
     pub(crate) native: PathBuf,
     /// The folder for the finished files.
     pub(crate) out: PathBuf,
-    /// Whether a kind that this machine cannot pack is left out. One that was asked for by name is an error.
-    pub(super) may_skip: bool,
     pub(super) work: PathBuf,
     pub(super) is_quick: bool,
 }

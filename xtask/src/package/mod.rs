@@ -1,18 +1,18 @@
 //! `cargo xtask package`: compiles one binary for each target, and makes every package from those.
 
 mod archive;
-mod chart;
+pub(crate) mod chart;
 mod cross;
 mod deb;
 mod image;
-mod image_tools;
+pub(crate) mod image_tools;
 mod job;
 mod notices;
-mod npm;
+pub(crate) mod npm;
 mod share;
 mod target;
 mod tree;
-mod wheel;
+pub(crate) mod wheel;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -25,6 +25,7 @@ pub use self::cross::{check_macos, compile_for_host};
 pub(crate) use self::job::{Binary, Job};
 pub(crate) use self::target::{Arch, Os, Target};
 use crate::clients::Variables;
+use crate::install::{Missing, allow_system_changes, system_program};
 use crate::step::step;
 use crate::test;
 use crate::tools::{capture, target_dir};
@@ -34,27 +35,25 @@ pub(crate) const PACKAGE: &str = "holdfast-queue";
 /// The version of every package: the workspace's.
 pub(crate) const VERSION: &str = env!("CARGO_PKG_VERSION");
 const SUMS: &str = "SHA256SUMS";
-/// The tests that use packages.
-const TESTS: &str = "package(compat) & test(/^packages::/)";
-const USAGE: &str = "usage: cargo xtask package [--target T]... [--binary FILE]... [--only KIND]... [--out DIR] [--check | --tools]";
+const USAGE: &str = "usage: cargo xtask package [--target T]... [--binary FILE]... [--only KIND]... [--out DIR] [--check | --tools] [--install-system]";
 
 /// One kind of package.
 #[derive(Clone, Copy, Debug)]
 struct Kind {
     name: &'static str,
-    /// Installs the tools that packing and testing it need.
-    install: fn() -> Result<Variables>,
+    /// Installs the tools that packing needs.
+    install: fn() -> Result<()>,
     pack: fn(&Job) -> Result<()>,
 }
 
 #[rustfmt::skip]
 const KINDS: [Kind; 6] = [
-    Kind { name: "archive", install: archive::install, pack: archive::pack },
-    Kind { name: "deb", install: deb::install, pack: deb::pack },
-    Kind { name: "wheel", install: wheel::install, pack: wheel::pack },
-    Kind { name: "npm", install: npm::install, pack: npm::pack },
-    Kind { name: "image", install: image::install, pack: image::pack },
-    Kind { name: "chart", install: chart::install, pack: chart::pack },
+    Kind { name: "archive", install: || Ok(()), pack: archive::pack },
+    Kind { name: "deb", install: || system_program("dpkg-deb", "dpkg").map(drop), pack: deb::pack },
+    Kind { name: "wheel", install: || wheel::install().map(drop), pack: wheel::pack },
+    Kind { name: "npm", install: || Ok(()), pack: npm::pack },
+    Kind { name: "image", install: || image_tools::install().map(drop), pack: image::pack },
+    Kind { name: "chart", install: || chart::helm().map(drop), pack: chart::pack },
 ];
 
 /// The command line.
@@ -71,38 +70,28 @@ struct Options {
 /// Runs the verb.
 pub fn run(words: &[&str]) -> Result<()> {
     let options = Options::parse(words)?;
-    // Before the compiler runs for an hour.
-    let variables = install(&options.kinds)?;
     if options.tools {
-        for (name, value) in variables {
+        for (name, value) in test::packaging_tools()? {
             println!("{name}={}", value.display());
         }
         return Ok(());
     }
+    // Before the compiler runs for an hour.
+    let kinds = options.install()?;
     let mut checking = match options.check {
         true => [archive::install_for_check()?, deb::install_for_check()?].concat(),
         false => Variables::new(),
     };
     let job = options.job()?;
-    for kind in &options.kinds {
+    for kind in kinds {
         step(kind.name, || (kind.pack)(&job))?;
     }
     write_sums(&job.out)?;
     if options.check {
         checking.push(("HOLDFAST_TEST_PACKAGES", job.out.clone()));
-        test::run_with(&["--only", TESTS], checking)?;
+        test::run_with(&["--suite", "packages"], checking)?;
     }
     Ok(())
-}
-
-/// Installs the tools of every kind.
-pub(crate) fn install_tools() -> Result<Variables> {
-    install(&KINDS)
-}
-
-fn install(kinds: &[Kind]) -> Result<Variables> {
-    let each = kinds.iter().map(|kind| (kind.install)());
-    Ok(each.collect::<Result<Vec<_>>>()?.concat())
 }
 
 impl Options {
@@ -118,6 +107,7 @@ impl Options {
                 "--out" => options.out = Some(std::path::absolute(value()?)?),
                 "--check" => options.check = true,
                 "--tools" => options.tools = true,
+                "--install-system" => allow_system_changes(),
                 _ => bail!(USAGE),
             }
         }
@@ -131,6 +121,22 @@ impl Options {
             options.kinds = KINDS.into();
         }
         Ok(options)
+    }
+
+    /// Installs the tools for packing, and returns the kinds that have them. Lacking those of a kind that was asked for is an error.
+    fn install(&self) -> Result<Vec<Kind>> {
+        let may_skip = self.kinds.len() == KINDS.len() && !self.check;
+        let mut kinds = Vec::new();
+        for kind in &self.kinds {
+            match (kind.install)() {
+                Ok(()) => kinds.push(*kind),
+                Err(error) if may_skip && error.is::<Missing>() => {
+                    eprintln!("skipping {}: {error}", kind.name)
+                }
+                Err(error) => return Err(error.context(format!("cannot pack {}", kind.name))),
+            }
+        }
+        Ok(kinds)
     }
 
     /// Compiles the binaries, unless they were given.
@@ -161,7 +167,6 @@ impl Options {
         Ok(Job {
             binaries,
             native,
-            may_skip: self.kinds.len() == KINDS.len() && !self.check,
             work: out.join(format!(".work-{}", std::process::id())),
             out,
             is_quick: !self.binaries.is_empty() && self.targets.is_empty(),

@@ -20,7 +20,7 @@ const SOURCE: &str = "clients/typescript";
 const LAUNCHER: &str = "bin/holdfast.cjs";
 const PROGRAM: &str = "bin/holdfast";
 
-pub(super) fn install() -> Result<Variables> {
+pub(crate) fn install() -> Result<Variables> {
     let folder = home()?.join("node-runners");
     node_packages(&folder, &root().join("tests/compat/clients/runners"))?;
     Ok(vec![("HOLDFAST_TEST_NODE_RUNNERS", folder.join("node_modules"))])

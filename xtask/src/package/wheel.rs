@@ -17,7 +17,7 @@ const SOURCE: &str = "clients/python";
 const WHEEL_WITHOUT_COMPRESSION: &str =
     "import runpy, zlib; zlib.Z_DEFAULT_COMPRESSION = 0; runpy.run_module('wheel', run_name='__main__')";
 
-pub(super) fn install() -> Result<Variables> {
+pub(crate) fn install() -> Result<Variables> {
     let list = fs::read_to_string(root().join("tests/compat/clients/requirements-packaging.txt"))?;
     python_packages(&tools()?, &list)?;
     // Tests install from source without a registry, so they need the build backend at hand.
@@ -128,6 +128,7 @@ fn python(module: &str) -> Result<Command> {
 
 fn interpreter(arguments: [&str; 2]) -> Result<Command> {
     let mut command = Command::new(tools()?.join("bin/python"));
+    command.env("PIP_CACHE_DIR", home()?.join("cache/pip"));
     command.args(arguments);
     command.env("SOURCE_DATE_EPOCH", timestamp()?.to_string());
     Ok(command)

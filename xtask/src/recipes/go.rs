@@ -3,23 +3,23 @@
 use std::fs;
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 
 use crate::clients::Variables;
-use crate::install::{home, in_path, once};
+use crate::install::{Missing, home, in_path, once};
 use crate::tools::{capture, root, works};
 
 /// The oldest Go that the AWS SDK supports, as in `go.mod`.
 const MINOR_VERSION_MIN: u32 = 24;
 
-/// Returns no variables if this machine has no Go that is recent enough.
-pub(super) fn install() -> Result<Variables> {
+/// Returns the variables by which tests find the project.
+pub(crate) fn install() -> Result<Variables> {
     let Some(program) = in_path("go") else {
-        return Ok(Variables::new());
+        bail!(Missing::new(format!("install Go 1.{MINOR_VERSION_MIN} or later")));
     };
     let version = capture(Command::new(&program).args(["env", "GOVERSION"])).unwrap_or_default();
     if minor_version(&version).is_none_or(|minor| minor < MINOR_VERSION_MIN) {
-        return Ok(Variables::new());
+        bail!(Missing::new(format!("install Go 1.{MINOR_VERSION_MIN} or later")));
     }
     let (project, caches) = (root().join("examples/go").canonicalize()?, home()?.join("go"));
     let go = || {

@@ -1,16 +1,4 @@
-//! Builds the example projects in `examples/` for the languages whose tools this machine has.
+//! Builds the example projects in `examples/`.
 
-mod go;
-mod spring;
-
-use anyhow::Result;
-
-use crate::clients::Variables;
-
-/// Returns the variables by which tests find the projects. A language without one is skipped.
-pub(crate) fn install() -> Result<Variables> {
-    let mut variables = Variables::new();
-    variables.extend(spring::install()?);
-    variables.extend(go::install()?);
-    Ok(variables)
-}
+pub(crate) mod go;
+pub(crate) mod spring;

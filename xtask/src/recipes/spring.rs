@@ -3,19 +3,19 @@
 use std::fs;
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Result, bail};
 
 use crate::clients::Variables;
-use crate::install::{home, in_path, once};
+use crate::install::{Missing, home, in_path, once};
 use crate::tools::{capture, root, tracked_files, works};
 
 const PROJECT: &str = "examples/spring/";
 
-/// Returns no variable if there is no Maven, or no JDK 17 or later.
-pub(super) fn install() -> Result<Variables> {
+/// Returns the variables by which tests find the project.
+pub(crate) fn install() -> Result<Variables> {
     let has_jdk = works(Command::new("javac").args(["--release", "17", "--version"]));
     let Some(maven) = in_path("mvn").filter(|_| has_jdk) else {
-        return Ok(Variables::new());
+        bail!(Missing::new("install Maven and a JDK 17 or later"));
     };
     let (folder, repository) = (home()?.join("spring"), home()?.join("maven"));
     let mut files = Vec::new();

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use serde::Deserialize;
 
+use super::linters;
 use super::runner::ALL;
 use crate::tools::{capture, cargo, git, root, tracked_files};
 
@@ -21,12 +22,22 @@ const GLOBAL: [&str; 6] = [
     ".cargo/",
     ".config/",
 ];
-/// The crate of the binary, and the crate whose tests start it without depending on it.
+/// The crate of the binary, and the crate that starts it without depending on it.
 const APP: &str = "app";
+const HARNESS: &str = "harness";
+const SMOKE: &str = "smoke";
 const COMPAT: &str = "compat";
 
-/// Returns the filter for what differs from `commit`, or else from the upstream branch; `None` if no test is reached.
-pub(super) fn filter(commit: Option<&str>) -> Result<Option<String>> {
+/// What a change can affect.
+#[derive(Debug)]
+pub(super) struct Reach {
+    /// `None` if no test is reached.
+    pub(super) filter: Option<String>,
+    pub(super) has_scripts: bool,
+}
+
+/// Returns the reach of what differs from `commit`, or else from the upstream branch.
+pub(super) fn reach(commit: Option<&str>) -> Result<Reach> {
     let base = match commit {
         Some(commit) => git(&["merge-base", "--end-of-options", commit, "HEAD"])?,
         None => ["@{upstream}", "origin/HEAD"]
@@ -44,7 +55,8 @@ pub(super) fn filter(commit: Option<&str>) -> Result<Option<String>> {
         "files changed since {base:.7}: {}; they reach: {reached}",
         changed.len()
     );
-    Ok(filter)
+    let has_scripts = changed.iter().any(|path| linters::reads(path));
+    Ok(Reach { filter, has_scripts })
 }
 
 #[derive(Debug)]
@@ -107,11 +119,13 @@ impl Workspace {
                 Some((name, _)) => drop(rebuilt.insert(name)),
                 None if path.ends_with(".md") => {}
                 // Clients, manifests and fixtures are also used by scripts, which are not searched.
-                None => drop(tested.insert(COMPAT)),
+                None => tested.extend([COMPAT, SMOKE]),
             }
             for (name, within) in self.readers(path) {
                 match test_module(within) {
                     Some(module) => modules.insert((name, module)),
+                    // This part of the harness reads the source of all crates, and only one module uses it.
+                    None if within.starts_with("src/release/") => modules.insert((SMOKE, "releases")),
                     None => tested.insert(name),
                 };
             }
@@ -162,7 +176,7 @@ impl Workspace {
             let before = rebuilt.len();
             rebuilt.extend(users(&rebuilt, false));
             if rebuilt.contains(APP) {
-                rebuilt.insert(COMPAT);
+                rebuilt.insert(HARNESS);
             }
             if rebuilt.len() == before {
                 rebuilt.extend(users(&rebuilt, true));
@@ -174,10 +188,6 @@ impl Workspace {
 
 /// Returns the only module of integration tests that runs a file of its crate, or `None` if any test may.
 fn test_module(within: &str) -> Option<&str> {
-    // This part of the harness reads the source of all crates, and only one module uses it.
-    if within.starts_with("src/release/") {
-        return Some("releases");
-    }
     let module = within.strip_prefix("tests/it/")?.split(['/', '.']).next();
     module.filter(|module| *module != "main")
 }
@@ -200,8 +210,8 @@ mod tests {
 
     #[test]
     fn code_reaches_its_users_and_the_tests_of_the_binary() {
-        let expected =
-            "package(=admin-api) | package(=app) | package(=chaos) | package(=compat) | package(=server)";
+        let expected = "package(=admin-api) | package(=app) | package(=bench) | package(=chaos) | package(=compat) | \
+            package(=harness) | package(=server) | package(=smoke)";
         assert!(filter_of(&["crates/admin-api/src/gate.rs"]).starts_with(expected));
     }
 

@@ -16,6 +16,17 @@ use crate::tools::{capture, root, tracked_files};
 const PYTHON: [&str; 2] = ["py", "pyi"];
 const JAVASCRIPT: [&str; 6] = ["js", "mjs", "cjs", "ts", "mts", "cts"];
 
+/// Installs the linters.
+pub(super) fn install() -> Result<()> {
+    Linters::install().map(drop)
+}
+
+/// Returns true if a change to this file can change what the linters find.
+pub(super) fn reads(path: &str) -> bool {
+    let extension = path.rsplit('.').next().unwrap_or_default();
+    PYTHON.contains(&extension) || JAVASCRIPT.contains(&extension) || path.starts_with("xtask/linters/")
+}
+
 /// Checks every file of the repository that is not exempt.
 pub(super) fn check() -> Result<()> {
     let mut files = tracked_files()?;
@@ -180,6 +191,10 @@ mod tests {
 
     #[test]
     fn new_source_must_be_typed_and_tests_and_exempt_files_need_not() {
+        // The run has reported the linters as missing, or has failed for it with `--strict`.
+        if install().is_err_and(|error| error.is::<crate::install::Missing>()) {
+            return;
+        }
         let (python, javascript) = ("def same(x):\n    return x\n", "export const same = (x) => x;\n");
         let good = [
             ("old.py", python),

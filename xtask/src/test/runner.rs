@@ -3,18 +3,20 @@
 //! It also catches SIGINT, so tests and their children start with the default action for it. A script that starts the run in
 //! the background hands SIGINT down as ignored, and tests that press Ctrl-C would wait in vain under `cargo test`.
 
-use std::env;
+use std::collections::BTreeSet;
 use std::io::IsTerminal;
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
+use std::{env, fmt};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
 
-use crate::build::{SELECTION, linting_cargo};
+use crate::build::{Scope, linting_cargo};
 use crate::clients::Variables;
-use crate::install::{conda_package, home, in_path, once};
-use crate::tools::{capture, cargo, run_and_keep, works};
+use crate::install::{cargo_tool, in_path};
+use crate::tools::{capture, root, run_and_keep, works};
 
 const PROGRAM: &str = "cargo-nextest";
 const VERSION: &str = "0.9.132";
@@ -25,7 +27,23 @@ pub(super) const ALL: &str = "all()";
 #[derive(Debug)]
 pub(super) struct Runner(PathBuf);
 
-/// What nextest said of a run.
+/// The package and name of a test.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Test(String, String);
+
+impl Test {
+    pub(super) fn new(package: &str, name: &str) -> Self {
+        Self(package.to_owned(), name.to_owned())
+    }
+}
+
+impl fmt::Display for Test {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} {}", self.0, self.1)
+    }
+}
+
+/// What a test runner said of a run.
 #[derive(Debug, Default)]
 pub(super) struct Results {
     pub(super) counts: Option<String>,
@@ -40,20 +58,38 @@ impl Runner {
         {
             return Ok(runner);
         }
-        let folder = home()?.join("nextest");
-        once(&folder, VERSION, || {
-            conda_package(&folder, &format!("{PROGRAM}={VERSION}")).or_else(|error| {
-                eprintln!("    compiling {PROGRAM} {VERSION}, because conda-forge's build is not to be had: {error:#}");
-                let mut install = cargo();
-                install.args(["install", PROGRAM, "--version", VERSION, "--locked", "--debug", "--root"]);
-                capture(install.arg(&folder).env("CARGO_PROFILE_DEV_DEBUG", "false").env_remove("CARGO_TARGET_DIR")).map(drop)
-            })
-        })?;
-        Ok(Self(folder.join("bin").join(PROGRAM)))
+        cargo_tool(PROGRAM, VERSION).map(Self)
     }
 
-    /// Runs the tests that a filter selects.
-    pub(super) fn run(&self, filter: &str, variables: Variables, results: &mut Results) -> Result<()> {
+    /// Returns the tests that a filter selects.
+    pub(super) fn list(&self, filter: &str) -> Result<BTreeSet<Test>> {
+        let mut command = self.command();
+        command.args(["list", "--message-format", "json", "--filterset", filter]);
+        let listed: Value = serde_json::from_str(&capture(command.args(Scope::Workspace.arguments()))?)?;
+        let mut tests = BTreeSet::new();
+        for binary in listed["rust-suites"]
+            .as_object()
+            .context("nextest listed no binaries")?
+            .values()
+        {
+            let package = binary["package-name"]
+                .as_str()
+                .context("nextest named no package")?;
+            let cases = binary["testcases"].as_object().into_iter().flatten();
+            let selected = cases.filter(|(_, case)| case["filter-match"]["status"] == "matches");
+            tests.extend(selected.map(|(name, _)| Test::new(package, name)));
+        }
+        Ok(tests)
+    }
+
+    /// Runs the tests that a filter selects. With `may_skip`, those that lack a tool do not fail.
+    pub(super) fn run(
+        &self,
+        filter: &str,
+        may_skip: bool,
+        variables: Variables,
+        results: &mut Results,
+    ) -> Result<()> {
         let color = if std::io::stderr().is_terminal() {
             "always"
         } else {
@@ -61,20 +97,12 @@ impl Runner {
         };
         let mut command = self.command();
         command.args(["run", "--color", color, "--filterset", filter]);
-        command.args(SELECTION).envs(variables);
-        if env::var_os("NEXTEST_TEST_THREADS").is_none() {
-            // Tests of real processes wait about half of their time, and one more test fills the gaps.
-            let cores = std::thread::available_parallelism()?.get();
-            command.env("NEXTEST_TEST_THREADS", (cores + 1).to_string());
+        command.args(Scope::Workspace.arguments()).envs(variables);
+        if may_skip {
+            let wrapper = serde_json::json!([root().join("xtask/test-wrapper.sh")]);
+            command.args(["--config", &format!("target.'cfg(unix)'.runner={wrapper}")]);
         }
-        if env::var_os("RUST_LIB_BACKTRACE").is_none() {
-            // A failed test says what it found; where its error value was made is of no use.
-            command.env("RUST_LIB_BACKTRACE", "0");
-        }
-        if env::var_os("PROPTEST_RNG_SEED").is_none() {
-            // Without a seed, each run draws other cases, and a commit can pass once and fail the next time.
-            command.env("PROPTEST_RNG_SEED", "1");
-        }
+        set_defaults(&mut command, "NEXTEST_TEST_THREADS")?;
         let (passed, lines) = run_and_keep(&mut command, |line| line.contains("s] "))?;
         for line in lines.iter().map(|line| without_colors(line)) {
             match line.trim_start().starts_with("Summary") {
@@ -94,7 +122,7 @@ impl Runner {
         // Nextest calls cargo, which must find the build that was just made.
         let cargo = linting_cargo();
         let mut command = Command::new(&self.0);
-        command.arg("nextest").current_dir(crate::tools::root());
+        command.arg("nextest").current_dir(root());
         for (name, value) in cargo.get_envs() {
             match value {
                 Some(value) => command.env(name, value),
@@ -103,6 +131,25 @@ impl Runner {
         }
         command
     }
+}
+
+/// Sets the variables of a test run that the user has not set. Each runner has its own for the number of threads.
+pub(super) fn set_defaults(command: &mut Command, threads_variable: &str) -> Result<()> {
+    let cores = std::thread::available_parallelism()?.get();
+    let defaults = [
+        // Tests of real processes wait about half of their time, and one more test fills the gaps.
+        (threads_variable, (cores + 1).to_string()),
+        // A failed test says what it found; where its error value was made is of no use.
+        ("RUST_LIB_BACKTRACE", "0".to_owned()),
+        // Without a seed, each run draws other cases, and a commit can pass once and fail the next time.
+        ("PROPTEST_RNG_SEED", "1".to_owned()),
+    ];
+    command.envs(
+        defaults
+            .into_iter()
+            .filter(|(name, _)| env::var_os(name).is_none()),
+    );
+    Ok(())
 }
 
 /// Reads the name and duration from a line such as `PASS [   0.004s] (1/2) compat::it tls::reloads`.

@@ -7,6 +7,7 @@ mod actions;
 mod circles;
 mod console;
 mod dependencies;
+mod features;
 mod files;
 mod function;
 mod layers;
@@ -49,6 +50,7 @@ pub(crate) fn check() -> Result<()> {
     layers::check(&crates, &files, &mut report);
     walk::check(root, &mut report)?;
     dependencies::check(&mut report)?;
+    features::check(&mut report)?;
     let findings = report.finish();
     for finding in &findings {
         eprintln!("    {finding}");

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use harness::cluster::Trio;
-use harness::{Launch, Port, Redis, Server, skip, tool};
+use harness::{Launch, Port, Redis, Server, installed, skip, tool};
 
 use crate::operators::TOKEN;
 
@@ -18,7 +18,6 @@ fn run(scenario: &str, server: &mut Server, token: Option<&str>) -> Result<()> {
     let Some(browser_modules) = tool("HOLDFAST_TEST_NODE_BROWSER") else {
         return skip("needs Chromium, or the right to install it");
     };
-    let installed = |variable| tool(variable).context("run the tests with `cargo xtask test`");
     let modules = env::join_paths([browser_modules, installed("HOLDFAST_TEST_NODE_MODULES")?])?;
     let scenarios = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients/console/scenarios");
     let pattern = env::var("HOLDFAST_TEST_CASE").map(|words| format!("--test-name-pattern={words}"));

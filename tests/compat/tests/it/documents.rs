@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process;
 
 use anyhow::{Context, Result, ensure};
-use harness::{Port, Scratch, run_script};
+use harness::{Port, Scratch, installed, run_script};
 
 /// Runs a document, or one section of it, and checks that it printed these texts.
 fn follow(document: &str, section: Option<&str>, expected: &[&str]) -> Result<()> {
@@ -28,7 +28,7 @@ pub(crate) fn follow_with(
         None => &text,
     };
     let scratch = Scratch::new("document")?;
-    let modules = std::env::var_os("HOLDFAST_TEST_NODE_MODULES").context("run `cargo xtask test`")?;
+    let modules = installed("HOLDFAST_TEST_NODE_MODULES")?;
     // What a document installs goes into its own folder, not among the packages that all tests share.
     match text.contains("./clients/typescript\n") {
         true => fs::create_dir(scratch.path().join("node_modules"))?,
@@ -73,7 +73,7 @@ pub(crate) fn script(text: &str) -> String {
         // This very run.
         None if code == "cargo xtask test" => String::new(),
         // Built already. It stays in the foreground, where the reader opens a second terminal.
-        None if let Some(verb) = code.strip_prefix("cargo run --release -- ") => format!(
+        None if let Some(verb) = code.strip_prefix("cargo run --profile quick -- ") => format!(
             "HOLDFAST_PORT=4100 HOLDFAST_CONTROL_PORT=4101 holdfast {verb} &
             holdfast health --ready --wait 10s http://127.0.0.1:4100\n"
         ),
@@ -209,7 +209,16 @@ fn a_cluster_can_be_tried_on_one_machine() -> Result<()> {
 #[test]
 fn links_lead_somewhere() -> Result<()> {
     let root = repository();
-    let mut documents = vec![root.join("README.md")];
+    let mut documents = Vec::from(
+        [
+            "README.md",
+            "ARCHITECTURE.md",
+            "CHANGELOG.md",
+            "CONTRIBUTING.md",
+            "SECURITY.md",
+        ]
+        .map(|name| root.join(name)),
+    );
     let mut folders = vec![root.join("docs")];
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(&folder)? {

@@ -1,7 +1,6 @@
 //! The Python and TypeScript clients against a real server that requires keys. Both run the same scenarios, through the worker in
 //! their `tests` folder. The tests of the packages follow their READMEs.
 
-use std::env;
 use std::fs;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -10,7 +9,9 @@ use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use harness::cluster::LIMIT;
-use harness::{ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Scratch, Server, Signer, run_script, wait_for};
+use harness::{
+    ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Scratch, Server, Signer, installed, run_script, wait_for,
+};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
@@ -69,8 +70,7 @@ fn in_both(scenario: fn(&Setup<'_>) -> Result<()>) -> Result<()> {
 impl Setup<'_> {
     fn command(&self, settings: Value) -> Result<Command> {
         let folder = repository().join(self.language.folder);
-        let mut command =
-            Command::new(env::var_os(self.language.interpreter).context("run `cargo xtask test`")?);
+        let mut command = Command::new(installed(self.language.interpreter)?);
         command
             .arg(folder.join("tests").join(self.language.worker))
             .arg(settings.to_string())

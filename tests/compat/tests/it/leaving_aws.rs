@@ -12,8 +12,8 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use harness::cluster::LIMIT;
 use harness::{
-    ACCESS_KEY_ID, Launch, Port, SECRET_ACCESS_KEY, Scratch, Server, holdfast, interrupt, run_to_end, tool,
-    wait_for, wait_for_end,
+    ACCESS_KEY_ID, Launch, Port, SECRET_ACCESS_KEY, Scratch, Server, holdfast, installed, interrupt,
+    run_to_end, wait_for, wait_for_end,
 };
 use serde_json::{Value, json};
 
@@ -88,7 +88,7 @@ impl Desk {
 }
 
 fn start_moto(port: &Port) -> Result<Running> {
-    let mut command = Command::new(tool("HOLDFAST_TEST_PYTHON_WORKERS").context("run `cargo xtask test`")?);
+    let mut command = Command::new(installed("HOLDFAST_TEST_PYTHON_WORKERS")?);
     command.args([
         "-m",
         "moto.server",

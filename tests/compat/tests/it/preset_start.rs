@@ -7,7 +7,9 @@ use std::process::Child;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use harness::{Connection, Launch, Scratch, Server, Sqs, holdfast, interrupt, wait_for, wait_for_end};
+use harness::{
+    Connection, Launch, Scratch, Server, Sqs, holdfast, installed, interrupt, wait_for, wait_for_end,
+};
 use serde_json::{Value, json};
 
 use crate::documents::follow_with;
@@ -87,6 +89,7 @@ fn write(home: &Path, files: &[(&str, &str)]) -> Result<()> {
 
 #[test]
 fn init_scripts_run_in_order_before_the_line_ready() -> Result<()> {
+    installed("HOLDFAST_TEST_PYTHON")?;
     let home = Scratch::new("init-scripts")?;
     let scripts = [
         ("boot.d/z.sh", "echo boot >> order"),

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use harness::cluster::LIMIT;
-use harness::{Server, run_to_end};
+use harness::{Server, installed, run_to_end};
 use serde_json::Value;
 
 use crate::verbs::Shell;
@@ -16,7 +16,7 @@ const ESCAPED: &str = r"\r\u009b2J\u202e\u007f";
 /// Runs a command line with a terminal as its output, and returns what that got.
 fn on_terminal(shell: &Shell, line: &str) -> Result<String> {
     let holdfast = shell.command(&[])?;
-    let mut script = Command::new("script");
+    let mut script = Command::new(installed("HOLDFAST_TEST_SCRIPT")?);
     script.args(["-qc", &format!("\"$PROGRAM\" {line}"), "/dev/null"]);
     for (name, value) in holdfast.get_envs() {
         script.env(name, value.unwrap_or_default());

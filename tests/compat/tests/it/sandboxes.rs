@@ -6,7 +6,7 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use harness::cluster::LIMIT;
-use harness::{Launch, Server, holdfast, run_to_end};
+use harness::{Launch, Server, holdfast, installed, run_to_end, skip};
 use serde_json::json;
 
 use crate::documents::repository;
@@ -15,7 +15,8 @@ use crate::documents::repository;
 #[cfg(target_os = "linux")]
 fn a_refused_quick_read_is_not_taken_for_damage() -> Result<()> {
     let script = repository().join("tests/compat/clients/refuse_preadv2.py");
-    let wrapper = [&*env::var("HOLDFAST_TEST_PYTHON")?, &script.to_string_lossy()];
+    let python = installed("HOLDFAST_TEST_PYTHON")?;
+    let wrapper = [&*python.to_string_lossy(), &script.to_string_lossy()];
     let mut server = Server::start(Launch::dev().through(&wrapper))?;
     let queue = server.sqs().create_queue("q", json!({}))?;
     server.sqs().call(
@@ -37,6 +38,12 @@ fn a_refused_quick_read_is_not_taken_for_damage() -> Result<()> {
 #[test]
 #[cfg(target_os = "linux")]
 fn a_system_without_certificate_authorities_is_told_what_to_set() -> Result<()> {
+    let probe = Command::new("unshare")
+        .args(["--map-root-user", "--mount", "true"])
+        .output();
+    if !probe.is_ok_and(|probe| probe.status.success()) {
+        return skip("needs user namespaces");
+    }
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let hide = r#"for at in /etc/ssl /etc/pki; do [ ! -d $at ] || mount -t tmpfs tmpfs $at || exit 99; done; exec "$0" "$@""#;
     let mut command = Command::new("unshare");

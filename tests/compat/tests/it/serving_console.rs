@@ -4,9 +4,9 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use harness::cluster::LIMIT;
-use harness::{Connection, Launch, Scratch, Server, run_to_end};
+use harness::{Connection, Launch, Scratch, Server, installed, run_to_end};
 
 use crate::documents::repository;
 use crate::verbs::Shell;
@@ -150,7 +150,7 @@ fn translations_have_the_placeholders_of_the_english_words() -> Result<()> {
 
 /// Runs a script that must succeed, and returns what it printed.
 fn node(arguments: &[PathBuf]) -> Result<Vec<u8>> {
-    let program = std::env::var_os("HOLDFAST_TEST_NODE").context("run `cargo xtask test`")?;
+    let program = installed("HOLDFAST_TEST_NODE")?;
     let output = run_to_end(Command::new(program).args(arguments), LIMIT)?;
     ensure!(
         output.status.success(),

@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use harness::cluster::LIMIT;
-use harness::{Scratch, Server, wait_for, wait_for_end};
+use harness::{Scratch, Server, installed, wait_for, wait_for_end};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::json;
 
@@ -24,7 +24,7 @@ struct Terminal {
 impl Terminal {
     fn open(shell: &Shell, lines: &str) -> Result<Self> {
         let (holdfast, scratch) = (shell.command(&[])?, Scratch::new("terminal")?);
-        let mut script = Command::new("script");
+        let mut script = Command::new(installed("HOLDFAST_TEST_SCRIPT")?);
         script.args(["-qefc", &format!("stty cols 80 rows 24; {lines}"), "/dev/null"]);
         for (name, value) in holdfast.get_envs() {
             match value {

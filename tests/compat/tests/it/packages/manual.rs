@@ -16,8 +16,7 @@ fn the_manual_has_every_verb_with_its_options_and_examples() -> Result<()> {
         found.with_context(|| format!("no section on {verb}"))
     };
     let help = succeed(holdfast()?.arg("--help"))?;
-    let lines = help.lines().skip_while(|line| *line != "Commands:").skip(1);
-    let verbs = lines.take_while(|line| !line.is_empty());
+    let verbs = help.lines().take_while(|line| *line != "Options:");
     let verbs: Vec<_> = verbs
         .filter_map(|line| line.strip_prefix("  ")?.split(' ').next())
         .collect();

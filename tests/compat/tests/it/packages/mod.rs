@@ -11,3 +11,4 @@ mod node;
 mod project;
 mod python;
 mod spring;
+mod workflows;

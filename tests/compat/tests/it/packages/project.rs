@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use harness::{Port, packages, tool, wait_for};
+use harness::{Port, packages, wait_for};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::first_minute::{Background, Home, LIMIT, succeed};
@@ -156,8 +156,7 @@ fn is_open(url: &str) -> bool {
     TcpStream::connect(url.trim_start_matches("http://")).is_ok()
 }
 
-/// Returns the path in a variable that `cargo xtask test` always sets.
+/// Returns the path of a tool as text, for a script.
 pub(super) fn installed(variable: &str) -> Result<String> {
-    let path = tool(variable).with_context(|| format!("{variable} is not set: run `cargo xtask test`"))?;
-    Ok(path.display().to_string())
+    Ok(harness::installed(variable)?.display().to_string())
 }

@@ -6,7 +6,9 @@ use std::process::{Child, Command};
 
 use anyhow::{Context, Result, ensure};
 use harness::cluster::LIMIT;
-use harness::{ACCESS_KEY_ID, ACCOUNT, Launch, Port, SECRET_ACCESS_KEY, Server, run_to_end, wait_for};
+use harness::{
+    ACCESS_KEY_ID, ACCOUNT, Launch, Port, SECRET_ACCESS_KEY, Server, installed, run_to_end, wait_for,
+};
 use serde_json::{Value, json};
 
 use super::{TOKEN, only_from, only_over_tls};
@@ -59,8 +61,8 @@ impl Proxy {
             _ => (format!("global\n    maxconn 100\n{block}"), vec!["-db", "-f"]),
         };
         fs::write(files.text("proxy.conf")?, configuration)?;
-        let path = std::env::var_os(format!("HOLDFAST_TEST_{}", program.to_uppercase()));
-        let child = Command::new(path.context("run `cargo xtask test`")?)
+        let path = installed(&format!("HOLDFAST_TEST_{}", program.to_uppercase()))?;
+        let child = Command::new(path)
             .args(arguments)
             .arg(files.text("proxy.conf")?)
             .stderr(File::create(files.text("proxy.log")?)?)
@@ -89,7 +91,7 @@ impl Proxy {
 
     /// Returns the status and the body of an answer; status 0 if there is none.
     fn curl(&self, from: &str, arguments: &[&str]) -> Result<(u16, String)> {
-        let mut curl = Command::new("curl");
+        let mut curl = Command::new(installed("HOLDFAST_TEST_CURL")?);
         curl.args([
             "-q",
             "-s",

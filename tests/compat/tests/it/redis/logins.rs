@@ -5,7 +5,7 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use harness::cluster::LIMIT;
-use harness::{Launch, Port, Redis, Scratch, run_to_end};
+use harness::{Launch, Port, Redis, Scratch, installed, run_to_end};
 
 use super::fleet::{Fleet, in_parallel, launch, start_blocked};
 
@@ -102,7 +102,7 @@ impl Certificate {
     }
 
     fn openssl(&self, arguments: &str) -> Result<()> {
-        let mut command = Command::new("openssl");
+        let mut command = Command::new(installed("HOLDFAST_TEST_OPENSSL")?);
         let output = run_to_end(
             command
                 .args(arguments.split_whitespace())

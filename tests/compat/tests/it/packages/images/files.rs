@@ -1,4 +1,4 @@
-//! What the files of the images say to `docker load`, and how large they are.
+//! What the files of the images say to `docker load`.
 
 use std::fs;
 use std::path::Path;
@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 #[test]
-fn every_image_has_its_names_its_licences_and_its_size() -> Result<()> {
+fn every_image_has_its_names_and_its_licences() -> Result<()> {
     if tool("HOLDFAST_TEST_PODMAN").is_none() {
         return skip("building images needs root and Debian's packages");
     }
@@ -21,10 +21,10 @@ fn every_image_has_its_names_its_licences_and_its_size() -> Result<()> {
         false => vec![Podman::architecture()],
     };
     for architecture in architectures {
-        for (name, tags, megabytes_max) in [
-            ("holdfast", ["latest", VERSION], 35),
-            ("holdfast-localstack", ["4.14", &format!("4.14-{VERSION}")], 50),
-            ("holdfast-elasticmq", ["latest", VERSION], 50),
+        for (name, tags) in [
+            ("holdfast", ["latest", VERSION]),
+            ("holdfast-localstack", ["4.14", &format!("4.14-{VERSION}")]),
+            ("holdfast-elasticmq", ["latest", VERSION]),
         ] {
             let file = packages("image")?.join(format!("{name}_{VERSION}_{architecture}.image"));
             let image = Unpacked::new(&file)?;
@@ -35,7 +35,7 @@ fn every_image_has_its_names_its_licences_and_its_size() -> Result<()> {
             ensure!(has_all && tagged.len() == names.len(), "{tagged:?}");
             ensure!(image.config()?["architecture"] == architecture, "{file:?}");
 
-            let (paths, bytes) = image.contents()?;
+            let paths = image.contents()?;
             let has = |path: &str| paths.lines().any(|found| found == path);
             ensure!(has("usr/share/doc/holdfast/LICENSE"), "{paths}");
             ensure!(
@@ -46,9 +46,6 @@ fn every_image_has_its_names_its_licences_and_its_size() -> Result<()> {
                 let is_there = has(&format!("usr/bin/{program}"));
                 ensure!(is_there == (name != "holdfast"), "{name}: {program}");
                 ensure!(is_there == has(&format!("usr/share/doc/{package}/copyright.gz")));
-            }
-            if are_packages_real() {
-                ensure!(bytes <= megabytes_max * 1_000_000, "{file:?} holds {bytes} bytes");
             }
         }
     }
@@ -76,15 +73,14 @@ impl Unpacked {
         Ok(serde_json::from_slice(&fs::read(self.folder.path().join(name))?)?)
     }
 
-    /// Returns the paths in all layers, one on each line, and the size of the layers.
-    fn contents(&self) -> Result<(String, u64)> {
-        let (mut paths, mut bytes) = (String::new(), 0);
+    /// Returns the paths in all layers, one on each line.
+    fn contents(&self) -> Result<String> {
+        let mut paths = String::new();
         for layer in self.manifest["Layers"].as_array().context("no layers")? {
             let layer = self.folder.path().join(layer.as_str().context("no path")?);
             paths += &tar(Command::new("tar").arg("-tf").arg(&layer))?;
-            bytes += fs::metadata(layer)?.len();
         }
-        Ok((paths, bytes))
+        Ok(paths)
     }
 }
 

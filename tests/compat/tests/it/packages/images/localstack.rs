@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use anyhow::{Context, Result, ensure};
-use harness::{Podman, Sqs, tool};
+use anyhow::{Result, ensure};
+use harness::{Podman, Sqs, installed};
 use serde_json::json;
 
 use super::{bodies, follow, load_console, published};
@@ -30,7 +30,7 @@ fn the_localstack_image_serves_testcontainers_scripts_and_health_checks() -> Res
     health_waits_for_the_init_scripts(&podman)?;
     persistence_keeps_messages_across_a_kill(&podman)?;
 
-    let python = tool("HOLDFAST_TEST_PYTHON_TESTCONTAINERS").context("run `cargo xtask test`")?;
+    let python = installed("HOLDFAST_TEST_PYTHON_TESTCONTAINERS")?;
     let mut command = podman.command(python);
     command.arg(repository().join("tests/compat/clients/testcontainers_localstack.py"));
     podman.output(command.envs(podman.serve_api()?)).map(drop)

@@ -1,0 +1,30 @@
+//! What a machine has, and the error for what it lacks.
+
+use std::fmt;
+use std::path::PathBuf;
+
+/// A tool or right that this machine lacks, as its remedy. It skips tests, whereas an installation that breaks fails the run.
+#[derive(Debug)]
+pub(crate) struct Missing(String);
+
+impl Missing {
+    pub(crate) fn new(remedy: impl Into<String>) -> Self {
+        Self(remedy.into())
+    }
+}
+
+impl fmt::Display for Missing {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.0)
+    }
+}
+
+impl std::error::Error for Missing {}
+
+/// Looks a program up in `PATH`.
+pub fn in_path(program: &str) -> Option<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    std::env::split_paths(&path)
+        .map(|folder| folder.join(program))
+        .find(|file| file.is_file())
+}

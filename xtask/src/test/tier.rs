@@ -1,0 +1,85 @@
+//! Which tier each test is in. A tier is defined by what its tests need from the machine.
+
+use std::fmt;
+
+use anyhow::{Context, Result};
+
+use crate::build::LATER_PACKAGES;
+
+/// The first tier, or one of the suites after it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Tier {
+    First,
+    Sim,
+    Server,
+    Clients,
+    Packages,
+}
+
+/// Tests that a suite takes out of the first tier's packages: the package, and the beginning of their names.
+pub(super) const DEFERRED: [(Tier, &str, &str); 4] = [
+    (Tier::Sim, "journal-redis", "simulation::"),
+    (Tier::Server, "smoke", "jobs::pass_over_redis"),
+    (Tier::Server, "smoke", "releases::redis::"),
+    (Tier::Clients, "xtask", "test::linters::"),
+];
+
+/// The tests of `compat` that use an SDK, Python or Node.js, as patterns for the beginning of their names.
+const CLIENTS: [&str; 13] = [
+    "(awslocal|clients|console|documents|emulation|go_sdk|job_clients|leaving_aws|manifests)::",
+    "(node_library|python_library|rust_sdk|signatures|sns|workers)::",
+    ".*_as_written$",
+    "addresses::d29_sdks",
+    "contexts::the_aws_cli",
+    "imports::f18",
+    "preset_start::init_scripts",
+    "redis::(guide|shared_sqs)::",
+    "redis::round_robin::the_(sdk|sns)_suites",
+    "rest::tmq::",
+    "sandboxes::a_refused_quick_read",
+    "serving_console::(the_types|translations)",
+    "tls::d31_boto3",
+];
+
+impl Tier {
+    pub(super) const SUITES: [Self; 4] = [Self::Sim, Self::Server, Self::Clients, Self::Packages];
+
+    pub(super) fn suite_named(name: &str) -> Result<Self> {
+        let known = Self::SUITES.map(|suite| suite.to_string()).join(", ");
+        let found = Self::SUITES.into_iter().find(|suite| suite.to_string() == name);
+        found.with_context(|| format!("unknown suite `{name}`; the suites are {known}"))
+    }
+
+    /// Returns the nextest filter that selects the tier's tests.
+    pub(super) fn filter(self) -> String {
+        let (packages, clients) = ("test(/^packages::/)", format!("test(/^({})/)", CLIENTS.join("|")));
+        let own = match self {
+            // What `cargo test` selects by `--exclude` and `--skip`. The latter matches anywhere in a name, in any package.
+            Self::First => format!(
+                "not ({} | {})",
+                LATER_PACKAGES.map(|name| format!("package(={name})")).join(" | "),
+                DEFERRED.map(|(.., name)| format!("test(~{name})")).join(" | "),
+            ),
+            Self::Sim => "package(=cluster-sim) | package(=chaos)".to_owned(),
+            Self::Server => format!("package(=bench) | (package(=compat) - {packages} - {clients})"),
+            Self::Clients => format!("(package(=compat) & {clients}) - {packages}"),
+            Self::Packages => format!("package(=compat) & {packages}"),
+        };
+        let deferred = DEFERRED.iter().filter(|(tier, ..)| *tier == self);
+        deferred.fold(format!("({own})"), |filter, (_, package, name)| {
+            format!("{filter} | (package(={package}) & test(/^{name}/))")
+        })
+    }
+}
+
+impl fmt::Display for Tier {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::First => "first",
+            Self::Sim => "sim",
+            Self::Server => "server",
+            Self::Clients => "clients",
+            Self::Packages => "packages",
+        })
+    }
+}
