@@ -3,13 +3,12 @@
 # It needs bash: dash drops variables with a hyphen in their name, such as CARGO_BIN_EXE_cluster-sim.
 
 # Cargo compiles a crate's tests as it does the crate, but optimizing them takes longer than running them. The exceptions are the
-# integration tests of the crates at level 2, which hold models and simulations. Cargo sets CARGO_TARGET_TMPDIR for those targets.
+# integration tests that hold models and simulations. Cargo sets CARGO_TARGET_TMPDIR for integration tests.
 if [[ " $* " == *" --test "* ]]; then
-    set -- "${@/#opt-level=s/opt-level=0}"
-    [[ -n ${CARGO_TARGET_TMPDIR:-} ]] || set -- "${@/#opt-level=2/opt-level=0}"
-elif [[ " $* " == *"/benches/"* ]]; then
-    # They are only linted here.
-    set -- "${@/#opt-level=*/opt-level=0}"
+    case ${CARGO_TARGET_TMPDIR:+$CARGO_PKG_NAME} in
+        history | journal | queue-core | simulator) set -- "${@/#opt-level=*/opt-level=s}" ;;
+        *) set -- "${@/#opt-level=*/opt-level=0}" ;;
+    esac
 fi
 
 # A first build writes no incremental data: that takes time, and CI never uses it. Setting CARGO_INCREMENTAL instead would make cargo

@@ -17,11 +17,25 @@ pub(super) enum Tier {
 }
 
 /// Tests that a suite takes out of the first tier's packages: the package, and the beginning of their names.
-pub(super) const DEFERRED: [(Tier, &str, &str); 4] = [
+#[rustfmt::skip]
+pub(super) const DEFERRED: [(Tier, &str, &str); 16] = [
     (Tier::Sim, "journal-redis", "simulation::"),
     (Tier::Server, "smoke", "jobs::pass_over_redis"),
     (Tier::Server, "smoke", "releases::redis::"),
     (Tier::Clients, "xtask", "test::linters::"),
+    // Long seeded runs. `cargo test` runs one executable at a time, so each would leave the other cores idle.
+    (Tier::Sim, "auth", "mutations::a_changed_bit_is_refused"),
+    (Tier::Sim, "broker", "conservation::random_clients_lose"),
+    (Tier::Sim, "cluster", "faults::what_a_caller_is_told"),
+    (Tier::Sim, "cluster", "sync::a_way_that_breaks_off"),
+    (Tier::Sim, "history", "planted::a_right_server"),
+    (Tier::Sim, "history", "planted::every_planted_bug_is_found_in_nine"),
+    (Tier::Sim, "journal", "repair::a_flip_anywhere_in_a_sealed"),
+    (Tier::Sim, "queue-core", "moves::an_account_that_moves_answers"),
+    (Tier::Sim, "queue-core", "rules::sequences_2"),
+    (Tier::Sim, "queue-core", "rules::sequences_3"),
+    (Tier::Sim, "queue-core", "rules::sequences_4"),
+    (Tier::Sim, "topics", "filter_oracle::"),
 ];
 
 /// The tests of `compat` that use an SDK, Python or Node.js, as patterns for the beginning of their names.

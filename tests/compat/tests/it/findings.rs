@@ -147,7 +147,7 @@ fn dead_letters_quarantined_jobs_and_a_failing_webhook_are_found() -> Result<()>
     let endpoint = TcpListener::bind("127.0.0.1:0")?;
     let url = format!("http://{}/hook", endpoint.local_addr()?);
     thread::spawn(move || endpoint.incoming().for_each(drop));
-    let authorization = job_api::basic(&Signer::new("any", "any"));
+    let authorization = harness::rest::basic(&Signer::new("any", "any"));
     let headers = [
         ("authorization", &*authorization),
         ("content-type", "application/json"),

@@ -7,7 +7,6 @@ use harness::cluster::{LIMIT, patiently};
 use harness::{Server, Signer, Sqs, wait_for};
 use serde_json::{Value, json};
 
-use crate::job_api;
 use crate::operators::{done, make_key};
 use crate::redis::fleet::{eventually, list};
 
@@ -49,7 +48,7 @@ impl Account {
     /// Makes a request of the REST API that must succeed, such as `PUT /jobs/orders/a`. Only a 503 is retried.
     pub(super) fn rest(&self, instance: &Server, request: &str, body: Value) -> Result<Value> {
         wait_for(request, LIMIT, || {
-            let (status, answer) = job_api::call_as(instance, &self.key, request, &body)?;
+            let (status, answer) = harness::rest::call_as(instance, &self.key, request, &body)?;
             ensure!(matches!(status, 200..300 | 503), "{request}: {status} {answer}");
             Ok((status != 503).then_some(answer))
         })
