@@ -80,6 +80,8 @@ fn find(pages: &[Page], name: &str, section: Option<&str>) -> Result<&'static st
             ));
         }
     };
+    // The pages link each other by their file names.
+    let name = name.trim_end_matches(".md");
     let Some(page) = pages.iter().find(|page| page.name.eq_ignore_ascii_case(name)) else {
         let names = Vec::from_iter(pages.iter().map(|page| page.name));
         return Err(unknown("page", name, &names, "holdfast docs"));
