@@ -30,6 +30,16 @@ fn bound(address: IpAddr) -> io::Result<Socket> {
     socket.bind(&address.into()).map(|()| socket)
 }
 
+/// Reports the test as skipped where the kernel lets only a privileged process filter a TCP socket.
+fn may_filter() -> bool {
+    let attached = kernel::filter(bound(host(0)).unwrap().as_fd(), Some(Rule::default()));
+    let is_denied = attached.is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied);
+    if is_denied {
+        harness::skip("needs root: this kernel forbids socket filters otherwise").unwrap();
+    }
+    !is_denied
+}
+
 struct Port {
     listener: Socket,
     queue: ListenQueue,
@@ -85,6 +95,9 @@ impl Port {
 
 #[test]
 fn an_address_that_floods_waits_until_the_queue_is_short_and_no_other_does() {
+    if !may_filter() {
+        return;
+    }
     let mut port = Port::new(bound(host(0)).unwrap());
     port.flood(1, Entry::AllButBusiest);
     assert!(port.keeps_out(host(0)));
@@ -95,6 +108,9 @@ fn an_address_that_floods_waits_until_the_queue_is_short_and_no_other_does() {
 
 #[test]
 fn a_flood_from_ever_new_addresses_leaves_room_for_known_ones() {
+    if !may_filter() {
+        return;
+    }
     let mut port = Port::new(bound(host(0)).unwrap());
     port.flood(KNOWN, Entry::MostlyKnown);
     assert!(port.keeps_out(host(UNKNOWN)) && port.lets_in(host(KNOWN)));
@@ -104,6 +120,9 @@ fn a_flood_from_ever_new_addresses_leaves_room_for_known_ones() {
 
 #[test]
 fn the_longest_filter_knows_both_families() {
+    if !may_filter() {
+        return;
+    }
     for address in ["127.0.0.1", "::ffff:127.0.0.1", "::1"].map(|text| text.parse::<IpAddr>().unwrap()) {
         let port = match bound(address) {
             // Some containers have no IPv6.
@@ -140,6 +159,9 @@ fn the_longest_filter_knows_both_families() {
 
 #[test]
 fn a_filter_drops_more_than_syns_but_nothing_of_an_accepted_connection() {
+    if !may_filter() {
+        return;
+    }
     let mut port = Port::new(bound(host(0)).unwrap());
     port.listener.set_nonblocking(false).unwrap();
     let mut client = port.connect(host(1), Duration::from_secs(10)).unwrap();

@@ -160,7 +160,7 @@ mod tests {
             ("postgres://db/shop?password=a&hunter2=b", false),
             ("host=db password=a hunter2", false),
             ("host=db password='hunter2", false),
-            ("host=db password=hunter2", true),
+            ("host=db user=app password=hunter2", true),
             ("mysql://app:hunter2@db/shop", false),
             ("sqlite:", false),
         ] {

@@ -18,11 +18,16 @@ pub(super) enum Tier {
 
 /// Tests that a suite takes out of the first tier's packages: the package, and the beginning of their names.
 #[rustfmt::skip]
-pub(super) const DEFERRED: [(Tier, &str, &str); 16] = [
+pub(super) const DEFERRED: [(Tier, &str, &str); 20] = [
     (Tier::Sim, "journal-redis", "simulation::"),
     (Tier::Server, "smoke", "jobs::pass_over_redis"),
     (Tier::Server, "smoke", "releases::redis::"),
     (Tier::Clients, "xtask", "test::linters::"),
+    // Some kernels let only root attach a socket filter.
+    (Tier::Server, "listen-queue", "tests::a_filter_drops_more"),
+    (Tier::Server, "listen-queue", "tests::a_flood_from_ever_new"),
+    (Tier::Server, "listen-queue", "tests::an_address_that_floods_waits"),
+    (Tier::Server, "listen-queue", "tests::the_longest_filter"),
     // Long seeded runs. `cargo test` runs one executable at a time, so each would leave the other cores idle.
     (Tier::Sim, "auth", "mutations::a_changed_bit_is_refused"),
     (Tier::Sim, "broker", "conservation::random_clients_lose"),
