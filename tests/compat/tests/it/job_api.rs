@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use harness::cluster::{LIMIT, Trio};
-use harness::rest::{basic, call_as};
+use harness::rest::call_as;
 use harness::{Server, Signer, wait_for};
 use serde_json::{Value, json};
 

@@ -79,7 +79,7 @@ fn every_listed_page_and_every_runbook_is_printed() -> Result<()> {
             "{line}"
         );
     }
-    for runbook in printed("docs runbooks")?.split("\n## ").skip(1) {
+    for runbook in printed("docs runbooks.md")?.split("\n## ").skip(1) {
         let anchor = runbook
             .lines()
             .next()
