@@ -180,9 +180,16 @@ fn the_compose_file_for_redis_runs_instances_that_share_partitions() -> Result<(
         return Ok(());
     };
     // No registry is in reach, so the image is made of the tests' own Redis and its libraries.
+    // Where the system lacks some of those, the program is a script that loads them (`xtask/src/clients.rs`).
     podman.shell(&format!(
-        "install -D '{}' root/usr/bin/redis-server
-        cp --parents --dereference $(ldd root/usr/bin/redis-server | grep -o '/[^ ]*') root
+        "server='{}'
+        unpacked=${{server%/usr/bin/*}}
+        if [ -d \"$unpacked/wrapped\" ]; then
+            server=$unpacked/wrapped/redis-server
+            install -D -t root/usr/lib \"$unpacked\"/usr/lib/*/*.so.*
+        fi
+        install -D \"$server\" root/usr/bin/redis-server
+        cp --parents --dereference $(LD_LIBRARY_PATH=root/usr/lib ldd root/usr/bin/redis-server | grep -o '\\s/[^ ]*') root
         tar -C root -cf redis.tar .
         podman import redis.tar docker.io/library/redis:7.2",
         Flavor::Redis.program()?.display()
