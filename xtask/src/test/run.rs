@@ -2,6 +2,7 @@
 //!
 //! All steps run even when one fails, so that one run tells everything; only what cannot work is left out.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -225,7 +226,8 @@ impl Run {
         }
         let failed = self.failed.join(", ");
         ensure!(failed.is_empty(), "xtask test: failed: {failed} (after {took})");
-        match skips.len() {
+        // A test can lack several tools.
+        match BTreeSet::from_iter(skips.iter().map(|(test, _)| test)).len() {
             0 => eprintln!("xtask test: passed in {took}"),
             count => eprintln!("xtask test: passed in {took}, but {count} tests were skipped"),
         }
