@@ -37,6 +37,13 @@ pub(crate) fn poll<T>(
     }
 }
 
+/// Repeats a costly check of several servers until it passes. If it never does, returns its last error.
+pub(crate) fn retry<T>(what: &str, mut check: impl FnMut() -> Result<T>) -> Result<T> {
+    const LIMIT: Duration = Duration::from_secs(90);
+    const INTERVAL: Duration = Duration::from_millis(50);
+    poll(what, LIMIT, INTERVAL, || Ok(check().ok())).or_else(|late| check().context(late))
+}
+
 /// Waits until `child` has ended, and kills it when `limit` has passed.
 pub fn wait_for_end(child: &mut Child, limit: Duration) -> Result<ExitStatus> {
     let ended = wait_for("the end of a process", limit, || Ok(child.try_wait()?));

@@ -13,10 +13,13 @@ use serde_json::Value;
 
 use crate::needs::installed;
 use crate::port::Port;
-use crate::process::{signal, wait_for};
+use crate::process::{poll, signal, wait_for};
 use crate::scratch::Scratch;
+use crate::zones::Zone;
 
 const LIMIT: Duration = Duration::from_secs(30);
+/// Asking for `INFO` more often would slow a synchronization down.
+const SYNC_INTERVAL: Duration = Duration::from_millis(20);
 /// No persistence unless a test asks for it, and no delay before a replica is synchronized.
 const SETTINGS: &str = "save \"\"\nrepl-diskless-sync-delay 0\nrepl-ping-replica-period 1\n";
 
@@ -45,6 +48,7 @@ pub struct Redis {
     program: PathBuf,
     arguments: Vec<String>,
     child: Child,
+    zone: Zone,
     port: Port,
     home: Scratch,
 }
@@ -62,12 +66,17 @@ impl Redis {
 
     /// Starts the server program at this path and waits until it answers.
     pub fn start_program(program: &Path, arguments: &[&str]) -> Result<Self> {
-        let (home, port) = (Scratch::new("redis")?, Port::reserve()?);
-        let settings = format!("bind 127.0.0.1\nport {}\n{SETTINGS}", port.number());
-        fs::write(home.path().join("redis.conf"), settings)?;
+        Self::start_in(&Zone::LOOPBACK, program, arguments)
+    }
+
+    /// Starts that program in a zone and waits until it answers.
+    pub fn start_in(zone: &Zone, program: &Path, arguments: &[&str]) -> Result<Self> {
+        let port = Port::reserve()?;
+        let home = new_home(zone, &port)?;
         let arguments: Vec<_> = arguments.iter().map(ToString::to_string).collect();
         let mut redis = Self {
-            child: spawn(program, home.path(), &arguments)?,
+            child: zone.within(|| spawn(program, home.path(), &arguments))?,
+            zone: zone.clone(),
             program: program.to_owned(),
             arguments,
             port,
@@ -86,20 +95,24 @@ impl Redis {
 
     /// Makes this server a replica of `primary` and waits until it has caught up. A restart makes it a primary again.
     pub fn follow(&self, primary: &Self) -> Result<()> {
-        self.command(&["REPLICAOF", "127.0.0.1", &primary.port().to_string()])?;
+        self.command(&[
+            "REPLICAOF",
+            &primary.zone.address().to_string(),
+            &primary.port().to_string(),
+        ])?;
         self.catch_up(primary)
     }
 
     /// Waits until this replica has everything that `primary` has now.
     pub fn catch_up(&self, primary: &Self) -> Result<()> {
         let offset = |redis: &Self| anyhow::Ok(redis.info("master_repl_offset")?.parse::<u64>()?);
-        wait_for("the replica to connect", LIMIT, || {
+        poll("the replica to connect", LIMIT, SYNC_INTERVAL, || {
             Ok((self.info("master_link_status")? == "up").then_some(()))
         })?;
         // A message is replicated like a write. Its arrival shows that the stream has started.
         primary.command(&["PUBLISH", "catch-up", ""])?;
         let wanted = offset(primary)?;
-        wait_for("the replica to catch up", LIMIT, || {
+        poll("the replica to catch up", LIMIT, SYNC_INTERVAL, || {
             Ok((offset(self)? >= wanted).then_some(()))
         })
     }
@@ -121,7 +134,22 @@ impl Redis {
 
     /// Returns the address.
     pub fn address(&self) -> SocketAddr {
-        self.port.address()
+        (self.zone.address(), self.port()).into()
+    }
+
+    /// Returns the zone in which it runs.
+    pub fn zone(&self) -> &Zone {
+        &self.zone
+    }
+
+    /// Whether it runs and considers itself a primary.
+    pub fn is_primary(&self) -> bool {
+        self.command(&["ROLE"]).is_ok_and(|role| role[0] == "master")
+    }
+
+    /// Returns what it has logged.
+    pub fn log(&self) -> String {
+        fs::read_to_string(self.directory().join("redis.log")).unwrap_or_default()
     }
 
     /// Returns the URL, without a password.
@@ -184,8 +212,18 @@ impl Redis {
     /// Kills the process if it still runs, starts it on the same port and directory, and waits until it has loaded its data.
     pub fn restart(&mut self) -> Result<()> {
         self.kill()?;
-        self.child = spawn(&self.program, self.home.path(), &self.arguments)?;
+        self.child = self
+            .zone
+            .within(|| spawn(&self.program, self.home.path(), &self.arguments))?;
         self.wait_until_ready()
+    }
+
+    /// Kills the process, and gives its address to an unrelated, empty server with these arguments.
+    pub fn restart_as_new(&mut self, arguments: &[&str]) -> Result<()> {
+        self.kill()?;
+        self.home = new_home(&self.zone, &self.port)?;
+        self.arguments = arguments.iter().map(ToString::to_string).collect();
+        self.restart()
     }
 
     fn wait_until_ready(&mut self) -> Result<()> {
@@ -193,7 +231,7 @@ impl Redis {
             ensure!(self.child.try_wait()?.is_none(), "Redis did not start");
             Ok(self.command(&["PING"]).ok().map(drop))
         });
-        ready.with_context(|| fs::read_to_string(self.directory().join("redis.log")).unwrap_or_default())
+        ready.with_context(|| self.log())
     }
 }
 
@@ -203,6 +241,16 @@ impl Drop for Redis {
             eprintln!("{error:#}");
         }
     }
+}
+
+fn new_home(zone: &Zone, port: &Port) -> Result<Scratch> {
+    let home = Scratch::new("redis")?;
+    let mut settings = format!("bind {}\nport {}\n{SETTINGS}", zone.address(), port.number());
+    if !zone.address().is_loopback() {
+        settings.push_str("protected-mode no\n");
+    }
+    fs::write(home.path().join("redis.conf"), settings)?;
+    Ok(home)
 }
 
 fn spawn(program: &Path, home: &Path, arguments: &[String]) -> Result<Child> {

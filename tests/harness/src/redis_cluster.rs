@@ -1,17 +1,19 @@
-//! A real Redis Cluster for one test: its shards, their failovers, and the migration of hash slots.
+//! A real Redis Cluster for one test: its shards, their failovers, the replacement of nodes, and the migration of hash slots.
 
-use std::path::Path;
-use std::time::Duration;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
 use crate::port::Port;
-use crate::process::wait_for;
+use crate::process::retry;
 use crate::redis::{Flavor, Redis};
+use crate::zones::Zone;
 
-const LIMIT: Duration = Duration::from_secs(60);
+/// Redis gives a manual failover up after five seconds.
+const FAILOVER_AGAIN: Duration = Duration::from_secs(6);
 const SLOTS: usize = 16_384;
-/// Without the second setting, one shard that is away stops all others.
+/// Without the second setting, one shard that is away stops all others. The arguments of a test override these.
 const SETTINGS: &str = "--cluster-enabled yes --cluster-require-full-coverage no --cluster-allow-replica-migration no \
      --cluster-replica-validity-factor 0 --cluster-node-timeout 5000";
 
@@ -20,8 +22,10 @@ const SETTINGS: &str = "--cluster-enabled yes --cluster-require-full-coverage no
 pub struct RedisCluster {
     /// The first primaries, then their replicas in the same order. A node may be killed and restarted.
     pub nodes: Vec<Redis>,
-    shards: usize,
-    _buses: Vec<Port>,
+    /// The shard and the cluster bus port of each node.
+    members: Vec<(usize, Port)>,
+    program: PathBuf,
+    arguments: Vec<String>,
 }
 
 impl RedisCluster {
@@ -32,50 +36,128 @@ impl RedisCluster {
 
     /// Starts such primaries with the server program at this path.
     pub fn start_program(program: &Path, shards: usize, arguments: &[&str]) -> Result<Self> {
-        Self::form(program, shards, shards, arguments)
+        Self::start_in(&[Zone::LOOPBACK], program, shards, 0, arguments)
     }
 
     /// Starts primaries with one replica each.
     pub fn start_with_replicas(shards: usize, arguments: &[&str]) -> Result<Self> {
-        Self::form(&Flavor::Redis.program()?, shards, 2 * shards, arguments)
+        Self::start_in(&[Zone::LOOPBACK], &Flavor::Redis.program()?, shards, 1, arguments)
     }
 
-    fn form(program: &Path, shards: usize, count: usize, arguments: &[&str]) -> Result<Self> {
-        let (mut nodes, mut buses) = (Vec::<Redis>::new(), Vec::new());
-        for position in 0..count {
-            let bus = Port::reserve()?;
-            let settings = format!("{SETTINGS} --cluster-port {}", bus.number());
-            let words = settings.split_whitespace().chain(arguments.iter().copied());
-            let node = Redis::start_program(program, &Vec::from_iter(words))?;
+    /// Starts primaries with `replicas` replicas each. The primary of shard N is in zone N, and its replicas are in the next zones.
+    pub fn start_in(
+        zones: &[Zone],
+        program: &Path,
+        shards: usize,
+        replicas: usize,
+        arguments: &[&str],
+    ) -> Result<Self> {
+        let mut cluster = Self {
+            nodes: Vec::new(),
+            members: Vec::new(),
+            program: program.to_owned(),
+            arguments: arguments.iter().map(ToString::to_string).collect(),
+        };
+        for position in 0..shards * (1 + replicas) {
+            let (shard, copy) = (position % shards, position / shards);
+            cluster.start_node(&zones[(shard + copy) % zones.len()], shard)?;
+            let node = &cluster.nodes[position];
             node.run(&format!("CLUSTER SET-CONFIG-EPOCH {}", position + 1))?;
-            if position < shards {
-                let (first, end) = (position * SLOTS / shards, (position + 1) * SLOTS / shards);
+            if copy == 0 {
+                let (first, end) = (shard * SLOTS / shards, (shard + 1) * SLOTS / shards);
                 node.run(&format!("CLUSTER ADDSLOTSRANGE {first} {}", end - 1))?;
             }
-            // Gossip would take seconds to introduce them.
-            for other in &nodes {
-                other.run(&format!(
-                    "CLUSTER MEET 127.0.0.1 {} {}",
-                    node.port(),
-                    bus.number()
-                ))?;
-            }
-            nodes.push(node);
-            buses.push(bus);
+            cluster.introduce(position)?;
         }
-        for (primary, replica) in nodes.iter().zip(&nodes[shards..]) {
-            let command = format!("CLUSTER REPLICATE {}", id(primary)?);
-            wait_for("a replica to know its primary", LIMIT, || {
-                Ok(replica.run(&command).ok())
-            })?;
+        for replica in shards..cluster.nodes.len() {
+            cluster.replicate(replica, replica % shards)?;
         }
-        let cluster = Self {
-            nodes,
-            shards,
-            _buses: buses,
-        };
         cluster.wait_until_whole()?;
         Ok(cluster)
+    }
+
+    fn start_node(&mut self, zone: &Zone, shard: usize) -> Result<usize> {
+        let bus = Port::reserve()?;
+        let settings = format!("{SETTINGS} --cluster-port {}", bus.number());
+        let words = settings
+            .split_whitespace()
+            .chain(self.arguments.iter().map(String::as_str));
+        self.nodes
+            .push(Redis::start_in(zone, &self.program, &Vec::from_iter(words))?);
+        self.members.push((shard, bus));
+        Ok(self.nodes.len() - 1)
+    }
+
+    /// Tells the earlier nodes of a new one. Gossip would take seconds.
+    fn introduce(&self, node: usize) -> Result<()> {
+        let (address, (_, bus)) = (self.nodes[node].address(), &self.members[node]);
+        let command = format!(
+            "CLUSTER MEET {} {} {}",
+            address.ip(),
+            address.port(),
+            bus.number()
+        );
+        self.nodes[..node]
+            .iter()
+            .try_for_each(|other| other.run(&command))
+    }
+
+    fn replicate(&self, replica: usize, primary: usize) -> Result<()> {
+        let command = format!("CLUSTER REPLICATE {}", id(&self.nodes[primary])?);
+        retry("a replica to know its primary", || {
+            self.nodes[replica].run(&command)
+        })
+    }
+
+    /// Adds a replica to the shard of a node, in that node's zone. Returns its position, the last, once the cluster is whole.
+    pub fn add_replica(&mut self, node: usize) -> Result<usize> {
+        let (zone, primary) = (self.nodes[node].zone().clone(), self.primary(node)?);
+        let replica = self.start_node(&zone, self.members[node].0)?;
+        self.introduce(replica)?;
+        self.replicate(replica, primary)?;
+        self.wait_until_whole()?;
+        Ok(replica)
+    }
+
+    /// Promotes a replica with a command such as `CLUSTER FAILOVER FORCE`, and waits until it is a primary.
+    pub fn promote(&self, replica: usize, command: &str) -> Result<()> {
+        let mut asked: Option<Instant> = None;
+        retry("a replica to be promoted", || {
+            if !self.is_primary(replica) && asked.is_none_or(|at| at.elapsed() > FAILOVER_AGAIN) {
+                self.nodes[replica].run(command)?;
+                asked = Some(Instant::now());
+            }
+            ensure!(self.is_primary(replica), "it is still a replica");
+            Ok(())
+        })
+    }
+
+    /// Kills a replica, makes the others forget it, and returns it. The last node takes its position.
+    pub fn remove(&mut self, node: usize) -> Result<Redis> {
+        let id = id(&self.nodes[node])?;
+        let mut removed = self.nodes.swap_remove(node);
+        removed.kill()?;
+        self.members.swap_remove(node);
+        for other in &self.nodes {
+            retry("a node to be forgotten", || {
+                // From Redis 7.2 on, the nodes tell each other.
+                match text(other, &["CLUSTER", "NODES"])?.contains(&id) {
+                    true => other.run(&format!("CLUSTER FORGET {id}")),
+                    false => Ok(()),
+                }
+            })?;
+        }
+        Ok(removed)
+    }
+
+    /// Gives the position and the role of a node to a new one, without an outage. Returns the old one, which is killed.
+    pub fn replace(&mut self, node: usize) -> Result<Redis> {
+        let new = self.add_replica(node)?;
+        if self.is_primary(node) {
+            self.promote(new, "CLUSTER FAILOVER")?;
+            self.wait_until_whole()?;
+        }
+        self.remove(node)
     }
 
     /// Returns a URL that names every node.
@@ -91,28 +173,43 @@ impl RedisCluster {
         position.with_context(|| format!("{address} is no node of the cluster"))
     }
 
-    /// Returns the position of the other node of the same shard, in a cluster with replicas.
+    /// Returns the positions of the other nodes of the same shard.
+    pub fn peers(&self, node: usize) -> Vec<usize> {
+        let is_peer = |other: &usize| *other != node && self.members[*other].0 == self.members[node].0;
+        (0..self.nodes.len()).filter(is_peer).collect()
+    }
+
+    /// Returns the position of the other node of the same shard, in a cluster with one replica each.
     pub fn partner(&self, node: usize) -> usize {
-        (node + self.shards) % self.nodes.len()
+        self.peers(node)[0]
     }
 
     /// Whether a node runs and is a primary.
     pub fn is_primary(&self, node: usize) -> bool {
-        self.nodes[node].info("role").is_ok_and(|role| role == "master")
+        self.nodes[node].is_primary()
+    }
+
+    /// Returns the position of the only primary in the shard of a node.
+    fn primary(&self, node: usize) -> Result<usize> {
+        let shard = self.peers(node).into_iter().chain([node]);
+        let primaries = Vec::from_iter(shard.filter(|node| self.is_primary(*node)));
+        ensure!(
+            primaries.len() == 1,
+            "the shard of node {node} has the primaries {primaries:?}"
+        );
+        Ok(primaries[0])
     }
 
     /// Waits until all nodes serve and agree on the primaries, and the replicas have caught up.
     pub fn wait_until_whole(&self) -> Result<()> {
-        wait_for("the nodes of the cluster to agree", LIMIT, || {
-            let positions = 0..self.nodes.len();
-            let primaries = Vec::from_iter(positions.filter(|node| self.is_primary(*node)));
-            let mut is_whole = primaries.len() == self.shards;
+        retry("the nodes of the cluster to agree", || {
+            let primaries = (0..self.nodes.len()).map(|node| self.primary(node));
+            let primaries = primaries.collect::<Result<Vec<_>>>()?;
             for node in &self.nodes {
-                // A node that loads its data answers with errors.
-                let known = text(node, &["CLUSTER", "NODES"]).unwrap_or_default();
+                let known = text(node, &["CLUSTER", "NODES"])?;
                 let has = |position: usize| {
                     let address = format!("{}@", self.nodes[position].address());
-                    let role = if primaries.contains(&position) {
+                    let role = if primaries[position] == position {
                         "master"
                     } else {
                         "slave"
@@ -120,17 +217,19 @@ impl RedisCluster {
                     let is_well = |line: &str| line.contains(role) && !line.contains("fail");
                     known.lines().any(|line| line.contains(&address) && is_well(line))
                 };
-                is_whole &= (0..self.nodes.len()).all(has)
-                    && text(node, &["CLUSTER", "INFO"])
-                        .unwrap_or_default()
-                        .contains("cluster_state:ok\r\ncluster_slots_assigned:16384");
+                ensure!((0..self.nodes.len()).all(has), "{known}");
+                let info = text(node, &["CLUSTER", "INFO"])?;
+                ensure!(
+                    info.contains("cluster_state:ok\r\ncluster_slots_assigned:16384"),
+                    "{info}"
+                );
             }
-            Ok(is_whole.then_some(()))
-        })?;
-        for node in (0..self.nodes.len()).filter(|node| !self.is_primary(*node)) {
-            self.nodes[node].catch_up(&self.nodes[self.partner(node)])?;
-        }
-        Ok(())
+            let mut replicas = primaries
+                .into_iter()
+                .enumerate()
+                .filter(|(node, primary)| node != primary);
+            replicas.try_for_each(|(node, primary)| self.nodes[node].catch_up(&self.nodes[primary]))
+        })
     }
 
     /// Moves a hash slot with its keys from one primary to another, a few keys at a time, as `redis-cli --cluster reshard` does.
@@ -140,6 +239,7 @@ impl RedisCluster {
         let (source_id, target_id) = (id(source)?, id(target)?);
         target.run(&format!("CLUSTER SETSLOT {slot} IMPORTING {source_id}"))?;
         source.run(&format!("CLUSTER SETSLOT {slot} MIGRATING {target_id}"))?;
+        let host = target.address().ip().to_string();
         let (port, number) = (target.port().to_string(), slot.to_string());
         loop {
             let keys = source.command(&["CLUSTER", "GETKEYSINSLOT", &number, "3"])?;
@@ -152,7 +252,7 @@ impl RedisCluster {
             if keys.is_empty() {
                 break;
             }
-            let mut words = vec!["MIGRATE", "127.0.0.1", &port, "", "0", "30000", "KEYS"];
+            let mut words = vec!["MIGRATE", &host, &port, "", "0", "30000", "KEYS"];
             words.extend(keys);
             source.command(&words)?;
         }

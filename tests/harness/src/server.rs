@@ -294,6 +294,11 @@ impl Server {
         Ok(())
     }
 
+    /// Replaces the program and its settings from the next start on.
+    pub fn set_launch(&mut self, launch: Launch) {
+        self.launch = launch;
+    }
+
     /// Sets a variable of the environment from the next start on.
     pub fn set_variable(&mut self, name: &str, value: &str) {
         self.launch.variables.push((name.to_owned(), value.to_owned()));
@@ -426,7 +431,10 @@ fn spawn(launch: &Launch, home: &Path) -> Result<(Child, Instant)> {
     let mut command = launch.command(home)?;
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     let spawned_at = Instant::now();
-    Ok((command.spawn().context("cannot start holdfast")?, spawned_at))
+    let child = launch
+        .zone
+        .within(|| command.spawn().context("cannot start holdfast"))?;
+    Ok((child, spawned_at))
 }
 
 fn log_file(home: &Path) -> PathBuf {

@@ -13,3 +13,4 @@ mod toolset;
 
 pub use self::run::run;
 pub(crate) use self::run::{packaging_tools, run_with};
+pub(crate) use self::toolset::network_namespaces;

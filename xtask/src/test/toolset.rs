@@ -54,6 +54,7 @@ const TOOLS: &[Tool] = &[
     ("dpkg", &[Packages], || named("HOLDFAST_TEST_DPKG", system_program("dpkg-deb", "dpkg"))),
     ("man", &[Packages], || system_program("mandb", "man-db").map(|_| Variables::new())),
     ("systemd", &[Packages], || system_program("systemd-analyze", "systemd").map(|_| Variables::new())),
+    ("network namespaces", &[Sim, Server], network_namespaces),
     ("the right to mount", &[Server], mount),
 ];
 
@@ -132,6 +133,21 @@ fn javascript() -> Result<Variables> {
         ("HOLDFAST_TEST_NODE_MODULES", clients::node_modules()?),
         ("HOLDFAST_TEST_NODE", node()),
     ])
+}
+
+/// Returns what the harness needs to put servers into zones.
+pub(crate) fn network_namespaces() -> Result<Variables> {
+    let is_allowed = |script| works(Command::new("unshare").args(["--net", "sh", "-c", script]));
+    ensure!(
+        is_allowed("echo 1 > /proc/sys/net/ipv4/ip_forward"),
+        Missing::new("run as root on Linux")
+    );
+    let ip = system_program("ip", "iproute2")?;
+    ensure!(
+        is_allowed("ip link add type veth && ip rule add blackhole"),
+        Missing::new("use a kernel with veth and policy routing")
+    );
+    Ok(vec![("HOLDFAST_TEST_IP", ip)])
 }
 
 fn mount() -> Result<Variables> {

@@ -8,6 +8,7 @@ use anyhow::{Result, ensure};
 
 use crate::scratch::profile_dir;
 use crate::stream::Trust;
+use crate::zones::Zone;
 
 /// The account of the key in the config file of [`Launch::with_keys`].
 pub const ACCOUNT: &str = "123456789012";
@@ -22,6 +23,7 @@ pub(super) const TOKEN_VARIABLE: &str = "HOLDFAST_ADMIN_TOKEN";
 #[derive(Clone, Debug)]
 pub struct Launch {
     program: Option<PathBuf>,
+    pub(super) zone: Zone,
     pub(super) arguments: Vec<String>,
     pub(super) variables: Vec<(String, String)>,
     with_keys: bool,
@@ -51,6 +53,7 @@ impl Launch {
     pub fn with_keys() -> Self {
         Self {
             program: None,
+            zone: Zone::LOOPBACK,
             arguments: Vec::new(),
             variables: Vec::new(),
             with_keys: true,
@@ -68,6 +71,13 @@ impl Launch {
     pub fn program(mut self, path: &Path) -> Self {
         self.program = Some(path.to_owned());
         self
+    }
+
+    /// Starts the server in a zone, on that zone's address. It needs the operators' token, or `server.open`.
+    #[must_use]
+    pub fn zone(mut self, zone: &Zone) -> Self {
+        self.zone = zone.clone();
+        self.variable("HOLDFAST_BIND", &zone.address().to_string())
     }
 
     /// Makes [`crate::Server::started_in`] precise, and allows a start or a stop the minutes that a deep backlog may take.
@@ -174,8 +184,10 @@ impl Launch {
 }
 
 /// Returns a command of the binary of this build, without settings of whoever runs the tests.
+///
+/// `HOLDFAST_TEST_BINARY` names another binary, to show that a test fails on an earlier version.
 pub fn holdfast() -> Result<Command> {
-    let program = profile_dir()?.join("holdfast");
+    let program = env::var_os("HOLDFAST_TEST_BINARY").map_or(profile_dir()?.join("holdfast"), PathBuf::from);
     ensure!(
         program.is_file(),
         "{} is missing: run `cargo xtask test`",
