@@ -2,6 +2,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -15,7 +16,7 @@ use crate::{NODES, Shared, micros};
 
 /// Longest that a client waits for an answer: longer than a server tries to find a leader.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(8);
-/// Between two calls of one client.
+/// Between two calls of a client that receives.
 const PAUSE: Duration = Duration::from_millis(10);
 /// The longest lease that is asked for, in seconds.
 pub(crate) const LEASE_SECONDS_MAX: u64 = 4;
@@ -79,6 +80,10 @@ pub(crate) const ACCOUNTS: usize = 3;
 const SENT_TO: u64 = 2;
 /// The one with nothing but large messages.
 const LARGE: usize = 6;
+/// Of the senders that stay with one node: a queue of each account, their first number in the history, and the pause between two sends.
+const PINNED_QUEUES: [usize; ACCOUNTS] = [2, 3, 4];
+const PINNED_PROCESSES: u32 = 1_000;
+const PINNED_PAUSE: Duration = Duration::from_millis(200);
 
 impl QueueSpec {
     fn is_fifo(self) -> bool {
@@ -187,7 +192,7 @@ struct Draft {
 }
 
 /// Sends until the run is over.
-pub(crate) fn produce(shared: &Shared, process: u32, seed: u64) {
+pub(crate) fn produce(shared: &Shared, process: u32, rate: u32, seed: u64) {
     let mut client = Client::new(shared, process, seed);
     // At once, so that several large messages wait while nothing is done to the nodes yet.
     let mut large = Rarely::new(&mut client, LARGE_SEND_EVERY, Duration::ZERO);
@@ -201,13 +206,45 @@ pub(crate) fn produce(shared: &Shared, process: u32, seed: u64) {
             let is_large = large.is_due(&mut client);
             client.draft(sent, is_large)
         });
-        client.send(&draft);
+        let node = client.draw_node();
+        client.send(node, &draft);
         last = Some(draft).filter(|draft| draft.group.is_some());
         if policy.is_due(&mut client) {
             client.set_policy();
         }
-        thread::sleep(PAUSE);
+        thread::sleep(Duration::from_secs(1) / rate);
     }
+}
+
+/// Runs `fault` while each account has a sender that stays with each node.
+///
+/// The other clients choose a node for each call, so in a split they spend most of their time waiting on the side that cannot answer.
+pub(crate) fn on_every_side<T>(shared: &Shared, fault: impl FnOnce() -> T) -> T {
+    let is_over = &AtomicBool::new(false);
+    thread::scope(|scope| {
+        let places = (0..NODES).flat_map(|node| PINNED_QUEUES.map(|queue| (node, queue)));
+        for (process, (node, queue)) in (PINNED_PROCESSES..).zip(places) {
+            scope.spawn(move || {
+                let mut client = Client::new(shared, process, 0);
+                while !is_over.load(Ordering::Acquire) {
+                    let name = format!("{process}.{}", shared.now());
+                    let draft = Draft {
+                        queue,
+                        group: QUEUES[queue].is_fifo().then(|| format!("node{node}")),
+                        body: name.clone(),
+                        name,
+                        attribute: String::new(),
+                        trace_header: String::new(),
+                    };
+                    client.send(node, &draft);
+                    thread::sleep(PINNED_PAUSE);
+                }
+            });
+        }
+        let done = fault();
+        is_over.store(true, Ordering::Release);
+        done
+    })
 }
 
 /// Receives, and deletes most of it, until the run is over.
@@ -388,7 +425,7 @@ impl<'a> Client<'a> {
         }
     }
 
-    fn send(&mut self, draft: &Draft) {
+    fn send(&mut self, node: usize, draft: &Draft) {
         let queue = draft.queue;
         let mut input = json!({ "QueueUrl": QUEUES[queue].name, "MessageBody": draft.body });
         let string = |value: &str| json!({ "DataType": "String", "StringValue": value });
@@ -402,7 +439,6 @@ impl<'a> Client<'a> {
             input["MessageGroupId"] = group.as_str().into();
             input["MessageDeduplicationId"] = draft.name.as_str().into();
         }
-        let node = self.draw_node();
         let call = Call::Send {
             queue,
             body: noted(&draft.body, &draft.attribute),

@@ -1,6 +1,5 @@
 //! Carries the calls of a job workload (`history::jobs`) to the nodes over HTTP, and records their replies.
 
-use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::thread;
@@ -9,7 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use harness::{Connection, Random, wait_for};
 use history::job_features::{
-    CHAINED, CONCURRENCY, CONCURRENCY_PER_GROUP, LIMITED, PERIOD_SECONDS, RATE, SCHEDULE, follow_up, tick_of,
+    CHAINED, CONCURRENCY, CONCURRENCY_PER_GROUP, LIMITED, PERIOD_SECONDS, RATE, SCHEDULE, follow_up,
     timeout_seconds,
 };
 use history::jobs::{
@@ -21,7 +20,7 @@ use crate::clients::{PATIENCE, text};
 use crate::nodes::LIMIT;
 use crate::{NODES, Shared};
 
-/// The ticks of the schedule that a run over Redis must show while all dates are right.
+/// The ticks of the schedule that a run over Redis must show.
 pub(crate) const TICKS_MIN: u64 = 5;
 /// The longest pause between two calls of a worker.
 const THINK_MICROS: u64 = 80_000;
@@ -52,16 +51,6 @@ pub(crate) fn configure(shared: &Shared) -> Result<()> {
         })?;
     }
     Ok(())
-}
-
-/// Waits until workers have claimed the jobs of [`TICKS_MIN`] ticks.
-pub(crate) fn wait_for_ticks(shared: &Shared) -> Result<()> {
-    wait_for("the jobs of a schedule", LIMIT, || {
-        let operations = shared.recorder.job_operations();
-        let claimed = operations.iter().flat_map(|operation| operation.reply.claimed());
-        let ticks = BTreeSet::from_iter(claimed.filter_map(|(job, _)| tick_of(&job.id)));
-        Ok((ticks.len() as u64 >= TICKS_MIN).then_some(()))
-    })
 }
 
 /// Submits, works on and replays the jobs of these queues until the run is over.

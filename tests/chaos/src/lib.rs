@@ -2,7 +2,7 @@
 //! then a judge of that history (crate `history`).
 //!
 //! Every link between the nodes passes through a proxy of this process ([`proxy`]), clocks and disks fail by
-//! `HOLDFAST_FAULTS`, processes are killed and suspended by their ids: nothing needs to be root.
+//! `HOLDFAST_FAULTS`, processes are killed and suspended by their ids: only the zones of [`partitions`] need root.
 
 mod clients;
 mod drain;
@@ -10,9 +10,11 @@ mod jobs;
 mod nodes;
 mod partitions;
 mod phases;
+mod plan;
 mod proxy;
 mod redis;
 mod report;
+mod ticks;
 
 use std::sync::Arc;
 use std::sync::Mutex;
@@ -24,6 +26,7 @@ use anyhow::{Context, Result};
 use history::jobs::{FEATURE_QUEUES, PLAIN_QUEUES};
 use history::{Fault, History, Recorder, check};
 
+pub use plan::{Mode, Plan};
 pub use report::Outcome;
 
 use clients::QUEUES;
@@ -39,37 +42,6 @@ const STRAGGLE: Duration = Duration::from_secs(30);
 const CLOCK_ERROR: Duration = Duration::from_millis(2);
 /// How long what was done to the servers goes on after it is over: a link takes two seconds to notice that it is dead.
 const UNREST: Duration = Duration::from_secs(3);
-
-/// Where the three processes keep their log.
-#[derive(Debug, Clone, Copy)]
-pub enum Mode {
-    /// On their own disks, replicated by Raft.
-    Cluster,
-    /// In a Redis, which gets faults too.
-    Redis,
-    /// In several partitions on a Redis Cluster with replicas, between which their accounts move.
-    Partitions,
-}
-
-/// How a run goes.
-#[derive(Debug, Clone, Copy)]
-pub struct Plan {
-    /// What is tested.
-    pub mode: Mode,
-    /// What is drawn by chance is drawn from this.
-    pub seed: u64,
-    /// Phases are gone through until so much time has passed, each at least once.
-    pub time: Duration,
-    /// Clients that send; as many receive, and as many work on jobs.
-    pub clients: u32,
-}
-
-impl Plan {
-    /// Whether a run that began then has used half of its time.
-    pub(crate) fn is_half_over(&self, began: Instant) -> bool {
-        began.elapsed() >= self.time / 2
-    }
-}
 
 /// What all threads of a run share.
 pub(crate) struct Shared {
@@ -124,10 +96,10 @@ impl Shared {
 }
 
 /// Runs it, and judges what clients saw. An error is one of the harness, or a node that did not come back.
-pub fn run(plan: Plan) -> Result<Outcome> {
+pub fn run(plan: &Plan) -> Result<Outcome> {
     let shared = Arc::new(Shared {
         recorder: Recorder::default(),
-        has_accounts: matches!(plan.mode, Mode::Partitions),
+        has_accounts: plan.mode.has_partitions(),
         directory: Mutex::new([None; NODES]),
         network: Arc::default(),
         began: Instant::now(),
@@ -137,12 +109,12 @@ pub fn run(plan: Plan) -> Result<Outcome> {
     match plan.mode {
         Mode::Cluster => run_cluster(&shared, plan),
         Mode::Redis => run_over_redis(&shared, plan),
-        Mode::Partitions => run_with_partitions(&shared, plan),
+        Mode::Partitions | Mode::Sentinel => run_with_partitions(&shared, plan),
     }
 }
 
-fn run_cluster(shared: &Arc<Shared>, plan: Plan) -> Result<Outcome> {
-    let nodes = Nodes::form(shared, plan.seed)?;
+fn run_cluster(shared: &Arc<Shared>, plan: &Plan) -> Result<Outcome> {
+    let nodes = Nodes::form(shared, plan)?;
     let (mut nodes, broken) = with_clients(shared, plan, || phases::run(nodes, shared, plan))?;
     let drained = broken.and_then(|()| {
         shared.network.heal();
@@ -153,40 +125,54 @@ fn run_cluster(shared: &Arc<Shared>, plan: Plan) -> Result<Outcome> {
     Ok(judge(shared, plan, &nodes, drained, &phases::REQUIRED))
 }
 
-fn run_over_redis(shared: &Arc<Shared>, plan: Plan) -> Result<Outcome> {
-    let mut deployment = redis::Deployment::start(shared, plan.seed)?;
+fn run_over_redis(shared: &Arc<Shared>, plan: &Plan) -> Result<Outcome> {
+    let mut deployment = redis::Deployment::start(shared, plan)?;
     let played = with_clients(shared, plan, || redis::run(&mut deployment, shared, plan))?;
-    let effects = played.as_ref().cloned().unwrap_or_default();
-    let drained = played.and_then(|_| drain_all(shared, plan));
-    let outcome = judge(shared, plan, &deployment.nodes, drained, &redis::required());
-    Ok(Outcome {
-        effects,
-        error: outcome.error.or(redis::check_logs(&deployment.nodes).err()),
-        ..outcome
-    })
+    Ok(judge_instances(
+        shared,
+        plan,
+        &deployment.nodes,
+        played,
+        &redis::required(),
+    ))
 }
 
-fn run_with_partitions(shared: &Arc<Shared>, plan: Plan) -> Result<Outcome> {
-    let mut deployment = partitions::Deployment::start(shared, plan.seed)?;
-    let played = with_clients(shared, plan, || partitions::run(&mut deployment, shared, plan))?;
+fn run_with_partitions(shared: &Arc<Shared>, plan: &Plan) -> Result<Outcome> {
+    let round = partitions::Round::of(plan)?;
+    let mut deployment = partitions::Deployment::start(shared, plan)?;
+    let played = with_clients(shared, plan, || round.play(&mut deployment, shared, plan))?;
+    let mut outcome = judge_instances(shared, plan, &deployment.nodes, played, &round.required());
+    outcome.logs.extend(deployment.redis_logs());
+    Ok(outcome)
+}
+
+/// Ends a run over Redis. Besides the history, the logs of the instances and the dates of the ticks must be right.
+fn judge_instances(
+    shared: &Shared,
+    plan: &Plan,
+    nodes: &Nodes,
+    played: Result<Vec<(&'static str, u64)>>,
+    required: &[(&str, u64)],
+) -> Outcome {
     let effects = played.as_ref().cloned().unwrap_or_default();
     let drained = played.and_then(|_| drain_all(shared, plan));
-    let outcome = judge(shared, plan, &deployment.nodes, drained, &partitions::required());
-    Ok(Outcome {
+    let outcome = judge(shared, plan, nodes, drained, required);
+    let checked = redis::check_logs(nodes).and_then(|()| ticks::check(&outcome.history, shared.began));
+    Outcome {
         effects,
-        error: outcome.error.or(redis::check_logs(&deployment.nodes).err()),
+        error: outcome.error.or(checked.err()),
         ..outcome
-    })
+    }
 }
 
 /// Keeps the clients working while `faults` runs.
-fn with_clients<T>(shared: &Shared, plan: Plan, faults: impl FnOnce() -> T) -> Result<T> {
+fn with_clients<T>(shared: &Shared, plan: &Plan, faults: impl FnOnce() -> T) -> Result<T> {
     clients::create_queues(shared)?;
     jobs::configure(shared)?;
     Ok(thread::scope(|scope| {
         for number in 0..plan.clients {
             let seed = plan.seed.wrapping_mul(1_000).wrapping_add(u64::from(number) * 2);
-            scope.spawn(move || clients::produce(shared, 2 * number, seed));
+            scope.spawn(move || clients::produce(shared, 2 * number, plan.rate, seed));
             scope.spawn(move || clients::consume(shared, 2 * number + 1, seed + 1));
             scope.spawn(move || jobs::work(shared, 2 * plan.clients + number, PLAIN_QUEUES, !seed));
         }
@@ -204,7 +190,7 @@ fn with_clients<T>(shared: &Shared, plan: Plan, faults: impl FnOnce() -> T) -> R
 }
 
 /// Empties the queues and finishes the jobs. Returns when it began.
-fn drain_all(shared: &Shared, plan: Plan) -> Result<u64> {
+fn drain_all(shared: &Shared, plan: &Plan) -> Result<u64> {
     let from = shared.now();
     thread::scope(|scope| {
         let jobs = scope.spawn(|| jobs::drain(shared, 3 * plan.clients + 1));
@@ -216,7 +202,7 @@ fn drain_all(shared: &Shared, plan: Plan) -> Result<u64> {
 
 fn judge(
     shared: &Shared,
-    plan: Plan,
+    plan: &Plan,
     nodes: &Nodes,
     drained: Result<u64>,
     required: &[(&str, u64)],
@@ -236,9 +222,11 @@ fn judge(
         clock_error_micros: micros(CLOCK_ERROR),
     };
     let report = check(&history, required);
-    let logs = (0..NODES).map(|node| nodes.log(node)).collect();
+    let logs = (0..NODES)
+        .map(|node| (format!("node-{node}"), nodes.log(node)))
+        .collect();
     Outcome {
-        plan,
+        plan: plan.clone(),
         history,
         report,
         error,

@@ -8,17 +8,18 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
-use harness::{Launch, Random, Scratch, Server, wait_for};
+use harness::{Launch, Random, Scratch, Server, Zone, wait_for};
 use serde_json::Value;
 
-use crate::jobs::wait_for_ticks;
 use crate::proxy::Directory;
-use crate::{NODES, Shared};
+use crate::{Mode, NODES, Plan, Shared};
 
 /// Longest that anything may take on a busy machine.
 pub(crate) const LIMIT: Duration = Duration::from_secs(60);
 /// How far a date may be wrong: queues keep messages for a shorter time.
 const DATE_OFF_MILLIS: u64 = 20 * 24 * 3_600 * 1_000;
+/// The places of nodes that are not in zones.
+pub(crate) static LOOPBACK: [Zone; NODES] = [Zone::LOOPBACK; NODES];
 const SECRET: &str = "a secret of the chaos that is long enough";
 /// Variables, each with a value that makes snapshots and new segments frequent, and with its default.
 const FILE_SIZES: [(&str, &str, &str); 2] = [
@@ -33,14 +34,14 @@ pub(crate) struct Nodes {
     home: Scratch,
     /// How far the time of day of each is wrong, in milliseconds.
     dates: [i64; NODES],
-    /// Whether each start has another wrong date.
-    starts_at_any_date: bool,
+    /// Over Redis: whether the clock of each is fast (1), slow (-1) or right.
+    clock_signs: Option<[i64; NODES]>,
     random: Random,
     shared: Arc<Shared>,
 }
 
-/// Returns the addresses on which nodes listen, and those of their proxies: of this process, on the loopback network.
-fn addresses() -> [(SocketAddr, SocketAddr); NODES] {
+/// Returns the addresses on which nodes listen, and those of their proxies. On the loopback network, each process has its own.
+fn addresses(zones: &[Zone]) -> [(SocketAddr, SocketAddr); NODES] {
     // Proxies keep listening until the process ends, so each run takes another port.
     static PORT: AtomicU16 = AtomicU16::new(7901);
     let port = PORT.fetch_add(1, Ordering::Relaxed);
@@ -48,64 +49,78 @@ fn addresses() -> [(SocketAddr, SocketAddr); NODES] {
     let (high, low) = (u8::try_from(pid / 250 % 250 + 1), u8::try_from(pid % 250));
     let (high, low) = (high.unwrap_or(1), low.unwrap_or(1));
     let at = |last: u8| SocketAddr::from(([127, high, low, last], port));
-    [(at(201), at(211)), (at(202), at(212)), (at(203), at(213))]
+    [0_u8, 1, 2].map(|node| match zones[usize::from(node)].address() {
+        address if address.is_loopback() => (at(201 + node), at(211 + node)),
+        address => ((address, port).into(), (address, port + 1).into()),
+    })
 }
 
 impl Nodes {
     /// Starts three nodes, which form a cluster.
-    pub(crate) fn form(shared: &Arc<Shared>, seed: u64) -> Result<Self> {
-        let nodes = Self::start(shared, seed, |_, launch, seeds| {
+    pub(crate) fn form(shared: &Arc<Shared>, plan: &Plan) -> Result<Self> {
+        Self::start(shared, plan, &LOOPBACK, |_, launch, seeds| {
             Ok(launch
                 .variable("HOLDFAST_CLUSTER_SEEDS", seeds)
                 .variable("HOLDFAST_CLUSTER_SECRET", SECRET))
-        })?;
-        Ok(Self {
-            starts_at_any_date: true,
-            ..nodes
         })
     }
 
-    /// Starts three processes. `configure` gets the number of each, its settings so far, and the addresses of all.
+    /// Starts a process in each of three zones. `configure` gets the number of each, its settings so far, and the addresses of all.
     pub(crate) fn start(
         shared: &Arc<Shared>,
-        seed: u64,
+        plan: &Plan,
+        zones: &[Zone],
         configure: impl Fn(usize, Launch, &str) -> Result<Launch>,
     ) -> Result<Self> {
-        let home = Scratch::new("chaos")?;
-        let addresses = addresses();
+        let mut signs = [1, -1, 0];
+        signs.rotate_left((plan.seed % NODES as u64) as usize);
+        let mut nodes = Self {
+            servers: Vec::new(),
+            home: Scratch::new("chaos")?,
+            dates: [0; NODES],
+            clock_signs: (plan.mode != Mode::Cluster).then_some(signs),
+            random: Random::new(plan.seed),
+            shared: Arc::clone(shared),
+        };
+        let addresses = addresses(zones);
         let seeds = addresses.map(|(_, proxy)| proxy.to_string()).join(",");
-        let mut servers = Vec::new();
         for (node, (listen, proxy)) in addresses.into_iter().enumerate() {
-            shared.network.proxy(node, proxy, listen)?;
+            // The proxy is in the zone of its node, so that a split cuts the links between instances too.
+            zones[node].within(|| shared.network.proxy(node, proxy, listen))?;
             let mut launch = Launch::dev()
+                .zone(&zones[node])
+                .variable("HOLDFAST_OPEN", "true")
                 .variable("HOLDFAST_CLUSTER_LISTEN", &listen.to_string())
                 .variable("HOLDFAST_CLUSTER_ADVERTISE", &proxy.to_string())
-                .variable("HOLDFAST_FAULTS", &faults_file(&home, node));
+                .variable("HOLDFAST_FAULTS", &faults_file(&nodes.home, node));
             for (name, small, _) in FILE_SIZES {
                 launch = launch.variable(name, small);
             }
-            servers.push(Server::start_unready(configure(node, launch, &seeds)?)?);
+            if let Some(binary) = &plan.binary {
+                launch = launch.program(binary);
+            }
+            if nodes.clock_signs.is_some() {
+                nodes.draw_date(node)?;
+            }
+            nodes
+                .servers
+                .push(Server::start_unready(configure(node, launch, &seeds)?)?);
         }
-        let mut nodes = Self {
-            servers,
-            home,
-            dates: [0; NODES],
-            starts_at_any_date: false,
-            random: Random::new(seed),
-            shared: Arc::clone(shared),
-        };
-        for node in 0..NODES {
-            nodes.is_back(node)?;
-        }
+        (0..NODES).try_for_each(|node| nodes.is_back(node))?;
         Ok(nodes)
+    }
+
+    /// Sets a variable from the next start of each node on.
+    pub(crate) fn set_variable(&mut self, name: &str, value: &str) {
+        for server in &mut self.servers {
+            server.set_variable(name, value);
+        }
     }
 
     /// Chooses small or default sizes of snapshots and segments, from the next start of each node on.
     pub(crate) fn use_small_files(&mut self, is_small: bool) {
-        for server in &mut self.servers {
-            for (name, small, default) in FILE_SIZES {
-                server.set_variable(name, if is_small { small } else { default });
-            }
+        for (name, small, default) in FILE_SIZES {
+            self.set_variable(name, if is_small { small } else { default });
         }
     }
 
@@ -134,6 +149,11 @@ impl Nodes {
             .with_context(|| self.servers[node].log_tail())?;
         self.list(node, Some(self.servers[node].sqs_address()));
         Ok(())
+    }
+
+    /// Waits until a node listens, whether or not it can serve.
+    pub(crate) fn wait_until_it_listens(&mut self, node: usize) -> Result<()> {
+        self.servers[node].wait_until_it_listens()
     }
 
     /// Returns the node that leads.
@@ -175,23 +195,20 @@ impl Nodes {
 
     /// The same, without waiting until it can serve.
     pub(crate) fn restart_unready(&mut self, node: usize) -> Result<()> {
-        match self.starts_at_any_date {
-            true => self.set_any_date(node)?,
-            false => self.fail(node, "")?,
-        }
+        self.draw_date(node)?;
         self.servers[node].restart_unready()
     }
 
-    /// Gives each later start another wrong date, and records that as a fault of the clocks.
+    /// Chooses the date of a node that is about to start.
     ///
-    /// A schedule that passes between such clocks leaves ticks out, as its guide says. So only before this can the history show that a
-    /// change of owner loses no tick.
-    pub(crate) fn start_at_any_date(&mut self) -> Result<()> {
-        if std::mem::replace(&mut self.starts_at_any_date, true) {
-            return Ok(());
-        }
-        wait_for_ticks(&self.shared)?;
-        self.shared.fault("clocks wrong after a start", None, || Ok(()))
+    /// Instances go by the median of their clocks and that of Redis. One is always fast and one slow, by seconds or by days, so that the
+    /// median of any that reach each other is right. No fault is recorded, and so rule J7 judges the whole run.
+    fn draw_date(&mut self, node: usize) -> Result<()> {
+        let Some(signs) = self.clock_signs else {
+            return self.set_any_date(node);
+        };
+        self.dates[node] = signs[node] * (DATE_OFF_MILLIS >> self.random.below(18)).cast_signed();
+        self.fail(node, "")
     }
 
     /// Waits until all nodes can serve and have a vote: a further one that loses its disk would be one too many.

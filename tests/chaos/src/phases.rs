@@ -83,7 +83,7 @@ const PHASES: [(&str, Phase); 12] = [
 ];
 
 /// Goes through the phases until the time is over, each at least once. Returns the nodes as they are then.
-pub(crate) fn run(nodes: Nodes, shared: &Arc<Shared>, plan: Plan) -> (Nodes, Result<()>) {
+pub(crate) fn run(nodes: Nodes, shared: &Arc<Shared>, plan: &Plan) -> (Nodes, Result<()>) {
     let mut run = Run {
         nodes,
         shared: Arc::clone(shared),

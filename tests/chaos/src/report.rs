@@ -1,5 +1,6 @@
 //! What a run found, for people, and what is kept of one that failed.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::fs;
 use std::path::Path;
@@ -24,8 +25,8 @@ pub struct Outcome {
     pub effects: Vec<(&'static str, u64)>,
     /// Why it ended before its time.
     pub error: Option<Error>,
-    /// What each node wrote to its log.
-    pub logs: Vec<Vec<u8>>,
+    /// The name and the log of each process.
+    pub logs: Vec<(String, Vec<u8>)>,
 }
 
 impl Outcome {
@@ -56,8 +57,8 @@ impl Outcome {
         fs::create_dir_all(folder)?;
         fs::write(folder.join("history.json"), serde_json::to_vec(&self.history)?)?;
         fs::write(folder.join("report.txt"), self.to_string())?;
-        for (node, log) in self.logs.iter().enumerate() {
-            fs::write(folder.join(format!("node-{node}.log")), log)?;
+        for (name, log) in &self.logs {
+            fs::write(folder.join(format!("{name}.log")), log)?;
         }
         Ok(())
     }
@@ -76,7 +77,7 @@ impl fmt::Display for Outcome {
         }
         let timed: &[&str] = match self.plan.mode {
             Mode::Cluster => &[KILLED, HANDED_OVER],
-            Mode::Redis | Mode::Partitions => &[],
+            Mode::Redis | Mode::Partitions | Mode::Sentinel => &[],
         };
         for name in timed {
             let seconds: Vec<_> = self
@@ -88,6 +89,14 @@ impl fmt::Display for Outcome {
         }
         if let Some(error) = &self.error {
             writeln!(f, "ended before its time: {error:#}")?;
+        }
+        if let Verdict::Fail(violations) = &self.report.verdict {
+            // The report lists only the first ones.
+            let mut counts = BTreeMap::<_, usize>::new();
+            for violation in violations {
+                *counts.entry(violation.rule).or_default() += 1;
+            }
+            writeln!(f, "violations by rule: {counts:?}")?;
         }
         write!(f, "{}", self.report)
     }

@@ -185,10 +185,10 @@ impl RedisSentinel {
 
 /// Whether a flat list of names and values has all these fields.
 fn has(row: &Value, fields: &[(&str, &str)]) -> bool {
-    let words = row.as_array().map_or(&[][..], Vec::as_slice);
-    fields.iter().all(|(name, value)| {
-        words
-            .chunks_exact(2)
-            .any(|pair| pair[0] == *name && pair[1] == *value)
-    })
+    let words = row.as_array().into_iter().flatten().filter_map(Value::as_str);
+    // This flag is what another Sentinel last said of the primary. It can stay long after a failover.
+    let words = Vec::from_iter(words.map(|word| word.trim_end_matches(",master_down")));
+    fields
+        .iter()
+        .all(|(name, value)| words.chunks_exact(2).any(|pair| pair == [*name, *value]))
 }

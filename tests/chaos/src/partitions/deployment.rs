@@ -1,89 +1,128 @@
-//! The instances and their Redis Cluster: where each account is, and what can be done to its partition.
+//! The instances and their Redis servers: where each account is, and what can be done to its partition.
 
 use std::sync::Arc;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use harness::{RedisCluster, wait_for};
+use harness::{RedisCluster, RedisGroup, RedisSentinel, Zones, wait_for};
 use serde_json::{Value, json};
 
 use crate::clients::{ACCOUNTS, account_number};
-use crate::nodes::{LIMIT, Nodes};
+use crate::nodes::{LIMIT, LOOPBACK, Nodes};
 use crate::redis::until;
-use crate::{NODES, Shared};
+use crate::{Mode, NODES, Plan, Shared};
 
 /// The fewest with which the others can elect a new primary.
 const SHARDS: usize = 3;
 /// The last two speed up a full synchronization, which copies hundreds of megabytes late in a long run.
 const SETTINGS: [&str; 4] = ["--rdbcompression", "no", "--repl-diskless-load", "swapdb"];
-/// Redis gives a manual failover up after five seconds.
-const FAILOVER_AGAIN: Duration = Duration::from_secs(6);
+pub(super) const URL_VARIABLE: &str = "HOLDFAST_REDIS_URL";
 /// A queue of each account that the history does not know. It shows that the account is served.
 const PROBE: &str = "probe";
 const POLL: Duration = Duration::from_millis(20);
 /// Late in a long run, an account has hundreds of megabytes to copy.
 const MOVE_LIMIT: Duration = Duration::from_secs(300);
 
-/// Three instances, and a cluster without persistence.
+/// Three instances, and Redis servers without persistence. Instance N is in zone N.
 pub(crate) struct Deployment {
     pub(crate) nodes: Nodes,
-    pub(super) cluster: RedisCluster,
-    /// An instance that must not be asked, because it would not answer.
-    pub(super) suspended: Option<usize>,
+    pub(super) redis: RedisGroup,
+    /// An instance that must not be asked, because it is suspended or cut off.
+    pub(super) away: Option<usize>,
+    /// None on a machine that cannot create them.
+    zones: Option<Zones>,
 }
 
 impl Deployment {
     /// Starts them with one partition for each account.
-    pub(crate) fn start(shared: &Arc<Shared>, seed: u64) -> Result<Self> {
-        let cluster = RedisCluster::start_with_replicas(SHARDS, &SETTINGS)?;
-        let nodes = Nodes::start(shared, seed, |_, launch, _| {
+    pub(crate) fn start(shared: &Arc<Shared>, plan: &Plan) -> Result<Self> {
+        let zones = Zones::are_available().then(Zones::enter).transpose()?;
+        let (places, program) = (
+            zones.as_ref().map_or(&LOOPBACK[..], Zones::all),
+            plan.flavor.program()?,
+        );
+        let redis = if plan.mode == Mode::Sentinel {
+            RedisGroup::Sentinel(RedisSentinel::start_in(places, &program, 2, &SETTINGS)?)
+        } else {
+            RedisGroup::Cluster(RedisCluster::start_in(places, &program, SHARDS, 1, &SETTINGS)?)
+        };
+        let nodes = Nodes::start(shared, plan, places, |_, launch, _| {
             Ok(launch
-                .variable("HOLDFAST_REDIS_URL", &cluster.url())
+                .variable(URL_VARIABLE, &redis.url())
                 .variable("HOLDFAST_REDIS_TIMEOUT", "2s")
                 .variable("HOLDFAST_LEADER_TTL", "1s")
                 .variable("HOLDFAST_LEADER_INTERVAL", "250ms"))
         })?;
-        nodes.server(0).add_partitions(ACCOUNTS - 1)?;
         let deployment = Self {
             nodes,
-            cluster,
-            suspended: None,
+            redis,
+            away: None,
+            zones,
         };
+        deployment.grow(0, ACCOUNTS)?;
         for account in 0..ACCOUNTS {
             deployment.call(0, account, "CreateQueue", &json!({ "QueueName": PROBE }))?;
         }
         Ok(deployment)
     }
 
-    /// Waits until the cluster is whole, and every account is served through every instance.
+    /// Adds partitions through an instance until there are so many. On a busy machine, a lease can end during the call.
+    pub(super) fn grow(&self, node: usize, count: usize) -> Result<()> {
+        until("partitions to be added", || {
+            let missing = count.saturating_sub(self.partitions()?);
+            if missing == 0 {
+                return Ok(true);
+            }
+            let (status, answer) =
+                self.nodes
+                    .server(node)
+                    .operate("POST", "/partitions", &json!({ "count": missing }))?;
+            ensure!(matches!(status, 200..300 | 409 | 503), "{status} {answer}");
+            Ok(status < 300)
+        })
+    }
+
+    /// Waits until Redis is whole, and every account is served through every instance.
     pub(super) fn settle(&mut self) -> Result<()> {
-        self.cluster.wait_until_whole()?;
+        self.redis.wait_until_whole()?;
         (0..NODES).try_for_each(|node| self.nodes.is_back(node))?;
         self.wait_until_served()
     }
 
     /// Waits until every account is served through every instance that runs.
     pub(super) fn wait_until_served(&self) -> Result<()> {
-        let input = json!({ "QueueUrl": PROBE, "MessageBody": "served" });
         for node in self.answering() {
-            (0..ACCOUNTS).try_for_each(|account| self.call(node, account, "SendMessage", &input))?;
+            (0..ACCOUNTS).try_for_each(|account| self.probe(node, account))?;
         }
         Ok(())
     }
 
+    /// Waits until an instance has acknowledged a message of an account.
+    pub(super) fn probe(&self, node: usize, account: usize) -> Result<()> {
+        self.call(
+            node,
+            account,
+            "SendMessage",
+            &json!({ "QueueUrl": PROBE, "MessageBody": "served" }),
+        )
+    }
+
     fn answering(&self) -> impl Iterator<Item = usize> {
-        self.nodes.listed().filter(|node| Some(*node) != self.suspended)
+        self.nodes.listed().filter(|node| Some(*node) != self.away)
     }
 
     /// Calls an SQS action in the name of an account, until the answer is no 503.
     fn call(&self, node: usize, account: usize, action: &str, input: &Value) -> Result<()> {
         let path = format!("/tenants/{}/sqs/{action}", account_number(account));
-        until(&format!("{path} through instance {node}"), || {
+        let mut last = Value::Null;
+        let called = until(&format!("{path} through instance {node}"), || {
             let (status, answer) = self.nodes.server(node).operate("POST", &path, input)?;
-            ensure!(matches!(status, 200 | 503), "{path}: {status} {answer}");
+            last = answer;
+            ensure!(matches!(status, 200 | 503), "{path}: {status}");
             Ok(status == 200)
-        })
+        });
+        called.with_context(|| format!("the last answer was {last}"))
     }
 
     /// Calls the admin API of an instance that runs.
@@ -143,33 +182,50 @@ impl Deployment {
         })
     }
 
-    /// Returns the node of the cluster that is the primary of a partition.
+    /// Returns the server that is the primary of a partition.
     pub(super) fn primary(&self, partition: usize) -> Result<usize> {
         self.look("/partitions", |answer| {
-            let node = self
-                .cluster
-                .position(answer["partitions"][partition]["shard"].as_str()?);
-            node.ok().filter(|node| self.cluster.is_primary(*node))
+            let shard = answer["partitions"][partition]["shard"].as_str()?;
+            let mut servers = self.redis.servers().iter();
+            servers.position(|server| server.address().to_string() == shard && server.is_primary())
         })
     }
 
-    /// Makes the replica of this node the primary, by the command if there is one, or else by the cluster's own election.
-    pub(super) fn fail_over(&self, primary: usize, command: Option<&str>) -> Result<()> {
-        let replica = self.cluster.partner(primary);
-        let mut asked: Option<Instant> = None;
-        until("the replica to be promoted", || {
-            if let Some(command) = command.filter(|_| asked.is_none_or(|at| at.elapsed() > FAILOVER_AGAIN)) {
-                // It is refused if the cluster has been quicker.
-                self.cluster.nodes[replica].run(command).ok();
-                asked = Some(Instant::now());
-            }
-            Ok(self.cluster.is_primary(replica))
+    /// Waits until a replica has replaced a primary that is away. A forced failover of a cluster does not wait for its timeout.
+    pub(super) fn wait_for_successor(&self, primary: usize, is_forced: bool) -> Result<()> {
+        if is_forced && let RedisGroup::Cluster(cluster) = &self.redis {
+            return cluster.promote(cluster.partner(primary), "CLUSTER FAILOVER FORCE");
+        }
+        until("a replica to be promoted", || {
+            Ok(self.redis.has_successor(primary))
         })
+    }
+
+    /// Waits until the replicas have all that a primary has now.
+    pub(super) fn wait_for_replicas(&self, primary: usize) -> Result<()> {
+        let (servers, replicas) = (self.redis.servers(), self.redis.peers(primary));
+        replicas
+            .into_iter()
+            .try_for_each(|replica| servers[replica].catch_up(&servers[primary]))
+    }
+
+    pub(super) fn zones(&self) -> Result<&Zones> {
+        self.zones.as_ref().context("this run has no zones")
+    }
+
+    pub(super) fn zone_of(&self, server: usize) -> usize {
+        self.redis.servers()[server].zone().number()
+    }
+
+    /// Returns a name and the log for each server and Sentinel.
+    pub(crate) fn redis_logs(&self) -> impl Iterator<Item = (String, Vec<u8>)> {
+        let all = self.redis.servers().iter().chain(self.redis.sentinels());
+        all.map(|redis| (format!("redis-{}", redis.address()), redis.log().into_bytes()))
     }
 
     /// Returns the hash slots of the partitions on a primary.
     pub(super) fn slots(&self, primary: usize) -> Result<Vec<u64>> {
-        let node = &self.cluster.nodes[primary];
+        let node = &self.redis.servers()[primary];
         let heads = node.command(&["KEYS", "{ssq:leader*}:head"])?;
         let heads = heads.as_array().into_iter().flatten().filter_map(Value::as_str);
         let slot = |head: &str| {

@@ -1,7 +1,10 @@
-//! Three instances with several partitions over a Redis Cluster with replicas, and the faults of that setup.
+//! Three instances with several partitions over a Redis Cluster or a Sentinel group in three zones, and the faults of that setup.
 
 mod deployment;
 mod phases;
+mod replacements;
+mod round;
+mod splits;
 
 pub(crate) use deployment::Deployment;
-pub(crate) use phases::{required, run};
+pub(crate) use round::Round;

@@ -1,17 +1,17 @@
-//! The faults, one after another. Each is arranged so that `docs/operations/redis.md` promises no loss.
+//! The state of a run, and the faults of single processes and of moves.
 //!
 //! A phase ends when its move has switched. The source is dropped seconds later, so that happens during the next fault.
 
+use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
-use harness::Random;
+use anyhow::{Context, Result, bail, ensure};
+use harness::{Random, RedisGroup};
 use serde_json::json;
 
 use super::deployment::Deployment;
 use crate::clients::ACCOUNTS;
-use crate::redis::{WORK, check_logs};
 use crate::{NODES, Plan, Shared};
 
 /// How long clients work between two faults of the first round, and at most in later ones.
@@ -21,108 +21,77 @@ const CALM_MILLIS_MAX: u64 = 3_000;
 const MOVE_MILLIS_MAX: u64 = 400;
 const PARTITIONS_MAX: usize = 6;
 
-type Phase = (&'static str, fn(&mut Run<'_>) -> Result<()>);
+pub(super) const FAILOVERS: &str = "failovers of a shard";
+const MOVED: &str = "accounts moved";
 
-const ROUND: [Phase; 12] = [
-    ("partition added", add_partition),
-    ("links slow and cut", bad_links),
-    ("account moved", |run| run.move_during(|_, _, _| Ok(()))),
-    ("slots migrated", migrate_slots),
-    ("source's owner killed in a move", |run| {
-        run.move_during(|run, from, _| run.kill_owner(from))
-    }),
-    ("planned failover of partition 0", planned_failover),
-    ("target's owner suspended in a move", |run| {
-        run.move_during(|run, _, to| run.suspend_owner(to))
-    }),
-    ("move cancelled", cancel_move),
-    ("target's primary killed in a move", |run| {
-        run.move_during(|run, _, to| run.kill_primary(run.deployment.primary(to)?))
-    }),
-    ("owner stopped", stop_owner),
-    ("owner and primary killed", kill_owner_and_primary),
-    ("all instances killed in a move", |run| {
-        run.move_during(|run, _, _| run.kill_all())
-    }),
-];
-
-struct Run<'a> {
-    deployment: &'a mut Deployment,
-    shared: &'a Shared,
+pub(super) struct Run<'a> {
+    pub(super) deployment: &'a mut Deployment,
+    pub(super) shared: &'a Shared,
     random: Random,
-    round: u32,
+    pub(super) round: u32,
+    pub(super) is_short: bool,
     /// The account that was chosen last. They take turns, so that one can be moved while the move of another ends.
     account: usize,
-    moved: u64,
-    failovers: u64,
-    slots_migrated: u64,
+    pub(super) effects: BTreeMap<&'static str, u64>,
 }
 
-/// Returns what must be in the history: work of every kind, and every fault.
-pub(crate) fn required() -> Vec<(&'static str, u64)> {
-    ROUND.into_iter().map(|(name, _)| (name, 1)).chain(WORK).collect()
-}
-
-/// Goes through the phases until the time is over, each at least once. Returns their effects.
-pub(crate) fn run(
-    deployment: &mut Deployment,
-    shared: &Shared,
-    plan: Plan,
-) -> Result<Vec<(&'static str, u64)>> {
-    let began = Instant::now();
-    deployment.wait_until_all_work()?;
-    deployment.settle()?;
-    let mut run = Run {
-        deployment,
-        shared,
-        random: Random::new(plan.seed),
-        round: 0,
-        account: 0,
-        moved: 0,
-        failovers: 0,
-        slots_migrated: 0,
-    };
-    loop {
-        for (place, phase) in ROUND.into_iter().enumerate() {
-            if run.round > 0 && began.elapsed() >= plan.time {
-                (0..ACCOUNTS).try_for_each(|account| run.deployment.wait_until_at_rest(account))?;
-                return Ok(vec![
-                    ("accounts moved", run.moved),
-                    ("failovers of a shard", run.failovers),
-                    ("slots migrated", run.slots_migrated),
-                ]);
-            }
-            // The last phase starts all instances, so a run of one round ends with wrong dates too.
-            if plan.is_half_over(began) && (run.round > 0 || place + 1 == ROUND.len()) {
-                run.deployment.nodes.start_at_any_date()?;
-            }
-            run.play(phase)?;
+impl<'a> Run<'a> {
+    pub(super) fn new(deployment: &'a mut Deployment, shared: &'a Shared, plan: &Plan) -> Self {
+        Self {
+            deployment,
+            shared,
+            random: Random::new(plan.seed),
+            round: 0,
+            is_short: plan.time.is_zero(),
+            account: 0,
+            effects: BTreeMap::new(),
         }
-        run.round += 1;
-        run.deployment.nodes.use_small_files(run.round % 3 != 1);
     }
-}
 
-impl Run<'_> {
-    fn play(&mut self, (name, phase): Phase) -> Result<()> {
+    pub(super) fn play(&mut self, name: &str, fault: fn(&mut Run<'_>) -> Result<()>) -> Result<()> {
         let (began, shared) = (Instant::now(), self.shared);
         shared.fault(name, None, || {
-            phase(self)?;
+            fault(self)?;
             self.deployment.settle()
         })?;
-        check_logs(&self.deployment.nodes).context(name)?;
         eprintln!("    {name}: {:.1} s", began.elapsed().as_secs_f64());
         thread::sleep(CALM + self.later_millis(CALM_MILLIS_MAX));
         Ok(())
     }
 
+    pub(super) fn count(&mut self, effect: &'static str, count: usize) {
+        *self.effects.entry(effect).or_default() += count as u64;
+    }
+
+    /// Returns a partition for which `suits` holds, and an account in it, which is moved there if necessary.
+    pub(super) fn occupy(
+        &mut self,
+        suits: impl Fn(&Deployment, usize) -> Result<bool>,
+    ) -> Result<Option<(usize, usize)>> {
+        for _ in 0..ACCOUNTS {
+            let account = self.next_account();
+            let home = self.deployment.home(account)?;
+            if suits(self.deployment, home)? {
+                return Ok(Some((home, account)));
+            }
+        }
+        for partition in 0..self.deployment.partitions()? {
+            if suits(self.deployment, partition)? && self.deployment.home(self.account)? != partition {
+                self.deployment.wait_until_at_rest(self.account)?;
+                self.finish_move(self.deployment.start_move(self.account, partition)?)?;
+                return Ok(Some((partition, self.account)));
+            }
+        }
+        Ok(None)
+    }
+
     /// Returns no time in the first round, and one below `most` milliseconds later.
-    fn later_millis(&mut self, most: u64) -> Duration {
+    pub(super) fn later_millis(&mut self, most: u64) -> Duration {
         Duration::from_millis(self.random.below(most) * u64::from(self.round > 0))
     }
 
     /// Returns a number below `count` that is not `this`.
-    fn another(&mut self, this: usize, count: usize) -> usize {
+    pub(super) fn another(&mut self, this: usize, count: usize) -> usize {
         (this + 1 + self.random.below(count as u64 - 1) as usize) % count
     }
 
@@ -132,7 +101,7 @@ impl Run<'_> {
     }
 
     /// Returns a partition that clients work on.
-    fn busy_partition(&mut self) -> Result<usize> {
+    pub(super) fn busy_partition(&mut self) -> Result<usize> {
         self.deployment.home(self.random.below(ACCOUNTS as u64) as usize)
     }
 
@@ -148,19 +117,23 @@ impl Run<'_> {
     }
 
     /// Moves an account in spite of a fault, which is given its source and its target.
-    fn move_during(&mut self, fault: fn(&mut Run<'_>, usize, usize) -> Result<()>) -> Result<()> {
+    pub(super) fn move_during(&mut self, fault: fn(&mut Run<'_>, usize, usize) -> Result<()>) -> Result<()> {
         let (id, from, to) = self.start_move()?;
         fault(self, from, to)?;
+        self.finish_move(id)
+    }
+
+    fn finish_move(&mut self, id: u64) -> Result<()> {
         let decided = self.deployment.wait_until_decided(id)?;
         ensure!(
             decided["state"] == "switched" || decided["state"] == "done",
             "the move was given up: {decided}"
         );
-        self.moved += 1;
+        self.count(MOVED, 1);
         Ok(())
     }
 
-    fn kill_owner(&mut self, partition: usize) -> Result<()> {
+    pub(super) fn kill_owner(&mut self, partition: usize) -> Result<()> {
         let owner = self.deployment.owner(partition)?;
         self.deployment.nodes.kill(owner)?;
         self.deployment.wait_until_served()?;
@@ -168,29 +141,28 @@ impl Run<'_> {
     }
 
     /// When it resumes, it goes on with steps that its successor has overtaken.
-    fn suspend_owner(&mut self, partition: usize) -> Result<()> {
+    pub(super) fn suspend_owner(&mut self, partition: usize) -> Result<()> {
         let owner = self.deployment.owner(partition)?;
         self.deployment.nodes.suspend(owner)?;
-        self.deployment.suspended = Some(owner);
+        self.deployment.away = Some(owner);
         self.deployment.owner(partition)?;
         self.deployment.wait_until_served()?;
-        self.deployment.suspended = None;
+        self.deployment.away = None;
         self.deployment.nodes.resume(owner)
     }
 
     /// The primary comes back empty, as a replica of its successor.
-    fn kill_primary(&mut self, primary: usize) -> Result<()> {
-        self.deployment.cluster.nodes[primary].kill()?;
-        // The cluster's own election begins only after its timeout.
-        let command = self.round.is_multiple_of(2).then_some("CLUSTER FAILOVER FORCE");
-        self.deployment.fail_over(primary, command)?;
-        self.failovers += 1;
+    pub(super) fn kill_primary(&mut self, primary: usize) -> Result<()> {
+        self.deployment.redis.server_mut(primary).kill()?;
+        self.deployment
+            .wait_for_successor(primary, self.round.is_multiple_of(2))?;
+        self.count(FAILOVERS, 1);
         self.deployment.wait_until_served()?;
-        self.deployment.cluster.nodes[primary].restart()
+        self.deployment.redis.server_mut(primary).restart()
     }
 
-    /// Shows that the cluster alone has everything, after all the failovers and migrations.
-    fn kill_all(&mut self) -> Result<()> {
+    /// Shows that Redis alone has everything, after all the failovers and migrations.
+    pub(super) fn kill_all(&mut self) -> Result<()> {
         let nodes = &mut self.deployment.nodes;
         (0..NODES).try_for_each(|node| nodes.kill(node))?;
         (0..NODES).try_for_each(|node| nodes.restart_unready(node))?;
@@ -198,18 +170,13 @@ impl Run<'_> {
     }
 }
 
-fn add_partition(run: &mut Run<'_>) -> Result<()> {
-    if run.deployment.partitions()? < PARTITIONS_MAX {
-        run.deployment
-            .nodes
-            .server(run.round as usize % NODES)
-            .add_partitions(1)?;
-    }
-    Ok(())
+pub(super) fn add_partition(run: &mut Run<'_>) -> Result<()> {
+    let count = PARTITIONS_MAX.min(run.deployment.partitions()? + 1);
+    run.deployment.grow(run.round as usize % NODES, count)
 }
 
 /// With the delay, a cut usually hits a relayed call in flight.
-fn bad_links(run: &mut Run<'_>) -> Result<()> {
+pub(super) fn bad_links(run: &mut Run<'_>) -> Result<()> {
     let network = &run.shared.network;
     for _ in 0..3 {
         network.delay(Duration::from_millis(10));
@@ -222,9 +189,12 @@ fn bad_links(run: &mut Run<'_>) -> Result<()> {
 }
 
 /// Moves the partitions of one shard to another, and back, so that every shard keeps its share.
-fn migrate_slots(run: &mut Run<'_>) -> Result<()> {
+pub(super) fn migrate_slots(run: &mut Run<'_>) -> Result<()> {
     let partition = run.busy_partition()?;
-    let (source, cluster) = (run.deployment.primary(partition)?, &run.deployment.cluster);
+    let source = run.deployment.primary(partition)?;
+    let RedisGroup::Cluster(cluster) = &run.deployment.redis else {
+        bail!("only a cluster has slots");
+    };
     let mut others = (1..cluster.nodes.len()).map(|step| (source + step) % cluster.nodes.len());
     let target = others
         .find(|node| cluster.is_primary(*node))
@@ -237,18 +207,18 @@ fn migrate_slots(run: &mut Run<'_>) -> Result<()> {
             .try_for_each(|slot| cluster.migrate(*slot, from, to))?;
         run.deployment.wait_until_served()?;
     }
-    run.slots_migrated += 2 * slots.len() as u64;
+    run.count("slots migrated", 2 * slots.len());
     Ok(())
 }
 
-fn planned_failover(run: &mut Run<'_>) -> Result<()> {
-    run.failovers += 1;
+pub(super) fn planned_failover(run: &mut Run<'_>) -> Result<()> {
+    run.count(FAILOVERS, 1);
     let primary = run.deployment.primary(0)?;
-    run.deployment.fail_over(primary, Some("CLUSTER FAILOVER"))
+    run.deployment.redis.fail_over(primary)
 }
 
 /// The cancellation may come too late.
-fn cancel_move(run: &mut Run<'_>) -> Result<()> {
+pub(super) fn cancel_move(run: &mut Run<'_>) -> Result<()> {
     let (id, _, _) = run.start_move()?;
     let path = format!("/partitions/moves/{id}/cancel");
     let (status, answer) = run.deployment.operate("POST", &path, &json!({}))?;
@@ -258,11 +228,11 @@ fn cancel_move(run: &mut Run<'_>) -> Result<()> {
         status == 503 || (status == 200) == is_cancelled,
         "{status} {answer}, and then {decided}"
     );
-    run.moved += u64::from(!is_cancelled);
+    run.count(MOVED, usize::from(!is_cancelled));
     Ok(())
 }
 
-fn stop_owner(run: &mut Run<'_>) -> Result<()> {
+pub(super) fn stop_owner(run: &mut Run<'_>) -> Result<()> {
     let partition = run.busy_partition()?;
     let owner = run.deployment.owner(partition)?;
     run.deployment.nodes.stop(owner)?;
@@ -270,7 +240,7 @@ fn stop_owner(run: &mut Run<'_>) -> Result<()> {
     run.deployment.nodes.restart(owner)
 }
 
-fn kill_owner_and_primary(run: &mut Run<'_>) -> Result<()> {
+pub(super) fn kill_owner_and_primary(run: &mut Run<'_>) -> Result<()> {
     let partition = run.busy_partition()?;
     let (owner, primary) = (
         run.deployment.owner(partition)?,
@@ -278,8 +248,7 @@ fn kill_owner_and_primary(run: &mut Run<'_>) -> Result<()> {
     );
     run.deployment.nodes.kill(owner)?;
     // Writes do not wait for a replica that was silent for a second, so the primary lives a moment longer.
-    let cluster = &run.deployment.cluster;
-    cluster.nodes[cluster.partner(primary)].catch_up(&cluster.nodes[primary])?;
+    run.deployment.wait_for_replicas(primary)?;
     run.kill_primary(primary)?;
     run.deployment.nodes.restart(owner)
 }

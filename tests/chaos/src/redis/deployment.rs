@@ -9,8 +9,8 @@ use anyhow::{Context, Result, bail, ensure};
 use harness::{Redis, wait_for};
 use serde_json::Value;
 
-use crate::nodes::{LIMIT, Nodes};
-use crate::{NODES, Shared};
+use crate::nodes::{LIMIT, LOOPBACK, Nodes};
+use crate::{NODES, Plan, Shared};
 
 pub(super) const LEASE: &str = "ssq:leader";
 pub(super) const HEAD: &str = "{ssq:leader}:head";
@@ -65,11 +65,11 @@ pub(crate) struct Deployment {
 
 impl Deployment {
     /// Starts a Redis without persistence, and three instances.
-    pub(crate) fn start(shared: &Arc<Shared>, seed: u64) -> Result<Self> {
-        let primary = Redis::start(&[])?;
+    pub(crate) fn start(shared: &Arc<Shared>, plan: &Plan) -> Result<Self> {
+        let primary = Redis::start_as(plan.flavor, &[])?;
         shared.network.set_primary(primary.address());
         let millis = |time: Duration| format!("{}ms", time.as_millis());
-        let nodes = Nodes::start(shared, seed, |node, launch, _| {
+        let nodes = Nodes::start(shared, plan, &LOOPBACK, |node, launch, _| {
             let url = format!("redis://{}", shared.network.redis_proxy(node)?);
             Ok(launch
                 .variable("HOLDFAST_REDIS_URL", &url)

@@ -82,7 +82,7 @@ pub(crate) fn required() -> Vec<(&'static str, u64)> {
 pub(crate) fn run(
     deployment: &mut Deployment,
     shared: &Shared,
-    plan: Plan,
+    plan: &Plan,
 ) -> Result<Vec<(&'static str, u64)>> {
     let began = Instant::now();
     deployment.settle()?;
@@ -95,13 +95,9 @@ pub(crate) fn run(
     };
     OPENING.into_iter().try_for_each(|phase| run.play(phase))?;
     loop {
-        for (place, phase) in ROUND.into_iter().enumerate() {
+        for phase in ROUND {
             if run.round > 0 && began.elapsed() >= plan.time {
                 return run.deployment.effects();
-            }
-            // The last phase starts all instances, so a run of one round ends with wrong dates too.
-            if plan.is_half_over(began) && (run.round > 0 || place + 1 == ROUND.len()) {
-                run.deployment.nodes.start_at_any_date()?;
             }
             run.play(phase)?;
         }

@@ -1,7 +1,6 @@
 //! The short form of the chaos: everything that is done to the nodes, once.
 
 use std::path::PathBuf;
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use chaos::{Mode, Plan, run};
@@ -21,15 +20,13 @@ fn accounts_that_move_between_partitions_over_redis_keep_every_promise() -> Resu
     check(Mode::Partitions, "chaos-partitions")
 }
 
+#[test]
+fn partitions_over_redis_with_sentinel_keep_every_promise() -> Result<()> {
+    check(Mode::Sentinel, "chaos-sentinel")
+}
+
 fn check(mode: Mode, folder: &str) -> Result<()> {
-    let plan = Plan {
-        mode,
-        seed: 7,
-        // Each phase once.
-        time: Duration::ZERO,
-        clients: 4,
-    };
-    let outcome = run(plan)?;
+    let outcome = run(&Plan::short(mode, 7))?;
     println!("{outcome}");
     if !outcome.has_passed() {
         outcome.keep(&PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(folder))?;
