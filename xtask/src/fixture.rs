@@ -23,18 +23,10 @@ pub fn run(options: &[&str]) -> Result<()> {
         [commit, "--binary", path] => (commit, Some(path)),
         [..] => bail!("usage: cargo xtask fixture COMMIT [--binary PATH]"),
     };
-    let id = git(&[
-        "rev-parse",
-        "--verify",
-        "--end-of-options",
-        &format!("{commit}^{{commit}}"),
-    ])?;
-    let id = id.get(..ID_LENGTH).context("git printed no commit id")?;
-    let home = std::path::absolute(target_dir().join("fixture"))?;
-    let source = step("source", || export(id, &home))?;
+    let (id, source) = step("source", || export(commit))?;
     let binary = match binary {
         Some(path) => fs::canonicalize(path).with_context(|| format!("cannot find {path}"))?,
-        None => step("build the release", || build_release(&source, &home))?,
+        None => step("build the release", || build_release(&source))?,
     };
     step("build", build::all)?;
     step("fixture", || {
@@ -44,8 +36,16 @@ pub fn run(options: &[&str]) -> Result<()> {
     })
 }
 
-/// Writes the files of a commit into a new folder, and returns it.
-fn export(id: &str, home: &Path) -> Result<PathBuf> {
+/// Writes the files of a commit into a new folder. Returns its short id and that folder.
+pub(crate) fn export(commit: &str) -> Result<(String, PathBuf)> {
+    let id = git(&[
+        "rev-parse",
+        "--verify",
+        "--end-of-options",
+        &format!("{commit}^{{commit}}"),
+    ])?;
+    let id = id.get(..ID_LENGTH).context("git printed no commit id")?;
+    let home = std::path::absolute(target_dir().join("fixture"))?;
     let (source, archive) = (home.join(id), home.join("source.tar"));
     remove(&source)?;
     fs::create_dir_all(&source)?;
@@ -58,16 +58,17 @@ fn export(id: &str, home: &Path) -> Result<PathBuf> {
             .arg("-C")
             .arg(&source),
     )?;
-    Ok(source)
+    Ok((id.to_owned(), source))
 }
 
-fn build_release(source: &Path, home: &Path) -> Result<PathBuf> {
-    let target = home.join("target");
+/// Builds exported files, and returns their binary.
+pub(crate) fn build_release(source: &Path) -> Result<PathBuf> {
+    let target = source.with_file_name("target");
     let mut command = cargo();
     command
         .current_dir(source)
         .args(["build", "--locked", "--bin", "holdfast", "--target-dir"]);
-    // It answers only a few hundred calls, so the quickest build will do.
+    // It answers only a few thousand calls, so the quickest build will do.
     command.envs([
         ("CARGO_PROFILE_DEV_OPT_LEVEL", "0"),
         ("CARGO_PROFILE_DEV_DEBUG", "false"),

@@ -21,3 +21,4 @@ pub mod step;
 pub mod test;
 pub mod tidy;
 pub mod tools;
+pub mod upgrade;

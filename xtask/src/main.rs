@@ -3,7 +3,9 @@
 use std::env;
 use std::process::ExitCode;
 
-use xtask::{advisories, bench, chaos, fixture, fuzz, package, screenshot, signatures, sim, test, tidy};
+use xtask::{
+    advisories, bench, chaos, fixture, fuzz, package, screenshot, signatures, sim, test, tidy, upgrade,
+};
 
 const USAGE: &str = "\
 usage: cargo xtask COMMAND
@@ -19,14 +21,15 @@ usage: cargo xtask COMMAND
   tidy            the rules of style and structure that a program can check
   bench [--quick|--full] [--only WORD]
                   figures of a `dist` build beside their floors and aims, as Markdown
-  chaos [--redis | --partitions] [--minutes 5] [--seed 1]
+  chaos [--redis | --partitions | --sentinel] [--valkey] [--minutes 5] [--seed 1] [--clients 8] [--rate 100] [--only WORD] [--binary FILE]
                   three real nodes are killed, suspended, cut off, filled up and damaged while clients work;
                   with --redis, three instances over a Redis that stalls, fails over and loses data;
-                  with --partitions, over a Redis Cluster whose shards fail over while slots and accounts move
+                  with --partitions (a Redis Cluster) or --sentinel, in three zones that split while accounts move and nodes are replaced
   fuzz [TARGET] [--seconds 30]    every fuzz target, or one; needs a nightly compiler, and ends with 2 without
   sim [--seeds 200] [--from S] [--minutes M] | --seed S [--trace] | --find-bugs
                   whole nodes on a simulated network, disk and clock, one run a seed; a planted bug needs its seed
   fixture COMMIT [--binary PATH]  records the stored data and the names of a release in tests/releases
+  upgrade COMMIT | --binary PATH  a rolling upgrade from that release, with four partitions over a Redis Cluster, under traffic
   package [--target T]... [--binary FILE]... [--only KIND]... [--out DIR] [--check]
                   binaries for Linux and macOS, and from them every package, in target/packages; --binary packs a finished
                   binary instead, one for each --target, and --check runs the packages' tests on what was made
@@ -55,6 +58,7 @@ fn main() -> ExitCode {
             Err(error) => Err(error),
         },
         ["fixture", options @ ..] => fixture::run(options),
+        ["upgrade", options @ ..] => upgrade::run(options),
         ["package", options @ ..] => package::run(options),
         ["screenshot", options @ ..] => screenshot::run(options),
         ["advisories"] => advisories::run(),

@@ -22,7 +22,8 @@ pub(super) fn operator(instance: &Server) -> Shell {
 }
 
 pub(super) struct Deployment {
-    launch: Launch,
+    /// How the next instance is started.
+    pub(super) launch: Launch,
     /// Questions go to the first. Remove an instance from here before it is ended.
     pub(super) instances: Vec<Server>,
     accounts: usize,
@@ -51,6 +52,13 @@ impl Deployment {
             self.instances.push(Server::start_unready(self.launch.clone())?);
         }
         self.instances.iter_mut().try_for_each(Server::wait_until_ready)
+    }
+
+    /// Kills all instances and prints their logs, which the test runner shows only if the test fails.
+    pub(super) fn kill_all(&mut self) {
+        for instance in self.instances.drain(..) {
+            eprintln!("process {}: {}", instance.pid(), instance.log_tail());
+        }
     }
 
     /// Creates accounts with the queue [`QUEUE`]. Each goes to the emptiest partition, so the first ones go to 0, 1, 2 and so on.
@@ -179,11 +187,8 @@ impl Deployment {
 }
 
 impl Drop for Deployment {
-    /// The test runner shows this output only if the test fails.
     fn drop(&mut self) {
-        for instance in &self.instances {
-            eprintln!("process {}: {}", instance.pid(), instance.log_tail());
-        }
+        self.kill_all();
     }
 }
 

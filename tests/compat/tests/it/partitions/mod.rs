@@ -1,8 +1,10 @@
 //! Several partitions over a real Redis or Redis Cluster.
 
 mod account;
+mod attaching;
 mod backups;
 mod copies;
+mod dates;
 mod declared;
 mod deployment;
 mod gate;
@@ -13,8 +15,13 @@ mod operators;
 mod outages;
 mod relaying;
 mod repairs;
+mod replacements;
+mod restores;
 mod reverts;
+mod rollouts;
 mod sentinel;
+mod shards;
+mod traffic;
 mod upgrade;
 mod verbs;
 mod writer;

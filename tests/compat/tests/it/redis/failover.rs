@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use harness::cluster::LIMIT;
 use harness::{Port, Redis, wait_for};
 
-use super::fleet::{Fleet, eventually, get, in_parallel, launch, list, start_blocked};
+use super::fleet::{Fleet, eventually, in_parallel, launch, list, start_blocked};
 
 /// Returns a primary, its replica, and a URL that leads to the replica once the primary is gone.
 fn replicated() -> Result<(Redis, Redis, String)> {
@@ -12,17 +12,6 @@ fn replicated() -> Result<(Redis, Redis, String)> {
     let replica = primary.replica(&[])?;
     let url = format!("{},{}", primary.url(), replica.address());
     Ok((primary, replica, url))
-}
-
-fn wait_for_replicas(fleet: &Fleet, count: u32) -> Result<()> {
-    eventually(|| {
-        let ready = get(&fleet.instances[fleet.owner()?], "/ready")?;
-        ensure!(
-            ready["redis"]["waits_for"] == count && ready["redis"]["replicas"] == count,
-            "{ready}"
-        );
-        Ok(())
-    })
 }
 
 fn wait_for_reply(redis: &Redis, command: &[&str], text: &str) -> Result<()> {
@@ -38,10 +27,10 @@ fn what_a_promoted_replica_lacks_is_written_again() -> Result<()> {
     in_parallel(&[false, true], |owner_dies| {
         let (mut primary, replica, url) = replicated()?;
         let mut fleet = Fleet::start(launch(&url), 3)?;
-        wait_for_replicas(&fleet, 1)?;
+        fleet.wait_for_replicas(1, 1)?;
         replica.cut_off()?;
         fleet.send(6)?;
-        wait_for_replicas(&fleet, 0)?;
+        fleet.wait_for_replicas(0, 0)?;
         if *owner_dies {
             fleet.wait_until_caught_up()?;
             let owner = fleet.owner()?;

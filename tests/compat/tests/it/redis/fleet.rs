@@ -14,25 +14,35 @@ use serde_json::{Value, json};
 
 use crate::operators::{TOKEN, done};
 
-/// Returns a start with a short lease. It has keys, because `--dev` would accept a loss by itself.
-pub(super) fn launch(url: &str) -> Launch {
+/// Returns a start with default settings. It has keys, because `--dev` would accept a loss by itself.
+pub(super) fn launch_with_defaults(url: &str) -> Launch {
     Launch::with_keys()
         .variable("HOLDFAST_REDIS_URL", url)
         .variable("HOLDFAST_ADMIN_TOKEN", TOKEN)
+}
+
+/// Returns a start with a short lease.
+pub(super) fn launch(url: &str) -> Launch {
+    launch_with_defaults(url)
         .variable("HOLDFAST_LEADER_TTL", "1s")
         .variable("HOLDFAST_LEADER_INTERVAL", "300ms")
 }
 
 /// Returns a start that takes snapshots early and caches no bodies, so that a new instance has to read them from Redis.
 pub(super) fn launch_with_snapshots(url: &str) -> Launch {
-    launch(url)
+    with_snapshots(launch(url))
+}
+
+pub(super) fn with_snapshots(launch: Launch) -> Launch {
+    launch
         .variable("HOLDFAST_SNAPSHOT_LOG_BYTES", "64KiB")
         .variable("HOLDFAST_SEGMENT_BYTES", "1MiB")
         .variable("HOLDFAST_CACHE_BYTES", "0")
 }
 
 pub(super) struct Fleet {
-    launch: Launch,
+    /// How the next instance is started.
+    pub(super) launch: Launch,
     pub(super) instances: Vec<Server>,
     /// The numbers of the messages that must be in the queue.
     pub(super) acknowledged: BTreeSet<usize>,
@@ -78,12 +88,46 @@ impl Fleet {
         self.instances.iter_mut().try_for_each(Server::wait_until_ready)
     }
 
+    /// Returns what each instance answers to `/ready`.
+    pub(super) fn ready(&self) -> Result<Vec<Value>> {
+        self.instances
+            .iter()
+            .map(|instance| get(instance, "/ready"))
+            .collect()
+    }
+
+    /// Returns the owner's promise.
+    pub(super) fn promise(&self) -> Result<String> {
+        eventually(|| {
+            let ready = get(&self.instances[self.owner()?], "/ready")?;
+            Ok(ready["promise"].as_str().context("no promise")?.to_owned())
+        })
+    }
+
+    pub(super) fn wait_for_promise(&self, text: &str) -> Result<()> {
+        eventually(|| {
+            let promise = self.promise()?;
+            ensure!(promise.contains(text), "no {text:?} in {promise:?}");
+            Ok(())
+        })
+    }
+
+    /// Waits until the owner sees so many replicas, and its writes wait for so many.
+    pub(super) fn wait_for_replicas(&self, seen: u32, waits_for: u32) -> Result<()> {
+        eventually(|| {
+            let ready = get(&self.instances[self.owner()?], "/ready")?;
+            ensure!(
+                ready["redis"]["replicas"] == seen && ready["redis"]["waits_for"] == waits_for,
+                "{ready}"
+            );
+            Ok(())
+        })
+    }
+
     /// Returns the position of the owner.
     pub(super) fn owner(&self) -> Result<usize> {
         eventually(|| {
-            let answers = self.instances.iter().map(|instance| get(instance, "/ready"));
-            let answers = answers.collect::<Result<Vec<_>>>()?;
-            answers
+            self.ready()?
                 .iter()
                 .position(|ready| ready["role"] == "owner")
                 .context("no owner")
@@ -102,11 +146,14 @@ impl Fleet {
 
     /// Sends one batch. Returns false on a 503, and then the next call sends the same batch.
     pub(super) fn try_send(&mut self) -> Result<bool> {
+        self.try_send_through(self.next / 10 % self.instances.len())
+    }
+
+    pub(super) fn try_send_through(&mut self, position: usize) -> Result<bool> {
         let numbers = self.next..self.next + 10;
         let entry = |number: usize| json!({ "Id": number.to_string(), "MessageBody": body(number) });
         let input = json!({ "QueueUrl": QUEUE, "Entries": Vec::from_iter(numbers.clone().map(entry)) });
-        let instance = &self.instances[self.next / 10 % self.instances.len()];
-        match sqs(instance).try_call("SendMessageBatch", &input)? {
+        match sqs(&self.instances[position]).try_call("SendMessageBatch", &input)? {
             Ok(output) => {
                 ensure!(list(&output["Successful"]).len() == 10, "{output}");
                 self.next = numbers.end;
@@ -181,7 +228,9 @@ impl Fleet {
         let (lost, unexpected) = (&self.acknowledged - &found, &found - &self.acknowledged);
         ensure!(
             found == self.acknowledged,
-            "lost: {lost:?}, unexpected: {unexpected:?}"
+            "{} of {} lost: {lost:?}, unexpected: {unexpected:?}",
+            lost.len(),
+            self.acknowledged.len()
         );
         self.acknowledged.clear();
         Ok(())
@@ -220,7 +269,7 @@ pub(super) fn sqs(instance: &Server) -> Sqs {
         .signing(Signer::new(ACCESS_KEY_ID, SECRET_ACCESS_KEY))
 }
 
-fn body(number: usize) -> String {
+pub(super) fn body(number: usize) -> String {
     format!("{number:08}").repeat(250)
 }
 
@@ -273,7 +322,7 @@ pub(super) fn start_blocked(launch: Launch, text: &str) -> Result<Server> {
     Ok(instance)
 }
 
-fn wait_until_unready(instance: &Server, text: &str) -> Result<()> {
+pub(super) fn wait_until_unready(instance: &Server, text: &str) -> Result<()> {
     eventually(|| {
         let ready = instance.get("/ready")?;
         ensure!(

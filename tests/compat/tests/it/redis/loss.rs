@@ -1,5 +1,7 @@
 //! A Redis that forgets: instances write again what they still have, and otherwise stop until an operator decides.
 
+use std::fs::{self, File};
+
 use anyhow::{Context, Result, ensure};
 use harness::Redis;
 use harness::cluster::{QUEUE, patiently};
@@ -60,6 +62,54 @@ fn nothing_is_lost_when_all_instances_die_with_a_redis_that_syncs() -> Result<()
     redis.restart()?;
     fleet.replace(1)?;
     fleet.check_messages()
+}
+
+/// A killed Redis leaves its writes in the page cache, so the test cuts off the part of the append-only file that may not be synced.
+#[test]
+fn a_power_cut_loses_what_is_not_synced_only_if_all_instances_die() -> Result<()> {
+    let settings = [
+        (Some("always"), "nothing is lost"),
+        (Some("everysec"), "the last 2 seconds"),
+        (None, "can lose everything"),
+    ];
+    let cases = settings.map(|setting| [(setting, false), (setting, true)]);
+    in_parallel(cases.as_flattened(), |((fsync, promise), instances_die)| {
+        let arguments = fsync.map(|fsync| vec!["--appendonly", "yes", "--appendfsync", fsync]);
+        let mut redis = Redis::start(&arguments.unwrap_or_default())?;
+        let mut fleet = Fleet::start(launch(&redis.url()), 1)?;
+        fleet.wait_for_promise(promise)?;
+        let aof = redis.directory().join("appendonlydir/appendonly.aof.1.incr.aof");
+        let mut synced = None;
+        if *fsync == Some("everysec") {
+            eventually(|| {
+                (redis.info("aof_buffer_length")? == "0")
+                    .then_some(())
+                    .context("Redis has not written")
+            })?;
+            synced = Some((fs::metadata(&aof)?.len(), fleet.acknowledged.clone()));
+        }
+        fleet.send(3)?;
+        redis.kill()?;
+        if let Some((length, _)) = &synced {
+            File::options().write(true).open(&aof)?.set_len(*length)?;
+        }
+        if !instances_die {
+            redis.restart()?;
+            return fleet.check_stored();
+        }
+        fleet.replace(0)?;
+        redis.restart()?;
+        fleet.replace(1)?;
+        if fsync.is_none() {
+            let queues = patiently(&mut sqs(&fleet.instances[0]), "ListQueues", json!({}))?;
+            ensure!(queues["QueueUrls"][0].is_null(), "{queues}");
+            return Ok(());
+        }
+        if let Some((_, messages)) = synced {
+            fleet.acknowledged = messages;
+        }
+        fleet.check_messages()
+    })
 }
 
 #[test]

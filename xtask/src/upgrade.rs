@@ -1,0 +1,21 @@
+//! `cargo xtask upgrade`: a rolling upgrade over a Redis Cluster, from the real binary of a release to this build.
+//!
+//! The test run has no time to build a release, so there the same test rolls from this build to itself.
+
+use std::fs;
+
+use anyhow::{Context, Result, bail};
+
+use crate::{fixture, test};
+
+const TEST: &str = "test(=partitions::upgrade::a_rolling_upgrade_under_traffic_loses_nothing)";
+
+/// Runs the verb.
+pub fn run(options: &[&str]) -> Result<()> {
+    let binary = match options {
+        ["--binary", path] => fs::canonicalize(path).with_context(|| format!("cannot find {path}"))?,
+        [commit] if !commit.starts_with('-') => fixture::build_release(&fixture::export(commit)?.1)?,
+        [..] => bail!("usage: cargo xtask upgrade COMMIT | --binary PATH"),
+    };
+    test::run_with(&["--only", TEST, "--strict"], vec![("PREVIOUS_HOLDFAST", binary)])
+}
