@@ -191,7 +191,9 @@ pub enum ApiError {
     #[error("This request needs partition {0}, which is unavailable at the moment. Try again.")]
     Unavailable(PartitionId),
     /// The account is paused for the last step of its move.
-    #[error("The account is being moved to another partition. Try again.")]
+    #[error(
+        "The account is being moved to another partition, or its partition is being attached. Try again."
+    )]
     Moving,
     /// What is asked of a job cannot be done as it stands.
     #[error("{0}")]
@@ -214,6 +216,9 @@ pub enum ApiError {
     /// A refusal that is about one part of a request, such as `jobs[3]`.
     #[error("{0}: {1}")]
     Within(Box<str>, Box<Self>),
+    /// An outage whose cause is known; the whole text.
+    #[error("{0}")]
+    Explained(Box<str>, Box<Self>),
     /// A mistake of ours.
     #[error("The server made a mistake; its log names this request.")]
     Internal,
@@ -295,9 +300,9 @@ impl ApiError {
         Self::Within(part.into(), Box::new(self))
     }
 
-    /// Returns the error without the names of the parts that it is about.
+    /// Returns the error without the names of the parts that it is about, and without its cause.
     pub fn innermost(&self) -> &Self {
-        if let Self::Within(_, error) = self {
+        if let Self::Within(_, error) | Self::Explained(_, error) = self {
             error.innermost()
         } else {
             self
@@ -532,7 +537,7 @@ impl ApiError {
                 JobRefusal::ReplayRunning => Code::ReplayRunning,
                 JobRefusal::Missing | JobRefusal::NoReplay => Code::ResourceNotFound,
             },
-            Self::Within(_, error) => error.code(),
+            Self::Within(_, error) | Self::Explained(_, error) => error.code(),
             Self::Internal => Code::InternalFailure,
         }
     }

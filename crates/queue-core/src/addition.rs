@@ -91,9 +91,9 @@ fn messages(queue: &Queue, entries: &[EnqueueEntry]) -> Held {
     held
 }
 
-/// Returns what a step of a move would stage.
+/// Returns what a step of a move or a restore would stage.
 fn staged(change: &HostChange) -> Option<(TenantId, Held)> {
-    let HostChange::Transfer { account, .. } = change else {
+    let (HostChange::Transfer { account, .. } | HostChange::Restore { account, .. }) = change else {
         return None;
     };
     let mut held = Held::of_staged(change.contents().len() as u64, change.state_bytes() as u64);

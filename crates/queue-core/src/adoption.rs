@@ -52,14 +52,10 @@ impl Partition {
     ) -> Result<(), PlacementError> {
         // An empty account, for a home whose log has lost it for good. It could never be served again otherwise.
         if bytes == 0 {
-            let staged = self.hosting.take_staged(account);
-            self.free_staged(staged);
+            self.discard_staged(account);
             return Ok(());
         }
-        let state = self.hosting.staged_state(account, bytes);
-        let image = state.and_then(|state| AccountImage::read(&state, self.in_flight_max()).ok());
-        let image = image.filter(|image| image.accounts().all(|owner| owner == account));
-        let image = image.ok_or(PlacementError::Damaged)?;
+        let image = self.staged_image(account, bytes)?;
         let slots = self
             .find_contents(&image, account)
             .ok_or(PlacementError::Damaged)?;
@@ -73,6 +69,14 @@ impl Partition {
         self.hosting.root.base = self.hosting.root.base.saturating_add(behind);
         self.adopt(image, slots, account);
         Ok(())
+    }
+
+    /// Reads the first `bytes` of an account's staged state.
+    pub(crate) fn staged_image(&self, account: TenantId, bytes: u64) -> Result<AccountImage, PlacementError> {
+        let state = self.hosting.staged_state(account, bytes);
+        let image = state.and_then(|state| AccountImage::read(&state, self.in_flight_max()).ok());
+        let image = image.filter(|image| image.accounts().all(|owner| owner == account));
+        image.ok_or(PlacementError::Damaged)
     }
 
     /// Returns the slot of each header's content among those staged for an account. `None` if one is missing, or if the id of a queue is
@@ -145,8 +149,7 @@ impl Partition {
         }
         self.adopt_tasks(&mut image, &live, shift);
         self.adopt_tables(image, shift);
-        let staged = self.hosting.take_staged(staged_for);
-        self.free_staged(staged);
+        self.discard_staged(staged_for);
     }
 
     /// Adds the queues without their messages, and returns their ids.

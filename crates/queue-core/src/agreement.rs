@@ -9,7 +9,7 @@ use crate::codec::DecodeError;
 use crate::{Applied, Delivery, Effect, Enqueued, Outcome, Partition, QueueError};
 
 /// The highest feature level of this version.
-pub const LEVEL: u32 = 15;
+pub const LEVEL: u32 = 16;
 
 /// The version that this process acts as.
 static UNDERSTOOD: AtomicU32 = AtomicU32::new(LEVEL);
@@ -73,6 +73,9 @@ pub const JOBS_2_LEVEL: u32 = 14;
 
 /// The feature level from which on a deployment can have several partitions.
 pub const PARTITIONS_LEVEL: u32 = 15;
+
+/// The feature level from which on one account can be restored, and a partition that the placement table has lost can be attached.
+pub const RECOVERY_LEVEL: u32 = 16;
 
 /// A hash over entries and outcomes, from one entry on. Two nodes that applied the same entries since the same one have
 /// the same; it is compared only between such nodes.

@@ -227,6 +227,13 @@ pub enum Command {
 }
 
 impl Command {
+    /// Whether it is one of the changes that came with [`RECOVERY_LEVEL`](crate::RECOVERY_LEVEL).
+    pub(crate) fn is_recovery(&self) -> bool {
+        matches!(self, Self::Place(change) if change.is_recovery())
+            || matches!(self, Self::Host(change) if change.is_recovery())
+            || matches!(self, Self::Operate(change) if matches!(**change, OperatorChange::RestoreTenant { .. }))
+    }
+
     /// Returns the topic that the command is about.
     pub fn topic(&self) -> Option<&TopicKey> {
         if let Self::Topic(change) = self {

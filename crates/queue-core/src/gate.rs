@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use types::{LogIndex, PartitionId, QueueId, TenantId};
 
-use crate::hosting::{HostingRoot, Mark, MarkState};
+use crate::hosting::{HostingRoot, Mark};
 use crate::{
     Command, Context, OperatorChange, Partition, PartitionSnapshot, PayloadId, Placement, QueueError,
     TopicStep,
@@ -119,5 +119,5 @@ impl PartitionSnapshot {
 fn serves(root: &HostingRoot, placement: &Placement, account: TenantId) -> bool {
     let mark = root.marks.get(&account);
     // Only the first partition has a table, and an empty one sends nobody away.
-    mark.is_none_or(|mark| mark.state == MarkState::Serving) && placement.home(account) == PartitionId::FIRST
+    mark.is_none_or(|mark| mark.state.is_served()) && placement.home(account) == PartitionId::FIRST
 }

@@ -4,7 +4,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use types::{TenantId, Timestamp};
+use types::{LogIndex, TenantId, Timestamp};
 
 use crate::{PayloadId, Quotas};
 
@@ -31,6 +31,26 @@ pub enum HostChange {
         account: TenantId,
         /// The epoch of the move. The step is refused once the partition has taken one of a later epoch.
         epoch: u64,
+        /// What happens.
+        step: TransferStep,
+    },
+    /// Begins to restore an account that has no queues or topics, in place of any earlier restore. Its outcome is
+    /// [`Outcome::Moved`](crate::Outcome::Moved) with the id of the restore.
+    BeginRestore {
+        /// The account.
+        account: TenantId,
+        /// How many contents will come.
+        contents: u32,
+        /// The highest index that the account's contents can have had. The sequence numbers of its topics go on beyond it.
+        after: LogIndex,
+    },
+    /// A step of a restore: `Contents`, `State`, `Adopt` or `Drop`. The index of a content is its place among those of the account,
+    /// from 0. What is adopted is served at once, and `Drop` removes only what is staged.
+    Restore {
+        /// The account.
+        account: TenantId,
+        /// The id of the restore.
+        id: u64,
         /// What happens.
         step: TransferStep,
     },
@@ -92,10 +112,15 @@ impl HostChange {
         self.contents().iter().map(|(_, content)| content.len()).sum()
     }
 
-    const fn step(&self) -> Option<&TransferStep> {
+    pub(crate) const fn is_recovery(&self) -> bool {
+        matches!(self, Self::BeginRestore { .. } | Self::Restore { .. })
+    }
+
+    /// Returns the step of a move or a restore.
+    pub const fn step(&self) -> Option<&TransferStep> {
         match self {
-            Self::Transfer { step, .. } => Some(step),
-            Self::Found { .. } | Self::Quotas { .. } => None,
+            Self::Transfer { step, .. } | Self::Restore { step, .. } => Some(step),
+            Self::Found { .. } | Self::Quotas { .. } | Self::BeginRestore { .. } => None,
         }
     }
 }

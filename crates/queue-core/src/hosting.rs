@@ -13,7 +13,7 @@ use std::io::{self, Read, Write};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use types::{LogIndex, QueueId, Sequence, Slot, TenantId};
+use types::{LogIndex, QueueId, Sequence, Slot, TenantId, Timestamp};
 
 use crate::codec::{Decoder, postcard, put_postcard, read_block, write_block};
 use crate::vectors::RestoreError;
@@ -23,6 +23,8 @@ use crate::{Operations, PayloadId};
 pub(crate) const ID_SPACE_MAX: u32 = u32::MAX >> PayloadId::PLACE_BITS;
 /// The bits of a queue id below its id space.
 pub(crate) const QUEUE_NUMBER_BITS: u32 = 40;
+/// The highest index of a content that a command may name: half of what fits into the sequence number of a published message.
+pub(crate) const INDEX_MAX: LogIndex = LogIndex(u64::MAX >> (PayloadId::PLACE_BITS + 1));
 
 /// Where an account stands in a partition after the last step of a move.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +50,22 @@ pub enum MarkState {
     Adopted,
     /// It has nothing.
     Gone,
+    /// It serves the account, and has staged parts of a backup of it.
+    Restoring {
+        /// Names the restore. It is also the index that the first content gets.
+        id: u64,
+        /// How many contents the backup has of the account.
+        contents: u32,
+        /// When the last step came.
+        at: Timestamp,
+    },
+}
+
+impl MarkState {
+    /// Whether the partition takes the account's commands.
+    pub const fn is_served(self) -> bool {
+        matches!(self, Self::Serving | Self::Restoring { .. })
+    }
 }
 
 /// The part of [`Hosting`] that is stored in one block.

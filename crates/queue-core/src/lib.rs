@@ -32,6 +32,7 @@ mod disposal;
 mod enqueue_entry;
 pub mod entry;
 mod error;
+mod exported_account;
 mod fair;
 mod fifo;
 mod gate;
@@ -70,12 +71,14 @@ mod queue;
 mod rate_window;
 mod regroup;
 mod relocate;
+mod renumbering;
 mod scan;
 mod schedule;
 mod schedule_table;
 mod sections;
 mod selective_task;
 mod settle;
+mod sites;
 mod slab;
 mod snapshot;
 mod sources;
@@ -90,13 +93,14 @@ mod topic;
 mod topic_table;
 mod totals;
 mod usage;
+mod used_ids;
 mod vectors;
 mod view;
 mod work_step;
 
 pub use agreement::{
     CONSOLE_LEVEL, DELIVERY_LEVEL, JOBS_2_LEVEL, JOBS_LEVEL, LEVEL, NAMED_LEVEL, PARTITIONS_LEVEL,
-    RunningHash, TOPICS_LEVEL, act_as_version_of, entry_hash, level_max,
+    RECOVERY_LEVEL, RunningHash, TOPICS_LEVEL, act_as_version_of, entry_hash, level_max,
 };
 pub use attributes::{AttributeChange, AttributeName, QueueAttributes, RedrivePolicy};
 pub use command::{COMMAND_BYTES_MAX, CONTENT_BYTES_MAX, Command};
@@ -105,6 +109,7 @@ pub use disposal::{Chosen, Disposal, DisposalAction, Origins, Selection, Selecti
 pub use enqueue_entry::{Deduplication, EnqueueEntry};
 pub use entry::{DecodeError, Entry, EntryEncoder};
 pub use error::{FollowUpError, QueueError};
+pub use exported_account::ExportedAccount;
 pub use handle::Handle;
 pub use host_change::{HostChange, TransferStep};
 pub use hosting::{Mark, MarkState};
@@ -119,8 +124,8 @@ pub use outcome::{Applied, Claim, Delivery, Effect, Enqueued, Outcome, Payload, 
 pub use page::Page;
 pub use partition::{Context, Partition};
 pub use placement::{
-    AccountMove, ENDED_MOVES_MAX, MovePhase, PARTITIONS_MAX, PartitionEntry, Placement, PlacementChange,
-    PlacementError,
+    AccountMove, ENDED_MOVES_MAX, FoundLog, MovePhase, PARTITIONS_MAX, PartitionEntry, Placement,
+    PlacementChange, PlacementError, UsedIds,
 };
 pub use publish::{Denied, Publish, PublishEntry, Published, SharedContent};
 pub use queue::{Counters, Queue};
@@ -133,6 +138,7 @@ pub use schedule::{
     SchedulePage, ScheduleStep,
 };
 pub use schedule_table::first_schedule_key;
+pub use sites::{Fit, ShardSpace, Sites};
 pub use snapshot::PartitionSnapshot;
 pub use sources::{SourceCount, Sources};
 pub use success::{FollowUp, Success};

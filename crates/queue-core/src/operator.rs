@@ -112,6 +112,13 @@ pub enum OperatorChange {
         /// The operator's name.
         name: Box<str>,
     },
+    /// Begins to manage an account as a backup has it. From feature level 16 on.
+    RestoreTenant {
+        /// The account.
+        tenant: TenantId,
+        /// Its name, limits and keys.
+        record: Box<Tenant>,
+    },
 }
 
 impl OperatorChange {

@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use types::{PartitionId, TenantId, WallTime};
+use types::{LogIndex, PartitionId, QueueId, TenantId, WallTime};
 
 /// Most partitions of a deployment, the first included.
 pub const PARTITIONS_MAX: usize = 1_024;
@@ -15,7 +15,7 @@ pub const ENDED_MOVES_MAX: usize = 100;
 /// Where accounts live.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placement {
-    /// All partitions but the first, numbered from 1.
+    /// All partitions but the first, numbered from 1. A number is missing if its partition was lost together with the first.
     pub partitions: BTreeMap<PartitionId, PartitionEntry>,
     /// The home of each account. One that is not here lives in the first partition.
     pub accounts: BTreeMap<TenantId, PartitionId>,
@@ -32,12 +32,43 @@ pub struct Placement {
 pub struct PartitionEntry {
     /// Names its keys in Redis. Unique, and not 0.
     pub tag: u32,
-    /// Keeps its queue ids and content ids apart from those of other partitions.
+    /// Keeps its queue ids and content ids apart from those of other partitions. 0 while it is being attached.
     pub id_space: u32,
     /// The id of its log, once it is founded.
     pub log: Option<u128>,
     /// When it was added.
     pub created: WallTime,
+}
+
+impl PartitionEntry {
+    /// Whether its log was found in Redis, and the table does not know its accounts yet.
+    pub const fn is_attaching(&self) -> bool {
+        self.id_space == 0
+    }
+}
+
+/// A log in Redis that the table does not name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FoundLog {
+    /// Names its keys.
+    pub tag: u32,
+    /// Its id.
+    pub log: u128,
+    /// The number that its partition had, if the log says so.
+    pub partition: Option<PartitionId>,
+}
+
+/// The highest id of each kind in the state of a partition.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UsedIds {
+    /// Of id spaces: the partition's own, and those that accounts have brought.
+    pub id_space: u32,
+    /// Of the epochs of its marks.
+    pub epoch: u64,
+    /// Of queues that were created in the first partition.
+    pub queue: QueueId,
+    /// Of the indexes of contents that were sent there.
+    pub index: LogIndex,
 }
 
 /// The move of an account to another partition.
@@ -177,6 +208,38 @@ pub enum PlacementChange {
         /// The latest epoch of the marks.
         epoch: u64,
     },
+    /// Makes a partition of each log whose tag the table lacks, so that instances load it. It keeps its number if that is free.
+    Attach {
+        /// The logs.
+        logs: Vec<FoundLog>,
+    },
+    /// Enters what such a partition holds, which makes it ready.
+    Attached {
+        /// The partition.
+        partition: PartitionId,
+        /// Its id space.
+        id_space: u32,
+        /// What must not be given out again.
+        used: UsedIds,
+        /// The accounts that it serves. It becomes the home of those that have none.
+        accounts: Vec<TenantId>,
+        /// The accounts that have moved there from the first partition, which has gone back to before that.
+        moved: Vec<TenantId>,
+    },
+    /// Gives a new id space to a partition whose log has none. Ids of the old one may live on in accounts that have left.
+    RenewIdSpace {
+        /// The partition.
+        partition: PartitionId,
+    },
+}
+
+impl PlacementChange {
+    pub(crate) const fn is_recovery(&self) -> bool {
+        matches!(
+            self,
+            Self::Attach { .. } | Self::Attached { .. } | Self::RenewIdSpace { .. }
+        )
+    }
 }
 
 /// Why a change of the table, or a step of a move, was refused.
@@ -225,10 +288,22 @@ impl Placement {
         std::iter::once(PartitionId::FIRST).chain(self.partitions.keys().copied())
     }
 
+    /// Whether there is such a partition.
+    pub fn has(&self, partition: PartitionId) -> bool {
+        partition == PartitionId::FIRST || self.partitions.contains_key(&partition)
+    }
+
+    /// Returns the number that the next new partition gets: one more than the highest.
+    pub fn next_id(&self) -> PartitionId {
+        let last = self.partitions.keys().next_back();
+        last.copied().unwrap_or(PartitionId::FIRST).next()
+    }
+
     /// Whether accounts can live in a partition.
     pub fn is_ready(&self, partition: PartitionId) -> bool {
         let entry = self.partitions.get(&partition);
-        partition == PartitionId::FIRST || entry.is_some_and(|entry| entry.log.is_some())
+        partition == PartitionId::FIRST
+            || entry.is_some_and(|entry| entry.log.is_some() && !entry.is_attaching())
     }
 
     /// Returns the move of an account that has not ended.
@@ -239,9 +314,11 @@ impl Placement {
 
     /// Panics if the table contradicts itself.
     pub(crate) fn check_invariants(&self) {
-        let numbers = self.ids().map(|id| id.0 as usize);
-        assert!(numbers.eq(0..self.count()), "numbers of partitions");
-        let is_given = |entry: &PartitionEntry| (1..=self.id_spaces).contains(&entry.id_space);
+        assert!(
+            !self.partitions.contains_key(&PartitionId::FIRST),
+            "numbers of partitions"
+        );
+        let is_given = |entry: &PartitionEntry| entry.id_space <= self.id_spaces;
         assert!(self.partitions.values().all(is_given), "id spaces");
         let mut homes = self.accounts.values();
         assert!(homes.all(|home| self.is_ready(*home)), "homes of accounts");

@@ -8,7 +8,7 @@ use types::{LogIndex, PartitionId, TenantId, WallTime};
 
 use crate::account_image::{AccountImage, Cut};
 use crate::{
-    MarkState, Operations, PARTITIONS_LEVEL, Partition, PartitionSnapshot, Placement, PlacementError,
+    MarkState, Operations, PARTITIONS_LEVEL, Partition, PartitionSnapshot, Placement, PlacementError, Sites,
 };
 
 /// Why the states of a backup cannot be regrouped.
@@ -33,14 +33,16 @@ pub enum RegroupError {
     Layout(#[from] PlacementError),
 }
 
-/// Returns the states of `1 + layout.len()` partitions that together hold the accounts of `parts`, evenly by bytes, and the entry after
+/// Returns the states of `1 + layout.len()` partitions that together hold the accounts of `parts`, and the entry after
 /// which all their logs have to go on.
 ///
 /// `parts` has the state of each ready partition with its last entry, and `layout` the tag and the log id of each new partition after
 /// the first. Each account is taken from its home. Other copies, marks and moves are dropped. Contents keep their ids.
+/// `sites` describes the new partitions; without it, all have room.
 pub fn regroup(
     mut parts: BTreeMap<PartitionId, (LogIndex, Partition)>,
     layout: &[(u32, u128)],
+    sites: Option<Sites>,
     now: WallTime,
 ) -> Result<(LogIndex, Vec<Partition>), RegroupError> {
     let missing = RegroupError::MissingPartition(PartitionId::FIRST);
@@ -52,7 +54,7 @@ pub fn regroup(
     let old = first.operations.placement.clone();
     let accounts = accounts_of(&parts, &old)?;
     let mut table = new_table(&parts, &old, layout, now)?;
-    let homes = spread(&accounts, &table);
+    let homes = spread(&accounts, &table, sites);
     if !layout.is_empty() {
         table.accounts = homes.clone();
     }
@@ -115,9 +117,17 @@ fn new_table(
     Ok(table)
 }
 
-/// Gives each account, the largest first, to the partition that has the fewest bytes so far, and of those the fewest accounts.
-fn spread(accounts: &BTreeMap<TenantId, u64>, table: &Placement) -> BTreeMap<TenantId, PartitionId> {
-    let mut loads = BTreeSet::from_iter(table.ids().map(|id| (0_u64, 0_u64, id)));
+/// Gives each account, the largest first, to the partition that suits it best.
+fn spread(
+    accounts: &BTreeMap<TenantId, u64>,
+    table: &Placement,
+    sites: Option<Sites>,
+) -> BTreeMap<TenantId, PartitionId> {
+    let mut sites = sites.unwrap_or_else(|| {
+        let mut sites = Sites::default();
+        sites.add_shard(None, table.ids());
+        sites
+    });
     let mut homes = BTreeMap::new();
     let by_size = BTreeSet::from_iter(
         accounts
@@ -125,8 +135,8 @@ fn spread(accounts: &BTreeMap<TenantId, u64>, table: &Placement) -> BTreeMap<Ten
             .map(|(account, bytes)| (Reverse(*bytes), *account)),
     );
     for (Reverse(bytes), account) in by_size {
-        let (held, count, id) = loads.pop_first().expect("there is always the first partition");
-        loads.insert((held + bytes, count + 1, id));
+        let id = sites.choose(bytes).map_or(PartitionId::FIRST, |(id, _)| id);
+        sites.arrive(id, bytes);
         homes.insert(account, id);
     }
     homes

@@ -86,6 +86,16 @@ impl ScheduleTable {
         }
     }
 
+    /// Gives the queues other ids.
+    pub(crate) fn renumber(&mut self, new_id: impl Fn(QueueId) -> QueueId) {
+        for ((queue, name), place) in std::mem::take(&mut self.places) {
+            if let Some(schedule) = self.stored.schedules.get_mut(place) {
+                Arc::make_mut(schedule).queue = new_id(queue);
+            }
+            self.places.insert((new_id(queue), name), place);
+        }
+    }
+
     pub(crate) fn remove(&mut self, key: &ScheduleKey) {
         let schedules = &mut self.stored.schedules;
         if let Some(place) = self.places.remove(key)

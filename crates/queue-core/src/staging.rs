@@ -54,6 +54,12 @@ impl Partition {
         }
     }
 
+    /// Frees all that is staged for an account.
+    pub(crate) fn discard_staged(&mut self, account: TenantId) {
+        let staged = self.hosting.take_staged(account);
+        self.free_staged(staged);
+    }
+
     /// Returns what a snapshot keeps of the partition as a host; `None` if it never was one.
     pub(crate) fn stored_hosting(&self) -> Option<StoredHosting> {
         let queues = self.queues.values();
@@ -98,7 +104,7 @@ impl Partition {
             if matches!(mark.state, MarkState::Arriving | MarkState::Gone) {
                 assert!(!self.has_account(*account), "queues or topics of {account}");
             }
-            if mark.state != MarkState::Arriving {
+            if !matches!(mark.state, MarkState::Arriving | MarkState::Restoring { .. }) {
                 continue;
             }
             for (id, slot) in hosting.staged.get(&account.as_u64()).into_iter().flatten() {

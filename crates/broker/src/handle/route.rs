@@ -11,7 +11,7 @@ use admission::{Permit, Resource};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use queue_core::{
-    AttributeChange, Command, HostChange, JOBS_2_LEVEL, JOBS_LEVEL, PlacementChange, QueueError, TransferStep,
+    AttributeChange, Command, JOBS_2_LEVEL, JOBS_LEVEL, PlacementChange, QueueError, TransferStep,
 };
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
@@ -296,7 +296,7 @@ pub(super) fn changes_rights(request: &Request) -> bool {
     }
     if let Command::Host(change) = &write.command {
         // It brings the account's policies.
-        return matches!(&**change, HostChange::Transfer { step, .. } if matches!(step, TransferStep::Adopt { .. }));
+        return matches!(change.step(), Some(TransferStep::Adopt { .. }));
     }
     matches!(write.command, Command::Operate(_) | Command::DeleteQueue { .. })
 }

@@ -17,6 +17,7 @@ use types::{LogIndex, QueueId, QueueKey};
 
 use crate::offline::inspect::{messages, read_contents, read_stored, slots};
 use crate::offline::rewrite::{COPIES_BYTES, DISCARD_MAX, entry_of, store_whole, write_copies};
+use crate::offline::salvage::cancel_restore;
 use crate::store::{Recovered, Sharers, copies, recover};
 
 /// What a repair found and did.
@@ -141,6 +142,9 @@ impl Work<'_> {
     fn discard(&mut self, handles: impl Iterator<Item = Handle>) -> Result<(), JournalError> {
         let mut by_queue: BTreeMap<QueueId, Vec<Handle>> = BTreeMap::new();
         for handle in handles {
+            if let Some(cancel) = cancel_restore(&self.recovered.partition, handle.slot) {
+                self.commit(&cancel)?;
+            }
             by_queue.entry(handle.queue).or_default().push(handle);
         }
         for (id, handles) in by_queue {

@@ -5,7 +5,7 @@ use std::io::Read;
 use std::sync::Arc;
 
 use journal::{Corruption, Disk, Journal, JournalError, LocalJournal, LocalOptions, Lock, Place, Replay};
-use queue_core::{PayloadId, RegroupError, regroup};
+use queue_core::{Partition, PayloadId, RegroupError, Sites, regroup};
 use types::{LogIndex, PartitionId, QueueKey, Slot};
 
 use crate::offline::inspect::{StateInspection, contradiction, messages, slots};
@@ -51,13 +51,14 @@ impl Incomplete {
     pub fn regroup(
         parts: BTreeMap<PartitionId, Self>,
         layout: &[(u32, u128)],
+        sites: Option<Sites>,
     ) -> Result<Vec<Self>, RegroupError> {
         let walls = parts.values().map(|part| part.recovered.last_wall);
         let last_wall = walls.max().unwrap_or_default();
         let states = parts
             .into_iter()
             .map(|(id, part)| (id, (part.recovered.index, part.recovered.partition)));
-        let (index, partitions) = regroup(states.collect(), layout, last_wall)?;
+        let (index, partitions) = regroup(states.collect(), layout, sites, last_wall)?;
         let without_contents = |partition| {
             Self::of(Recovered {
                 partition,
@@ -67,6 +68,16 @@ impl Incomplete {
             })
         };
         Ok(partitions.into_iter().map(without_contents).collect())
+    }
+
+    /// Returns a state without accounts, which stands in for a partition that a backup has left out.
+    pub fn empty() -> Self {
+        Self::of(recover())
+    }
+
+    /// Returns the state alone.
+    pub fn into_partition(self) -> Partition {
+        self.recovered.partition
     }
 
     fn of(recovered: Recovered) -> Self {

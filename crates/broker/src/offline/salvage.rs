@@ -5,13 +5,16 @@ use std::io;
 use std::sync::Arc;
 
 use journal::{Journal, Replay};
-use queue_core::{Command, Handle, HostChange, MarkState, TransferStep};
+use queue_core::{Command, Handle, HostChange, MarkState, Partition, PayloadId, TransferStep};
 use types::{LeaseToken, LogIndex, QueueId, QueueKey, Slot, TenantId};
 
 use crate::handle::Broker;
 use crate::offline::inspect::{messages, slots};
 use crate::offline::rewrite::{DISCARD_MAX, entry_of, write_whole};
 use crate::store::{Contents, Held, Recovered, Stored, recover, write_snapshot};
+
+/// Returns those of some contents that another partition still has.
+type ReadSpare<'a> = &'a dyn Fn(&BTreeSet<PayloadId>) -> io::Result<BTreeMap<PayloadId, Arc<[u8]>>>;
 
 /// A state that needs nothing of what was lost.
 #[derive(Debug)]
@@ -30,7 +33,11 @@ pub struct Salvage {
 
 impl Broker {
     /// Makes such a state, and leaves its own as it is. `read` returns what is stored of a segment. It holds up all commit turns.
-    pub fn salvage(&self, read: &mut dyn FnMut(u32) -> io::Result<Vec<u8>>) -> io::Result<Salvage> {
+    pub fn salvage(
+        &self,
+        read: &mut dyn FnMut(u32) -> io::Result<Vec<u8>>,
+        spare: ReadSpare<'_>,
+    ) -> io::Result<Salvage> {
         let guard = self.driver().between_turns();
         let (owner, journal) = guard
             .as_ref()
@@ -42,7 +49,7 @@ impl Broker {
             .map_err(io::Error::other)?;
         let mut lost = BTreeMap::<QueueId, Vec<Handle>>::new();
         for (segment, contents) in by_segment(&copy) {
-            let bytes = read(segment)?;
+            let (bytes, mut missing) = (read(segment)?, Vec::new());
             for (slot, stored) in contents {
                 let found = bytes
                     .get(stored.place.offset as usize..)
@@ -54,9 +61,16 @@ impl Broker {
                 let Some(payload) = copy.partition.payload(slot) else {
                     continue;
                 };
-                let (queue, sequence, token) = (payload.queue, payload.sequence, LeaseToken(0));
                 match in_memory(owner.contents(), journal, slot, stored) {
                     Some(content) => copy.contents.set(slot, content, None),
+                    None => missing.push((slot, stored, payload)),
+                }
+            }
+            let found = spare(&missing.iter().map(|(_, _, payload)| payload.id).collect())?;
+            for (slot, stored, payload) in missing {
+                let (queue, sequence, token) = (payload.queue, payload.sequence, LeaseToken(0));
+                match found.get(&payload.id).filter(|content| stored.fits(content)) {
+                    Some(content) => copy.contents.set(slot, content.clone(), None),
                     None => lost.entry(queue).or_default().push(Handle {
                         queue,
                         slot,
@@ -111,6 +125,11 @@ fn in_memory(contents: &Contents, journal: &dyn Journal, slot: Slot, stored: Sto
 /// Drops the accounts that are on their way here and have lost a content. Their source still has them whole, so the move begins again or
 /// is cancelled, and they lose nothing.
 fn drop_damaged_copies(state: &mut Recovered, lost: &mut BTreeMap<QueueId, Vec<Handle>>) -> io::Result<()> {
+    for handle in lost.values().flatten() {
+        if let Some(cancel) = cancel_restore(&state.partition, handle.slot) {
+            apply(state, &cancel)?;
+        }
+    }
     let (partition, mut damaged) = (&state.partition, BTreeSet::<(TenantId, u64)>::new());
     for (queue, handles) in lost.iter_mut() {
         handles.retain(|handle| {
@@ -122,7 +141,7 @@ fn drop_damaged_copies(state: &mut Recovered, lost: &mut BTreeMap<QueueId, Vec<H
                     .then_some((account, mark.epoch))
             });
             damaged.extend(arriving);
-            arriving.is_none()
+            arriving.is_none() && partition.payload(handle.slot).is_some()
         });
     }
     lost.retain(|_, handles| !handles.is_empty());
@@ -133,6 +152,15 @@ fn drop_damaged_copies(state: &mut Recovered, lost: &mut BTreeMap<QueueId, Vec<H
             &Command::Host(Box::new(HostChange::Transfer { account, epoch, step })),
         )
     })
+}
+
+/// Returns the command that ends a restore, if a slot holds one of its staged contents.
+pub(super) fn cancel_restore(partition: &Partition, slot: Slot) -> Option<Command> {
+    let (account, step) = (partition.staged_account(slot)?, TransferStep::Drop);
+    let MarkState::Restoring { id, .. } = partition.marks().get(&account)?.state else {
+        return None;
+    };
+    Some(Command::Host(Box::new(HostChange::Restore { account, id, step })))
 }
 
 /// Takes messages out of their queues, and counts them.
@@ -165,7 +193,7 @@ fn apply(state: &mut Recovered, command: &Command) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use queue_core::{PARTITIONS_LEVEL, PayloadId};
+    use queue_core::PARTITIONS_LEVEL;
 
     use super::*;
 

@@ -1,6 +1,6 @@
 //! What changes for an owner when an account comes to its partition or leaves it.
 
-use queue_core::{HostChange, Queue, TransferStep, first_schedule_key};
+use queue_core::{Command, HostChange, PlacementChange, Queue, TransferStep, first_schedule_key};
 use types::{QueueId, QueueKey, TenantId};
 
 use crate::owner::state::{Owner, Turn};
@@ -24,7 +24,40 @@ impl<R> Owner<R> {
                 }
                 TransferStep::Open | TransferStep::OpenCopy { .. } => self.resume_schedules(*account),
             },
+            HostChange::Restore {
+                account,
+                step: TransferStep::Adopt { .. },
+                ..
+            } => {
+                self.publish_account(*account, turn);
+                self.resume_schedules(*account);
+            }
+            HostChange::BeginRestore { .. } | HostChange::Restore { .. } => {}
         }
+    }
+
+    /// Whether an account may live in a partition that the placement table lacks. It must neither be told that its queues do not
+    /// exist, nor get a second home.
+    pub(super) fn may_be_unattached(&self, account: TenantId) -> bool {
+        self.lacks_partitions
+            && !self.partition.has_account(account)
+            && !self
+                .partition
+                .operations()
+                .placement
+                .accounts
+                .contains_key(&account)
+    }
+
+    /// Whether a command has to wait until this partition has its id space, or the table has all partitions.
+    pub(super) fn is_premature(&self, command: &Command) -> bool {
+        if let Command::Host(change) = command
+            && let HostChange::BeginRestore { account, .. } = **change
+        {
+            return self.lacks_id_space || self.may_be_unattached(account);
+        }
+        matches!(command, Command::Place(change)
+            if matches!(**change, PlacementChange::Place { account, .. } if self.may_be_unattached(account)))
     }
 
     /// Makes the requests ask again that wait for an account which is not served here. They keep the time that they have left.

@@ -141,6 +141,8 @@ pub struct Owner<R> {
     pub(super) accounts: Option<Arc<Tenants>>,
     /// Whether this is another partition than the first, and has no id space.
     pub(crate) lacks_id_space: bool,
+    /// Whether this is the first partition, and others are still to be attached.
+    pub(crate) lacks_partitions: bool,
 }
 
 impl<R> Owner<R> {
@@ -182,6 +184,7 @@ impl<R> Owner<R> {
             ticker: Ticker::default(),
             accounts: None,
             lacks_id_space: false,
+            lacks_partitions: false,
         }
     }
 
@@ -209,7 +212,7 @@ impl<R> Owner<R> {
 
     /// Whether a request names an account that this partition does not serve now.
     pub(super) fn is_elsewhere(&self, account: Option<TenantId>) -> bool {
-        account.is_some_and(|account| !self.partition.serves(account))
+        account.is_some_and(|account| !self.partition.serves(account) || self.may_be_unattached(account))
     }
 
     pub(crate) fn capacity(&self) -> &Capacity {

@@ -140,6 +140,7 @@ impl<R> Owner<R> {
             _ if self.is_elsewhere(request.account()) => elsewhere(),
             // A log that was lost is founded again in a moment. Until then it would give out the ids of the first partition.
             _ if self.lacks_id_space && request.creates() => elsewhere(),
+            Request::Write(write) if self.is_premature(&write.command) => elsewhere(),
             Request::Write(write) => match self.command(write) {
                 Ok(command) => return self.push_bounded(command, reply, encoder, turn),
                 Err(refused) => refused,

@@ -88,6 +88,7 @@ impl Committer {
         self.look_at_term();
         let is_first = self.handle.id() == PartitionId::FIRST;
         self.owner.lacks_id_space = !is_first && !self.owner.partition().is_founded();
+        self.owner.lacks_partitions = is_first && self.handle.resources.directory.lacks_partitions();
         if !is_first && self.owner.partition().has_schedules() {
             // The schedules of a suspended account do not tick.
             self.owner

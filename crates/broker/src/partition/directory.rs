@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 
-use queue_core::{MovePhase, Partition, Placement, Tenants};
+use queue_core::{MovePhase, Partition, PartitionEntry, Placement, Tenants};
 use tokio::sync::watch;
 use types::{PartitionId, TenantId};
 
@@ -12,6 +12,10 @@ use types::{PartitionId, TenantId};
 #[derive(Debug, Default)]
 pub(crate) struct Directory {
     is_partitioned: AtomicBool,
+    /// Whether Redis has logs that the table is about to get.
+    awaits_logs: AtomicBool,
+    /// Whether the table has partitions whose accounts it does not know yet.
+    is_attaching: AtomicBool,
     placement: watch::Sender<Arc<Placement>>,
     /// The accounts whose move has switched the table and is not finished.
     switched: RwLock<BTreeSet<TenantId>>,
@@ -34,6 +38,8 @@ impl Directory {
         let switched = now.moves.values().filter(|one| one.phase == MovePhase::Switched);
         *self.switched.write().unwrap_or_else(PoisonError::into_inner) =
             switched.map(|one| one.account).collect();
+        let is_attaching = now.partitions.values().any(PartitionEntry::is_attaching);
+        self.is_attaching.store(is_attaching, Ordering::Release);
         // First the flag: whoever is woken by the table must find it set.
         self.is_partitioned.store(now.count() > 1, Ordering::Release);
         self.placement.send_replace(now.clone());
@@ -50,6 +56,14 @@ impl Directory {
 
     pub(crate) fn is_partitioned(&self) -> bool {
         self.is_partitioned.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_awaits_logs(&self, awaits_logs: bool) {
+        self.awaits_logs.store(awaits_logs, Ordering::Release);
+    }
+
+    pub(crate) fn lacks_partitions(&self) -> bool {
+        self.awaits_logs.load(Ordering::Acquire) || self.is_attaching.load(Ordering::Acquire)
     }
 
     pub(crate) fn placement(&self) -> Arc<Placement> {

@@ -40,7 +40,7 @@ pub enum BrokerError {
     #[error("partition {0} is unavailable")]
     Unavailable(PartitionId),
     /// The account is paused for a move to another partition: nothing was done, and a later try may succeed.
-    #[error("the account is moving to another partition")]
+    #[error("the account is moving to another partition, or its partition is being attached")]
     Moving,
 }
 

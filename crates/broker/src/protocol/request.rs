@@ -332,12 +332,13 @@ fn account_of(command: &Command) -> Option<TenantId> {
     command.topic().filter(|_| !is_for_all).map(|key| key.tenant)
 }
 
-/// Returns the account of which a command brings a part from another partition.
+/// Returns the account of which a command brings a part from another partition or a backup.
 fn staged_for(command: &Command) -> Option<TenantId> {
     let Command::Host(change) = command else {
         return None;
     };
-    let HostChange::Transfer { account, step, .. } = &**change else {
+    let (HostChange::Transfer { account, step, .. } | HostChange::Restore { account, step, .. }) = &**change
+    else {
         return None;
     };
     matches!(step, TransferStep::Contents(_) | TransferStep::State { .. }).then_some(*account)

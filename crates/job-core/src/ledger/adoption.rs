@@ -22,6 +22,16 @@ pub struct JobCounters {
     replays: BTreeMap<Home, Replay>,
 }
 
+impl JobCounters {
+    /// Gives the queues other ids.
+    pub fn renumber(&mut self, new_id: impl Fn(QueueId) -> QueueId) {
+        for (mut home, replay) in std::mem::take(&mut self.replays) {
+            home.queue = new_id(home.queue);
+            self.replays.insert(home, replay);
+        }
+    }
+}
+
 impl Tables {
     /// Returns the queue of a row, unless the row is free.
     pub fn home(&self, row: RowId) -> Option<Home> {

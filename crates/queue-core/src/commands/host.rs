@@ -9,10 +9,11 @@ use std::sync::Arc;
 
 use types::{LogIndex, QueueId, TenantId, Timestamp};
 
+use super::restore;
 use crate::hosting::{ID_SPACE_MAX, QUEUE_NUMBER_BITS};
 use crate::{
     Context, Effect, HostChange, Mark, MarkState, Outcome, PARTITIONS_LEVEL, Partition, PayloadId,
-    PlacementError, QueueError, Quotas, TransferStep,
+    PlacementError, QueueError, Quotas, RECOVERY_LEVEL, TransferStep,
 };
 
 pub(super) fn apply(
@@ -20,7 +21,7 @@ pub(super) fn apply(
     context: Context,
     change: &HostChange,
 ) -> Result<Outcome, QueueError> {
-    if partition.level < PARTITIONS_LEVEL {
+    if partition.level < PARTITIONS_LEVEL || (partition.level < RECOVERY_LEVEL && change.is_recovery()) {
         return Err(QueueError::LevelTooLow);
     }
     match change {
@@ -30,6 +31,14 @@ pub(super) fn apply(
         HostChange::Transfer { account, epoch, step } => {
             transfer(partition, context, *account, *epoch, step)?
         }
+        HostChange::BeginRestore {
+            account,
+            contents,
+            after,
+        } => {
+            return restore::begin(partition, context, *account, *contents, *after).map(Outcome::Moved);
+        }
+        HostChange::Restore { account, id, step } => restore::step(partition, context, *account, *id, step)?,
     }
     Ok(Outcome::Done)
 }
@@ -52,7 +61,8 @@ fn transfer(
         (TransferStep::Begin, Some(_)) => return Err(PlacementError::Stale),
         (TransferStep::Begin, None) => begin(partition, account, state)?,
         (TransferStep::Contents(contents), Some(MarkState::Arriving)) => {
-            stage(partition, context, account, contents)
+            stage(partition, context, account, contents, |id| id);
+            MarkState::Arriving
         }
         (TransferStep::State { offset, bytes }, Some(MarkState::Arriving)) => {
             partition.hosting.pieces.insert((account, *offset), bytes.clone());
@@ -73,6 +83,10 @@ fn transfer(
         (TransferStep::Open | TransferStep::OpenCopy { .. }, _) => open(partition, account, state)?,
         (TransferStep::Drop, _) => drop_account(partition, account),
     };
+    // A move ends a restore.
+    if matches!(state, Some(MarkState::Restoring { .. })) {
+        partition.discard_staged(account);
+    }
     let mark = Mark {
         epoch,
         state: next,
@@ -99,24 +113,27 @@ fn begin(
     Ok(MarkState::Arriving)
 }
 
-fn stage(
+/// Stages contents under the ids that `new_id` makes of theirs.
+pub(super) fn stage(
     partition: &mut Partition,
     context: Context,
     account: TenantId,
     contents: &[(PayloadId, Arc<[u8]>)],
-) -> MarkState {
+    new_id: impl Fn(PayloadId) -> PayloadId,
+) {
     for ((id, content), ordinal) in contents.iter().zip(PayloadId::place(context.ordinal)..) {
         let bytes = u32::try_from(content.len()).unwrap_or(u32::MAX);
-        if let Some(slot) = partition.stage(account, *id, bytes) {
+        if let Some(slot) = partition.stage(account, new_id(*id), bytes) {
             partition.effects.push(Effect::Stored { slot, ordinal });
         }
     }
-    MarkState::Arriving
 }
 
 const fn freeze(state: Option<MarkState>) -> Result<MarkState, PlacementError> {
     match state {
-        None | Some(MarkState::Serving | MarkState::Frozen) => Ok(MarkState::Frozen),
+        None | Some(MarkState::Serving | MarkState::Restoring { .. } | MarkState::Frozen) => {
+            Ok(MarkState::Frozen)
+        }
         Some(MarkState::Arriving | MarkState::Adopted | MarkState::Gone) => Err(PlacementError::NotAdopted),
     }
 }
@@ -127,7 +144,9 @@ fn open(
     state: Option<MarkState>,
 ) -> Result<MarkState, PlacementError> {
     let is_whole = match state {
-        Some(MarkState::Serving | MarkState::Frozen | MarkState::Adopted) => true,
+        Some(MarkState::Serving | MarkState::Restoring { .. } | MarkState::Frozen | MarkState::Adopted) => {
+            true
+        }
         Some(MarkState::Arriving | MarkState::Gone) => false,
         // A target whose log has lost the whole move must not serve an empty account.
         None => partition.has_account(account),
@@ -153,8 +172,7 @@ fn drop_account(partition: &mut Partition, account: TenantId) -> MarkState {
 
 /// Removes what the partition has of an account, staged or not. The slots and job rows of its queues are reclaimed bit by bit.
 fn clear(partition: &mut Partition, account: TenantId) {
-    let staged = partition.hosting.take_staged(account);
-    partition.free_staged(staged);
+    partition.discard_staged(account);
     let topics = partition.topics().filter(|topic| topic.key.tenant == account);
     for topic in Vec::from_iter(topics.cloned()) {
         partition.remove_topic(&topic);

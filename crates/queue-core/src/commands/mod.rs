@@ -1,5 +1,6 @@
 //! One file for each command that changes messages or queues, and the table that leads to them.
 
+mod attach;
 mod change_visibility;
 mod create_queue;
 mod delete;
@@ -18,6 +19,7 @@ mod publish;
 mod purge_queue;
 mod receive;
 mod replay_jobs;
+mod restore;
 mod schedule;
 mod set_queue_attributes;
 mod succeed;

@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use types::TenantId;
+use types::{QueueKey, TenantId};
 
 use crate::operator::{KEYS_MAX, NOTES_MAX, Note, OPERATORS_MAX, Operator, OperatorChange};
 use crate::tenant::{AccessKey, Quotas, Tenant};
-use crate::{Context, Effect, Outcome, Partition, QueueError};
+use crate::{Context, Effect, Outcome, Partition, QueueError, RECOVERY_LEVEL};
 
 pub(super) fn apply(
     partition: &mut Partition,
@@ -16,6 +16,7 @@ pub(super) fn apply(
 ) -> Result<Outcome, QueueError> {
     match change {
         OperatorChange::CreateTenant { tenant, name } => create(partition, context, *tenant, name)?,
+        OperatorChange::RestoreTenant { tenant, record } => restore(partition, *tenant, record)?,
         OperatorChange::DeleteTenant { tenant } => delete(partition, *tenant)?,
         OperatorChange::SuspendTenant { tenant, is_suspended } => {
             managed(partition, *tenant)?.is_suspended = *is_suspended;
@@ -47,14 +48,7 @@ pub(super) fn apply(
             let key = managed(partition, *tenant)?.keys.remove(id);
             key.ok_or(QueueError::NoSuchKey)?;
         }
-        OperatorChange::PauseQueue { key, is_paused } => {
-            let id = partition.queue_id(key).ok_or(QueueError::NoSuchQueue)?;
-            let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
-            queue.is_paused = *is_paused;
-            if queue.has_available() {
-                partition.effects.push(Effect::Available(id));
-            }
-        }
+        OperatorChange::PauseQueue { key, is_paused } => pause(partition, key, *is_paused)?,
         OperatorChange::Note(note) => add_note(partition, context, note),
         OperatorChange::AddOperator {
             name,
@@ -78,6 +72,16 @@ pub(super) fn apply(
         }
     }
     Ok(Outcome::Done)
+}
+
+fn pause(partition: &mut Partition, key: &QueueKey, is_paused: bool) -> Result<(), QueueError> {
+    let id = partition.queue_id(key).ok_or(QueueError::NoSuchQueue)?;
+    let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
+    queue.is_paused = is_paused;
+    if queue.has_available() {
+        partition.effects.push(Effect::Available(id));
+    }
+    Ok(())
 }
 
 fn add_note(partition: &mut Partition, context: Context, note: &Note) {
@@ -104,10 +108,7 @@ fn add_operator(partition: &mut Partition, name: &str, operator: Operator) -> Re
 }
 
 fn create(partition: &mut Partition, context: Context, id: TenantId, name: &str) -> Result<(), QueueError> {
-    let tenants = &mut partition.operations.tenants;
-    if tenants.contains_key(&id) || tenants.values().any(|tenant| &*tenant.name == name) {
-        return Err(QueueError::TenantExists);
-    }
+    require_new(partition, id, name)?;
     let tenant = Tenant {
         name: name.into(),
         created: context.wall,
@@ -115,8 +116,33 @@ fn create(partition: &mut Partition, context: Context, id: TenantId, name: &str)
         quotas: Quotas::default(),
         keys: BTreeMap::new(),
     };
-    Arc::make_mut(tenants).insert(id, tenant);
+    Arc::make_mut(&mut partition.operations.tenants).insert(id, tenant);
     Ok(())
+}
+
+fn restore(partition: &mut Partition, id: TenantId, record: &Tenant) -> Result<(), QueueError> {
+    if partition.level < RECOVERY_LEVEL {
+        return Err(QueueError::LevelTooLow);
+    }
+    require_new(partition, id, &record.name)?;
+    if record.keys.len() > KEYS_MAX {
+        return Err(QueueError::TooManyKeys);
+    }
+    let shares_key = |other: &Tenant| other.keys.keys().any(|key| record.keys.contains_key(key));
+    if partition.operations.tenants.values().any(shares_key) {
+        return Err(QueueError::KeyExists);
+    }
+    partition.accounts.set_quotas(id, record.quotas);
+    Arc::make_mut(&mut partition.operations.tenants).insert(id, record.clone());
+    Ok(())
+}
+
+fn require_new(partition: &Partition, id: TenantId, name: &str) -> Result<(), QueueError> {
+    let tenants = &partition.operations.tenants;
+    match tenants.contains_key(&id) || tenants.values().any(|tenant| &*tenant.name == name) {
+        true => Err(QueueError::TenantExists),
+        false => Ok(()),
+    }
 }
 
 fn delete(partition: &mut Partition, id: TenantId) -> Result<(), QueueError> {

@@ -5,22 +5,23 @@ use std::sync::Arc;
 
 use types::{PartitionId, TenantId, WallTime};
 
+use super::attach;
 use crate::hosting::ID_SPACE_MAX;
 use crate::placement::ENDED_MOVES_MAX;
 use crate::{
     AccountMove, Context, MovePhase, Outcome, PARTITIONS_LEVEL, PARTITIONS_MAX, Partition, PartitionEntry,
-    Placement, PlacementChange, PlacementError, QueueError,
+    Placement, PlacementChange, PlacementError, QueueError, RECOVERY_LEVEL,
 };
 
 /// The latest epoch that a command may name, so that counting on from it cannot overflow.
-const EPOCH_MAX: u64 = u64::MAX / 2;
+pub(super) const EPOCH_MAX: u64 = u64::MAX / 2;
 
 pub(super) fn apply(
     partition: &mut Partition,
     context: Context,
     change: &PlacementChange,
 ) -> Result<Outcome, QueueError> {
-    if partition.level < PARTITIONS_LEVEL {
+    if partition.level < PARTITIONS_LEVEL || (partition.level < RECOVERY_LEVEL && change.is_recovery()) {
         return Err(QueueError::LevelTooLow);
     }
     if partition.is_founded() {
@@ -38,7 +39,7 @@ pub(super) fn apply(
 
 /// Makes the change, and returns its number if it has one.
 fn change_table(
-    partition: &Partition,
+    partition: &mut Partition,
     table: &mut Placement,
     change: &PlacementChange,
     now: WallTime,
@@ -92,6 +93,15 @@ fn change_table(
         PlacementChange::Recover {
             account, home, epoch, ..
         } => recover(table, *account, (*home, *epoch), now).map(|()| None),
+        PlacementChange::Attach { logs } => attach::begin(partition, table, logs, now).map(|()| None),
+        PlacementChange::Attached {
+            partition: id,
+            id_space,
+            used,
+            accounts,
+            moved,
+        } => attach::finish(partition, table, (*id, *id_space), *used, accounts, moved).map(|()| None),
+        PlacementChange::RenewIdSpace { partition } => attach::renew(table, *partition).map(|()| None),
     }
 }
 
@@ -137,7 +147,7 @@ fn start(
     now: WallTime,
 ) -> Result<u64, PlacementError> {
     let from = table.home(account);
-    if to.0 as usize >= table.count() {
+    if !table.has(to) {
         return Err(PlacementError::NoSuchPartition);
     }
     if table.running_move(account).is_some() {
@@ -250,8 +260,7 @@ impl Placement {
                 log: None,
                 created: now,
             };
-            let last = self.ids().last().unwrap_or(PartitionId::FIRST);
-            self.partitions.insert(last.next(), entry);
+            self.partitions.insert(self.next_id(), entry);
         }
         Ok(())
     }

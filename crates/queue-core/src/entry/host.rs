@@ -4,6 +4,8 @@
 //! found     0 | id space u32 | clock u64
 //! quotas    1 | block: account, quotas
 //! transfer  2 | block: account, epoch | step u8 | fields by step
+//! begin     3 | block: account, contents, after
+//! restore   4 | block: account, id | step u8 | fields by step
 //! ```
 
 use types::{LogIndex, Timestamp};
@@ -17,6 +19,8 @@ use crate::{Command, HostChange, PayloadId, TransferStep};
 const FOUND: u8 = 0;
 const QUOTAS: u8 = 1;
 const TRANSFER: u8 = 2;
+const BEGIN_RESTORE: u8 = 3;
+const RESTORE: u8 = 4;
 
 const BEGIN: u8 = 0;
 const CONTENTS: u8 = 1;
@@ -41,6 +45,19 @@ pub(super) fn put(out: &mut Vec<u8>, change: &HostChange, contents: &mut Content
         HostChange::Transfer { account, epoch, step } => {
             out.push(TRANSFER);
             put_postcard(out, &(account, epoch));
+            put_step(out, step, contents);
+        }
+        HostChange::BeginRestore {
+            account,
+            contents,
+            after,
+        } => {
+            out.push(BEGIN_RESTORE);
+            put_postcard(out, &(account, contents, after));
+        }
+        HostChange::Restore { account, id, step } => {
+            out.push(RESTORE);
+            put_postcard(out, &(account, id));
             put_step(out, step, contents);
         }
     }
@@ -96,6 +113,19 @@ pub(super) fn read(
             let (account, epoch) = postcard(decoder)?;
             let step = read_step(decoder, entry_bytes, contents)?;
             HostChange::Transfer { account, epoch, step }
+        }
+        BEGIN_RESTORE => {
+            let (account, contents, after) = postcard(decoder)?;
+            HostChange::BeginRestore {
+                account,
+                contents,
+                after,
+            }
+        }
+        RESTORE => {
+            let (account, id) = postcard(decoder)?;
+            let step = read_step(decoder, entry_bytes, contents)?;
+            HostChange::Restore { account, id, step }
         }
         _ => return Err(DecodeError::Invalid("change of a host")),
     };

@@ -57,6 +57,10 @@ impl Client {
         client
     }
 
+    pub(crate) fn forget_handles(&mut self) {
+        self.handles.clear();
+    }
+
     pub(crate) fn key(&self, name: &str) -> QueueKey {
         QueueKey {
             tenant: self.account,

@@ -27,9 +27,9 @@ fn every_kind_of_entry_keeps_its_bytes() {
     let later = later.chain(crate::successes::examples());
     let later = later.chain(crate::job_limits::examples());
     let later = later.chain(crate::job_extras::examples());
-    let later = later
-        .chain(crate::placement::examples())
-        .chain(crate::marks::examples());
+    let later = later.chain(crate::placement::examples());
+    let later = later.chain(crate::marks::examples());
+    let later = later.chain(crate::recovery::examples());
     for (name, command) in entries().into_iter().chain(job_calls::examples()).chain(later) {
         let mut bytes = Vec::new();
         let mut encoder = EntryEncoder::begin(&mut bytes, AT, WALL);

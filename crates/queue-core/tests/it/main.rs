@@ -32,6 +32,7 @@ mod personal_tokens;
 mod placement;
 mod planted;
 mod play;
+mod recovery;
 mod rng;
 mod rules;
 mod runner;

@@ -137,6 +137,7 @@ fn each_step_is_taken_only_in_its_states() {
             Arriving => (Host::new(2, 0), TransferStep::Begin),
             Adopted => (target, TransferStep::Adopt { bytes: 0 }),
             Gone => (source, TransferStep::Drop),
+            MarkState::Restoring { .. } => unreachable!("no move leads there"),
         };
         host.step(client.account, 4, step).unwrap();
         host

@@ -3,14 +3,15 @@
 use std::collections::BTreeMap;
 
 use queue_core::{
-    Command, EnqueueEntry, OperatorChange, Partition, PlacementChange, QueueError, Quotas, RegroupError,
-    TransferStep, regroup,
+    Command, EnqueueEntry, HostChange, OperatorChange, Partition, PlacementChange, QueueError, Quotas,
+    RegroupError, TransferStep, regroup,
 };
 use types::{LogIndex, PartitionId, Slot, WallTime};
 
 use crate::client::Client;
 use crate::host::{Host, WALL_MILLIS, account};
 use crate::jobs::submission;
+use crate::recovery::{begin_restore, upgraded};
 use crate::rng::Rng;
 use crate::runner::restored;
 
@@ -145,6 +146,44 @@ impl Run {
         self.hosts[spare].check();
         self.compare();
     }
+
+    /// Restores the account into another deployment, whose first account has the ids of the backup's.
+    fn restore_account(&mut self) {
+        self.tick(0);
+        let (mut target, account) = (upgraded(0, ORIGINS[self.rng.index(3)]), self.client.account);
+        target.now = self.still.0.now;
+        let mut neighbour = Client::new(&mut target, self.neighbours[0].account, self.rng.next());
+        let (id, steps) = begin_restore(&self.hosts[0], &mut target, account);
+        for step in steps {
+            (0..5).for_each(|_| drop(neighbour.act(&mut target)));
+            target.change(HostChange::Restore { account, id, step }).unwrap();
+            if self.rng.percent(30) {
+                target.restart();
+            }
+        }
+        (self.hosts[0], self.neighbours[0]) = (target, neighbour);
+        self.client.forget_handles();
+        self.still.1.forget_handles();
+        self.compare();
+    }
+}
+
+#[test]
+fn a_restored_account_answers_like_one_that_was_never_lost() {
+    for seed in 0..SEEDS / 2 {
+        let mut run = Run::new(seed);
+        for _ in 0..4 {
+            (0..STEPS / 4).for_each(|_| run.step());
+            run.hosts[0].check();
+            let (host, mut by_id) = (&run.hosts[0], BTreeMap::new());
+            let state = host.partition.snapshot();
+            for (slot, content) in &host.contents {
+                let known = by_id.entry(state.content(*slot).unwrap().0).or_insert(content);
+                assert_eq!(*known, content, "seed {seed}: two contents have one id");
+            }
+            run.restore_account();
+        }
+    }
 }
 
 /// Gives a neighbour more jobs than one entry reclaims, so that what is purged stays for a while.
@@ -253,7 +292,7 @@ fn a_backup_is_regrouped_into_any_number_of_partitions() {
         }
         let layout = Vec::from_iter((1..=count).map(|tag: u32| (tag, u128::from(tag))));
         let now = WallTime::from_millis(WALL_MILLIS + run.still.0.now);
-        let (last, partitions) = regroup(backup(&run), &layout, now).unwrap();
+        let (last, partitions) = regroup(backup(&run), &layout, None, now).unwrap();
         let mut hosts = Vec::from_iter(partitions.into_iter().map(|one| with_contents(one, last, &run)));
         let table = hosts[0].partition.operations().placement.clone();
         assert_eq!((table.count(), hosts.len()), (layout.len() + 1, layout.len() + 1));
@@ -280,13 +319,13 @@ fn a_backup_that_lacks_an_account_is_refused() {
     let mut parts = backup(&run);
     parts.remove(&partition);
     assert_eq!(
-        regroup(parts, &[], now).err(),
+        regroup(parts, &[], None, now).err(),
         Some(RegroupError::MissingPartition(partition))
     );
     let account = account(1);
     run.hosts[1].step(account, 9, TransferStep::Drop).unwrap();
     let missing = RegroupError::MissingAccount { account, partition };
-    assert_eq!(regroup(backup(&run), &[], now).err(), Some(missing));
+    assert_eq!(regroup(backup(&run), &[], None, now).err(), Some(missing));
 }
 
 #[test]
@@ -294,7 +333,7 @@ fn a_state_that_was_never_partitioned_is_restored_as_it_is() {
     let run = Run::new(1);
     let partition = &run.still.0.partition;
     let parts = BTreeMap::from([(PartitionId::FIRST, (LogIndex(99), restored(partition)))]);
-    let (last, partitions) = regroup(parts, &[], WallTime::default()).unwrap();
+    let (last, partitions) = regroup(parts, &[], None, WallTime::default()).unwrap();
     assert_eq!(
         (last, partitions[0].state_hash()),
         (LogIndex(99), partition.state_hash())

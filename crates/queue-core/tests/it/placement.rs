@@ -97,7 +97,7 @@ fn recover(known: u64, home: u32, epoch: u64) -> PlacementChange {
 
 impl Host {
     /// Returns the number that a change came to, or 0. A refused one must change nothing.
-    fn place(&mut self, change: PlacementChange) -> Result<u64, PlacementError> {
+    pub(crate) fn place(&mut self, change: PlacementChange) -> Result<u64, PlacementError> {
         let before = self.table().clone();
         match self.ask(&Command::Place(Box::new(change))) {
             Ok(Outcome::Done) => Ok(0),
@@ -110,7 +110,7 @@ impl Host {
         }
     }
 
-    fn table(&self) -> &Placement {
+    pub(crate) fn table(&self) -> &Placement {
         &self.partition.operations().placement
     }
 

@@ -2,6 +2,7 @@
 
 mod holding;
 mod placement;
+mod recovery;
 mod routing;
 mod writes;
 

@@ -47,7 +47,11 @@ impl Broker {
         Ok(Answer::of(reply)?)
     }
 
-    fn write_in(&self, id: PartitionId, command: Command) -> BoxFuture<'_, Result<Reply, BrokerError>> {
+    pub(super) fn write_in(
+        &self,
+        id: PartitionId,
+        command: Command,
+    ) -> BoxFuture<'_, Result<Reply, BrokerError>> {
         Box::pin(async move {
             let request = Request::Write(Write { key: None, command });
             stop_before(&request).await;
@@ -65,15 +69,24 @@ impl Broker {
         })
     }
 
+    /// Returns the partitions that a new account should not go to.
+    pub fn avoided_partitions(&self) -> Vec<PartitionId> {
+        let connected = self.table().connected.get();
+        connected.map(|connected| connected.avoided()).unwrap_or_default()
+    }
+
+    /// Says why a partition over Redis commits nothing, if this node knows.
+    pub fn outage(&self, id: PartitionId) -> Option<String> {
+        self.table().connected.get()?.outage(id)
+    }
+
     /// Gives an account its partition, unless it has one.
     pub(super) async fn place_new(&self, account: TenantId) -> Result<(), BrokerError> {
         let placement = self.placement();
         if placement.accounts.contains_key(&account) {
             return Ok(());
         }
-        let connected = self.table().connected.get();
-        let is_away = |id: &PartitionId| connected.is_some_and(|connected| !connected.is_available(*id));
-        let avoid = Vec::from_iter(placement.ids().filter(is_away));
+        let avoid = self.avoided_partitions();
         match self.place(PlacementChange::Place { account, avoid }).await {
             // Whether it has a place or not, nothing was done of what its client asked for.
             Err(BrokerError::Unknown) => return Err(BrokerError::Unavailable(PartitionId::FIRST)),
@@ -87,7 +100,9 @@ impl Broker {
 
     /// Makes a change of an operator.
     pub async fn operate(&self, change: OperatorChange) -> Result<(), BrokerError> {
-        if let OperatorChange::SetQuotas { tenant, .. } | OperatorChange::DeleteTenant { tenant } = &change
+        if let OperatorChange::SetQuotas { tenant, .. }
+        | OperatorChange::DeleteTenant { tenant }
+        | OperatorChange::RestoreTenant { tenant, .. } = &change
             && self.is_partitioned()
         {
             return self.change_account(*tenant, change).await;
@@ -114,7 +129,7 @@ impl Broker {
     }
 
     /// Fails if an account has a queue or a topic in its home, held or not.
-    async fn require_empty(&self, tenant: TenantId) -> Result<(), BrokerError> {
+    pub async fn require_empty(&self, tenant: TenantId) -> Result<(), BrokerError> {
         let mut tries = Tries::begin();
         loop {
             let home = self.home(tenant);
