@@ -145,7 +145,9 @@ fn is_said(said: &Operations, change: &OperatorChange) -> bool {
     let managed = |tenant: &TenantId| said.tenants.get(tenant);
     let key = |tenant: &TenantId, id: &str| managed(tenant).and_then(|managed| managed.keys.get(id));
     match change {
-        OperatorChange::CreateTenant { tenant, .. } => managed(tenant).is_some(),
+        OperatorChange::CreateTenant { tenant, .. } | OperatorChange::RestoreTenant { tenant, .. } => {
+            managed(tenant).is_some()
+        }
         OperatorChange::DeleteTenant { tenant } => managed(tenant).is_none(),
         OperatorChange::SuspendTenant { tenant, is_suspended } => {
             managed(tenant).is_none_or(|managed| managed.is_suspended == *is_suspended)

@@ -13,8 +13,9 @@ use crate::api::AdminApi;
 use crate::endpoint::Entry;
 
 /// The endpoints that change things by writes alone, which is where a dry run stops.
-const SUPPORTED: [&str; 17] = [
+const SUPPORTED: [&str; 19] = [
     "AddPartitions",
+    "BeginRestore",
     "CancelMove",
     "CancelOperation",
     "ChangeTenant",
@@ -27,6 +28,7 @@ const SUPPORTED: [&str; 17] = [
     "MoveMessages",
     "PauseQueue",
     "RemoveOperator",
+    "RestoreRecord",
     "ResumeQueue",
     "RevokeKey",
     "RotateKey",

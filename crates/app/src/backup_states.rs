@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use backup::{Content, Error, Stored};
 use broker::Incomplete;
 use journal::JournalError;
-use queue_core::{PayloadId, RegroupError};
+use queue_core::{PayloadId, RegroupError, Sites};
 use types::{LogIndex, PartitionId};
 
 /// The states of a backup's parts.
@@ -37,14 +37,18 @@ impl Parts {
 
     /// Returns the states of a first partition and of those in `layout`, each a tag with the id of its log.
     pub(crate) fn arrange<'a>(
-        self,
+        mut self,
         stored: &'a Stored,
         layout: &[(u32, u128)],
+        sites: Option<Sites>,
     ) -> Result<(Vec<Incomplete>, Contents<'a>), RegroupError> {
         let ids = |state: &Incomplete| Vec::from_iter(state.needed().map(|(id, _)| id));
         let named = (self.0.len() > 1).then(|| Vec::from_iter(self.0.values().map(ids)));
+        let left_out = stored.manifest().left_out.iter();
+        self.0
+            .extend(left_out.map(|number| (PartitionId(*number), Incomplete::empty())));
         let states = match stored.manifest().is_partitioned() || !layout.is_empty() {
-            true => Incomplete::regroup(self.0, layout)?,
+            true => Incomplete::regroup(self.0, layout, sites)?,
             false => self.0.into_values().collect(),
         };
         Ok((states, Contents { stored, named }))
@@ -52,7 +56,7 @@ impl Parts {
 
     /// Returns one state with all accounts.
     pub(crate) fn merge(self, stored: &Stored) -> Result<(Incomplete, Contents<'_>), RegroupError> {
-        let (mut states, contents) = self.arrange(stored, &[])?;
+        let (mut states, contents) = self.arrange(stored, &[], None)?;
         Ok((states.pop().expect("there is always a first partition"), contents))
     }
 }

@@ -16,6 +16,7 @@ mod pages;
 mod reference;
 mod repair;
 mod restore;
+mod restore_account;
 mod restore_redis;
 mod serve;
 mod settings;

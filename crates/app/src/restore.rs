@@ -1,4 +1,4 @@
-//! `holdfast restore`: makes a data directory of a backup, or a log in Redis.
+//! `holdfast restore`: makes a data directory of a backup, or a log in Redis. One account is restored in `restore_account.rs`.
 
 use std::fs;
 use std::io;
@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use backup::{Checked, Damage, Error, Stored};
+use backup::{Checked, Damage, Error, Manifest, Stored};
 use broker::{Incomplete, Restoration, StateInspection};
 use clap::{Arg, ArgMatches, Command, value_parser};
 use cli::Progress;
@@ -15,9 +15,9 @@ use queue_core::PARTITIONS_MAX;
 use serde_json::json;
 
 use crate::backup_states::{Contents, Parts, pack_bytes};
-use crate::restore_redis;
 use crate::stopped::{Failure, count};
 use crate::verify::json_argument;
+use crate::{restore_account, restore_redis};
 
 /// What a file system has in its own root.
 const LOST_AND_FOUND: &str = "lost+found";
@@ -25,15 +25,16 @@ const LOST_AND_FOUND: &str = "lost+found";
 /// Describes the verb.
 pub(crate) fn command() -> Command {
     let path = |name: &'static str| Arg::new(name).required(true).value_parser(value_parser!(PathBuf));
-    Command::new("restore")
-        .about("Restores a backup into a single node's data directory, or into Redis")
+    let command = Command::new("restore")
         .after_help(
             "The data directory has everything as it was when the backup began: messages, leases, deduplication ids, settings and \
              receipt handles. All checksums are verified before anything is written, and no server starts in the directory \
              until the restore is complete. To make it the first node of a new cluster, run `holdfast cluster init`. A backup \
              of any number of partitions can be restored into a data directory, or into any number of partitions in Redis.\n\n\
-             Exit codes: 0 restored; 1 failed; 4 no such backup; 5 the target is not empty; 8 the backup is damaged, \
-             and nothing was written.",
+             With --account, one account that has no queues or topics is restored into a running server instead, while the others \
+             are served.\n\n\
+             Exit codes: 0 restored; 1 failed; 4 no such backup or account; 5 the target is not empty or lacks space; 6 token not \
+             accepted; 7 the server is unavailable; 8 the backup is damaged, and nothing was written.",
         )
         .arg(path("directory").value_name("DIR").help("Directory with the backups"))
         .arg(
@@ -46,7 +47,7 @@ pub(crate) fn command() -> Command {
             path("data-dir")
                 .long("data-dir")
                 .required(false)
-                .required_unless_present("redis")
+                .required_unless_present_any(["redis", "account"])
                 .value_name("NEW")
                 .help("Data directory to create; must be empty or missing"),
         )
@@ -67,7 +68,11 @@ pub(crate) fn command() -> Command {
                 .conflicts_with("data-dir")
                 .help("Number of partitions to spread the accounts over, with --redis [default: as many as the backup has]"),
         )
-        .arg(json_argument())
+        .arg(json_argument());
+    // Said after the arguments were added: they would put their own description in its place.
+    restore_account::arguments(command)
+        .about("Restores a backup into a data directory or Redis, or one account into a running server")
+        .long_about(None)
 }
 
 /// Runs the verb.
@@ -79,12 +84,22 @@ pub(crate) fn run(matches: &ArgMatches) -> ExitCode {
     let is_json = matches.get_flag("json");
     let url = matches.get_one::<String>("redis").map_or("", String::as_str);
     let asked = matches.get_one::<u32>("partitions").map(|count| *count as usize);
-    let partitions = |stored: &Stored| asked.unwrap_or_else(|| stored.manifest().parts().count());
+    let partitions = |stored: &Stored| {
+        asked.unwrap_or_else(|| stored.manifest().parts().count() + stored.manifest().left_out.len())
+    };
     let stored = match checked(directory, id, new, is_json) {
         Ok(stored) => stored,
         Err(failure) => return failure.report(is_json),
     };
+    if let Some(account) = matches.get_one::<String>("account") {
+        return restore_account::run(matches, directory, &stored, account);
+    }
     let id = &stored.manifest().id;
+    if let Some(left_out) = stored.manifest().left_out_text() {
+        cli::complain(format_args!(
+            "warning: backup {id} leaves out {left_out}, whose accounts get no queues: restore each from an earlier backup with --account"
+        ));
+    }
     if cli::is_dry_run() {
         let rehearsed = match new {
             Some(_) => state(&stored, &target).map(drop),
@@ -108,7 +123,7 @@ pub(crate) fn run(matches: &ArgMatches) -> ExitCode {
         ),
     };
     match found {
-        Ok(found) if is_json => cli::say!("{}", document(id, new, &found)),
+        Ok(found) if is_json => cli::say!("{}", document(stored.manifest(), new, &found)),
         Ok(found) => cli::say!("{target} holds backup {id}: {}\n  next: {next}", summary(&found)),
         Err(failure) => return failure.report(is_json),
     }
@@ -124,16 +139,19 @@ fn summary(partitions: &[StateInspection]) -> String {
     }
 }
 
-fn document(id: &str, new: Option<&Path>, partitions: &[StateInspection]) -> serde_json::Value {
+fn document(manifest: &Manifest, new: Option<&Path>, partitions: &[StateInspection]) -> serde_json::Value {
     let sum = |of: fn(&StateInspection) -> u64| partitions.iter().map(of).sum::<u64>();
     let mut document = json!({
         "schema": "holdfast.restore/v1",
-        "backup": id,
+        "backup": manifest.id,
         "directory": new.map(|new| new.display().to_string()),
         "queues": sum(|found| found.queues),
         "messages": sum(|found| found.messages),
         "content_bytes": sum(|found| found.content_bytes),
     });
+    if !manifest.left_out.is_empty() {
+        document["missing_partitions"] = json!(manifest.left_out);
+    }
     if partitions.len() > 1 {
         document["partitions"] = partitions.len().into();
     }

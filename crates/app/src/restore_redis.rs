@@ -38,13 +38,13 @@ pub(crate) fn restored(
     partitions: usize,
     is_silent: bool,
 ) -> Result<Vec<StateInspection>, Failure> {
-    let (connector, parts) = (connector(url)?, Parts::read(stored, failed)?);
+    let ((connector, reserve), parts) = (connector(url)?, Parts::read(stored, failed)?);
     Restore::undo_interrupted(&connector).map_err(failed)?;
     let Plan {
         others,
         states,
         contents,
-    } = plan(stored, parts, &connector, partitions)?;
+    } = plan(stored, parts, &connector, reserve, partitions)?;
     let passes = others.len().div_ceil(OTHERS_AT_ONCE).max(1);
     let progress =
         Progress::bytes("restoring", pack_bytes(stored) * passes as u64, is_silent).quiet_in_logs();
@@ -77,20 +77,23 @@ pub(crate) fn restored(
 
 /// Refuses what [`restored`] would refuse before it writes, and writes nothing.
 pub(crate) fn check(stored: &Stored, url: &str, partitions: usize) -> Result<(), Failure> {
-    let (connector, parts) = (connector(url)?, Parts::read(stored, failed)?);
-    plan(stored, parts, &connector, partitions).map(drop)
+    let ((connector, reserve), parts) = (connector(url)?, Parts::read(stored, failed)?);
+    plan(stored, parts, &connector, reserve, partitions).map(drop)
 }
 
 /// Gives each account a partition, and checks that Redis can take them.
 fn plan<'a>(
     stored: &'a Stored,
     parts: Parts,
-    connector: &Connector,
+    connector: &Arc<Connector>,
+    reserve_bytes: Option<u64>,
     partitions: usize,
 ) -> Result<Plan<'a>, Failure> {
     let others = RestoredPartition::choose(connector, partitions - 1).map_err(failed)?;
     let layout = Vec::from_iter(others.iter().map(|other| (other.tag, other.log)));
-    let (states, contents) = parts.arrange(stored, &layout).map_err(failed)?;
+    let tags = Vec::from_iter(std::iter::once(0).chain(others.iter().map(|other| other.tag)));
+    let sites = server::sites_for_restore(connector, &tags, reserve_bytes).map_err(failed)?;
+    let (states, contents) = parts.arrange(stored, &layout, Some(sites)).map_err(failed)?;
     // The size of a state goes with the number of its messages.
     let state_bytes: u64 = stored.manifest().parts().map(|part| part.state.bytes).sum();
     let bytes_each = state_bytes / stored.manifest().contents().max(1);
@@ -102,8 +105,7 @@ fn plan<'a>(
         (state, bytes.max(state_bytes / partitions as u64))
     };
     let states = Vec::from_iter(states.into_iter().map(with_bytes));
-    let tags = std::iter::once(0).chain(others.iter().map(|other| other.tag));
-    let logs = Vec::from_iter(tags.zip(states.iter().map(|(_, bytes)| *bytes)));
+    let logs = Vec::from_iter(tags.into_iter().zip(states.iter().map(|(_, bytes)| *bytes)));
     match Restore::check(connector, &logs).map_err(failed)? {
         true => Ok(Plan {
             others,
@@ -141,14 +143,16 @@ impl Target {
     }
 }
 
-fn connector(url: &str) -> Result<Arc<Connector>, Failure> {
+/// Returns the way to Redis, and the memory that a server would keep free there.
+fn connector(url: &str) -> Result<(Arc<Connector>, Option<u64>), Failure> {
     let mut flags = Flags::default();
     flags.set("store", "redis");
     if !url.is_empty() {
         flags.set("redis", url);
     }
     let options = server::load_options(&flags).map_err(failed)?;
-    server::connector(&options.redis.expect("the store is Redis")).map_err(failed)
+    let connector = server::connector(&options.redis.expect("the store is Redis")).map_err(failed)?;
+    Ok((connector, options.store.reserve_bytes))
 }
 
 fn conflict() -> Failure {

@@ -1,6 +1,6 @@
 //! `holdfast verify` of a directory of backups.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -17,6 +17,7 @@ use crate::verify::{damage_documents, print_damage, print_state, state_document}
 /// What was found of one backup.
 struct Found {
     id: String,
+    left_out: BTreeSet<u32>,
     damage: Vec<Corruption>,
     state: Option<StateInspection>,
 }
@@ -40,6 +41,9 @@ pub(crate) fn run(directory: &Path, is_deep: bool, is_json: bool) -> ExitCode {
         for found in &found {
             let state = if found.is_whole() { "intact" } else { "damaged" };
             cli::say!("backup {} is {state}", found.id);
+            for partition in &found.left_out {
+                cli::say!("  it leaves out partition {partition}");
+            }
             if let Some(state) = &found.state {
                 print_state(state);
             }
@@ -73,6 +77,7 @@ fn verified(directory: &Path, is_deep: bool, is_silent: bool) -> Result<Vec<Foun
         let found = match verify(directory, &id, is_deep, &mut checked, &progress) {
             Err(Error::Damaged(damage)) => Found {
                 id,
+                left_out: BTreeSet::new(),
                 damage: vec![corruption(damage)],
                 state: None,
             },
@@ -95,6 +100,7 @@ fn verify(
     let damage: Vec<_> = damage.into_iter().map(corruption).collect();
     let mut found = Found {
         id: id.to_owned(),
+        left_out: stored.manifest().left_out.clone(),
         damage,
         state: None,
     };
@@ -128,6 +134,7 @@ fn document(directory: &Path, is_whole: bool, found: &[Found]) -> Value {
     let backups = found.iter().map(|found| {
         json!({
             "id": found.id,
+            "missing_partitions": found.left_out,
             "is_whole": found.is_whole(),
             "damage": damage_documents(&found.damage),
             "state": found.state.as_ref().map(state_document),

@@ -83,7 +83,7 @@ impl Directory {
             .iter()
             .filter_map(|(_, manifest)| manifest.as_ref().ok())
         {
-            through = manifest.first.entry;
+            through = manifest.first.entry.max(manifest.first.through);
             used.extend(manifest.files().map(|file| file.file.as_str()));
         }
         let mut packs = self.packs()?;
@@ -130,6 +130,21 @@ impl Directory {
             true => time.to_owned(),
             false => format!("{last_time}-{:02}", number + 1),
         })
+    }
+
+    /// Returns a partition that the newest backup leaves out, and of which this backup is the last to have a part.
+    pub fn last_part_in(backups: &[Listed], id: &str) -> Option<u32> {
+        let manifests = || {
+            backups
+                .iter()
+                .rev()
+                .filter_map(|(_, manifest)| manifest.as_ref().ok())
+        };
+        let is_last = |partition: &u32| {
+            let last = manifests().find(|manifest| manifest.part(*partition).is_some());
+            last.is_some_and(|manifest| manifest.id == id)
+        };
+        manifests().next()?.left_out.iter().copied().find(is_last)
     }
 
     /// Deletes a backup and what no other one needs. Returns how many bytes that frees.

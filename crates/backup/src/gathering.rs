@@ -41,6 +41,7 @@ pub struct Gathering<'a> {
     /// The contents of the part that was last taken of each partition.
     listed: BTreeMap<u32, Vec<Content>>,
     misfits: BTreeMap<u32, u32>,
+    left_out: BTreeSet<u32>,
     moved: Moved,
 }
 
@@ -69,6 +70,7 @@ impl Directory {
             others: BTreeMap::new(),
             listed: BTreeMap::new(),
             misfits: BTreeMap::new(),
+            left_out: BTreeSet::new(),
             moved: Moved::default(),
         })
     }
@@ -78,7 +80,8 @@ impl Gathering<'_> {
     /// Returns the partition to ask next, and for what; none once all parts fit together.
     pub fn next_request(&self) -> Option<(u32, Wanted)> {
         let missing = self.homes.keys().copied();
-        let missing = missing.filter(|partition| !self.others.contains_key(partition));
+        let missing = missing
+            .filter(|partition| !self.others.contains_key(partition) && !self.left_out.contains(partition));
         let partition = match self.first {
             None => FIRST,
             // The sooner a partition follows the first, the less can move in between.
@@ -86,6 +89,11 @@ impl Gathering<'_> {
         };
         let wanted = self.wanted.get(&partition).unwrap_or(&self.otherwise);
         Some((partition, wanted.clone()))
+    }
+
+    /// Goes on without the partition of a request. Returns false for the first, without which no other part can be read.
+    pub fn leave_out(&mut self, partition: u32) -> bool {
+        partition != FIRST && self.left_out.insert(partition)
     }
 
     /// Takes the answer to a request. `progress` is as in [`Directory::take`].
@@ -173,7 +181,8 @@ impl Gathering<'_> {
         let first = self.first.expect("no request is left");
         let mut others = Vec::from_iter(self.others.into_values().map(|(part, _)| part));
         count_once(&mut others, self.listed);
-        let manifest = Manifest::of_partitions(self.id, source, first, others);
+        let mut manifest = Manifest::of_partitions(self.id, source, first, others);
+        manifest.left_out = self.left_out;
         self.directory.finish(manifest, self.moved)
     }
 }

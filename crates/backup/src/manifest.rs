@@ -29,6 +29,9 @@ pub struct Manifest {
     /// Those of the others, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) others: Vec<Part>,
+    /// The partitions that were unavailable, and have no part.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub left_out: BTreeSet<u32>,
 }
 
 /// What a backup has of one partition.
@@ -39,7 +42,7 @@ pub struct Part {
     pub partition: u32,
     /// The last journal entry in its state.
     pub entry: u64,
-    /// With several partitions, the highest `entry` that one of its own contents can have; otherwise 0.
+    /// The highest `entry` that one of its own contents can have. With one partition it is 0 unless it is beyond the last entry.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(crate) through: u64,
     /// The wall time of the last entry, in milliseconds since 1970.
@@ -90,6 +93,7 @@ impl Manifest {
             source: source.to_owned(),
             first,
             others: Vec::new(),
+            left_out: BTreeSet::new(),
         }
     }
 
@@ -148,6 +152,17 @@ impl Manifest {
     /// Returns its parts in order.
     pub fn parts(&self) -> impl Iterator<Item = &Part> {
         std::iter::once(&self.first).chain(&self.others)
+    }
+
+    /// Returns the part of a partition.
+    pub fn part(&self, partition: u32) -> Option<&Part> {
+        self.parts().find(|part| part.partition == partition)
+    }
+
+    /// Names the partitions that it leaves out, for people; none if it has all.
+    pub fn left_out_text(&self) -> Option<String> {
+        let names = Vec::from_iter(self.left_out.iter().map(|number| format!("partition {number}")));
+        (!names.is_empty()).then(|| names.join(" and "))
     }
 
     /// Returns the number of contents in all parts.

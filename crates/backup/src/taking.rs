@@ -66,7 +66,10 @@ impl Directory {
     ) -> Result<Taken, Error> {
         match self.receive(answer, state_name(id, 0), None, &self.packs()?, progress)? {
             Received::Again(Wanted { after, .. }) => Ok(Taken::Again { after }),
-            Received::Part(part, moved, ..) => {
+            Received::Part(mut part, moved, _, listed) => {
+                // Once an account was restored, the ids of contents run ahead of the entries.
+                let last = listed.last().map(|content| content.entry);
+                part.through = last.filter(|last| *last > part.entry).unwrap_or_default();
                 let manifest = Manifest::new(id, source, *part);
                 self.finish(manifest, moved).map(Taken::Backup)
             }

@@ -15,6 +15,7 @@ mod lifecycle;
 mod net;
 mod node;
 
+pub use instances::sites_for_restore;
 pub use lifecycle::{check_declared, check_start, check_writable, load_options, serve};
 pub use net::TlsError;
 pub use node::redis::connector;

@@ -62,7 +62,7 @@ impl Endpoint for CreateTenant {
     }
 }
 
-fn check_name(name: &str) -> Result<(), AdminAnswer> {
+pub(super) fn check_name(name: &str) -> Result<(), AdminAnswer> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
     let is_name = (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_plain);
     if is_name && name.parse::<TenantId>().is_err() {

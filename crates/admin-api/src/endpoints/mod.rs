@@ -3,10 +3,12 @@
 mod accept_loss;
 mod add_node;
 mod add_partitions;
+mod begin_restore;
 mod call_sns;
 mod call_sqs;
 mod cancel_move;
 mod cancel_operation;
+mod cancel_restore;
 mod change_key;
 mod change_tenant;
 mod close_session;
@@ -18,6 +20,7 @@ mod delete_messages;
 mod delete_tenant;
 mod export_definitions;
 mod find;
+mod finish_restore;
 mod import_definitions;
 mod join_cluster;
 mod keep_copy;
@@ -46,6 +49,7 @@ mod peek_messages;
 mod propose_moves;
 mod remove_node;
 mod remove_operator;
+mod restore_record;
 mod resume_queue;
 mod revoke_key;
 mod rotate_key;
@@ -61,6 +65,7 @@ mod show_redis;
 mod show_server;
 mod show_session;
 mod show_tenant;
+mod stage_restore;
 mod start_move;
 mod stream_events;
 mod take_backup;
@@ -94,10 +99,12 @@ endpoints! {
     accept_loss::AcceptLoss,
     add_node::AddNode,
     add_partitions::AddPartitions,
+    begin_restore::BeginRestore,
     call_sns::CallSns,
     call_sqs::CallSqs,
     cancel_move::CancelMove,
     cancel_operation::CancelOperation,
+    cancel_restore::CancelRestore,
     change_key::ChangeKey,
     change_tenant::ChangeTenant,
     close_session::CloseSession,
@@ -109,6 +116,7 @@ endpoints! {
     delete_tenant::DeleteTenant,
     export_definitions::ExportDefinitions,
     find::Find,
+    finish_restore::FinishRestore,
     import_definitions::ImportDefinitions,
     join_cluster::JoinCluster,
     keep_copy::KeepCopy,
@@ -137,6 +145,7 @@ endpoints! {
     propose_moves::ProposeMoves,
     remove_node::RemoveNode,
     remove_operator::RemoveOperator,
+    restore_record::RestoreRecord,
     resume_queue::ResumeQueue,
     revoke_key::RevokeKey,
     rotate_key::RotateKey,
@@ -152,6 +161,7 @@ endpoints! {
     show_server::ShowServer,
     show_session::ShowSession,
     show_tenant::ShowTenant,
+    stage_restore::StageRestore,
     start_move::StartMove,
     stream_events::StreamEvents,
     take_backup::TakeBackup,

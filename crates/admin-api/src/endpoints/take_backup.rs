@@ -94,9 +94,7 @@ impl Endpoint for TakeBackup {
             )
         })?;
         let partition = call.query.partition.map(PartitionId);
-        if partition.is_none() && api.broker.is_partitioned() {
-            return Err(partitioned());
-        }
+        check_partitions(api, partition)?;
         let broker = api.broker.in_partition(partition.unwrap_or(PartitionId::FIRST));
         let broker = broker.map_err(|error| refused(&error))?;
         let turn = timeout(TURN_PATIENCE, Arc::clone(&api.backup_turn).acquire_owned()).await;
@@ -153,6 +151,24 @@ impl Reply for BackupStream {
     }
 }
 
+/// Refuses a backup that would lack accounts without saying so.
+fn check_partitions(api: &AdminApi, partition: Option<PartitionId>) -> Result<(), AdminAnswer> {
+    if partition.is_none() && api.broker.is_partitioned() {
+        return Err(partitioned());
+    }
+    if api.broker.lacks_partitions() {
+        let cause = "partitions that partition 0 had lost are being attached".to_owned();
+        let hint = "try again when all are available: holdfast partition list";
+        return Err(not_taken(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "unavailable",
+            cause,
+            hint,
+        ));
+    }
+    Ok(())
+}
+
 fn not_taken(status: StatusCode, code: &'static str, cause: String, hint: &str) -> AdminAnswer {
     let error = AdminError {
         code,
@@ -189,7 +205,7 @@ fn accounts(frozen: &Frozen, space: u32) -> Accounts {
     });
     let marks = state.marks().iter().map(|(account, mark)| {
         let is_whole = match mark.state {
-            MarkState::Serving | MarkState::Frozen | MarkState::Adopted => true,
+            MarkState::Serving | MarkState::Restoring { .. } | MarkState::Frozen | MarkState::Adopted => true,
             MarkState::Arriving | MarkState::Gone => false,
         };
         (account.as_u64(), is_whole)

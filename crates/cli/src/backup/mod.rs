@@ -4,6 +4,7 @@
 //! a state means, and are verbs of the binary.
 
 mod answer;
+mod restore;
 mod take;
 
 use std::path::{Path, PathBuf};
@@ -16,6 +17,7 @@ use client::Endpoint;
 use serde_json::{Value, json};
 use types::WallTime;
 
+pub use self::restore::{SavedAccount, SavedQueues, account_arguments, restore_account};
 use self::take::{failure, take};
 use crate::access::Target;
 use crate::dry_run;
@@ -44,6 +46,9 @@ enum Verb {
         /// Directory for backups; created if missing.
         #[arg(long, value_name = "DIR")]
         to: PathBuf,
+        /// Leaves out partitions that are unavailable, instead of failing. Partition 0 is always needed.
+        #[arg(long)]
+        skip_unavailable: bool,
         #[command(flatten)]
         target: Box<Target>,
     },
@@ -61,6 +66,9 @@ enum Verb {
         /// Skips the confirmation.
         #[arg(long)]
         yes: bool,
+        /// Deletes it even if all later backups leave out one of its partitions.
+        #[arg(long)]
+        force: bool,
     },
 }
 
@@ -90,18 +98,28 @@ pub fn run(matches: &ArgMatches) -> ExitCode {
     let arguments = Arguments::from_arg_matches(matches).expect("the matches are those of this command");
     let as_json = arguments.json;
     let done = match arguments.verb {
-        Verb::Create { url, to, mut target } => {
+        Verb::Create {
+            url,
+            to,
+            skip_unavailable,
+            mut target,
+        } => {
             target.endpoint = target.endpoint.or(url);
             let server = Operator::find(&target, arguments.token);
-            server.and_then(|server| create(&server, &to, as_json))
+            server.and_then(|server| create(&server, &to, skip_unavailable, as_json))
         }
         Verb::List { directory } => list(&directory, as_json),
-        Verb::Delete { directory, id, yes } => delete(&directory, &id, yes, as_json),
+        Verb::Delete {
+            directory,
+            id,
+            yes,
+            force,
+        } => delete(&directory, &id, yes, force, as_json),
     };
     done.unwrap_or_else(|failure| failure.report(as_json))
 }
 
-fn create(server: &Operator, to: &Path, as_json: bool) -> Result<ExitCode, Failure> {
+fn create(server: &Operator, to: &Path, skips_unavailable: bool, as_json: bool) -> Result<ExitCode, Failure> {
     let of_directory = |error| failure(error, to);
     let url = &server.control;
     // Whoever may not look at what goes on may take no backup either: then nothing is made.
@@ -119,7 +137,12 @@ fn create(server: &Operator, to: &Path, as_json: bool) -> Result<ExitCode, Failu
         manifest,
         moved,
         leftover,
-    } = take(server, &directory, to, &id)?;
+    } = take(server, &directory, to, &id, skips_unavailable)?;
+    if let Some(left_out) = manifest.left_out_text() {
+        complain(format_args!(
+            "warning: backup {id} leaves out {left_out}: keep an earlier backup for the accounts there"
+        ));
+    }
     if let Some(leftover) = leftover {
         complain(format_args!(
             "warning: cannot delete files that no backup needs: {leftover}"
@@ -141,7 +164,7 @@ fn created(manifest: &Manifest, moved: Moved) -> Value {
 
 fn created_text(manifest: &Manifest, moved: Moved) -> String {
     let of = match manifest.is_partitioned() {
-        true => format!(" of {} partitions", manifest.parts().count()),
+        true => format!(" of {}", partitions_text(manifest)),
         false => String::new(),
     };
     // The bodies of an account that moves may be sent by both of its partitions.
@@ -152,6 +175,17 @@ fn created_text(manifest: &Manifest, moved: Moved) -> String {
         size(manifest.content_bytes()),
         moved.contents.min(manifest.contents()),
         size(moved.bytes.min(manifest.content_bytes()))
+    )
+}
+
+fn partitions_text(manifest: &Manifest) -> String {
+    let without = manifest
+        .left_out_text()
+        .map(|left_out| format!(", without {left_out}"));
+    format!(
+        "{} partitions{}",
+        manifest.parts().count(),
+        without.unwrap_or_default()
     )
 }
 
@@ -167,6 +201,9 @@ fn document(manifest: &Manifest) -> Value {
     });
     if manifest.is_partitioned() {
         document["partitions"] = manifest.parts().map(part_document).collect();
+    }
+    if !manifest.left_out.is_empty() {
+        document["missing_partitions"] = json!(manifest.left_out);
     }
     document
 }
@@ -199,6 +236,11 @@ fn list(directory: &Path, as_json: bool) -> Result<ExitCode, Failure> {
         let rows: Vec<_> = backups.iter().map(|(id, manifest)| row(id, manifest)).collect();
         let table = Table::new(["ID", "BODIES", "BYTES", "STORED", "ENTRY", "SERVER"], &rows);
         print(table.optional(&["BODIES", "STORED", "BYTES", "ENTRY"]).text());
+        for (id, manifest) in &backups {
+            if let Some(left_out) = manifest.as_ref().ok().and_then(Manifest::left_out_text) {
+                print_line(format_args!("backup {id} leaves out {left_out}"));
+            }
+        }
     }
     Ok(match is_damaged {
         true => ExitCode::from(Kind::Damage.exit_code()),
@@ -230,7 +272,7 @@ fn row(id: &str, manifest: &Result<Manifest, Error>) -> [String; 6] {
     [id.to_owned(), contents, bytes, stored, entry, source]
 }
 
-fn delete(directory: &Path, id: &str, yes: bool, as_json: bool) -> Result<ExitCode, Failure> {
+fn delete(directory: &Path, id: &str, yes: bool, force: bool, as_json: bool) -> Result<ExitCode, Failure> {
     let of_directory = |error| failure(error, directory);
     if !directory.is_dir() {
         let cause = "expected a directory of backups".to_owned();
@@ -244,6 +286,17 @@ fn delete(directory: &Path, id: &str, yes: bool, as_json: bool) -> Result<ExitCo
             directory: directory.display().to_string(),
             id: id.to_owned(),
         }));
+    }
+    if let Some(partition) = Directory::last_part_in(&found, id).filter(|_| !force) {
+        let cause =
+            format!("it is the last backup that has partition {partition}: all later ones leave that out");
+        let hint = "take a backup when the partition is back, or add --force";
+        return Err(Failure::new(
+            Kind::Precondition,
+            format!("backup {id} was not deleted"),
+            cause,
+            hint,
+        ));
     }
     dry_run::stop_before(|| {
         let change = json!({ "action": "backup delete", "directory": directory, "backup": id });

@@ -18,6 +18,7 @@ pub(super) fn take(
     directory: &Directory,
     root: &Path,
     id: &str,
+    skips_unavailable: bool,
 ) -> Result<Finished, Failure> {
     let of_directory = |error| failure(error, root);
     let source = server.control.to_string();
@@ -25,7 +26,9 @@ pub(super) fn take(
     loop {
         // Servers of earlier versions refuse a request that names a partition, so the first one names none.
         let answer = match ask(server, &format!("after={after}")) {
-            Err(refused) if is_partitioned(&refused) => return take_partitions(server, directory, root, id),
+            Err(refused) if is_partitioned(&refused) => {
+                return take_partitions(server, directory, root, id, skips_unavailable);
+            }
             answer => answer?,
         };
         let taken = with_progress(|progress| directory.take(answer, (id, &source), progress));
@@ -46,6 +49,7 @@ fn take_partitions(
     directory: &Directory,
     root: &Path,
     id: &str,
+    skips_unavailable: bool,
 ) -> Result<Finished, Failure> {
     let of_directory = |error| failure(error, root);
     let mut gathering = directory.gather(id).map_err(of_directory)?;
@@ -54,7 +58,21 @@ fn take_partitions(
             what: format!("no backup was taken: partition {partition} is missing"),
             ..failure
         };
-        let answer = ask(server, &format!("partition={partition}&{}", wanted.query())).map_err(missing)?;
+        let answer = ask(server, &format!("partition={partition}&{}", wanted.query()));
+        let answer = match answer {
+            // With a document, the server has answered, and only the partition is away.
+            Err(mut refused) if refused.kind == Kind::Unavailable && refused.document.is_some() => {
+                if skips_unavailable && gathering.leave_out(partition) {
+                    continue;
+                }
+                if partition != 0 {
+                    refused.hint =
+                        "try again when it is back, or back up the others with --skip-unavailable".to_owned();
+                }
+                return Err(missing(refused));
+            }
+            answer => answer.map_err(missing)?,
+        };
         with_progress(|progress| gathering.take((partition, wanted), answer, progress))
             .map_err(of_directory)
             .map_err(missing)?;

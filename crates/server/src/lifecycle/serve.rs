@@ -89,7 +89,8 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
     let (verifier, directory) = directory(options);
     let (opened, is_open) = oneshot::channel();
     let observer = Arc::new(MetricsObserver::new(options, &metrics, &directory));
-    let first = broker_options(options, machine.clock, observer.clone(), &metrics, &deployment);
+    let clock = deployment.clock(machine.clock);
+    let first = broker_options(options, clock, observer.clone(), &metrics, &deployment);
     let (broker, commit_thread) = Broker::start(
         first.clone(),
         opener(options, &deployment, &mut data_dir),
@@ -355,10 +356,16 @@ async fn run(
     }
     let visitor = Visitor::new(&broker, health.deployment.instance());
     declared_queues::make(api, &broker, visitor, options, &health.queues).await;
-    info!("ready");
-    service::notify(State::Ready);
-    health.scripts.start();
+    let serving = async {
+        health.deployment.has_whole_log().await;
+        info!("ready");
+        service::notify(State::Ready);
+        health.scripts.start();
+        std::future::pending::<()>().await;
+    };
     tokio::select! {
+        biased;
+        () = serving => {}
         _ = terminate.recv() => info!("SIGTERM: stopping"),
         _ = interrupt.recv() => info!("SIGINT: stopping"),
         () = broker.ended() => return Err(ServeError::CommitThread),
@@ -554,6 +561,9 @@ fn control_runtime(
     }
     runtime.spawn(Arc::clone(&plane.admin_api.sampler).run());
     runtime.spawn(plane.admin_api.clone().keep_watch());
+    runtime.spawn(partitions::drop_abandoned_restores(
+        plane.health.broker.for_operators(),
+    ));
     if let Some(instance) = plane.health.deployment.instance().cloned() {
         let log_of = move |partition| Some(instance.log_of(partition)?.status().marker?.log);
         runtime.spawn(partitions::keep(plane.health.broker.for_operators(), log_of));

@@ -26,7 +26,7 @@ fn succeed(arguments: &[&str]) -> Result<String> {
 }
 
 /// Runs a verb that must fail with an exit code, and say this.
-fn fail(arguments: &[&str], expected: i32, text: &str) -> Result<()> {
+pub(super) fn fail(arguments: &[&str], expected: i32, text: &str) -> Result<()> {
     let (output, said, code) = run_with(Some(TOKEN), arguments)?;
     ensure!(
         code == expected && said.contains(text),
@@ -56,18 +56,18 @@ fn check_restored(instance: &Server, accounts: &[Account], count: usize) -> Resu
 }
 
 /// Passes connections on to a server, and holds up the first one on which a client says a certain text.
-struct Gate {
-    address: SocketAddr,
-    reached: Receiver<()>,
+pub(super) struct Gate {
+    pub(super) address: SocketAddr,
+    pub(super) reached: Receiver<()>,
     /// Lets that connection go on. Dropping it breaks the connection.
-    open: Sender<()>,
+    pub(super) open: Sender<()>,
 }
 
 /// The other ends of a gate's channels, until a connection has reached it.
 type Latch = Mutex<Option<(Sender<()>, Receiver<()>)>>;
 
 impl Gate {
-    fn start(server: SocketAddr, text: &'static str) -> Result<Self> {
+    pub(super) fn start(server: SocketAddr, text: &'static str) -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let address = listener.local_addr()?;
         let ((reach, reached), (open, opened)) = (mpsc::channel(), mpsc::channel());
@@ -95,6 +95,7 @@ fn pass(mut client: TcpStream, server: SocketAddr, text: &str, latch: &Latch) ->
     thread::spawn(move || io::copy(&mut from, &mut to).and_then(|_| to.shutdown(Shutdown::Both)));
     let (mut said, mut piece) = (Vec::new(), [0; 4_096]);
     while let length @ 1.. = client.read(&mut piece)? {
+        said.drain(..said.len().saturating_sub(text.len()));
         said.extend_from_slice(&piece[..length]);
         let is_said = said.windows(text.len()).any(|found| found == text.as_bytes());
         let held = latch.lock().expect("no holder panics").take_if(|_| is_said);

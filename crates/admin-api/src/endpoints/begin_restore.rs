@@ -1,0 +1,85 @@
+//! `POST /api/v1/tenants/{tenant}/restores`.
+
+use broker::BrokerError;
+use queue_core::{Fit, PlacementChange};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use types::{LogIndex, TenantId};
+
+use crate::accounts::AccountPath;
+use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Runs, Said};
+use crate::messages::conflict;
+use crate::refusals::refused;
+use crate::restores::{REFUSED, Restore};
+
+pub(crate) struct BeginRestore;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewRestore {
+    /// Id of the backup, for the audit log
+    backup: String,
+    /// How many message bodies will be sent
+    contents: u32,
+    /// Their bytes, with those of the state
+    bytes: u64,
+    /// The highest entry that the account's bodies can have had
+    after: u64,
+}
+
+impl Endpoint for BeginRestore {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/tenants/{tenant}/restores";
+    const SUMMARY: &'static str =
+        "Begins to restore an account that has no queues or topics, for `holdfast restore --account`";
+    const RUNS: Runs = Runs::Here;
+    type Path = AccountPath;
+    type Query = Nothing;
+    type Body = NewRestore;
+    type Reply = Restore;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<Restore, AdminAnswer> {
+        let NewRestore {
+            backup,
+            contents,
+            bytes,
+            after,
+        } = call.body;
+        let account = api.restorable(&call.path.tenant, &backup)?;
+        let refusal = |error| api.refuse_restore(account, &error);
+        api.broker.require_empty(account).await.map_err(refusal)?;
+        find_room(api, account, bytes).await?;
+        let begun = api.broker.begin_restore(account, contents, LogIndex(after)).await;
+        let id = begun.map_err(refusal)?;
+        let said = Said {
+            action: "tenant.restore-begin",
+            target: &account.to_string(),
+            detail: &format!("backup {backup}"),
+        };
+        api.note(&call.actor, said).await?;
+        Ok(api.restore(account, id))
+    }
+}
+
+/// Checks that the account's home has room for it. One without a home gets the best.
+async fn find_room(api: &AdminApi, account: TenantId, bytes: u64) -> Result<(), AdminAnswer> {
+    let (sites, table) = (api.sites(&api.loads(None, None).await?), api.broker.placement());
+    let is_new = table.count() > 1 && !table.accounts.contains_key(&account);
+    let best = sites.choose(bytes).filter(|_| is_new);
+    let home = best.map_or(table.home(account), |(id, _)| id);
+    let fit = sites.fit(home, bytes);
+    if fit.ok_or_else(|| refused(&BrokerError::Unavailable(home)))? == Fit::Full {
+        let free = sites.free_bytes(home).unwrap_or_default();
+        let cause = format!(
+            "the shard of partition {home} lacks the space: it takes {free} more bytes, and the account holds {bytes}"
+        );
+        let hint = "give the shard more memory, or choose another partition first: holdfast partition move ACCOUNT --to N";
+        return Err(conflict("no_space", REFUSED.to_owned(), cause, hint));
+    }
+    if is_new {
+        let avoid = Vec::from_iter(table.ids().filter(|id| *id != home));
+        let placed = api.broker.place(PlacementChange::Place { account, avoid }).await;
+        placed.map_err(|error| refused(&error))?;
+    }
+    Ok(())
+}

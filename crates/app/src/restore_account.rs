@@ -1,0 +1,131 @@
+//! `holdfast restore --account`: finds one account in a backup, for the command line to send to a running server.
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use backup::{Directory, Part, Stored};
+use broker::Incomplete;
+use clap::{Arg, ArgAction, ArgMatches, Command};
+use cli::backup::{SavedAccount, SavedQueues, account_arguments, restore_account};
+use queue_core::Partition;
+use serde_json::json;
+use types::{LogIndex, TenantId};
+
+use crate::stopped::Failure;
+
+/// The options of a whole restore.
+const OTHERS: [&str; 3] = ["data-dir", "redis", "partitions"];
+
+/// Adds the options to the verb.
+pub(crate) fn arguments(command: Command) -> Command {
+    let account = Arg::new("account")
+        .long("account")
+        .value_name("ID")
+        .help("Restores only this account, into a running server: its number, or its name in the backup");
+    let record_only = Arg::new("record-only")
+        .long("record-only")
+        .action(ArgAction::SetTrue)
+        .help("With --account: restores only its name and quotas, for an account that still has its queues");
+    let own = [account, record_only].map(|argument| argument.conflicts_with_all(OTHERS));
+    account_arguments(command.args(own), OTHERS)
+}
+
+/// Restores an account of a backup whose checksums are verified.
+pub(crate) fn run(matches: &ArgMatches, directory: &Path, stored: &Stored, named: &str) -> ExitCode {
+    let is_json = matches.get_flag("json");
+    match find(directory, stored, named, matches.get_flag("record-only")) {
+        Ok(saved) => restore_account(matches, &saved, is_json),
+        Err(failure) => failure.report(is_json),
+    }
+}
+
+fn find<'a>(
+    directory: &Path,
+    stored: &'a Stored,
+    named: &str,
+    is_record_only: bool,
+) -> Result<SavedAccount<'a>, Failure> {
+    let first = read(stored, &stored.manifest().first)?;
+    let operations = first.operations().clone();
+    let by_name = || {
+        operations
+            .tenants
+            .iter()
+            .find(|(_, tenant)| &*tenant.name == named)
+    };
+    let account = named
+        .parse::<TenantId>()
+        .ok()
+        .or_else(|| by_name().map(|(id, _)| *id));
+    let unknown = || absent(stored, format!("it has no account {named}"));
+    let account = account.ok_or_else(unknown)?;
+    let record = operations.tenants.get(&account).map(|record| json!(record));
+    let mut saved = SavedAccount {
+        stored,
+        account,
+        record,
+        queues: None,
+    };
+    if is_record_only {
+        return saved.record.is_some().then_some(saved).ok_or_else(unknown);
+    }
+    let home = operations.placement.home(account).0;
+    let part = stored
+        .manifest()
+        .part(home)
+        .ok_or_else(|| left_out(directory, stored, account, home))?;
+    let state = (home == 0)
+        .then_some(first)
+        .map_or_else(|| read(stored, part), Ok)?;
+    if !state.has_account(account) {
+        return Err(match saved.record {
+            Some(_) => absent(stored, format!("account {named} has no queues or topics in it")),
+            None => unknown(),
+        });
+    }
+    let exported = state.export_account(account, LogIndex(part.entry));
+    let contents = exported.contents.into_iter();
+    saved.queues = Some(SavedQueues {
+        part,
+        state: exported.state,
+        contents: contents
+            .map(|(id, bytes)| (id.index.0, id.ordinal, bytes))
+            .collect(),
+        after: exported.after.0,
+        queues: exported.queues,
+        topics: exported.topics,
+        messages: exported.messages,
+    });
+    Ok(saved)
+}
+
+fn read(stored: &Stored, part: &Part) -> Result<Partition, Failure> {
+    let state = Incomplete::read(LogIndex(part.entry), stored.state(part)?);
+    let failed = |error| Failure::of_journal(&stored.path().display().to_string(), error);
+    Ok(state.map_err(failed)?.into_partition())
+}
+
+fn absent(stored: &Stored, cause: String) -> Failure {
+    Failure {
+        code: Failure::NOT_FOUND,
+        what: format!(
+            "the account cannot be restored from backup {}",
+            stored.manifest().id
+        ),
+        cause,
+        place: stored.path().display().to_string(),
+        hint: "check its number or name, or choose a backup from before the loss with --backup".to_owned(),
+    }
+}
+
+fn left_out(directory: &Path, stored: &Stored, account: TenantId, home: u32) -> Failure {
+    let cause = format!("it leaves out partition {home}, in which account {account} lived");
+    let mut failure = absent(stored, cause);
+    let backups = Directory::list(directory).unwrap_or_default().into_iter();
+    let earlier = backups.take_while(|(id, _)| *id != stored.manifest().id);
+    let having = earlier.filter_map(|(id, manifest)| manifest.ok()?.part(home).map(|_| id));
+    if let Some(id) = having.last() {
+        failure.hint = format!("use the last backup that has the partition: --backup {id}");
+    }
+    failure
+}

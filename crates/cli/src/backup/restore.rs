@@ -1,0 +1,323 @@
+//! Sends one account of a backup to a running server, for `holdfast restore --account`. The binary cuts the account out of the state.
+
+use std::process::ExitCode;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use ::backup::{Error, Part, Stored};
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use clap::{ArgMatches, Args, Command, FromArgMatches};
+use client::Method;
+use serde_json::{Value, json};
+use types::TenantId;
+
+use super::take::failure;
+use crate::access::Target;
+use crate::dry_run;
+use crate::failure::{Failure, Kind, finish};
+use crate::interrupt::Interrupt;
+use crate::operator::{Operator, items, text, with_schema};
+use crate::output::counted;
+use crate::progress::Progress;
+
+const REFUSED: &str = "the account was not restored";
+/// What one request carries, unless a single body is longer.
+const PIECE_BYTES: usize = 512 << 10;
+/// What a body counts as beside its bytes.
+const CONTENT_EXTRA_BYTES: usize = 128;
+/// For how long a request is repeated while the server is unavailable: enough for a failover.
+const RETRY_FOR: Duration = Duration::from_secs(20);
+const RETRY_AFTER: Duration = Duration::from_millis(200);
+
+/// An account in a backup.
+#[derive(Debug)]
+pub struct SavedAccount<'a> {
+    /// The backup.
+    pub stored: &'a Stored,
+    /// The account.
+    pub account: TenantId,
+    /// Its name, quotas and keys, if it was managed.
+    pub record: Option<Value>,
+    /// None if only the record is to be restored.
+    pub queues: Option<SavedQueues<'a>>,
+}
+
+/// What an account has in its partition.
+#[derive(Debug)]
+pub struct SavedQueues<'a> {
+    /// The part whose packs have its bodies.
+    pub part: &'a Part,
+    /// Its state.
+    pub state: Vec<u8>,
+    /// The entry, ordinal and length of each body, in order.
+    pub contents: Vec<(u64, u32, u32)>,
+    /// The highest entry that one of its bodies can have had.
+    pub after: u64,
+    /// How many queues it has.
+    pub queues: u64,
+    /// How many topics.
+    pub topics: u64,
+    /// How many messages.
+    pub messages: u64,
+}
+
+#[derive(Debug, Args)]
+struct Options {
+    /// With --account: also restores its access keys if its record was lost. Some may have been revoked since the backup.
+    #[arg(long)]
+    with_keys: bool,
+    #[command(flatten)]
+    target: Target,
+    /// Token of an admin, with --account [default: HOLDFAST_ADMIN_TOKEN, then the context's].
+    #[arg(long)]
+    token: Option<String>,
+}
+
+/// Adds the options that [`restore_account`] reads. None of them goes with `others`.
+pub fn account_arguments(command: Command, others: [&'static str; 3]) -> Command {
+    let names = ["with_keys", "endpoint", "control_endpoint", "context", "token"];
+    names
+        .into_iter()
+        .fold(Options::augment_args(command), |command, name| {
+            command.mut_arg(name, |argument| argument.global(false).conflicts_with_all(others))
+        })
+}
+
+/// Restores an account, says what came of it, and returns the exit code.
+pub fn restore_account(matches: &ArgMatches, saved: &SavedAccount<'_>, as_json: bool) -> ExitCode {
+    let options = Options::from_arg_matches(matches).expect("the matches are those of this command");
+    let done = restore(options, saved, as_json).map(|restored| match as_json {
+        true => with_schema("restore.account", restored),
+        false => restored_text(saved, &restored),
+    });
+    finish(done, as_json)
+}
+
+fn restore(options: Options, saved: &SavedAccount<'_>, is_silent: bool) -> Result<Value, Failure> {
+    let server = Operator::find(&options.target, options.token)?;
+    let (account, backup) = (saved.account.to_string(), &saved.stored.manifest().id);
+    let record = saved.record.clone().map(|mut record| {
+        if !options.with_keys {
+            record["keys"] = json!({});
+        }
+        json!({ "backup": backup, "record": record })
+    });
+    let begin = saved.queues.as_ref().map(|queues| {
+        json!({ "backup": backup, "contents": queues.contents.len(), "bytes": queues.bytes(), "after": queues.after })
+    });
+    let interrupt = Interrupt::listen();
+    let upload = Upload {
+        interrupt: interrupt
+            .map_err(|error| Failure::new(Kind::Failed, REFUSED, error.to_string(), "run it again"))?,
+        path: format!("/tenants/{account}"),
+        server,
+        stored: saved.stored,
+        record,
+    };
+    for (call, input) in [("restores", &begin), ("record", &upload.record)] {
+        if let Some(input) = input {
+            upload
+                .repeat(&format!("/dry-run{}/{call}", upload.path), input)
+                .map_err(explain_old_server)?;
+        }
+    }
+    dry_run::stop_before(|| {
+        let url = upload.server.control.to_string();
+        let change = json!({ "action": "restore", "backup": backup, "account": account, "server": url });
+        (
+            format!("restore account {account} from backup {backup} into {url}"),
+            change,
+        )
+    })?;
+    let mut restored = match saved.queues.as_ref().zip(begin) {
+        Some((queues, begin)) => upload.account(queues, &begin, is_silent)?,
+        None => json!({ "record": upload.record()? }),
+    };
+    (restored["account"], restored["backup"]) = (json!(account), json!(backup));
+    Ok(restored)
+}
+
+fn explain_old_server(failure: Failure) -> Failure {
+    if failure.what != "there is no such path" {
+        return failure;
+    }
+    let cause = "the server is of an earlier version, which cannot restore one account";
+    Failure::new(Kind::Precondition, REFUSED, cause, "upgrade all servers")
+}
+
+impl SavedQueues<'_> {
+    fn bytes(&self) -> u64 {
+        let contents: u64 = self.contents.iter().map(|(.., bytes)| u64::from(*bytes)).sum();
+        contents + self.state.len() as u64
+    }
+}
+
+struct Upload<'a> {
+    server: Operator,
+    /// That of the account in the admin API.
+    path: String,
+    stored: &'a Stored,
+    /// The request that restores the record.
+    record: Option<Value>,
+    interrupt: Interrupt,
+}
+
+/// Why the packs were not read to their end.
+enum Stop {
+    Backup(Error),
+    Server(Failure),
+}
+
+impl From<Error> for Stop {
+    fn from(error: Error) -> Self {
+        Self::Backup(error)
+    }
+}
+
+impl Upload<'_> {
+    fn account(&self, queues: &SavedQueues<'_>, begin: &Value, is_silent: bool) -> Result<Value, Failure> {
+        let restore = format!("restores/{}", self.post("restores", begin)?["id"]);
+        let progress = Progress::bytes("restoring", queues.bytes(), is_silent).quiet_in_logs();
+        let sent = self.pieces(queues, &format!("{restore}/pieces"), &progress);
+        sent.and_then(|()| self.finish(queues, &restore))
+            .inspect_err(|_| {
+                // If this fails too, the server discards the pieces by itself.
+                self.server
+                    .call(Method::Delete, &format!("{}/{restore}", self.path))
+                    .ok();
+            })
+    }
+
+    fn pieces(&self, queues: &SavedQueues<'_>, path: &str, progress: &Progress) -> Result<(), Failure> {
+        let encode = |at: usize, bytes: &[u8]| {
+            progress.add(bytes.len() as u64);
+            json!({ "at": at, "base64": STANDARD.encode(bytes) })
+        };
+        let send = |piece: &mut Vec<Value>| match piece.is_empty() {
+            true => Ok(()),
+            false => self
+                .post(path, &json!({ "contents": std::mem::take(piece) }))
+                .map(drop),
+        };
+        let (mut piece, mut piece_bytes) = (Vec::new(), 0);
+        let read = self
+            .stored
+            .contents(queues.part, &mut |content, bytes| -> Result<(), Stop> {
+                if let Ok(at) =
+                    queues
+                        .contents
+                        .binary_search(&(content.entry, content.ordinal, content.bytes))
+                {
+                    if piece_bytes + bytes.len() + CONTENT_EXTRA_BYTES > PIECE_BYTES {
+                        send(&mut piece).map_err(Stop::Server)?;
+                        piece_bytes = 0;
+                    }
+                    piece.push(encode(at, bytes));
+                    piece_bytes += bytes.len() + CONTENT_EXTRA_BYTES;
+                }
+                Ok(())
+            });
+        read.map_err(|stop| match stop {
+            Stop::Backup(error) => failure(error, &self.stored.path()),
+            Stop::Server(failure) => failure,
+        })?;
+        send(&mut piece)?;
+        for (number, bytes) in queues.state.chunks(PIECE_BYTES).enumerate() {
+            self.post(path, &json!({ "state": encode(number * PIECE_BYTES, bytes) }))?;
+        }
+        Ok(())
+    }
+
+    fn finish(&self, queues: &SavedQueues<'_>, restore: &str) -> Result<Value, Failure> {
+        // First, so that a suspension is in force when the schedules arrive.
+        let record = self.record()?;
+        let end = json!({ "backup": self.stored.manifest().id, "state_bytes": queues.state.len() });
+        let finished = self.server.post(&format!("{}/{restore}/finish", self.path), end);
+        let finished = finished.map_err(|failure| match failure.kind == Kind::Unavailable {
+            true => Failure {
+                what: "the account may have been restored".to_owned(),
+                hint: "run this again: it is refused if the account has its queues".to_owned(),
+                ..failure
+            },
+            false => failure,
+        })?;
+        Ok(json!({
+            "partition": finished["partition"],
+            "queues": queues.queues,
+            "topics": queues.topics,
+            "messages": queues.messages,
+            "record": record,
+        }))
+    }
+
+    fn record(&self) -> Result<Value, Failure> {
+        self.record
+            .as_ref()
+            .map_or(Ok(Value::Null), |record| self.post("record", record))
+    }
+
+    fn post(&self, call: &str, input: &Value) -> Result<Value, Failure> {
+        self.repeat(&format!("{}/{call}", self.path), input)
+    }
+
+    /// Makes a call that can be repeated, until the server is available.
+    fn repeat(&self, path: &str, input: &Value) -> Result<Value, Failure> {
+        let until = Instant::now() + RETRY_FOR;
+        while !self.interrupt.is_heard() {
+            match self.server.ask(path, input) {
+                Err(failure) if failure.kind == Kind::Unavailable && Instant::now() < until => {
+                    sleep(RETRY_AFTER)
+                }
+                answer => return answer,
+            }
+        }
+        Err(Failure::new(
+            Kind::Interrupted,
+            REFUSED,
+            "it was interrupted",
+            "run it again",
+        ))
+    }
+}
+
+fn restored_text(saved: &SavedAccount<'_>, restored: &Value) -> String {
+    let mut lines = format!(
+        "restored account {} from backup {}",
+        saved.account,
+        text(restored, "backup")
+    );
+    if let Some(queues) = &saved.queues {
+        let (count, messages) = (
+            counted(queues.queues, "queue"),
+            counted(queues.messages, "message"),
+        );
+        lines += &format!(
+            ": {count} with {messages}, and {}",
+            counted(queues.topics, "topic")
+        );
+    }
+    let (Some(saved), record) = (&saved.record, &restored["record"]) else {
+        return lines + "\n";
+    };
+    let (name, keys) = (
+        text(record, "name"),
+        Vec::from_iter(items(record, "keys").filter_map(Value::as_str)),
+    );
+    lines += &match record["created"] == true {
+        true => format!("\n  its name {name}, its quotas and any suspension are back\n"),
+        false => format!("\n  it keeps its present name {name}, its quotas and its keys\n"),
+    };
+    if saved["name"] != record["name"] {
+        lines += &format!("  in the backup it is named {}\n", text(saved, "name"));
+    }
+    if !keys.is_empty() {
+        lines += &format!(
+            "  these keys are back; revoke any that were revoked after the backup: {}\n",
+            keys.join(" ")
+        );
+    } else if record["created"] == true && saved["keys"] != json!({}) {
+        lines += "  it has no keys: create new ones, or run this with --record-only --with-keys\n";
+    }
+    lines
+}

@@ -1,0 +1,45 @@
+//! Frees what a restore has staged when its client is gone.
+
+use std::time::Duration;
+
+use broker::{Broker, BrokerError};
+use queue_core::{HostChange, MarkState, TransferStep};
+use tokio::time::{Instant, sleep_until};
+use tracing::{debug, warn};
+use types::PartitionId;
+
+const LOOK_EVERY: Duration = Duration::from_secs(60);
+/// How long a restore may go without a step. Its client may be reading packs that have nothing of the account.
+const ABANDONED_AFTER_SECONDS: u32 = 300;
+
+/// Does that for the partitions that this node leads. It never ends.
+pub async fn drop_abandoned_restores(broker: Broker) {
+    loop {
+        sleep_until(Instant::now() + LOOK_EVERY).await;
+        for partition in broker.held() {
+            if let Err(reason) = drop_in(&broker, partition).await {
+                debug!(%partition, %reason, "abandoned restores were not looked for");
+            }
+        }
+    }
+}
+
+async fn drop_in(broker: &Broker, partition: PartitionId) -> Result<(), BrokerError> {
+    let held = broker.in_partition(partition)?;
+    if !held.leads() {
+        return Ok(());
+    }
+    let marks = held.state().await?.marks().clone();
+    for (account, mark) in marks {
+        if let MarkState::Restoring { id, at, .. } = mark.state
+            && held.time() >= Some(at.plus_seconds(ABANDONED_AFTER_SECONDS))
+        {
+            let step = TransferStep::Drop;
+            broker
+                .host(partition, HostChange::Restore { account, id, step })
+                .await?;
+            warn!(%account, "the restore of an account was not finished, and is discarded");
+        }
+    }
+    Ok(())
+}
