@@ -11,6 +11,13 @@ use crate::output::counted;
 use crate::session::confirm;
 use crate::table::Table;
 
+const GONE_WITH_FIRST: &str = "\
+What partition 0 has lost is gone. It held the names, quotas and access keys of ALL accounts, the operators with their tokens, the audit
+log, and the queues of the accounts that lived in it. Keys in the configuration file and admin.token still work.
+See what is left with `holdfast tenant list`. Create accounts and keys again, or take them from a backup:
+  holdfast restore DIR --account ID --with-keys [--record-only]
+";
+
 const AFTER_HELP: &str = "\
 Examples:
   holdfast redis status
@@ -30,7 +37,7 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Shows all instances, the owner, and what can be lost.
+    /// Shows all instances and shards, the owner, and what can be lost.
     Status,
     /// Goes on after Redis has lost data, with the accounts, queues and messages that this instance can still read.
     AcceptLoss {
@@ -92,7 +99,8 @@ fn status_text(status: &Value) -> String {
     let warnings: String = warnings.map(|warning| format!("warning  {warning}\n")).collect();
     let row = |instance| ["name", "address", "version", "role", "entry"].map(|name| text(instance, name));
     format!(
-        "{lines}{warnings}\n{}",
+        "{lines}{warnings}{}\n{}",
+        crate::shards::lines(status),
         Table::new(
             ["INSTANCE", "ADDRESS", "VERSION", "ROLE", "ENTRY"],
             &Vec::from_iter(items(status, "instances").map(row))
@@ -102,7 +110,29 @@ fn status_text(status: &Value) -> String {
     )
 }
 
+/// Says which partitions are back after the loss of partition 0, and what is not; none if there are no others.
+fn attached_text(accepted: &Value) -> Option<String> {
+    let attached = Vec::from_iter(items(accepted, "attached").map(Value::to_string));
+    let mut lines = String::new();
+    if !attached.is_empty() {
+        lines += &format!(
+            "Attached again, with their queues and messages: partition {}.\n",
+            attached.join(", ")
+        );
+    }
+    if let Some(count) = accepted["attaching"].as_u64() {
+        lines += &format!(
+            "Not attached yet: {}. See `holdfast partition list` and `holdfast doctor`.\n",
+            counted(count, "partition")
+        );
+    }
+    (!lines.is_empty()).then(|| lines + GONE_WITH_FIRST)
+}
+
 fn accepted_text(accepted: &Value) -> String {
+    if let Some(text) = attached_text(accepted) {
+        return text;
+    }
     if accepted["kept"].is_null() {
         return "Going on with the log as Redis has it, which may be empty: check with `holdfast status`.\n"
             .to_owned();

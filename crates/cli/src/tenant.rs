@@ -310,14 +310,14 @@ fn tenant(operator: &Operator, verb: TenantVerb, as_json: bool) -> Result<String
         TenantVerb::Resume { tenant } => patch(&tenant, json!({ "suspended": false }))?,
         TenantVerb::Delete { tenant, yes } => {
             let question = format!(
-                "This will delete account {tenant} and its keys, and end its limits and any suspension. Its keys in the \
-                 configuration file stay valid"
+                "This will delete account {tenant} and its keys, with any second copy of it, and end its limits and any suspension. Its \
+                 keys in the configuration file stay valid"
             );
             confirm(&question, yes)?;
             let document = operator.call(Method::Delete, &of(&tenant))?;
             return Ok(match as_json {
                 true => with_schema("tenant.delete", document),
-                false => format!("deleted {}\n", text(&document, "deleted")),
+                false => deleted_text(&document),
             });
         }
     };
@@ -326,6 +326,16 @@ fn tenant(operator: &Operator, verb: TenantVerb, as_json: bool) -> Result<String
     }
     let list = json!({ "tenants": [shown] });
     Ok(tenants(&list))
+}
+
+fn deleted_text(document: &Value) -> String {
+    let copies =
+        items(document, "second_copies").map(|id| format!("deleted its second copy in partition {id}\n"));
+    format!(
+        "deleted {}\n{}",
+        text(document, "deleted"),
+        String::from_iter(copies)
+    )
 }
 
 /// Shows each use beside its limit. Accounts that are not managed have neither.

@@ -3,9 +3,10 @@
 //! Either copy may have acknowledged messages that the other lacks. So the second is paused and kept, until an operator chooses one.
 
 use broker::{Broker, BrokerError};
-use futures_util::future::try_join_all;
+use futures_util::future::{join_all, try_join_all};
 use queue_core::{
-    HostChange, MarkState, Placement, PlacementChange, PlacementError, QueueError, TransferStep,
+    HostChange, MarkState, PartitionSnapshot, Placement, PlacementChange, PlacementError, QueueError,
+    TransferStep,
 };
 use tracing::error;
 use types::{PartitionId, TenantId};
@@ -44,6 +45,51 @@ fn epoch_at_rest(table: &Placement, account: TenantId) -> Option<u64> {
     table.running_move(account).is_none().then_some(table.epoch)
 }
 
+/// Returns the accounts of which the state of a partition has a paused second copy.
+pub fn second_copies(state: &PartitionSnapshot, partition: PartitionId, table: &Placement) -> Vec<TenantId> {
+    let paused = state
+        .marks()
+        .iter()
+        .filter(|(_, mark)| mark.state == MarkState::Frozen);
+    let mut copies = Vec::from_iter(paused.map(|(account, _)| *account));
+    copies.retain(|account| table.home(*account) != partition && table.running_move(*account).is_none());
+    if !copies.is_empty() {
+        let accounts = state.accounts();
+        copies.retain(|account| accounts.contains(account));
+    }
+    copies
+}
+
+/// Deletes the second copies of an account, and returns where they were. A partition that does not answer keeps its copy.
+pub async fn drop_second_copies(broker: &Broker, account: TenantId) -> Vec<PartitionId> {
+    let table = broker.placement();
+    let Some(known) = epoch_at_rest(&table, account) else {
+        return Vec::new();
+    };
+    let drop_in = async |id| {
+        let mark = broker.mark(id, account).await.ok()??;
+        // With a later epoch, it belongs to a move that has begun since.
+        if mark.state != MarkState::Frozen || mark.epoch > known {
+            return None;
+        }
+        let (epoch, step) = (mark.epoch, TransferStep::Drop);
+        let dropped = broker
+            .host(id, HostChange::Transfer { account, epoch, step })
+            .await;
+        dropped.is_ok().then_some(id)
+    };
+    let others = Vec::from_iter(
+        table
+            .ids()
+            .filter(|id| *id != table.home(account) && table.is_ready(*id)),
+    );
+    join_all(others.into_iter().map(drop_in))
+        .await
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
 /// Pauses and reports the second copies that a partition has.
 pub(crate) async fn pause_second_copies(broker: &Broker, partition: PartitionId) -> Result<(), BrokerError> {
     let accounts = broker.in_partition(partition)?.state().await?.accounts();
@@ -57,7 +103,7 @@ pub(crate) async fn pause_second_copies(broker: &Broker, partition: PartitionId)
         }
         broker.has_caught_up().await?;
         let state = broker.mark(partition, account).await?.map(|mark| mark.state);
-        let is_served = matches!(state, None | Some(MarkState::Serving));
+        let is_served = state.is_none_or(MarkState::is_served);
         if is_served && epoch_if_second().is_some() {
             claim(broker, partition, account).await?;
         }

@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use broker::{Broker, BrokerError};
-use queue_core::{HostChange, MovePhase, Placement, PlacementChange, Quotas};
+use queue_core::{HostChange, MovePhase, PartitionEntry, Placement, PlacementChange, Quotas, RECOVERY_LEVEL};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{debug, info};
 use types::{PartitionId, TenantId};
 
+use crate::attaching::{attach, place_paused_accounts};
 use crate::copies::pause_second_copies;
 use crate::mover::carry_out;
 use crate::repair::reopen_accounts;
@@ -24,6 +25,7 @@ const REPAIR_EVERY: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Duty {
+    Attach(PartitionId),
     Found(PartitionId),
     Quotas(PartitionId),
     Repair(PartitionId),
@@ -64,6 +66,13 @@ pub async fn keep(broker: Broker, log_of: impl Fn(PartitionId) -> Option<u128> +
 
 /// Returns what the owner of a partition has to do. It copies one account at a time, to leave its clients most of the shard.
 fn duties(placement: &Placement, id: PartitionId) -> Vec<Duty> {
+    if placement
+        .partitions
+        .get(&id)
+        .is_some_and(PartitionEntry::is_attaching)
+    {
+        return vec![Duty::Attach(id)];
+    }
     if !placement.is_ready(id) {
         return vec![Duty::Found(id)];
     }
@@ -83,6 +92,7 @@ fn duties(placement: &Placement, id: PartitionId) -> Vec<Duty> {
 
 async fn perform(broker: &Broker, duty: Duty, log_of: &(dyn Fn(PartitionId) -> Option<u128> + Sync)) {
     let (done, pause) = match duty {
+        Duty::Attach(id) => (attach(broker, id).await, LOOK_EVERY),
         Duty::Found(id) => (found(broker, id, log_of).await, LOOK_EVERY),
         Duty::Quotas(id) => (copy_quotas(broker, id).await, QUOTAS_EVERY),
         Duty::Repair(id) => (repair(broker, id).await, REPAIR_EVERY),
@@ -128,13 +138,27 @@ async fn give_id_space(broker: &Broker, partition: PartitionId) -> Result<(), Br
 }
 
 async fn repair(broker: &Broker, partition: PartitionId) -> Result<(), BrokerError> {
-    let is_empty = broker.in_partition(partition)?.queues().await?.is_empty();
-    if partition != PartitionId::FIRST && is_empty {
-        // Its Redis may have lost even that.
+    let held = broker.in_partition(partition)?;
+    // Its Redis may have lost even the founding.
+    if partition != PartitionId::FIRST
+        && held.queues().await?.is_empty()
+        && held.state().await?.id_space() == 0
+    {
+        if broker.feature_level() >= RECOVERY_LEVEL {
+            broker.place(PlacementChange::RenewIdSpace { partition }).await?;
+        }
         give_id_space(broker, partition).await?;
     }
+    // An account that seems lost may be in a partition that the table is about to get.
+    while broker.lacks_partitions() {
+        sleep_until(Instant::now() + LOOK_EVERY).await;
+    }
+    let placed = place_paused_accounts(broker, partition).await;
     let reopened = reopen_accounts(broker, partition).await;
-    pause_second_copies(broker, partition).await.and(reopened)
+    pause_second_copies(broker, partition)
+        .await
+        .and(reopened)
+        .and(placed)
 }
 
 async fn copy_quotas(broker: &Broker, partition: PartitionId) -> Result<(), BrokerError> {

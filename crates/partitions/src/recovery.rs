@@ -60,11 +60,15 @@ fn true_home(marks: &BTreeMap<PartitionId, Mark>, home: PartitionId) -> Partitio
         Some((MarkState::Frozen, epoch)) => epoch,
         // Any copy is better than none.
         Some((MarkState::Gone, _)) => 0,
-        Some((MarkState::Serving | MarkState::Arriving | MarkState::Adopted, _)) | None => return home,
+        Some((
+            MarkState::Serving | MarkState::Restoring { .. } | MarkState::Arriving | MarkState::Adopted,
+            _,
+        ))
+        | None => return home,
     };
     let serving = marks
         .iter()
-        .filter(|(_, mark)| mark.state == MarkState::Serving && mark.epoch >= since);
+        .filter(|(_, mark)| mark.state.is_served() && mark.epoch >= since);
     serving
         .max_by_key(|(_, mark)| mark.epoch)
         .map_or(home, |(id, _)| *id)

@@ -1,7 +1,7 @@
 //! Brings a partition back in line with the placement table after its Redis has lost the end of its log. Nothing is deleted here.
 
 use broker::{Broker, BrokerError};
-use queue_core::{HostChange, MarkState, PlacementError, QueueError, TransferStep};
+use queue_core::{HostChange, PlacementError, QueueError, TransferStep};
 use tracing::{error, warn};
 use types::{PartitionId, TenantId};
 
@@ -10,10 +10,7 @@ use crate::recovery::follow_marks;
 /// Lets a partition serve the accounts that the table has there, and that no move is responsible for any more.
 pub(crate) async fn reopen_accounts(broker: &Broker, partition: PartitionId) -> Result<(), BrokerError> {
     let state = broker.in_partition(partition)?.state().await?;
-    let closed = state
-        .marks()
-        .iter()
-        .filter(|(_, mark)| mark.state != MarkState::Serving);
+    let closed = state.marks().iter().filter(|(_, mark)| !mark.state.is_served());
     let closed = Vec::from_iter(closed.map(|(account, _)| *account));
     drop(state);
     if !closed.iter().any(|account| broker.home(*account) == partition) {

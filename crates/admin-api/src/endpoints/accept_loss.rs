@@ -1,9 +1,11 @@
 //! `POST /api/v1/redis/accept-loss`.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
-use instances::PartitionStatus;
+use instances::{Instance, PartitionStatus};
 use journal_redis::AcceptError;
+use queue_core::{Placement, RECOVERY_LEVEL};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
@@ -13,7 +15,11 @@ use crate::endpoint::{
     AdminAnswer, AdminApi, AdminError, Call, Endpoint, Method, Nothing, Runs, Said, StatusCode,
 };
 use crate::messages::conflict;
+use crate::parts::pause;
+use crate::refusals::refused;
 
+/// How long the answer waits for partitions that are attached again.
+const ATTACHED_WITHIN: Duration = Duration::from_secs(25);
 const REFUSED: &str = "the loss was not accepted";
 
 pub(crate) struct AcceptLoss;
@@ -32,6 +38,12 @@ pub(crate) struct AcceptedLoss {
     kept: Option<u64>,
     /// Messages dropped because their bodies are lost, by queue
     dropped: BTreeMap<String, u64>,
+    /// The intact partitions that partition 0 had lost, and has again
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    attached: Vec<u32>,
+    /// How many more are still to be attached
+    #[serde(skip_serializing_if = "Option::is_none")]
+    attaching: Option<usize>,
 }
 
 impl Endpoint for AcceptLoss {
@@ -46,6 +58,7 @@ impl Endpoint for AcceptLoss {
 
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<AcceptedLoss, AdminAnswer> {
         let (instance, partition) = (api.instance()?.clone(), PartitionId(call.query.partition));
+        let before = api.broker.placement();
         let accepted = spawn_blocking(move || instance.accept_loss_of(partition)).await;
         let accepted = accepted.unwrap_or_else(|panic| Err(AcceptError::Salvage(panic.into())));
         if matches!(accepted, Err(AcceptError::NothingLost))
@@ -53,7 +66,21 @@ impl Endpoint for AcceptLoss {
         {
             return Err(refused);
         }
-        let accepted = accepted.map_err(refusal)?;
+        let is_first = partition == PartitionId::FIRST;
+        let accepted = match accepted {
+            // What is left of an earlier loss.
+            Err(AcceptError::NothingLost) if is_first && own_orphans(api) > 0 => {
+                api.broker
+                    .require_level(RECOVERY_LEVEL)
+                    .map_err(|error| refused(&error))?;
+                None
+            }
+            accepted => accepted.map_err(refusal)?,
+        };
+        let (attached, attaching) = match is_first && accepted.is_none() {
+            true => attach(api, api.instance()?, &before).await,
+            false => (Vec::new(), 0),
+        };
         let dropped = accepted.iter().flat_map(|accepted| &accepted.dropped);
         let dropped = BTreeMap::from_iter(dropped.map(|(queue, count)| (queue.to_string(), *count)));
         let detail = format!("dropped {}", dropped.values().sum::<u64>());
@@ -76,7 +103,37 @@ impl Endpoint for AcceptLoss {
         Ok(AcceptedLoss {
             kept: accepted.map(|accepted| accepted.kept),
             dropped,
+            attached,
+            attaching: (attaching > 0).then_some(attaching),
         })
+    }
+}
+
+/// Counts the logs that belong to no partition, and name no other deployment.
+fn own_orphans(api: &AdminApi) -> usize {
+    let orphans = api.instance.iter().flat_map(Instance::orphan_logs);
+    orphans.filter(|orphan| !orphan.is_foreign).count()
+}
+
+/// Has the logs attached that the table lacks. Returns the partitions that it has gained, and how many are not ready in time.
+async fn attach(api: &AdminApi, instance: &Instance, before: &Placement) -> (Vec<u32>, usize) {
+    let until = Instant::now() + ATTACHED_WITHIN;
+    instance.claim_orphans().await;
+    loop {
+        let (unlisted, table) = (instance.awaited_logs(), api.broker.placement());
+        let attaching = unlisted
+            + table
+                .partitions
+                .values()
+                .filter(|entry| entry.is_attaching())
+                .count();
+        if attaching == 0 || Instant::now() >= until {
+            let gained = table
+                .ids()
+                .filter(|id| table.is_ready(*id) && !before.is_ready(*id));
+            return (gained.map(|id| id.0).collect(), attaching);
+        }
+        pause().await;
     }
 }
 

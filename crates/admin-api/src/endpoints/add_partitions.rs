@@ -45,7 +45,12 @@ impl Endpoint for AddPartitions {
 
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<PartitionList, AdminAnswer> {
         let instance = api.partitionable(REFUSED)?.clone();
-        let (count, known) = (call.body.count, api.broker.placement().count());
+        if api.broker.lacks_partitions() {
+            let cause = "partitions that partition 0 had lost are being attached".to_owned();
+            return Err(unavailable(REFUSED, cause, LOOK, true));
+        }
+        let table = api.broker.placement();
+        let (count, known, next) = (call.body.count, table.count(), table.next_id().0 as usize);
         if count == 0 || count > PARTITIONS_MAX - known {
             let cause = format!(
                 "count must be at least 1, and there can be at most {PARTITIONS_MAX} partitions; there are {known}"
@@ -90,7 +95,7 @@ impl Endpoint for AddPartitions {
             .await
             .map_err(|refusal| unfinished(refusal.cause()))?;
         let until = Instant::now() + AVAILABLE_WITHIN;
-        while let Some(cause) = obstacle(api, known..known + count) {
+        while let Some(cause) = obstacle(api, next..next + count) {
             if Instant::now() >= until {
                 return Err(unavailable(
                     "the partitions were added, but are not available yet",

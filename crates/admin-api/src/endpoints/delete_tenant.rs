@@ -1,5 +1,6 @@
 //! `DELETE /api/v1/tenants/{tenant}`.
 
+use partitions::drop_second_copies;
 use queue_core::OperatorChange;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -13,6 +14,9 @@ pub(crate) struct DeleteTenant;
 pub(crate) struct DeletedAccount {
     /// Account number
     deleted: String,
+    /// The partitions in which a second copy of the account was deleted with it
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    second_copies: Vec<u32>,
 }
 
 impl Endpoint for DeleteTenant {
@@ -36,7 +40,13 @@ impl Endpoint for DeleteTenant {
         };
         api.change(&call.actor, said, OperatorChange::DeleteTenant { tenant })
             .await?;
+        let second_copies = drop_second_copies(&api.broker, tenant).await;
+        for partition in &second_copies {
+            let detail = &format!("its second copy in partition {partition}");
+            api.note(&call.actor, Said { detail, ..said }).await?;
+        }
         Ok(DeletedAccount {
+            second_copies: second_copies.iter().map(|id| id.0).collect(),
             deleted: tenant.to_string(),
         })
     }

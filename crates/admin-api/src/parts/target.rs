@@ -106,7 +106,7 @@ impl AdminApi {
 
     /// Returns the partition with this number.
     pub(crate) fn partition(&self, number: u32) -> Result<PartitionId, AdminAnswer> {
-        if (number as usize) < self.broker.placement().count() {
+        if self.broker.placement().has(PartitionId(number)) {
             return Ok(PartitionId(number));
         }
         self.broker.knows_keys().map_err(|error| refused(&error))?;

@@ -6,19 +6,29 @@ use serde_json::json;
 
 use super::account::{Account, QUEUE};
 use super::backups::{back_up, start_node};
-use super::deployment::{Deployment, launch, operator};
+use super::deployment::{Deployment, launch, metric, operator};
 use super::gate::Gate;
 use super::loss::{FIRST, OTHERS, lose_unsaved_log, save_log};
 use super::moves::{ENDED, check_home};
 use super::repairs::{wait_until_done, wait_until_logged};
+use super::shards::finding;
 use super::verbs::words;
+use crate::redis::fleet::eventually;
 
-fn check_drained(account: &Account, instance: &Server, bodies: &[&str]) -> Result<()> {
+pub(super) fn check_drained(account: &Account, instance: &Server, bodies: &[&str]) -> Result<()> {
     let mut found = account.drain(instance)?;
     // A send that got 503 may have been stored before it was repeated.
     found.dedup();
     ensure!(found == bodies, "{found:?}");
     Ok(())
+}
+
+pub(super) fn wait_for_metric(instance: &Server, series: &str, expected: u64) -> Result<()> {
+    eventually(|| {
+        let value = metric(instance, series)?;
+        ensure!(value == expected, "{series} is {value}");
+        Ok(())
+    })
 }
 
 /// Returns an account that has "both" and "first" in partition 0, and "both" and "second" in partition 1.
@@ -87,6 +97,34 @@ fn a_second_copy_is_left_out_of_backups_and_can_be_deleted() -> Result<()> {
     ensure!(said.contains("deleted its copy in 1"), "{said}");
     shell.done(&words("partition move team0 --to 1"))?;
     check_drained(&account, instance, &["both", "first"])
+}
+
+#[test]
+fn deleting_an_account_deletes_its_second_copy() -> Result<()> {
+    let redis = Redis::start(&[])?;
+    let (deployment, account) = account_with_two_copies(&redis)?;
+    let instance = &deployment.instances[0];
+    let shell = operator(instance);
+    let found = finding(instance, "second_copy")?;
+    ensure!(found["subject"]["partition"] == 1, "{found}");
+    wait_for_metric(instance, "holdfast_second_copies", 1)?;
+    shell.fails(&words("tenant delete team0 --yes"), 5, "queues")?;
+    account.call(instance, "DeleteQueue", json!({ "QueueUrl": QUEUE }))?;
+    shell.done(&words("tenant delete team0 --dry-run"))?;
+    let said = shell.done(&words("tenant delete team0 --yes"))?;
+    ensure!(said.contains("deleted its second copy in partition 1"), "{said}");
+    wait_for_metric(instance, "holdfast_second_copies", 0)?;
+
+    // Whoever gets the number next finds nothing of it.
+    let successor = Account::register(instance, 0)?;
+    shell.fails(
+        &words("partition keep-copy team0 --in 1 --yes"),
+        5,
+        "no second copy",
+    )?;
+    shell.done(&words("partition move team0 --to 1"))?;
+    ensure!(successor.call(instance, "ListQueues", json!({}))?["QueueUrls"][0].is_null());
+    Ok(())
 }
 
 #[test]

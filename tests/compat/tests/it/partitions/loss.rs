@@ -20,10 +20,15 @@ pub(super) fn save_log(redis: &Redis, keys: &str) -> Result<()> {
     redis.command(&["EVAL", SAVE, "0", keys]).map(drop)
 }
 
-/// Takes the log back to what was saved, or to nothing. One new instance replaces the others, which would write the rest again.
+/// Takes the log back to what was saved, or to nothing.
+pub(super) fn roll_back(redis: &Redis, keys: &str) -> Result<()> {
+    redis.command(&["EVAL", RESTORE, "0", keys]).map(drop)
+}
+
+/// Does the same while no instance runs. One new instance replaces the others, which would write the rest again.
 pub(super) fn lose_unsaved_log(redis: &Redis, keys: &str, deployment: &mut Deployment) -> Result<()> {
     deployment.instances.clear();
-    redis.command(&["EVAL", RESTORE, "0", keys])?;
+    roll_back(redis, keys)?;
     deployment.instances.push(Server::start(launch(&redis.url()))?);
     Ok(())
 }

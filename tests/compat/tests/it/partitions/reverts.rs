@@ -1,13 +1,13 @@
 //! The target loses its copy after the switch and before the source is dropped, so the source serves the account again.
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use harness::Redis;
 use serde_json::json;
 
 use super::account::{Account, QUEUE};
 use super::deployment::{Deployment, launch, operator};
 use super::gate::Gate;
-use super::loss::{OTHERS, lose_unsaved_log, save_log};
+use super::loss::{OTHERS, lose_unsaved_log, roll_back, save_log};
 use super::moves::{ENDED, check_home};
 use crate::redis::fleet::eventually;
 
@@ -76,4 +76,48 @@ fn a_move_is_taken_back_when_the_loss_of_the_target_is_accepted() -> Result<()> 
 
     operator(instance).done(&["redis", "accept-loss", "--partition", "1", "--yes"])?;
     check_reverted(&deployment, &account, id)
+}
+
+/// The source keeps its copy for 3 s only. If a busy machine misses those, the test begins again.
+#[test]
+fn accepting_the_loss_of_a_target_that_has_served_takes_the_bodies_from_the_source() -> Result<()> {
+    for _ in 0..5 {
+        let redis = Redis::start(&[])?;
+        let gate = Gate::start(&redis)?;
+        let launch = launch(&gate.url())
+            .variable("HOLDFAST_SNAPSHOT_LOG_BYTES", "64KiB")
+            .variable("HOLDFAST_CACHE_BYTES", "0");
+        let mut deployment = Deployment::start(launch, 1, 2)?;
+        let [account] = deployment.accounts()?;
+        let mut bodies = Vec::from_iter((10..70).map(|number| number.to_string().repeat(40_000)));
+        account.send(&deployment.instances[0], &bodies)?;
+        let id = gate.move_until_switch(&deployment, &account)?;
+        // The next instance reads a snapshot, and so has the target's state without its bodies.
+        deployment.kill_all();
+        gate.open();
+        deployment.add_instances(1)?;
+        let instance = &deployment.instances[0];
+        bodies.push("only in the target".to_owned());
+        account.send(instance, &bodies[60..])?;
+        roll_back(&redis, OTHERS)?;
+        let is_in_time = eventually(|| {
+            let is_lost = deployment.partitions()?[1]["reason"]
+                .to_string()
+                .contains("accept-loss");
+            let is_done = deployment.wait_for_move(id, &["switched", "done"])?["state"] == "done";
+            ensure!(is_lost || is_done, "the loss is not noticed");
+            Ok(!is_done)
+        })?;
+        if !is_in_time {
+            continue;
+        }
+        let accepted = operator(instance).json(&["redis", "accept-loss", "--partition", "1", "--yes"])?;
+        ensure!(accepted["dropped"] == json!({}), "{accepted}");
+        deployment.wait_for_move(id, &["done"])?;
+        let mut found = account.drain(instance)?;
+        found.dedup();
+        ensure!(found == bodies, "{} messages", found.len());
+        return Ok(());
+    }
+    bail!("the move always ended before the loss")
 }

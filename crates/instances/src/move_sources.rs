@@ -1,0 +1,89 @@
+//! The sources of the moves that have just switched to a partition. They still have the bodies that its shard may have lost.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use broker::{Frozen, FrozenContent};
+use queue_core::{MovePhase, PayloadId};
+use types::PartitionId;
+
+use crate::instance::Instance;
+
+/// How long this instance may take to load a source that it does not hold.
+const LOAD_WITHIN: Duration = Duration::from_secs(60);
+const LOOK_EVERY: Duration = Duration::from_millis(50);
+
+pub(crate) struct MoveSources {
+    instance: Instance,
+    /// Each with the contents of the account that is leaving it, in the order of their ids.
+    sources: Vec<(PartitionId, Frozen, Vec<FrozenContent>)>,
+}
+
+impl Instance {
+    /// Loads them. It blocks, and fails if one is away but may come back.
+    pub(crate) fn move_sources(&self, target: PartitionId) -> io::Result<MoveSources> {
+        let table = self
+            .0
+            .broker
+            .get()
+            .map(|broker| broker.placement())
+            .unwrap_or_default();
+        let mut sources = Vec::new();
+        for one in table.moves.values() {
+            if one.to == target
+                && one.phase == MovePhase::Switched
+                && let Some(frozen) = self.freeze_source(one.from)?
+            {
+                let contents = frozen.account_contents(one.account).map_err(io::Error::other)?;
+                sources.push((one.from, frozen, contents));
+            }
+        }
+        let instance = self.clone();
+        Ok(MoveSources { instance, sources })
+    }
+
+    /// Returns none if the source has lost its log too.
+    fn freeze_source(&self, source: PartitionId) -> io::Result<Option<Frozen>> {
+        let until = Instant::now() + LOAD_WITHIN;
+        loop {
+            let status = self.partitions().into_iter().find(|status| status.id == source);
+            let Some(status) = status.filter(|status| !status.is_lost) else {
+                return Ok(None);
+            };
+            if !status.is_available || Instant::now() >= until {
+                return Err(unreadable(source));
+            }
+            self.visit(source);
+            if let Some(broker) = self.broker_of(source)
+                && let Ok(frozen) = self.0.settings.runtime.block_on(broker.for_operators().freeze())
+            {
+                return Ok(Some(frozen));
+            }
+            sleep(LOOK_EVERY);
+        }
+    }
+}
+
+impl MoveSources {
+    /// Reads those of some contents that a source has.
+    pub(crate) fn read(&self, ids: &BTreeSet<PayloadId>) -> io::Result<BTreeMap<PayloadId, Arc<[u8]>>> {
+        let mut found = BTreeMap::new();
+        for (source, frozen, contents) in &self.sources {
+            self.instance.visit(*source);
+            let position = |id: &PayloadId| contents.binary_search_by_key(id, |content| content.id).ok();
+            let wanted = Vec::from_iter(ids.iter().filter_map(position).map(|at| contents[at]));
+            let read = frozen.read_all(&wanted).map_err(|_| unreadable(*source))?;
+            found.extend(wanted.iter().map(|content| content.id).zip(read));
+        }
+        Ok(found)
+    }
+}
+
+fn unreadable(source: PartitionId) -> io::Error {
+    io::Error::other(format!(
+        "partition {source} still has the messages of an account that has just moved here, and cannot be read: bring it back, or accept its loss first"
+    ))
+}

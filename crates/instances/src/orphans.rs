@@ -1,0 +1,171 @@
+//! Logs in Redis that the placement table does not name, because the first partition was lost or has gone back.
+//!
+//! Each instance searches for them, and has those of its own deployment entered into the table. Their owners do the rest
+//! (`partitions/attaching.rs`).
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use broker::Broker;
+use journal_redis::{Problem, Sibling};
+use queue_core::{FoundLog, PlacementChange, RECOVERY_LEVEL};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, timeout};
+use tracing::debug;
+
+use crate::instance::Instance;
+use crate::others::lock;
+
+const LOOK_EVERY: Duration = Duration::from_millis(250);
+/// How often Redis is searched, and how often while there is no sign of a second partition.
+const SEARCH_EVERY: Duration = Duration::from_secs(10);
+const SEARCH_ALONE_EVERY: Duration = Duration::from_secs(60);
+/// How long after a loss logs without a name are waited for. Only the instance that accepts the loss knows that they are wanted.
+const NAMELESS_WAIT: Duration = Duration::from_secs(5);
+
+/// A log that belongs to no partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct OrphanLog {
+    /// The number in the hash tag of its keys.
+    pub tag: u32,
+    /// Whether it names another deployment, and so is never attached.
+    pub is_foreign: bool,
+}
+
+impl Instance {
+    /// Returns the logs that belonged to no partition at the last search; none while the placement table is not known.
+    pub fn orphan_logs(&self) -> Vec<OrphanLog> {
+        let Some(broker) = self.0.broker.get().filter(|broker| self.knows_table(broker)) else {
+            return Vec::new();
+        };
+        let orphan = |(found, is_foreign): (FoundLog, bool)| OrphanLog {
+            tag: found.tag,
+            is_foreign,
+        };
+        self.orphans(broker).into_iter().map(orphan).collect()
+    }
+
+    /// Searches now, and from now on has every log attached that names no other deployment.
+    pub async fn claim_orphans(&self) {
+        lock(&self.0.orphans).takes_nameless = true;
+        if let Err(reason) = self.search().await {
+            debug!(%reason, "Redis was not searched for logs");
+        }
+    }
+
+    /// Returns how many such logs the placement table still lacks.
+    pub fn awaited_logs(&self) -> usize {
+        self.0
+            .broker
+            .get()
+            .map_or(0, |broker| self.own_orphans(broker, true).len())
+    }
+
+    /// It never ends.
+    pub(crate) async fn watch_orphans(self, broker: Broker) {
+        let (mut searched, mut due, mut lost_at) = (None, Instant::now(), None);
+        loop {
+            let (table, status) = (broker.placement(), self.log().status());
+            let is_lost = matches!(status.problem, Some(Problem::Lost(_)));
+            lost_at = is_lost.then(Instant::now).or(lost_at);
+            let occasion = Some((status.term, status.is_up, is_lost));
+            if searched != occasion || Instant::now() >= due {
+                let done = self.search().await;
+                let done = done.inspect_err(|reason| debug!(%reason, "Redis was not searched for logs"));
+                let is_alone = done.is_ok() && lost_at.is_none() && lock(&self.0.orphans).found.is_empty();
+                let pause = if is_alone {
+                    SEARCH_ALONE_EVERY
+                } else {
+                    SEARCH_EVERY
+                };
+                (searched, due) = (occasion, Instant::now() + pause);
+            }
+            let was_lost = lost_at.is_some_and(|at| at.elapsed() < NAMELESS_WAIT);
+            if let Err(reason) = self.attach_orphans(&broker, was_lost).await {
+                debug!(%reason, "logs were not attached: trying again");
+            }
+            timeout(LOOK_EVERY, broker.placement_changed(&table)).await.ok();
+        }
+    }
+
+    async fn attach_orphans(&self, broker: &Broker, was_lost: bool) -> Result<(), String> {
+        // Beside an earlier version nothing can be attached, and new accounts must not wait for it.
+        let is_old = self
+            .0
+            .others
+            .all()
+            .iter()
+            .any(|other| other.registration.level < RECOVERY_LEVEL)
+            || broker::level_max() < RECOVERY_LEVEL;
+        if is_old || self.own_orphans(broker, true).is_empty() {
+            broker.set_awaits_logs(false);
+            return Ok(());
+        }
+        if !self.knows_table(broker) {
+            broker.set_awaits_logs(true);
+            return Ok(());
+        }
+        if is_blank(broker).await {
+            // Only an accepted loss leaves that beside other logs, so the instance that accepted it has ended too early.
+            lock(&self.0.orphans).takes_nameless = true;
+        }
+        let takes_nameless = lock(&self.0.orphans).takes_nameless;
+        broker.set_awaits_logs(!self.own_orphans(broker, takes_nameless || was_lost).is_empty());
+        if self.own_orphans(broker, takes_nameless).is_empty() {
+            return Ok(());
+        }
+        // A log that is gone since the last search would become a partition that has lost its log.
+        self.search().await?;
+        let logs = self.own_orphans(broker, takes_nameless);
+        let attached = broker.place(PlacementChange::Attach { logs }).await;
+        attached.map(drop).map_err(|error| error.to_string())
+    }
+
+    async fn search(&self) -> Result<(), String> {
+        let connector = self.0.settings.connector.clone();
+        let siblings = spawn_blocking(move || connector.siblings()).await;
+        let siblings = siblings.map_err(|error| error.to_string())??;
+        let describe = |sibling: &Sibling| {
+            let (tag, log, name) = (sibling.tag, sibling.log, sibling.name.as_ref());
+            let partition = name.map(|name| name.partition);
+            (FoundLog { tag, log, partition }, name.map(|name| name.deployment))
+        };
+        lock(&self.0.orphans).found = siblings.iter().map(describe).collect();
+        Ok(())
+    }
+
+    fn knows_table(&self, broker: &Broker) -> bool {
+        let status = self.log().status();
+        broker.is_usable() && status.marker.is_some() && !matches!(status.problem, Some(Problem::Lost(_)))
+    }
+
+    /// Returns the logs that the table lacks, and whether each is of another deployment.
+    fn orphans(&self, broker: &Broker) -> Vec<(FoundLog, bool)> {
+        let tags = BTreeSet::from_iter(broker.placement().partitions.values().map(|entry| entry.tag));
+        let own = self.log().status().marker.map(|marker| marker.log);
+        let search = lock(&self.0.orphans);
+        let lacking = search
+            .found
+            .iter()
+            .filter(|(found, _)| !tags.contains(&found.tag));
+        lacking
+            .map(|(found, named)| (*found, own.is_some() && named.is_some() && *named != own))
+            .collect()
+    }
+
+    fn own_orphans(&self, broker: &Broker, with_nameless: bool) -> Vec<FoundLog> {
+        let mut orphans = self.orphans(broker);
+        orphans.retain(|(found, is_foreign)| !is_foreign && (with_nameless || found.partition.is_some()));
+        orphans.into_iter().map(|(found, _)| found).collect()
+    }
+}
+
+/// Whether the first partition has no accounts, and knows of no other.
+async fn is_blank(broker: &Broker) -> bool {
+    !broker.is_partitioned()
+        && broker.operations().tenants.is_empty()
+        && broker
+            .state()
+            .await
+            .is_ok_and(|state| state.accounts().is_empty())
+}

@@ -1,0 +1,77 @@
+//! Tells a placement table that has lost a partition what that partition holds.
+
+use broker::{Broker, BrokerError};
+use queue_core::{HostChange, MarkState, PlacementChange, TransferStep};
+use tracing::warn;
+use types::{PartitionId, TenantId};
+
+use crate::mover::aside;
+
+/// Enters the ids and the served accounts of a partition into the table. Those that a move had paused follow later, once all
+/// partitions can be asked about them.
+pub(crate) async fn attach(broker: &Broker, partition: PartitionId) -> Result<(), BrokerError> {
+    let state = broker.in_partition(partition)?.state().await?;
+    let id_space = state.id_space();
+    if id_space == 0 {
+        // It has nothing, and is founded like any partition that has lost its log.
+        return broker
+            .place(PlacementChange::RenewIdSpace { partition })
+            .await
+            .map(drop);
+    }
+    for (&account, mark) in state.marks() {
+        if mark.state == MarkState::Arriving {
+            let (epoch, step) = (mark.epoch, TransferStep::Drop);
+            broker
+                .host(partition, HostChange::Transfer { account, epoch, step })
+                .await?;
+        }
+    }
+    let first = broker.state().await?;
+    let describe = move || {
+        let accounts = Vec::from_iter(
+            state
+                .accounts()
+                .into_iter()
+                .filter(|account| state.serves(*account)),
+        );
+        let in_first = first.accounts();
+        // Queues that the account has created in the first partition since the loss are not an older copy of these.
+        let has_moved =
+            |account: &TenantId| in_first.contains(account) && first.shares_queue(&state, *account);
+        let moved = accounts.iter().copied().filter(has_moved).collect();
+        let (count, used) = (accounts.len(), state.used_ids());
+        (
+            count,
+            PlacementChange::Attached {
+                partition,
+                id_space,
+                used,
+                accounts,
+                moved,
+            },
+        )
+    };
+    let (accounts, attached) = aside(describe).await?;
+    // Before the change: once the table has it, this task is ended.
+    warn!(%partition, accounts, "attaching a partition that the placement table had lost");
+    broker.place(attached).await.map(drop)
+}
+
+/// Makes a partition the home of the accounts that it has whole but paused, and that have no other: the table was lost during their move.
+pub(crate) async fn place_paused_accounts(
+    broker: &Broker,
+    partition: PartitionId,
+) -> Result<(), BrokerError> {
+    let marks = broker.in_partition(partition)?.state().await?.marks().clone();
+    for (account, mark) in marks {
+        let table = broker.placement();
+        if matches!(mark.state, MarkState::Frozen | MarkState::Adopted)
+            && !table.accounts.contains_key(&account)
+        {
+            let avoid = Vec::from_iter(table.ids().filter(|id| *id != partition));
+            broker.place(PlacementChange::Place { account, avoid }).await?;
+        }
+    }
+    Ok(())
+}
