@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use instances::{Instance, PartitionStatus};
-use queue_core::PARTITIONS_LEVEL;
+use partitions::AccountLoad;
+use queue_core::{MovePhase, PARTITIONS_LEVEL, Sites};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use types::{PartitionId, TenantId};
@@ -122,6 +123,41 @@ impl AdminApi {
             }
         };
         accounts.into_iter().map(resident).collect()
+    }
+
+    /// Returns the available partitions with these accounts, for placing one. An account that is being copied counts where it goes.
+    pub(crate) fn sites(&self, loads: &Loads) -> Sites {
+        let mut sites = Sites::default();
+        match &self.instance {
+            Some(instance) => sites = instance.sites(&loads.missing),
+            None => sites.add_shard(None, [PartitionId::FIRST]),
+        }
+        let placement = self.broker.placement();
+        for AccountLoad {
+            account,
+            partition,
+            bytes,
+        } in self.account_loads(loads)
+        {
+            match placement
+                .running_move(account)
+                .filter(|running| running.phase == MovePhase::Copying)
+            {
+                Some(copying) => sites.arrive(copying.to, bytes),
+                None => sites.count(partition, bytes),
+            }
+        }
+        sites
+    }
+
+    /// Returns the bytes of each resident.
+    pub(crate) fn account_loads(&self, loads: &Loads) -> Vec<AccountLoad> {
+        let load = |resident: Resident| AccountLoad {
+            account: resident.account,
+            partition: resident.partition,
+            bytes: resident.load.unwrap_or_default().usage.bytes,
+        };
+        self.residents(loads).into_iter().map(load).collect()
     }
 
     /// Returns the server as an instance that can have several partitions, or says why `what` cannot be done.

@@ -1,11 +1,12 @@
 //! Proposes moves that even out what partitions hold.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cmp::Reverse;
 
+use queue_core::{Fit, Sites};
 use types::{PartitionId, TenantId};
 
-/// What an account counts as beside its bytes, so that accounts whose queues are empty are spread too.
-const ACCOUNT_BYTES: u64 = 1 << 20;
+/// An account with more bytes is worth moving out of the first partition, or off a shard that is short of memory.
+const LARGE_BYTES: u64 = 1 << 20;
 /// A move must narrow a gap of more than this part of the mean load.
 const TOLERANCE: u64 = 10;
 
@@ -33,47 +34,49 @@ pub struct Proposal {
     pub bytes: u64,
 }
 
-/// Returns moves among these partitions, each account once at most. Each takes from a fuller partition to the emptiest the largest
-/// account that does not reverse their order. Accounts of other partitions are left alone.
-pub fn rebalance(accounts: &[AccountLoad], partitions: &[PartitionId]) -> Vec<Proposal> {
-    let mut movable = BTreeMap::from_iter(partitions.iter().map(|partition| (*partition, BTreeSet::new())));
-    for load in accounts {
-        if let Some(accounts) = movable.get_mut(&load.partition) {
-            accounts.insert((load.bytes + ACCOUNT_BYTES, Some(load.account)));
-        }
-    }
-    let sums = movable.iter().map(|(partition, accounts)| {
-        let sum: u64 = accounts.iter().map(|(weight, _)| weight).sum();
-        (sum, *partition)
-    });
-    let mut loads = BTreeSet::from_iter(sums);
-    let mean = loads.iter().map(|(load, _)| load).sum::<u64>() / loads.len().max(1) as u64;
-    let mut proposals = Vec::new();
-    while let Some(&(least, to)) = loads.first() {
-        let mut fuller = loads
-            .iter()
-            .rev()
-            .take_while(|(load, _)| load - least > mean / TOLERANCE);
-        let found = fuller.find_map(|&(load, from)| {
-            // `None` sorts before every account of that weight.
-            let too_large = ((load - least) / 2 + 1, None);
-            let &(weight, account) = movable[&from].range(..too_large).next_back()?;
-            Some((load, from, weight, account?))
-        });
-        let Some((load, from, weight, account)) = found else {
-            break;
+/// Returns moves among partitions that have counted these accounts. Each account, the largest first, goes where [`Sites::choose`] puts
+/// it, if that is worth a move. Accounts of other partitions are left alone.
+pub fn rebalance(accounts: &[AccountLoad], mut sites: Sites) -> Vec<Proposal> {
+    let mut accounts = accounts.to_vec();
+    accounts.sort_by_key(|load| (Reverse(load.bytes), load.account));
+    let measure = |sites: &Sites| {
+        let least = sites.choose(0).and_then(|(partition, _)| sites.load(partition));
+        (least.unwrap_or(0), sites.mean_load() / TOLERANCE)
+    };
+    let ((mut least, mut tolerance), mut proposals) = (measure(&sites), Vec::new());
+    for AccountLoad {
+        account,
+        partition: from,
+        bytes,
+    } in accounts
+    {
+        let Some((load, fit)) = sites.load(from).zip(sites.fit(from, 0)) else {
+            continue;
         };
-        movable.entry(from).or_default().remove(&(weight, Some(account)));
-        loads.remove(&(load, from));
-        loads.remove(&(least, to));
-        loads.extend([(load - weight, from), (least + weight, to)]);
-        let bytes = weight - ACCOUNT_BYTES;
-        proposals.push(Proposal {
-            account,
-            from,
-            to,
-            bytes,
-        });
+        let has_gap = least + tolerance < load;
+        // Most accounts end here, which saves a look at every partition.
+        if fit == Fit::Roomy && !has_gap {
+            continue;
+        }
+        let Some((to, new_fit)) = sites.choose(bytes).filter(|(_, new)| *new <= fit.min(Fit::Tight)) else {
+            continue;
+        };
+        let (before, is_large) = (sites.load(to).unwrap_or(0), bytes > LARGE_BYTES);
+        let after = before + Sites::weight(to, bytes);
+        let relieves_shard = new_fit < fit && (is_large || fit == Fit::Full);
+        let relieves_first = from == PartitionId::FIRST && is_large && after + tolerance < load;
+        let narrows_gap = has_gap && after + Sites::weight(from, bytes) <= load;
+        if relieves_shard || relieves_first || narrows_gap {
+            sites.leave(from, bytes);
+            sites.arrive(to, bytes);
+            (least, tolerance) = measure(&sites);
+            proposals.push(Proposal {
+                account,
+                from,
+                to,
+                bytes,
+            });
+        }
     }
     proposals
 }

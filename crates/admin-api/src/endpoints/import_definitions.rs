@@ -209,7 +209,7 @@ impl<'i> Import<'i> {
                 && api.broker.is_partitioned()
                 && !api.broker.placement().accounts.contains_key(&account)
             {
-                let avoid = Vec::from_iter(api.views.away());
+                let avoid = api.broker.avoided_partitions();
                 let placed = api.broker.place(PlacementChange::Place { account, avoid }).await;
                 placed.map_err(|error| refused(&error))?;
             }

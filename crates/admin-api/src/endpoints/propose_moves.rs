@@ -1,7 +1,6 @@
 //! `GET /api/v1/partitions/rebalance`: nothing is moved. An account that is being copied counts where it goes.
 
-use partitions::{AccountLoad, rebalance};
-use queue_core::MovePhase;
+use partitions::rebalance;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -43,20 +42,10 @@ impl Endpoint for ProposeMoves {
     async fn run(api: &AdminApi, _: Call<Self>) -> Result<ProposedMoves, AdminAnswer> {
         let loads = api.loads(None, None).await?;
         let (placement, tenants) = (api.broker.placement(), api.directory.said().tenants);
-        let accounts = Vec::from_iter(api.residents(&loads).into_iter().map(|resident| {
-            let running = placement.running_move(resident.account);
-            let copying = running.filter(|running| running.phase == MovePhase::Copying);
-            AccountLoad {
-                account: resident.account,
-                partition: copying.map_or(resident.partition, |copying| copying.to),
-                bytes: resident.load.unwrap_or_default().usage.bytes,
-            }
-        }));
-        let usable = placement
-            .ids()
-            .filter(|id| placement.is_ready(*id) && !loads.missing.contains(id));
-        let mut proposals = rebalance(&accounts, &Vec::from_iter(usable));
-        proposals.retain(|proposal| placement.running_move(proposal.account).is_none());
+        let mut accounts = api.account_loads(&loads);
+        accounts.retain(|load| placement.running_move(load.account).is_none());
+        let sites = api.sites(&loads);
+        let proposals = turns::aside(|| rebalance(&accounts, sites));
         let moves = proposals.into_iter().map(|proposal| ProposedMove {
             account: proposal.account.to_string(),
             name: name_of(&tenants, proposal.account),

@@ -1,7 +1,7 @@
 //! `POST /api/v1/partitions/moves`.
 
 use broker::BrokerError;
-use queue_core::PlacementChange;
+use queue_core::{Fit, MovePhase, PlacementChange};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use types::{PartitionId, TenantId};
@@ -34,18 +34,26 @@ impl Endpoint for StartMove {
     type Reply = Move;
 
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<Move, AdminAnswer> {
-        let instance = api.partitionable(REFUSED)?;
+        api.partitionable(REFUSED)?;
         let (account, to) = (api.tenant(&call.body.tenant)?, api.partition(call.body.to)?);
         check_place(api, account, to)?;
-        let loads = api.loads(Some(account), None).await?;
-        if let Some(source) = loads.missing.first() {
-            return Err(refused(&BrokerError::Unavailable(*source)));
+        // Other moves to the same shard need their space too.
+        let is_only_move = api
+            .broker
+            .placement()
+            .moves
+            .values()
+            .all(|one| one.phase != MovePhase::Copying);
+        let loads = api.loads(is_only_move.then_some(account), None).await?;
+        let source = api.broker.home(account);
+        if loads.missing.contains(&source) {
+            return Err(refused(&BrokerError::Unavailable(source)));
         }
-        let target = instance.partitions().into_iter().find(|status| status.id == to);
-        let target = target.filter(|status| status.is_available);
-        let target = target.ok_or_else(|| refused(&BrokerError::Unavailable(to)))?;
-        let bytes = loads.usage(account).bytes;
-        if let Some(free) = target.free_bytes.filter(|free| *free <= bytes) {
+        let (sites, bytes) = (api.sites(&loads), loads.usage(account).bytes);
+        let fit = sites
+            .fit(to, bytes)
+            .ok_or_else(|| refused(&BrokerError::Unavailable(to)))?;
+        if let (Fit::Full, Some(free)) = (fit, sites.free_bytes(to)) {
             return Err(conflict(
                 "no_space",
                 REFUSED.to_owned(),

@@ -46,8 +46,13 @@ pub trait Partitions: Debug + Send + Sync {
     /// Returns the way to the owner of a partition.
     fn forwarder(&self, partition: PartitionId) -> Arc<dyn Forwarder>;
 
-    /// Whether some node serves a partition, as far as this one knows.
-    fn is_available(&self, partition: PartitionId) -> bool;
+    /// Returns the partitions that a new account should not go to.
+    fn avoided(&self) -> Vec<PartitionId>;
+
+    /// Says why a partition commits nothing, if this node knows.
+    fn outage(&self, _partition: PartitionId) -> Option<String> {
+        None
+    }
 }
 
 /// Why there is no answer of another node.

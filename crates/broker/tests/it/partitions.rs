@@ -486,8 +486,8 @@ impl Partitions for Remote {
         Arc::new(self.clone())
     }
 
-    fn is_available(&self, partition: PartitionId) -> bool {
-        partition == FIRST || self.is_available.load(Ordering::SeqCst)
+    fn avoided(&self) -> Vec<PartitionId> {
+        Vec::from_iter((!self.is_available.load(Ordering::SeqCst)).then_some(SECOND))
     }
 }
 

@@ -56,10 +56,10 @@ impl Visitor {
         };
         if !self.broker.placement().accounts.contains_key(&account) {
             // Without this wait, a start would put all its accounts into the first partition.
-            while !unavailable(instance).is_empty() && self.started.elapsed() < STARTING {
+            while !are_all_available(instance) && self.started.elapsed() < STARTING {
                 sleep_until(Instant::now() + LOADING_LOOK).await;
             }
-            let avoid = unavailable(instance);
+            let avoid = self.broker.avoided_partitions();
             Box::pin(self.broker.place(PlacementChange::Place { account, avoid })).await?;
         }
         self.reach(account).await
@@ -88,10 +88,11 @@ impl Visitor {
     }
 }
 
-fn unavailable(instance: &Instance) -> Vec<PartitionId> {
-    let mut partitions = instance.partitions();
-    partitions.retain(|partition| !partition.is_available);
-    partitions.iter().map(|partition| partition.id).collect()
+fn are_all_available(instance: &Instance) -> bool {
+    instance
+        .partitions()
+        .iter()
+        .all(|partition| partition.is_available)
 }
 
 async fn once_loaded<T>(attempt: impl Fn() -> Result<T, BrokerError>) -> Result<T, BrokerError> {
