@@ -219,6 +219,34 @@ impl ApiCore {
             .map_err(|_| ApiError::TenantBusy)
     }
 
+    /// Adds its cause to an error which says that the log in Redis is not served. `/ready` tells anybody the same.
+    #[cold]
+    pub fn explain(&self, error: ApiError, account: Option<TenantId>) -> ApiError {
+        let inner = error.innermost();
+        let home = || account.map_or(PartitionId::FIRST, |account| self.broker.home(account));
+        let (partition, what) = if let ApiError::Unavailable(partition) = inner {
+            (
+                *partition,
+                format!("This request needs partition {partition}, which is unavailable at the moment"),
+            )
+        } else if matches!(inner, ApiError::NoLeader | ApiError::Recovering) {
+            (home(), "The log in Redis is unavailable at the moment".to_owned())
+        } else if *inner == ApiError::OutcomeUnknown {
+            (
+                home(),
+                "It is not known whether the request was carried out".to_owned(),
+            )
+        } else {
+            return error;
+        };
+        match self.broker.outage(partition) {
+            Some(cause) => {
+                ApiError::Explained(format!("{what}: {cause}. Try again.").into(), Box::new(error))
+            }
+            None => error,
+        }
+    }
+
     /// Returns who sends a request. Outside SQS a key may come as user name and password, where nobody listens.
     fn verify(
         &self,

@@ -23,7 +23,7 @@ pub struct Exchange {
     /// The metric label of the action, once it is known.
     pub action: &'static str,
     /// The account that asks, once it is known.
-    pub(crate) tenant: Option<TenantId>,
+    pub tenant: Option<TenantId>,
     /// Who asks, if the request may have to be relayed. Boxed, so that a server with one partition needs no memory for it.
     pub(crate) caller: Option<Box<Principal>>,
     request_bytes: usize,
@@ -118,7 +118,7 @@ impl Exchange {
     /// Logs the server's own faults. Refusals for load come by the thousand and are counted, so they are logged at debug level.
     fn log_failure(&self, error: &ApiError, status: StatusCode) {
         let (request_id, action) = (self.request_id.as_str(), self.action);
-        if status == StatusCode::SERVICE_UNAVAILABLE && *error != ApiError::OutcomeUnknown {
+        if status == StatusCode::SERVICE_UNAVAILABLE && *error.innermost() != ApiError::OutcomeUnknown {
             tracing::debug!(request_id, action, %error, "request refused");
         } else if status.is_server_error() {
             tracing::warn!(request_id, action, %error, "request failed");

@@ -68,7 +68,11 @@ impl RestApi {
         let mut exchange = Exchange::new(Protocol::Rest, body);
         match self.carry_out(&mut exchange, request, body).await {
             Ok(reply) => exchange.success(reply),
-            Err(error) => failure(&exchange, request.path, &error),
+            Err(error) => failure(
+                &exchange,
+                request.path,
+                &self.core.explain(error, exchange.tenant),
+            ),
         }
     }
 

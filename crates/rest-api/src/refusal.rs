@@ -163,7 +163,7 @@ fn topic_words(error: &ApiError) -> Words {
     let general @ Words(code, cause, _) = words(error.code());
     let repeat = "repeat the call; give a publish the same Idempotency-Key each time";
     match (code, error.code()) {
-        _ if *error == ApiError::OutcomeUnknown => {
+        _ if *error.innermost() == ApiError::OutcomeUnknown => {
             Words("unknown_outcome", "the change was not confirmed in time", repeat)
         }
         (_, Code::Conflict) => Words(

@@ -97,6 +97,11 @@ impl SnsApi {
         };
         match result {
             Ok(body) => exchange.answer(content_type, body),
+            Err(SnsError {
+                status: 503,
+                source: Some(error),
+                ..
+            }) => failure(dialect, &exchange, self.core.explain(*error, exchange.tenant)),
             Err(error) => error_answer(dialect, &exchange, &error),
         }
     }
@@ -197,7 +202,7 @@ fn error_answer(dialect: Dialect, exchange: &Exchange, error: &SnsError) -> Answ
     let body = wire::error_body(dialect, protocol, code, fault, code, &error.message, request_id);
     let mut answer = exchange.answer(protocol.content_type(), body);
     answer.status = StatusCode::from_u16(error.status).expect("the tables hold valid statuses");
-    answer.sequel = exchange.relay_to(error.not_held);
+    answer.sequel = exchange.relay_to(error.source.as_deref().and_then(ApiError::not_held));
     // The server counts and slows down throttled accounts by this one label, whatever the service.
     answer.code = if error.is(Code::Throttled) {
         THROTTLED

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use api_core::{ApiError, OperatorRefusal};
 use broker::BrokerError;
 use queue_core::{QueueError, Quota, TopicError};
-use types::{PartitionId, limits};
+use types::limits;
 use wire::QueryError;
 
 const INVALID: &str = "Invalid parameter: ";
@@ -16,8 +16,8 @@ pub(crate) struct SnsError {
     pub(crate) status: u16,
     pub(crate) code: &'static str,
     pub(crate) message: String,
-    /// The partition whose holder has to serve the request, if that is the reason.
-    pub(crate) not_held: Option<PartitionId>,
+    /// What it was made from, if all services have its code.
+    pub(crate) source: Option<Box<ApiError>>,
 }
 
 /// The codes that are specific to SNS.
@@ -70,7 +70,7 @@ impl Code {
             status,
             code,
             message: message.into(),
-            not_held: None,
+            source: None,
         }
     }
 }
@@ -173,7 +173,7 @@ impl From<ApiError> for SnsError {
                 status,
                 code,
                 message,
-                not_held: error.not_held(),
+                source: Some(Box::new(error)),
             },
         }
     }

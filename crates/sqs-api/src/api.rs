@@ -35,7 +35,7 @@ impl SqsApi {
         let mut exchange = Exchange::new(protocol, body);
         match self.carry_out(&mut exchange, request, body).await {
             Ok(reply) => exchange.success(reply),
-            Err(error) => failure(&exchange, &error),
+            Err(error) => failure(&exchange, &self.core.explain(error, exchange.tenant)),
         }
     }
 

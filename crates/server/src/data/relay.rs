@@ -138,7 +138,7 @@ impl Relay {
                 Err(Missed::Failed(error)) => Some(error),
             };
             if let Some(error) = error {
-                let mut answer = failure(request, body, error);
+                let mut answer = failure(request, body, self.api.core.explain(error, own.tenant));
                 (answer.action, answer.tenant, answer.request_bytes) = (own.action, own.tenant, body.len());
                 return answer;
             }
