@@ -15,7 +15,9 @@ use tokio::time::Instant;
 use tracing::warn;
 use types::{LogIndex, PartitionId, QueueKey};
 
+use crate::log_search::LogSearch;
 use crate::messages::{VITALS, request};
+use crate::observation::Observations;
 use crate::others::{Others, lock};
 use crate::relay_handler::RelayHandler;
 use crate::report::{Holding, Report, Summary};
@@ -68,6 +70,8 @@ pub(crate) struct Inner {
     pub(crate) broker: OnceLock<Broker>,
     pub(crate) partition_options: OnceLock<PartitionOptions>,
     pub(crate) others: Others,
+    pub(crate) orphans: Mutex<LogSearch>,
+    pub(crate) observations: Observations,
     /// The plan that it follows, as others get it.
     pub(crate) plan: Mutex<Bytes>,
     /// The feature level of the first partition.
@@ -89,18 +93,26 @@ pub(crate) struct Seating {
 }
 
 /// What an instance has done in logs since its start.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Totals {
     /// How many terms it has begun.
     pub terms: u64,
     /// How many entries it has written again.
     pub entries_written_again: u64,
+    /// How many it has dropped, by the last file that each log has saved some to.
+    pub entries_dropped: BTreeMap<Option<String>, u64>,
 }
 
 impl Totals {
     pub(crate) fn count(&mut self, status: &Status) {
         self.terms += status.terms;
         self.entries_written_again += status.entries_written_again;
+        if status.entries_dropped > 0 {
+            *self
+                .entries_dropped
+                .entry(status.dropped_file.clone())
+                .or_default() += status.entries_dropped;
+        }
     }
 }
 
@@ -157,9 +169,21 @@ impl Instance {
     pub fn totals(&self) -> Totals {
         // Locked throughout, or a log that is given up meanwhile would count twice or not at all.
         let released = lock(&self.0.released);
-        let mut totals = *released;
+        let mut totals = released.clone();
         self.logs().iter().for_each(|(_, status)| totals.count(status));
         totals
+    }
+
+    /// Returns the files of dropped entries that an operator has not removed yet, and how many entries were dropped.
+    pub fn dropped(&self) -> Vec<(Option<String>, u64)> {
+        let is_there = |file: &String| {
+            let disk = self.0.options.disk.as_ref()?;
+            Some(disk.list().ok()?.iter().any(|name| disk.describe(name) == *file))
+        };
+        let dropped = self.totals().entries_dropped.into_iter();
+        dropped
+            .filter(|(file, _)| file.as_ref().and_then(is_there) != Some(false))
+            .collect()
     }
 
     /// Returns why it serves no more: its state differs from that of the others.
@@ -338,6 +362,7 @@ impl Instance {
     pub fn accept_loss_of(&self, partition: PartitionId) -> Result<Option<Accepted>, AcceptError> {
         let seat = self.seat(partition).ok_or(AcceptError::NoState)?;
         let (broker, mut accepted) = (self.broker_of(partition).ok_or(AcceptError::NoState)?, None);
+        let sources = self.move_sources(partition)?;
         seat.log.accept_loss(|read| {
             let broker::Salvage {
                 index,
@@ -345,7 +370,7 @@ impl Instance {
                 snapshot,
                 kept,
                 dropped,
-            } = broker.salvage(read)?;
+            } = broker.salvage(read, &|ids| sources.read(ids))?;
             accepted = Some(Accepted { kept, dropped });
             Ok(Salvaged {
                 index,

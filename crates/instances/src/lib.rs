@@ -7,10 +7,16 @@
 #![forbid(unsafe_code)]
 
 mod agreement;
+mod date;
 mod handover;
 mod instance;
 mod lifecycle;
+mod log_search;
 mod messages;
+mod move_sources;
+mod observation;
+mod observing;
+mod orphans;
 mod others;
 mod partition_disk;
 mod planner;
@@ -21,11 +27,17 @@ mod route;
 mod seat;
 mod seating;
 mod serving;
+mod shard;
+mod shards;
 mod status;
 mod watch;
 
+pub use date::SKEW_MILLIS_MAX;
 pub use instance::{Accepted, Instance, Member, Settings, Totals};
 pub use link::{HandlerError, PieceSender};
+pub use orphans::OrphanLog;
 pub use relay::Holder;
 pub use relay_handler::{RelayHandler, Service};
+pub use shard::{Shard, Storage};
+pub use shards::{Shards, sites_for_restore};
 pub use status::PartitionStatus;

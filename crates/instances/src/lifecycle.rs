@@ -8,7 +8,9 @@ use broker::{Broker, BrokerOptions};
 use journal_redis::{Options, Registration};
 use types::PartitionId;
 
+use crate::date::Date;
 use crate::instance::{Inner, Instance, Settings};
+use crate::observation::Observations;
 use crate::others::{Others, lock};
 use crate::seat::Seat;
 use crate::serving::LogPeers;
@@ -18,7 +20,9 @@ impl Instance {
     /// Prepares an instance, with the options of its first log. It starts when that log is opened.
     pub fn new(options: Options, settings: Settings) -> Self {
         Self(Arc::new_cyclic(|inner| {
+            let date = Date::new(settings.clock.clone());
             let options = Options {
+                machine: date.clone(),
                 peers: Arc::new(LogPeers {
                     inner: inner.clone(),
                     partition: PartitionId::FIRST,
@@ -44,6 +48,8 @@ impl Instance {
                 broker: OnceLock::new(),
                 partition_options: OnceLock::new(),
                 others: Others::default(),
+                orphans: Mutex::default(),
+                observations: Observations::new(date),
                 plan: Mutex::default(),
                 level: AtomicU32::new(0),
                 halted: OnceLock::new(),
@@ -64,6 +70,11 @@ impl Instance {
             .settings
             .runtime
             .spawn(Watch::new(self.clone(), broker.clone()).run());
+        self.0.settings.runtime.spawn(self.clone().keep_observing());
+        self.0
+            .settings
+            .runtime
+            .spawn(self.clone().watch_orphans(broker.for_operators()));
     }
 
     /// Takes no more partitions, and stops waiting for Redis where one is not loaded yet. Call it before the broker stops.

@@ -189,9 +189,11 @@ impl Partitions for Instance {
         self.route(partition)
     }
 
-    fn is_available(&self, partition: PartitionId) -> bool {
-        self.seat(partition)
-            .is_some_and(|seat| seat.log.status().is_owner)
-            || self.0.others.owner(partition).is_some()
+    fn avoided(&self) -> Vec<PartitionId> {
+        self.unsuitable()
+    }
+
+    fn outage(&self, partition: PartitionId) -> Option<String> {
+        Some(self.cause_of_outage(partition))
     }
 }

@@ -56,6 +56,38 @@ impl Instance {
         };
         placement.ids().map(status).collect()
     }
+
+    /// Returns the likeliest reason why a request for a partition was not served.
+    pub(crate) fn cause_of_outage(&self, partition: PartitionId) -> String {
+        let (seat, others) = (self.seat(partition), self.0.others.all());
+        let own = seat.as_ref().map(|seat| self.holding(seat, 0));
+        let mut holdings = own
+            .iter()
+            .chain(others.iter().filter_map(|other| other.holding(partition)));
+        let problem = holdings
+            .find(|holding| !holding.problem.is_empty())
+            .map(|holding| &*holding.problem);
+        if let Some(problem) = self
+            .halted()
+            .or(problem)
+            .map(str::to_owned)
+            .or_else(|| self.problem_of_others(partition))
+        {
+            return problem;
+        }
+        let is_loaded = self
+            .broker_of(partition)
+            .is_some_and(|broker| broker.status() != broker::Status::Recovering);
+        match seat.map(|seat| seat.log.status().holder) {
+            None => "this instance does not reach its owner".to_owned(),
+            Some(_) if !is_loaded => "this instance is still reading the log".to_owned(),
+            Some(Some(holder)) if holder.instance != self.id() => {
+                format!("the owner {} did not answer", holder.name)
+            }
+            Some(Some(_)) => "Redis did not answer in time, or the owner has changed".to_owned(),
+            Some(None) => "an instance is about to take over".to_owned(),
+        }
+    }
 }
 
 /// Describes a partition by those that hold it, each with its name.

@@ -25,6 +25,12 @@ pub enum Caveat {
     NoWait,
     /// It refuses `COPY` or `RENAME`.
     NoCopy,
+    /// It is in a Redis Cluster with `cluster-require-full-coverage yes`.
+    FullCoverage,
+    /// Its `proto-max-bulk-len` is below the default.
+    ShortStrings,
+    /// It has a `client-output-buffer-limit` for normal clients.
+    ShortReplies,
 }
 
 impl Caveat {
@@ -60,6 +66,15 @@ impl Caveat {
             }
             Self::NoWait => {
                 "Redis refuses WAIT, so writes cannot wait for a replica: allow that command if you can"
+            }
+            Self::FullCoverage => {
+                "one shard that is down stops the whole Redis Cluster: set cluster-require-full-coverage to no"
+            }
+            Self::ShortStrings => {
+                "Redis may refuse a long entry or segment: set proto-max-bulk-len to its default, 512mb"
+            }
+            Self::ShortReplies => {
+                "Redis may disconnect an instance that reads the log: set client-output-buffer-limit to normal 0 0 0"
             }
             Self::NoCopy => {
                 "Redis refuses COPY or RENAME, so finished segments can take up to twice the memory: allow both commands"

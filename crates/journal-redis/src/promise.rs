@@ -27,6 +27,27 @@ impl Server {
         }
     }
 
+    /// Grades the promise, so that servers can be compared: by eviction, by a restart or a power cut, by a network split and by a
+    /// failover. A higher grade is a graver loss, and 0 is none.
+    pub fn grades(&self, waits_for: u32) -> [u8; 4] {
+        let by_eviction = u8::from(self.loss_by_eviction().is_some()) + u8::from(self.eviction.is_some());
+        let is_alone = u8::from(waits_for == 0);
+        let by_restart = match self.persistence {
+            Persistence::Off => 7 + 2 * is_alone,
+            Persistence::Unknown => 6 + 2 * is_alone,
+            _ if self.has(Caveat::AofIncomplete) => 5,
+            _ if self.has(Caveat::AofFailing) => 4,
+            Persistence::Unsynced => 3,
+            _ if self.has(Caveat::NoSyncOnRewrite) || self.has(Caveat::SyncOnRewriteUnknown) => 3,
+            Persistence::EverySecond => 2,
+            Persistence::Always => 1 - is_alone,
+        };
+        let is_unguarded = self.has(Caveat::NoWitnesses) || self.has(Caveat::ReplicasBelowMajority);
+        let by_split = 2 * u8::from(is_unguarded) + u8::from(self.has(Caveat::NoMajority));
+        let by_failover = self.loss_in_failover(waits_for).map_or(0, |_| 1 + is_alone);
+        [by_eviction, by_restart, by_split, by_failover]
+    }
+
     /// Returns what could not be checked or needs attention, each with its remedy.
     pub fn warnings(&self) -> Vec<&'static str> {
         self.caveats.iter().map(|caveat| caveat.warning()).collect()
@@ -135,6 +156,7 @@ mod tests {
         let report = Report {
             info: info.replace(' ', "\r\n"),
             settings: settings.map(|(name, value)| (name, value.to_owned())).collect(),
+            ..Report::default()
         };
         Server::parse(&report, None, [127, 0, 0, 1].into())
             .unwrap()

@@ -9,6 +9,8 @@ pub(crate) struct Report {
     pub(crate) info: String,
     /// The settings that `CONFIG GET` shows.
     pub(crate) settings: BTreeMap<&'static str, String>,
+    /// The answer to `TIME`, in microseconds.
+    pub(crate) time_micros: Option<u64>,
 }
 
 impl Report {
@@ -29,6 +31,13 @@ impl Report {
 
     pub(crate) fn setting(&self, name: &str) -> Option<&str> {
         self.settings.get(name).map(String::as_str)
+    }
+
+    /// Returns the hard and the soft limit of the output buffer for a class of clients; 0 is no limit.
+    pub(crate) fn buffer_limits(&self, class: &str) -> Option<[u64; 2]> {
+        let words = self.setting("client-output-buffer-limit")?.split(' ');
+        let mut words = words.skip_while(|word| *word != class).skip(1);
+        Some([words.next()?.parse().ok()?, words.next()?.parse().ok()?])
     }
 
     /// Returns the line of each connected replica; none if the server does not list them.

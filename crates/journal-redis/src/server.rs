@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
+use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use journal::Space;
 
@@ -10,12 +12,21 @@ use crate::report::Report;
 
 /// A replica acknowledges once a second. One that has not for longer is silent.
 const LAG_SECONDS_MAX: u64 = 1;
+/// The defaults of `proto-max-bulk-len`, and of the hard and soft limits of a replica's output buffer.
+const DEFAULT_BULK_BYTES: u64 = 512 << 20;
+const DEFAULT_REPLICA_BUFFER_BYTES: [u64; 2] = [256 << 20, 64 << 20];
 
 /// A primary, from `INFO` and `CONFIG GET`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Server {
     /// Where this instance reaches it, as `host:port`.
     pub address: String,
+    /// The random id of its process, if it says. Instances may reach one server by different addresses.
+    pub run_id: Option<String>,
+    /// Its date in milliseconds since 1970, if it says, and between which times of [`OsMachine`](crate::OsMachine) that was read.
+    pub date: Option<(u64, RangeInclusive<Duration>)>,
+    /// Settings that the manual recommends for production and that it lacks, each with its remedy.
+    pub advice: Vec<&'static str>,
     /// The version of Redis or Valkey.
     pub version: String,
     /// When it writes to its disk.
@@ -95,6 +106,8 @@ impl Server {
         server.read_persistence(report);
         server.read_memory(report, stated_bytes);
         server.read_replicas(report);
+        server.read_limits(report);
+        server.run_id = report.field("run_id").map(str::to_owned);
         Ok(server)
     }
 
@@ -102,6 +115,9 @@ impl Server {
     pub(crate) fn plain(version: &str, local_address: IpAddr) -> Self {
         Self {
             address: String::new(),
+            run_id: None,
+            date: None,
+            advice: Vec::new(),
             version: version.to_owned(),
             persistence: Persistence::Off,
             replicas: 0,
@@ -171,6 +187,9 @@ impl Server {
         self.note(Caveat::LimitUnknown, !is_known || self.space.is_none());
         self.note(Caveat::UsageUnknown, self.space.is_some() && used == 0);
         if is_known && limit.is_none() {
+            self.advice.extend(stated_bytes.is_none().then_some(
+                "Redis has no memory limit, so its machine can run out of memory before sends are refused: set maxmemory",
+            ));
             return;
         }
         let policy = report
@@ -200,6 +219,35 @@ impl Server {
         self.promotable = (listed.len() as u32).max(had_replica.into());
         self.replica_lag_bytes = best.map_or(0, |best| written.saturating_sub(best));
         self.copy_buffer_bytes = is_copying.then(|| report.number("mem_clients_slaves").unwrap_or(0));
+    }
+
+    /// Checks the settings that decide whether it stays available.
+    fn read_limits(&mut self, report: &Report) {
+        let needs_all = report.setting("cluster-require-full-coverage") == Some("yes");
+        self.note(
+            Caveat::FullCoverage,
+            needs_all && report.number("cluster_enabled") == Some(1),
+        );
+        let bulk = report
+            .setting("proto-max-bulk-len")
+            .and_then(|bytes| bytes.parse::<u64>().ok());
+        self.note(
+            Caveat::ShortStrings,
+            bulk.is_some_and(|bytes| bytes < DEFAULT_BULK_BYTES),
+        );
+        self.note(
+            Caveat::ShortReplies,
+            report
+                .buffer_limits("normal")
+                .is_some_and(|limits| limits != [0, 0]),
+        );
+        let limits = report.buffer_limits("slave").or(report.buffer_limits("replica"));
+        let mut limits = limits.into_iter().flatten().zip(DEFAULT_REPLICA_BUFFER_BYTES);
+        if self.promotable > 0 && limits.any(|(bytes, default)| (1..=default).contains(&bytes)) {
+            self.advice.push(
+                "under load, a replica may never finish copying the data set: raise client-output-buffer-limit, for example to replica 1gb 1gb 60",
+            );
+        }
     }
 
     /// Says why the log must not be stored here, if the server can evict it.

@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use crate::caveat::Caveat;
+use crate::options::{Machine, OsMachine};
 use crate::refusal::is_passing;
 use crate::report::Report;
 use crate::resp::{Command, Reply};
@@ -19,11 +20,12 @@ const REPORTED_AFTER: Duration = Duration::from_secs(2);
 pub(crate) enum Question {
     Info,
     Wait,
+    Time,
     Setting(&'static str),
 }
 
 /// Each setting is asked for alone, because some services refuse the whole command for one that they do not have.
-const QUESTIONS: [Question; 7] = [
+const QUESTIONS: [Question; 10] = [
     Question::Info,
     Question::Wait,
     Question::Setting("appendonly"),
@@ -31,6 +33,9 @@ const QUESTIONS: [Question; 7] = [
     Question::Setting("no-appendfsync-on-rewrite"),
     Question::Setting("maxmemory"),
     Question::Setting("maxmemory-policy"),
+    Question::Setting("cluster-require-full-coverage"),
+    Question::Setting("proto-max-bulk-len"),
+    Question::Setting("client-output-buffer-limit"),
 ];
 
 impl Question {
@@ -39,6 +44,7 @@ impl Question {
             Self::Info => Command::new("INFO"),
             // It waits for no replica, so it is answered at once.
             Self::Wait => Command::new("WAIT").texts([0, 1]),
+            Self::Time => Command::new("TIME"),
             Self::Setting(name) => Command::new("CONFIG").texts(["GET", name]),
         }
     }
@@ -49,6 +55,8 @@ pub(crate) struct Survey {
     /// The operator's figure for `maxmemory`.
     stated_bytes: Option<u64>,
     lacks_copy: bool,
+    /// Whether `INFO` lacks the date. Only then is `TIME` tried, which the documented ACL does not allow.
+    needs_time: bool,
     /// When each question was last refused.
     refused: BTreeMap<Question, Duration>,
     /// Whether the append-only file was off or incomplete at the last survey.
@@ -71,6 +79,7 @@ impl Survey {
         self.refused.retain(|_, at| now < *at + ASK_AGAIN_AFTER);
         QUESTIONS
             .into_iter()
+            .chain(self.needs_time.then_some(Question::Time))
             .filter(|question| !self.refused.contains_key(question))
             .collect()
     }
@@ -97,15 +106,21 @@ impl Survey {
                         .filter(|value| !value.is_empty());
                     report.settings.extend(value.map(|value| (name, value)));
                 }
+                (Question::Time, reply) => report.time_micros = micros(&reply.into_texts()),
                 (Question::Wait, _) => {}
             }
         }
         Ok(report)
     }
 
-    /// Describes the server; the error says why it cannot be used.
+    /// Describes the server, which was asked at `now` and has just answered. The error says why it cannot be used.
     pub(crate) fn server(&mut self, report: &Report, local: IpAddr, now: Duration) -> Result<Server, String> {
         let mut server = Server::parse(report, self.stated_bytes, local)?;
+        let shown = report.number("server_time_usec").filter(|micros| *micros > 0);
+        self.needs_time = shown.is_none();
+        server.date = shown
+            .or(report.time_micros)
+            .map(|micros| (micros / 1_000, now..=OsMachine.now()));
         let may_have_replicas = server.promotable > 0 || server.has(Caveat::ReplicasUnknown);
         server.note(
             Caveat::NoWait,
@@ -138,6 +153,16 @@ impl Survey {
         }
         offset.saturating_sub(self.offsets[0].1)
     }
+}
+
+/// Reads the answer to `TIME`.
+fn micros(time: &[String]) -> Option<u64> {
+    let [seconds, micros] = time else { return None };
+    seconds
+        .parse::<u64>()
+        .ok()?
+        .checked_mul(1_000_000)?
+        .checked_add(micros.parse().ok()?)
 }
 
 #[cfg(test)]

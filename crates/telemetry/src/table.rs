@@ -158,7 +158,7 @@ metrics! {
     build: Info as Gauge, "holdfast_build_info", "1", ["version"],
         "Which build this is.";
     durability: Info as Gauge, "holdfast_durability_info", "1", ["fsync", "promise"],
-        "Whether requests are answered after the disk has stored them (always) or before (off). With Redis (redis), `promise` says what can be lost.";
+        "Whether requests are answered after the disk has stored them (always) or before (off). With Redis (redis), `promise` says what can be lost on the weakest shard.";
     connections_open: Gauge as Gauge, "holdfast_connections_open", "connections", [],
         "Open client connections.";
     tls_stale: Reading as Gauge, "holdfast_tls_certificate_stale", "", [],
@@ -279,11 +279,23 @@ metrics! {
     redis_append: Histogram(&FSYNC_NANOS) as Histogram, "holdfast_redis_append_seconds", "seconds", [],
         "Time that Redis took to store a commit, including the wait for replicas.";
     redis_replicas: Reading as Gauge, "holdfast_redis_replicas", "replicas", [],
-        "Replicas of Redis that are connected and answer; the fewest of any held partition. Absent if Redis does not list them.";
+        "Replicas of Redis that are connected and answer; the fewest of any shard. Absent if Redis does not list them.";
     redis_lag: Reading as Gauge, "holdfast_redis_lag_entries", "entries", [],
         "Entries that this instance had not read yet when it last looked at its logs.";
     redis_written_again: Reading as Counter, "holdfast_redis_entries_written_again_total", "entries", [],
         "Entries that Redis had lost and this instance wrote again.";
+    redis_dropped: Reading as Counter, "holdfast_redis_entries_dropped_total", "entries", [],
+        "Entries that this instance dropped because Redis had lost them and another owner went on without them.";
+    redis_shard_free: Info as Gauge, "holdfast_redis_shard_free_bytes", "bytes", ["shard"],
+        "What a shard takes before all its sends are refused. Absent if that is not known.";
+    redis_shard_risk: Info as Gauge, "holdfast_redis_shard_risk", "", ["shard", "risk"],
+        "1 while a shard has the finding no_majority, no_witnesses or replicas_below_majority, else 0.";
+    redis_orphan_logs: Reading as Gauge, "holdfast_redis_orphan_logs", "logs", [],
+        "Logs under this prefix in Redis that belong to no partition.";
+    clock_skew: Info as Gauge, "holdfast_clock_skew_seconds", "seconds", ["clock"],
+        "How far a clock is from the date of the deployment: instance, or redis for the shard that is furthest off. Absent without Redis.";
+    second_copies: Reading as Gauge, "holdfast_second_copies", "accounts", [],
+        "Second copies of accounts in the partitions that this instance owns. Absent without Redis.";
     redis_log_lost: Reading as Gauge, "holdfast_redis_log_lost", "", [],
         "1 while this instance has stopped serving a partition because Redis lost entries that it cannot write again, else 0.";
     redis_bytes: Info as Gauge, "holdfast_redis_bytes", "bytes", ["part"],

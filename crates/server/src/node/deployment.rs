@@ -62,6 +62,18 @@ impl Deployment {
         self.redis().map(|redis| &redis.instance)
     }
 
+    /// Returns the clocks that the server goes by. Instances over Redis share one date.
+    pub(crate) fn clock(&self, own: Arc<dyn Clock>) -> Arc<dyn Clock> {
+        self.instance().map_or(own, Instance::clock)
+    }
+
+    /// Waits until the log that was opened is known to lack nothing.
+    pub(crate) async fn has_whole_log(&self) {
+        if let Some(redis) = self.redis() {
+            redis.has_whole_log().await;
+        }
+    }
+
     pub(crate) fn forwarder(&self) -> Option<Arc<dyn Forwarder>> {
         match self {
             Self::Alone => None,

@@ -1,25 +1,30 @@
 //! A server as an instance over Redis: what its options say, and what it says of itself.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use broker::{Broker, Clock};
 use certificates::Verify;
 use client::ClientTls;
 use config::{Options, PasswordFile, RedisOptions};
 use http::StatusCode;
-use instances::{Instance, PartitionStatus, Settings};
+use instances::{Instance, PartitionStatus, Settings, Shard, Shards};
 use journal::Disk;
-use journal_redis::{Caveat, Connector, Endpoint, Marker, Password, Problem, Replicas, Status, TLS_SETTINGS};
+use journal_redis::{Connector, Endpoint, Marker, Password, Problem, Replicas, Status, TLS_SETTINGS};
 use serde::Serialize;
 use serde_json::json;
 use telemetry::{Info, Metrics};
 use tokio::runtime::Runtime;
+use tokio::time::interval;
 
 use super::cluster;
 use super::error::ServeError;
 
 /// The durability mode in `/ready` and in the metrics.
 pub(crate) const DURABILITY: &str = "redis";
+
+/// How often a starting instance checks whether its log is whole.
+const WHOLE_CHECK: Duration = Duration::from_millis(20);
 
 const STANDBY: (&str, &str) = (
     "standby",
@@ -52,14 +57,18 @@ pub(crate) struct Readiness {
     pub(crate) refusal: Option<(&'static str, String)>,
 }
 
+/// The weakest shard, with the warnings of all.
 #[derive(Serialize)]
 struct Server {
+    /// Its address, if there are several.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shard: Option<String>,
     version: String,
-    appendfsync: &'static str,
+    appendfsync: String,
     replicas: u32,
     waits_for: u32,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    warnings: Vec<&'static str>,
+    warnings: Vec<String>,
 }
 
 impl OverRedis {
@@ -101,10 +110,20 @@ impl OverRedis {
             clock,
             runtime: runtime.handle().clone(),
         };
+        let instance = Instance::new(log, settings);
+        crate::net::http1::set_clock(instance.clock());
         Ok(Self {
-            instance: Instance::new(log, settings),
+            instance,
             is_only_owner_ready: redis.is_only_owner_ready,
         })
+    }
+
+    /// A log can be read although Redis has lost its end. It is whole once its owner has gone on with it, or could.
+    pub(crate) async fn has_whole_log(&self) {
+        let mut checks = interval(WHOLE_CHECK);
+        while self.instance.log().status().problem.is_some() {
+            checks.tick().await;
+        }
     }
 
     /// `is_answered` says whether an owner has answered this instance lately; none while it starts.
@@ -129,6 +148,9 @@ impl OverRedis {
                 "this instance cannot follow the log in Redis, and passes requests to the owner: check its connection to Redis".to_owned()
             }),
         };
+        let shards = self.instance.shards();
+        let are_several = shards.all().len() > 1;
+        let trouble = trouble.or_else(|| shards.shortage().filter(|_| are_several));
         Readiness {
             unavailable_partitions: unavailable.iter().map(|partition| partition.id.0).collect(),
             serves_any,
@@ -139,22 +161,23 @@ impl OverRedis {
             },
             role: if status.is_owner { "owner" } else { "follower" },
             owner: status.holder.map(|holder| holder.name),
-            promise: status
-                .server
-                .as_ref()
-                .map(|server| server.promise(status.waits_for)),
-            redis: status.server.map(|server| Server {
-                warnings: server.warnings(),
-                version: server.version,
-                appendfsync: server.persistence.name(),
-                replicas: server.replicas,
-                waits_for: status.waits_for,
+            promise: shards.promise(),
+            redis: shards.weakest().map(|weakest| Server {
+                shard: Some(weakest.address.clone()).filter(|address| are_several && !address.is_empty()),
+                warnings: shards.warnings(),
+                version: weakest.version.clone(),
+                appendfsync: weakest.appendfsync.clone(),
+                replicas: weakest.replicas.unwrap_or(0),
+                waits_for: weakest.waits_for,
             }),
         }
     }
 
     fn refusal(&self, status: &Status, is_answered: Option<bool>) -> Option<(&'static str, String)> {
-        let serves = status.is_up && is_answered == Some(true);
+        // The last answer counts for some seconds, but not if it was this instance's own and that cannot write any more.
+        let is_stuck =
+            status.problem.is_some() && !status.is_owner && self.instance.log().other_owner().is_none();
+        let serves = status.is_up && is_answered == Some(true) && !is_stuck;
         let (word, reason) = match (&status.problem, &status.holder) {
             (Some(Problem::Lost(reason)), _) => ("log lost", &**reason),
             (_, _) if serves && (status.is_owner || !self.is_only_owner_ready) => return None,
@@ -208,18 +231,58 @@ impl OverRedis {
             (&["log"], sum(|status| status.log_bytes)),
             (&["snapshot"], sum(|status| status.snapshot_bytes)),
         ]);
-        let servers = all().filter_map(|status| status.server.as_ref());
-        let listing = servers.filter(|server| !server.has(Caveat::ReplicasUnknown));
-        if let Some(replicas) = listing.map(|server| server.replicas).min() {
-            metrics.redis_replicas.set(replicas.into());
-        }
-        if let Some(server) = first.server {
-            metrics
-                .durability
-                .set_all(&[(&[DURABILITY, server.promise(first.waits_for).as_str()], 1)]);
-        }
+        metrics
+            .redis_orphan_logs
+            .set(self.instance.orphan_logs().len() as u64);
+        metrics.redis_dropped.set(totals.entries_dropped.values().sum());
+        let shards = self.instance.shards();
+        let skews = shards
+            .all()
+            .iter()
+            .map(|shard| shard.clock_ahead_millis.unsigned_abs());
+        metrics.clock_skew.set_all(&[
+            (
+                &["instance"],
+                self.instance.clock_ahead_millis().unsigned_abs() / 1_000,
+            ),
+            (&["redis"], skews.max().unwrap_or(0) / 1_000),
+        ]);
+        measure_shards(&shards, metrics);
         measure_partitions(&self.instance.partitions(), metrics);
     }
+}
+
+fn measure_shards(shards: &Shards, metrics: &Metrics) {
+    let named = || shards.all().iter().filter(|shard| !shard.address.is_empty());
+    if let Some(replicas) = named().filter_map(|shard| shard.replicas).min() {
+        metrics.redis_replicas.set(replicas.into());
+    }
+    if let Some(promise) = shards.promise() {
+        metrics
+            .durability
+            .set_all(&[(&[DURABILITY, promise.as_str()], 1)]);
+    }
+    let free = named().filter_map(|shard| Some(([&*shard.address], shard.free_bytes()?)));
+    set_samples(&metrics.redis_shard_free, &Vec::from_iter(free));
+    set_samples(
+        &metrics.redis_shard_risk,
+        &Vec::from_iter(named().flat_map(risks)),
+    );
+}
+
+fn risks(shard: &Shard) -> [([&str; 2], u64); 3] {
+    let risks = [
+        ("no_majority", shard.lacks_majority),
+        ("no_witnesses", shard.lacks_witnesses),
+        ("replicas_below_majority", shard.waits_for_too_few),
+    ];
+    risks.map(|(risk, applies)| ([&*shard.address, risk], applies.into()))
+}
+
+fn set_samples<const LABELS: usize>(metric: &Info, samples: &[([&str; LABELS], u64)]) {
+    metric.set_all(&Vec::from_iter(
+        samples.iter().map(|(labels, value)| (labels.as_slice(), *value)),
+    ));
 }
 
 fn is_lost(status: &Status) -> bool {

@@ -1,8 +1,10 @@
 //! The `Date` header, formatted once a second and thread.
 
 use std::cell::Cell;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, UNIX_EPOCH};
 
+use broker::{Clock, OsClock};
 use httpdate::HttpDate;
 
 /// Bytes of an HTTP date: `Sun, 06 Nov 1994 08:49:37 GMT`.
@@ -12,11 +14,19 @@ thread_local! {
     static LAST: Cell<(u64, [u8; LEN])> = const { Cell::new((u64::MAX, [0; LEN])) };
 }
 
+static CLOCK: OnceLock<Arc<dyn Clock>> = OnceLock::new();
+
+/// Takes the date from another clock than the system's. SDKs correct their signatures by this header, so it must be the date that
+/// signatures are checked against.
+pub(crate) fn set_clock(clock: Arc<dyn Clock>) {
+    CLOCK.get_or_init(|| clock);
+}
+
 /// Returns the date of now.
 pub(crate) fn now() -> [u8; LEN] {
     // A clock before 1970 or after 9999 has no date to tell.
-    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    at(elapsed.as_secs().min(253_402_300_799))
+    let wall = CLOCK.get().map_or_else(|| OsClock.wall(), |clock| clock.wall());
+    at(wall.as_seconds().min(253_402_300_799))
 }
 
 fn at(unix_seconds: u64) -> [u8; LEN] {

@@ -14,7 +14,7 @@ mod target;
 
 pub(crate) use answer::{Asked, Encoded, Next, bare, encode, encode_part, encode_stream_head};
 pub(crate) use chunked::{Chunked, ChunkedError};
-pub(crate) use date::now as date;
+pub(crate) use date::{now as date, set_clock};
 use head::HEAD_BYTES_MAX;
 pub(crate) use head::{Framing, Head, HeadError};
 pub(crate) use socket::{Came, Socket, Stream};

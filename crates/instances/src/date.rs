@@ -1,0 +1,149 @@
+//! The date of a deployment: the median of the clocks of Redis and of the instances.
+//!
+//! Each clock is kept as its offset from this machine's time since the boot. So a jump of this machine's own date shows in no entry
+//! before the other clocks have been counted.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
+
+use broker::Clock;
+use journal_redis::{Machine, OsMachine};
+use types::WallTime;
+
+/// A clock that is further from the date is reported.
+pub const SKEW_MILLIS_MAX: u64 = 3_000;
+/// The machine's own clock is used while it is this close, because it is smoother than readings over a network.
+const CLOSE_MILLIS: u64 = 250;
+
+/// The clocks of this machine, with the date of the deployment.
+#[derive(Debug)]
+pub(crate) struct Date {
+    own: Arc<dyn Clock>,
+    /// The date minus the time since the boot, in milliseconds.
+    offset: AtomicI64,
+}
+
+/// The date of another machine in milliseconds, and between which times since the boot it was read.
+pub(crate) type Reading = (u64, RangeInclusive<Duration>);
+
+impl Date {
+    pub(crate) fn new(own: Arc<dyn Clock>) -> Arc<Self> {
+        let offset = AtomicI64::new(offset(own.wall().as_millis(), OsMachine.now()));
+        Arc::new(Self { own, offset })
+    }
+
+    /// Reads this machine's own clock.
+    pub(crate) fn own(&self) -> Reading {
+        let before = OsMachine.now();
+        (self.own.wall().as_millis(), before..=OsMachine.now())
+    }
+
+    /// Returns how far a clock is surely ahead of the date; negative if it is behind. A slow answer is not taken for a wrong clock.
+    pub(crate) fn ahead_millis(&self, reading: &Reading) -> i64 {
+        let date = self.offset.load(Ordering::Relaxed);
+        nearest(reading, date).saturating_sub(date)
+    }
+
+    /// Takes the median of some clocks. The first decides a tie.
+    pub(crate) fn agree(&self, readings: &[Reading]) {
+        let date = self.offset.load(Ordering::Relaxed);
+        let offsets = readings.iter().map(|reading| nearest(reading, date));
+        self.offset
+            .store(median(offsets.collect()).unwrap_or(date), Ordering::Relaxed);
+    }
+}
+
+impl Clock for Date {
+    fn monotonic(&self) -> Duration {
+        self.own.monotonic()
+    }
+
+    fn wall(&self) -> WallTime {
+        let (own, since_boot) = (self.own.wall(), OsMachine.now().as_millis() as u64);
+        let date = since_boot.saturating_add_signed(self.offset.load(Ordering::Relaxed));
+        match own.as_millis().abs_diff(date) <= CLOSE_MILLIS {
+            true => own,
+            false => WallTime::from_millis(date),
+        }
+    }
+}
+
+impl Machine for Date {
+    fn now(&self) -> Duration {
+        OsMachine.now()
+    }
+
+    fn wall_millis(&self) -> u64 {
+        self.wall().as_millis()
+    }
+
+    fn random(&self) -> u64 {
+        OsMachine.random()
+    }
+}
+
+fn offset(wall_millis: u64, since_boot: Duration) -> i64 {
+    wall_millis
+        .cast_signed()
+        .saturating_sub(since_boot.as_millis() as i64)
+}
+
+/// Returns the offset that a reading allows which is nearest to another.
+fn nearest((wall_millis, read): &Reading, to: i64) -> i64 {
+    to.max(offset(*wall_millis, *read.end()))
+        .min(offset(*wall_millis, *read.start()))
+}
+
+/// Of two in the middle, it returns the one on the side of the first.
+fn median(mut offsets: Vec<i64>) -> Option<i64> {
+    let first = *offsets.first()?;
+    offsets.sort_unstable();
+    Some(first.clamp(offsets[(offsets.len() - 1) / 2], offsets[offsets.len() / 2]))
+}
+
+#[cfg(test)]
+mod tests {
+    use broker::ManualClock;
+
+    use super::*;
+
+    #[test]
+    fn the_majority_wins_and_the_first_clock_decides_a_tie() {
+        for (offsets, expected) in [
+            (&[0, 300][..], 0),
+            (&[0, -300], 0),
+            (&[0, 300, -300], 0),
+            (&[300, 0, 1], 1),
+            (&[0, 1, 300, 300], 1),
+            (&[0, 1, -300, -300], 0),
+            (&[-300, 0, 1, 2], 0),
+        ] {
+            assert_eq!(median(offsets.to_vec()), Some(expected), "{offsets:?}");
+        }
+    }
+
+    #[test]
+    fn a_slow_answer_moves_the_date_only_as_far_as_it_proves() {
+        let reading = (60_000, Duration::from_secs(1)..=Duration::from_secs(9));
+        assert_eq!(
+            [0, 52_000, 99_000].map(|date| nearest(&reading, date)),
+            [51_000, 52_000, 59_000]
+        );
+    }
+
+    #[test]
+    fn a_jump_of_the_own_clock_counts_only_after_a_vote() {
+        const DAY: u64 = 86_400_000;
+        let own = Arc::new(ManualClock::new(WallTime::from_millis(DAY + DAY / 2)));
+        let date = Date::new(own.clone());
+        let redis = date.own();
+        own.set_wall(WallTime::from_millis(5 * DAY + DAY / 2));
+        assert_eq!(date.wall_millis() / DAY, 1);
+        date.agree(&[redis.clone(), date.own()]);
+        assert_eq!(date.wall_millis() / DAY, 1);
+        date.agree(&[redis, date.own(), date.own()]);
+        assert_eq!(date.wall_millis() / DAY, 5);
+    }
+}

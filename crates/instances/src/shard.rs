@@ -1,0 +1,185 @@
+//! One row of the table of shards. Instances exchange it as JSON: a field may be added, and a missing one is unknown.
+
+use std::collections::BTreeSet;
+
+use broker::Writable;
+use journal_redis::{Caveat, Persistence, Server};
+use queue_core::ShardSpace;
+use serde::{Deserialize, Serialize};
+
+/// A primary of Redis that stores partitions, as it was last inspected.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Shard {
+    /// As `host:port`; empty if no instance has reached it.
+    pub address: String,
+    pub(crate) run_id: Option<String>,
+    /// The numbers of its partitions.
+    pub partitions: BTreeSet<u32>,
+    /// Whether it answers.
+    pub is_up: bool,
+    /// The version of Redis or Valkey.
+    pub version: String,
+    /// `always`, `everysec`, `no`, `off` or `unknown`.
+    pub appendfsync: String,
+    /// Where a write is when it is answered.
+    pub storage: Storage,
+    /// Its replicas that answer, if it lists them.
+    pub replicas: Option<u32>,
+    /// How many of them a write waits for.
+    pub waits_for: u32,
+    /// What it can lose.
+    pub promise: String,
+    /// As [`Server::grades`] returns them.
+    pub(crate) grades: [u8; 4],
+    /// What could not be checked or needs attention, each with its remedy.
+    pub warnings: Vec<String>,
+    /// Recommended settings that it lacks, each with its remedy.
+    pub advice: Vec<String>,
+    /// Whether writes are acknowledged by fewer than a majority of its copies.
+    pub lacks_majority: bool,
+    /// Whether nothing could confirm that it is still the primary.
+    pub lacks_witnesses: bool,
+    /// Whether `redis.replicas` is too low for a majority.
+    pub waits_for_too_few: bool,
+    /// Its free memory, if it names a limit.
+    pub available_bytes: Option<u64>,
+    /// How much of that is kept free.
+    pub reserve_bytes: u64,
+    /// Whether a partition refuses all sends for lack of memory.
+    pub refuses_sends: bool,
+    /// Whether one refuses those of its largest account.
+    pub refuses_account: bool,
+    /// How far its clock is ahead of the date of the deployment; negative if it is behind.
+    pub clock_ahead_millis: i64,
+}
+
+/// Where a write is when it is answered, the safest first.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Storage {
+    /// On a disk.
+    Synced,
+    /// In a file that a power cut can shorten.
+    Unsynced,
+    /// Only in memory.
+    Memory,
+    /// Redis does not say.
+    #[default]
+    #[serde(other)]
+    Unknown,
+}
+
+impl Shard {
+    /// Describes a server without partitions. `reserve_bytes` is the operator's choice.
+    pub(crate) fn of(
+        server: &Server,
+        waits_for: u32,
+        writable: Writable,
+        reserve_bytes: Option<u64>,
+    ) -> Self {
+        let reserve_bytes = server
+            .space
+            .map_or(0, |space| broker::reserve_bytes(reserve_bytes, space.total));
+        Self {
+            address: server.address.clone(),
+            run_id: server.run_id.clone(),
+            partitions: BTreeSet::new(),
+            is_up: true,
+            version: server.version.clone(),
+            appendfsync: server.persistence.name().to_owned(),
+            storage: storage(server),
+            replicas: (!server.has(Caveat::ReplicasUnknown)).then_some(server.replicas),
+            waits_for,
+            promise: server.promise(waits_for),
+            grades: server.grades(waits_for),
+            warnings: server.warnings().iter().map(ToString::to_string).collect(),
+            advice: server.advice.iter().map(ToString::to_string).collect(),
+            lacks_majority: server.has(Caveat::NoMajority),
+            lacks_witnesses: server.has(Caveat::NoWitnesses),
+            waits_for_too_few: server.has(Caveat::ReplicasBelowMajority),
+            available_bytes: server.space.map(|space| space.available),
+            reserve_bytes,
+            refuses_sends: matches!(writable, Writable::NoSends | Writable::Nothing),
+            refuses_account: writable == Writable::NotByLargest,
+            clock_ahead_millis: 0,
+        }
+    }
+
+    /// Describes a server that no instance has told of. Its promise is the weakest.
+    pub(crate) fn unknown(address: String) -> Self {
+        Self {
+            address,
+            version: "unknown".to_owned(),
+            appendfsync: Persistence::Unknown.name().to_owned(),
+            promise: "the settings of Redis are not known yet, so it may lose everything".to_owned(),
+            grades: [u8::MAX; 4],
+            ..Self::default()
+        }
+    }
+
+    /// Returns what sentences call it.
+    pub fn name(&self) -> String {
+        match self.partitions.first().filter(|_| self.address.is_empty()) {
+            Some(partition) => format!("the shard of partition {partition}"),
+            None => format!("shard {}", self.address),
+        }
+    }
+
+    /// Returns what it takes before all sends are refused.
+    pub fn free_bytes(&self) -> Option<u64> {
+        Some(self.available_bytes?.saturating_sub(self.reserve_bytes))
+    }
+
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        self.address == other.address || (self.run_id.is_some() && self.run_id == other.run_id)
+    }
+
+    /// Adds what is known of it through other partitions. Their owners may differ in settings and in what they see, so the worse counts.
+    pub(crate) fn merge(&mut self, mut other: Self) {
+        if other.grades > self.grades {
+            std::mem::swap(self, &mut other);
+        }
+        self.partitions.append(&mut other.partitions);
+        other.warnings.retain(|warning| !self.warnings.contains(warning));
+        self.warnings.append(&mut other.warnings);
+        self.waits_for = self.waits_for.min(other.waits_for);
+        self.available_bytes = self
+            .available_bytes
+            .into_iter()
+            .chain(other.available_bytes)
+            .min();
+        self.is_up |= other.is_up;
+        self.lacks_majority |= other.lacks_majority;
+        self.lacks_witnesses |= other.lacks_witnesses;
+        self.waits_for_too_few |= other.waits_for_too_few;
+        self.refuses_sends |= other.refuses_sends;
+        self.refuses_account |= other.refuses_account;
+    }
+
+    /// Returns its memory for placing accounts. Owners also keep room for snapshots, so they refuse sends before `free_bytes` is 0.
+    pub(crate) fn space(&self) -> Option<ShardSpace> {
+        let most = match (self.refuses_sends, self.refuses_account) {
+            (true, _) => 0,
+            (false, true) => self.reserve_bytes.saturating_sub(1),
+            (false, false) => u64::MAX,
+        };
+        Some(ShardSpace {
+            free_bytes: self.free_bytes()?.min(most),
+            reserve_bytes: self.reserve_bytes,
+        })
+    }
+}
+
+fn storage(server: &Server) -> Storage {
+    let has = |caveats: [Caveat; 2]| caveats.into_iter().any(|caveat| server.has(caveat));
+    match server.persistence {
+        Persistence::Unknown => Storage::Unknown,
+        Persistence::Off => Storage::Memory,
+        _ if has([Caveat::AofIncomplete, Caveat::AofFailing]) => Storage::Memory,
+        Persistence::Always if !has([Caveat::NoSyncOnRewrite, Caveat::SyncOnRewriteUnknown]) => {
+            Storage::Synced
+        }
+        Persistence::Always | Persistence::EverySecond | Persistence::Unsynced => Storage::Unsynced,
+    }
+}

@@ -1,0 +1,247 @@
+//! The table of shards, from which promises, findings and the places of accounts are derived.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use broker::{Broker, Writable};
+use journal_redis::{Connect, Connector};
+use queue_core::Sites;
+use types::PartitionId;
+
+use crate::instance::Instance;
+use crate::shard::Shard;
+use crate::status::PartitionStatus;
+
+/// The shards that store partitions, in the order of their first ones. It is empty until Redis has answered.
+#[derive(Debug, Clone, Default)]
+pub struct Shards(Vec<Shard>);
+
+impl Shards {
+    /// Returns the rows.
+    pub fn all(&self) -> &[Shard] {
+        &self.0
+    }
+
+    /// Returns the shard that can lose the most.
+    pub fn weakest(&self) -> Option<&Shard> {
+        self.0.iter().min_by_key(|shard| Reverse(shard.grades))
+    }
+
+    /// Says what can be lost. If the shards differ, it ends with the weakest by name, after any that is weaker in another way.
+    pub fn promise(&self) -> Option<String> {
+        let weakest = self.weakest()?;
+        if self.0.iter().all(|shard| shard.promise == weakest.promise) {
+            return Some(weakest.promise.clone());
+        }
+        let (mut shards, mut clauses, mut said) = (Vec::from_iter(&self.0), Vec::new(), [0; 4]);
+        shards.sort_by_key(|shard| Reverse(shard.grades));
+        for shard in shards {
+            let worst: [u8; 4] = std::array::from_fn(|way| shard.grades[way].max(said[way]));
+            if clauses.is_empty() || worst != said {
+                let names = self.names(|other| other.promise == shard.promise);
+                clauses.insert(0, format!("on {names}, {}", shard.promise));
+            }
+            said = worst;
+        }
+        Some(clauses.join("; "))
+    }
+
+    /// Returns the warnings of all shards, each once.
+    pub fn warnings(&self) -> Vec<String> {
+        self.gather(|shard| &shard.warnings)
+    }
+
+    /// Returns the advice for all shards, each once.
+    pub fn advice(&self) -> Vec<String> {
+        self.gather(|shard| &shard.advice)
+    }
+
+    /// Says where sends are refused for lack of memory.
+    pub fn shortage(&self) -> Option<String> {
+        let (full, tight) = (
+            self.names(|shard| shard.refuses_sends),
+            self.names(|shard| shard.refuses_account),
+        );
+        let (names, whose) = match (full.is_empty(), tight.is_empty()) {
+            (false, _) => (full, "sends"),
+            (true, false) => (tight, "the sends of an account"),
+            (true, true) => return None,
+        };
+        Some(format!("Redis is almost full: {whose} are refused on {names}"))
+    }
+
+    /// If there are several shards, each text names those that it is about.
+    fn gather(&self, texts: fn(&Shard) -> &Vec<String>) -> Vec<String> {
+        let mut seen = BTreeSet::new();
+        let named = |text: &String| match self.0.len() {
+            1 => text.clone(),
+            _ => format!("{text} (on {})", self.names(|shard| texts(shard).contains(text))),
+        };
+        self.0
+            .iter()
+            .flat_map(texts)
+            .filter(|text| seen.insert(*text))
+            .map(named)
+            .collect()
+    }
+
+    fn names(&self, is_meant: impl Fn(&Shard) -> bool) -> String {
+        const NAMED_MAX: usize = 3;
+        let mut names = Vec::from_iter(self.0.iter().filter(|shard| is_meant(shard)).map(Shard::name));
+        if names.len() > NAMED_MAX {
+            let more = names.split_off(NAMED_MAX).len();
+            names.push(format!("{more} more"));
+        }
+        names.join(" and ")
+    }
+
+    fn add(&mut self, shard: Shard) {
+        match self.0.iter_mut().find(|known| known.is_same(&shard)) {
+            Some(known) => known.merge(shard),
+            None => self.0.push(shard),
+        }
+    }
+
+    /// Adds a partition of which no holder has described the shard: it is away, or they run an earlier version.
+    fn add_unseen(&mut self, partition: &PartitionStatus) {
+        let address = partition.shard.clone().unwrap_or_default();
+        match self.0.iter_mut().find(|known| known.address == address) {
+            Some(known) => known.partitions.extend([partition.id.0]),
+            None => self.0.push(Shard {
+                partitions: [partition.id.0].into(),
+                is_up: partition.is_available,
+                available_bytes: partition.free_bytes,
+                ..Shard::unknown(address)
+            }),
+        }
+    }
+
+    fn sites(&self, is_available: impl Fn(&PartitionId) -> bool) -> Sites {
+        let mut sites = Sites::default();
+        for shard in &self.0 {
+            let partitions = shard.partitions.iter().copied().map(PartitionId);
+            sites.add_shard(shard.space(), partitions.filter(&is_available));
+        }
+        sites
+    }
+}
+
+impl Instance {
+    /// Returns the table of shards. It asks nobody: what other instances have said is about a second old.
+    pub fn shards(&self) -> Shards {
+        self.shards_of(&self.partitions())
+    }
+
+    /// Returns the available partitions for placing accounts, except those that are `missing`. No account is counted in them yet.
+    pub fn sites(&self, missing: &[PartitionId]) -> Sites {
+        let mut partitions = self.partitions();
+        partitions
+            .iter_mut()
+            .for_each(|partition| partition.is_available &= !missing.contains(&partition.id));
+        self.sites_of(&partitions)
+    }
+
+    /// Returns the partitions that a new account should not go to.
+    pub(crate) fn unsuitable(&self) -> Vec<PartitionId> {
+        let partitions = self.partitions();
+        let mut sites = self.sites_of(&partitions);
+        // Only holders know the sizes of accounts, and a request cannot wait for all of them.
+        partitions
+            .iter()
+            .for_each(|partition| sites.count(partition.id, partition.redis_bytes));
+        let suitable = BTreeSet::from_iter(sites.for_new_account());
+        partitions
+            .iter()
+            .map(|partition| partition.id)
+            .filter(|id| !suitable.contains(id))
+            .collect()
+    }
+
+    fn sites_of(&self, partitions: &[PartitionStatus]) -> Sites {
+        let available = partitions.iter().filter(|partition| partition.is_available);
+        let available = BTreeSet::from_iter(available.map(|partition| partition.id));
+        self.shards_of(partitions).sites(|id| available.contains(id))
+    }
+
+    fn shards_of(&self, partitions: &[PartitionStatus]) -> Shards {
+        let mut unseen = BTreeSet::from_iter(partitions.iter().map(|partition| partition.id.0));
+        let (mut views, mut shards) = (self.views(), Shards::default());
+        // Only the owner knows what its writes wait for.
+        views.sort_by_key(|view| Reverse((view.is_owner, view.shard.is_up)));
+        for mut shard in views.into_iter().map(|view| view.shard) {
+            shard.partitions.retain(|partition| unseen.remove(partition));
+            if !shard.partitions.is_empty() {
+                shards.add(shard);
+            }
+        }
+        let placement = self.0.broker.get().map(Broker::placement).unwrap_or_default();
+        // One that is still being created has nothing to lose.
+        for partition in partitions
+            .iter()
+            .filter(|partition| placement.is_ready(partition.id))
+        {
+            if unseen.contains(&partition.id.0) && !shards.0.is_empty() {
+                shards.add_unseen(partition);
+            }
+        }
+        shards.0.sort_by_key(|shard| shard.partitions.first().copied());
+        shards
+    }
+}
+
+/// Returns the partitions that a restore is about to create with these tags, partition 0 first. It asks their shards, and blocks.
+pub fn sites_for_restore(
+    connector: &Connector,
+    tags: &[u32],
+    reserve_bytes: Option<u64>,
+) -> Result<Sites, String> {
+    let mut shards = Shards::default();
+    for (partition, tag) in (0..).zip(tags) {
+        let server = connector
+            .for_tag(*tag)
+            .connect()
+            .and_then(|mut store| store.server());
+        shards.add(Shard {
+            partitions: [partition].into(),
+            ..Shard::of(
+                &server.map_err(|error| error.to_string())?,
+                0,
+                Writable::All,
+                reserve_bytes,
+            )
+        });
+    }
+    Ok(shards.sites(|_| true))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn table(rows: &[(&str, &str, [u8; 4])]) -> Shards {
+        let mut shards = Shards::default();
+        for (address, promise, grades) in rows {
+            shards.add(Shard {
+                address: (*address).to_owned(),
+                promise: (*promise).to_owned(),
+                grades: *grades,
+                ..Shard::default()
+            });
+        }
+        shards
+    }
+
+    #[test]
+    fn the_promise_leaves_out_no_way_to_lose_a_write() {
+        let (safe, cut) = (("a", "safe", [0; 4]), ("b", "cut", [0, 2, 0, 0]));
+        let (restart, split) = (("c", "restart", [0, 9, 0, 0]), ("d", "split", [0, 1, 2, 0]));
+        for (rows, expected) in [
+            (&[safe, ("b", "safe", [0; 4])][..], "safe"),
+            (&[safe, restart, cut], "on shard c, restart"),
+            (&[safe, restart, split], "on shard d, split; on shard c, restart"),
+            (&[safe, ("a", "split", [0, 1, 2, 0])], "split"),
+        ] {
+            assert_eq!(table(rows).promise().unwrap(), expected);
+        }
+    }
+}
