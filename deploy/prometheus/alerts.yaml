@@ -329,6 +329,56 @@ groups:
           description: "Its accounts are answered 503. Without partition 0, all others follow after 10 minutes. `holdfast partition list` says why."
           runbook: docs/operations/runbooks.md#partition-unavailable
 
+      - alert: HoldfastRedisEntriesDropped
+        expr: increase(holdfast_redis_entries_dropped_total[1h]) > 0
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.instance }} has dropped entries that Redis lost"
+          description: "They may have been acknowledged. `holdfast status` names the file that has them."
+          runbook: docs/operations/runbooks.md#entries-dropped
+
+      - alert: HoldfastRedisNoMajority
+        expr: max by (job, shard) (holdfast_redis_shard_risk{risk="no_majority"}) == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Writes to the shard {{ $labels.shard }} of {{ $labels.job }} reach no majority of its copies"
+          description: "Bring its replicas back, and do not fail over until they have caught up."
+          runbook: docs/operations/runbooks.md#no-majority
+
+      - alert: HoldfastSecondCopy
+        expr: sum by (job) (holdfast_second_copies) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "An account of {{ $labels.job }} has a second copy"
+          description: "It may hold messages that are not delivered. `holdfast status` names the account."
+          runbook: docs/operations/runbooks.md#stray-data
+
+      - alert: HoldfastRedisOrphanLog
+        expr: max by (job) (holdfast_redis_orphan_logs) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The Redis of {{ $labels.job }} has logs that belong to no partition"
+          description: "Their accounts are not served. `holdfast status` lists them."
+          runbook: docs/operations/runbooks.md#stray-data
+
+      - alert: HoldfastClockWrong
+        expr: holdfast_clock_skew_seconds > 3
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.instance }} sees a wrong clock: {{ $labels.clock }}"
+          description: "It is {{ $value }} s from the date of the deployment. `holdfast status` names the instance or shard."
+          runbook: docs/operations/runbooks.md#clock-skew
+
       - alert: HoldfastRedisNoReplica
         expr: max by (job) (holdfast_redis_replicas) == 0 and max by (job) (max_over_time(holdfast_redis_replicas[1d])) > 0
         for: 2m

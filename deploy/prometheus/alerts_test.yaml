@@ -240,6 +240,11 @@ tests:
       - {series: 'holdfast_redis_up{job="holdfast", instance="a"}', values: '0x30'}
       - {series: 'holdfast_redis_is_owner{job="holdfast", instance="a"}', values: '0x30'}
       - {series: 'holdfast_redis_log_lost{job="holdfast", instance="a"}', values: '1x30'}
+      - {series: 'holdfast_redis_entries_dropped_total{job="holdfast", instance="a"}', values: '0x10 4x19'}
+      - {series: 'holdfast_redis_shard_risk{job="holdfast", instance="a", shard="r:6379", risk="no_majority"}', values: '1x30'}
+      - {series: 'holdfast_second_copies{job="holdfast", instance="a"}', values: '1x30'}
+      - {series: 'holdfast_redis_orphan_logs{job="holdfast", instance="a"}', values: '2x30'}
+      - {series: 'holdfast_clock_skew_seconds{job="holdfast", instance="a", clock="instance"}', values: '300x30'}
       - {series: 'holdfast_metrics_series_dropped{job="holdfast", instance="a"}', values: '7x30'}
     promql_expr_test:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -257,4 +262,9 @@ tests:
           - {labels: '{alertname="HoldfastThrottled"}', value: 1}
           - {labels: '{alertname="HoldfastRedisDown"}', value: 1}
           - {labels: '{alertname="HoldfastRedisLogLost"}', value: 1}
+          - {labels: '{alertname="HoldfastRedisEntriesDropped"}', value: 1}
+          - {labels: '{alertname="HoldfastRedisNoMajority"}', value: 1}
+          - {labels: '{alertname="HoldfastSecondCopy"}', value: 1}
+          - {labels: '{alertname="HoldfastRedisOrphanLog"}', value: 1}
+          - {labels: '{alertname="HoldfastClockWrong"}', value: 1}
           - {labels: '{alertname="HoldfastRedisNoOwner"}', value: 1}

@@ -35,7 +35,9 @@ pub(crate) fn sentence(finding: &Value) -> String {
         Some(total @ 2..) => format!(" (and {} more like it)", grouped(total - 1)),
         Some(_) | None => String::new(),
     };
-    let trouble = of_account(finding).or_else(|| of_node(finding));
+    let trouble = of_account(finding)
+        .or_else(|| of_node(finding))
+        .or_else(|| of_redis(finding));
     // A later server may have more codes.
     let trouble = trouble.unwrap_or_else(|| text(finding, "code").replace('_', " "));
     format!("{}: {trouble}{others}", subject(&finding["subject"]))
@@ -60,7 +62,13 @@ pub(crate) fn outlook(queue: &Value) -> String {
 }
 
 fn subject(subject: &Value) -> String {
-    if let Some(partition) = subject["partition"].as_u64() {
+    if let Some(shard) = subject["shard"].as_str() {
+        return format!("shard {shard}");
+    }
+    if let Some(partition) = subject["partition"]
+        .as_u64()
+        .filter(|_| subject["account"].is_null())
+    {
         return format!("partition {partition}");
     }
     let named = |field: &str| subject[field].as_str();
@@ -176,6 +184,48 @@ fn of_node(finding: &Value) -> Option<String> {
                 "the certificate files are unusable, and the previous certificate is still served".to_owned()
             }
         },
+        _ => return None,
+    })
+}
+
+fn of_redis(finding: &Value) -> Option<String> {
+    Some(match finding["code"].as_str()? {
+        "entries_dropped" => {
+            let file = finding["file"].as_str();
+            format!(
+                "dropped {} of its log entries, which Redis had lost and which may have been acknowledged; {}",
+                grouped(finding["count"].as_u64()?),
+                file.map_or_else(
+                    || "they could not be saved".to_owned(),
+                    |file| format!("see {file}")
+                )
+            )
+        }
+        "no_majority" => "writes are acknowledged by fewer than a majority of its copies".to_owned(),
+        "no_witnesses" => {
+            "no Sentinel or Cluster can confirm its primary, so a network split can lose writes".to_owned()
+        }
+        "replicas_below_majority" => {
+            "redis.replicas is too low for a majority of its copies, so a network split can lose writes"
+                .to_owned()
+        }
+        "second_copy" => format!(
+            "has a second copy in partition {}, which is not served",
+            finding["subject"]["partition"].as_u64()?
+        ),
+        "orphan_log" => format!(
+            "Redis has {} of no partition, whose accounts are not served (tags: {})",
+            counted(finding["count"].as_u64()?, "log"),
+            Vec::from_iter(items(finding, "tags").map(Value::to_string)).join(", ")
+        ),
+        "clock_skew" => {
+            let ahead = finding["ahead_seconds"].as_i64()?;
+            let side = if ahead > 0 { "ahead of" } else { "behind" };
+            format!(
+                "its clock is {} {side} the date of the deployment",
+                duration(ahead.unsigned_abs())
+            )
+        }
         _ => return None,
     })
 }

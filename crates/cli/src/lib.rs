@@ -55,6 +55,7 @@ mod rehearsal;
 pub mod schedule;
 mod screen;
 mod session;
+mod shards;
 mod shell;
 mod suggestion;
 mod table;

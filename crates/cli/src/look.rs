@@ -310,8 +310,10 @@ fn status(operator: &Operator, arguments: &Status) -> Result<String, Failure> {
     let redundant = activity::redundant_column(&accounts, &queues);
     let reason = ready["reason"].as_str();
     let reason = reason.map_or_else(String::new, |reason| format!("\n{reason}"));
+    let promise = ready["promise"].as_str();
+    let promise = promise.map_or_else(String::new, |promise| format!("\npromise: {promise}"));
     Ok(format!(
-        "server: {}, durability: {}{reason}\n{}\n{}{}{}",
+        "server: {}, durability: {}{reason}{promise}\n{}\n{}{}{}",
         text(&ready, "status"),
         text(&ready, "durability"),
         partitions.as_ref().map_or_else(String::new, partition::summary),

@@ -5,6 +5,7 @@ use std::time::Instant;
 
 use admission::Resource;
 use broker::{Broker, Writable};
+use instances::Instance;
 
 use crate::api::AdminApi;
 use crate::findings::{FailingTopic, Reading, Vitals, WebhookCause, account};
@@ -13,7 +14,7 @@ use crate::findings::{FailingTopic, Reading, Vitals, WebhookCause, account};
 const FAILURES_MIN: u64 = 3;
 /// Most topics of one account that are named, so that it cannot crowd out the others.
 const TOPICS_PER_ACCOUNT_MAX: usize = 20;
-/// Most topics, and most throttled accounts, that are named.
+/// Most topics, throttled accounts or second copies that are named.
 const NAMED_MAX: usize = 500;
 
 impl AdminApi {
@@ -67,6 +68,15 @@ impl AdminApi {
             throttled: self.throttled(),
             refusals,
             failing_topics: self.failing_topics(),
+            clock_ahead_millis: self.instance.as_ref().map_or(0, Instance::clock_ahead_millis),
+            dropped: self.instance.as_ref().map(Instance::dropped).unwrap_or_default(),
+            second_copies: self
+                .watch
+                .second_copies()
+                .iter()
+                .take(NAMED_MAX)
+                .copied()
+                .collect(),
         }
     }
 

@@ -4,3 +4,4 @@
 mod ask_nodes;
 mod measure;
 mod rounds;
+mod second_copies;

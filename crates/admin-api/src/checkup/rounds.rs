@@ -9,7 +9,10 @@ use tokio::time::{MissedTickBehavior, interval, timeout};
 use turns::aside;
 
 use crate::api::AdminApi;
-use crate::findings::{NodeStatus, QueueFindings, Survey, of_nodes, of_partition, of_traffic};
+use crate::findings::{
+    NodeStatus, QueueFindings, Survey, of_instances, of_nodes, of_orphans, of_partition, of_shards,
+    of_traffic,
+};
 
 /// How often a node renews the vitals that others ask it for.
 const VITALS_EVERY: Duration = Duration::from_secs(1);
@@ -55,7 +58,7 @@ impl AdminApi {
                 }
             }
         };
-        tokio::join!(offer, look, self.follow_partitions());
+        tokio::join!(offer, look, self.follow_partitions(), self.watch_second_copies());
     }
 
     /// Returns a survey that began at most so many seconds ago; without an age, one that begins now or later.
@@ -72,7 +75,13 @@ impl AdminApi {
         let nodes = self.ask_nodes().await;
         let now = self.broker.wall_now();
         let mut findings = of_nodes(&nodes, self.instance.is_some(), now);
-        findings.extend(of_traffic(&nodes, &self.directory.said().tenants, now));
+        let tenants = self.directory.said().tenants;
+        findings.extend(of_traffic(&nodes, &tenants, now));
+        if let Some(instance) = &self.instance {
+            findings.extend(of_shards(instance.shards().all(), &nodes, now));
+            findings.extend(of_instances(&nodes, &tenants, now));
+            findings.extend(of_orphans(&instance.orphan_logs(), now));
+        }
         self.note_availability();
         findings.extend(
             self.views

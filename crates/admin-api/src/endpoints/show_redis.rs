@@ -1,8 +1,7 @@
 //! `GET /api/v1/redis`.
 
-use broker::Writable;
-use instances::Member;
-use journal_redis::{Problem, Server};
+use instances::{Member, Shard};
+use journal_redis::Problem;
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -14,15 +13,55 @@ pub(crate) struct ShowRedis;
 pub(crate) struct RedisStatus {
     /// Version of Redis or Valkey
     version: Option<String>,
-    /// What can be lost
+    /// What can be lost, on the weakest shard
     promise: Option<String>,
     /// What could not be checked or needs attention, each with its remedy
-    warnings: Vec<&'static str>,
+    warnings: Vec<String>,
+    /// Recommended settings that Redis lacks
+    advice: Vec<String>,
     /// What is wrong, and what to try
     problem: Option<String>,
     term: u64,
     /// The instance that was asked comes first
     instances: Vec<RedisInstance>,
+    shards: Vec<RedisShard>,
+}
+
+/// A primary that stores partitions, as it was last inspected
+#[derive(Debug, Serialize, JsonSchema)]
+struct RedisShard {
+    /// Null if no instance has reached it
+    address: Option<String>,
+    partitions: Vec<u32>,
+    /// Whether it answers
+    up: bool,
+    version: String,
+    /// always, everysec, no, off or unknown
+    appendfsync: String,
+    /// Replicas that answer; null if it does not list them
+    replicas: Option<u32>,
+    /// How many of them a write waits for
+    waits_for: u32,
+    /// What it takes before all sends are refused
+    free_bytes: Option<u64>,
+    /// What it can lose
+    promise: String,
+}
+
+impl From<&Shard> for RedisShard {
+    fn from(shard: &Shard) -> Self {
+        Self {
+            address: Some(shard.address.clone()).filter(|address| !address.is_empty()),
+            partitions: shard.partitions.iter().copied().collect(),
+            up: shard.is_up,
+            version: shard.version.clone(),
+            appendfsync: shard.appendfsync.clone(),
+            replicas: shard.replicas,
+            waits_for: shard.waits_for,
+            free_bytes: shard.free_bytes(),
+            promise: shard.promise.clone(),
+        }
+    }
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -41,7 +80,7 @@ struct RedisInstance {
 impl Endpoint for ShowRedis {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/redis";
-    const SUMMARY: &'static str = "Shows Redis and the instances that share it";
+    const SUMMARY: &'static str = "Shows the shards of Redis and the instances that share them";
     const SHOWS_STATE: bool = false;
     type Path = Nothing;
     type Query = Nothing;
@@ -68,25 +107,22 @@ impl Endpoint for ShowRedis {
             },
             entry: index.map(|index| index.0),
         };
+        let shards = instance.shards();
+        let of_further = || {
+            let mut further = instance.partitions().into_iter().skip(1);
+            further.find_map(|one| Some(format!("partition {} is unavailable: {}", one.id, one.reason?)))
+        };
         Ok(RedisStatus {
-            promise: status
-                .server
-                .as_ref()
-                .map(|server| server.promise(status.waits_for)),
-            warnings: status.server.as_ref().map(Server::warnings).unwrap_or_default(),
+            promise: shards.promise(),
+            warnings: shards.warnings(),
+            advice: shards.advice(),
             version: status.server.map(|server| server.version),
             problem: status
                 .problem
                 .map(|(Problem::Waiting(text) | Problem::Lost(text))| text)
-                .or_else(|| match api.least_writable() {
-                    Writable::All => None,
-                    Writable::NotByLargest => {
-                        Some("Redis is almost full: the sends of an account are refused".to_owned())
-                    }
-                    Writable::NoSends | Writable::Nothing => {
-                        Some("Redis is almost full: sends are refused".to_owned())
-                    }
-                }),
+                .or_else(of_further)
+                .or_else(|| shards.shortage()),
+            shards: shards.all().iter().map(RedisShard::from).collect(),
             term: status.term.0,
             instances: members.into_iter().map(shown).collect(),
         })

@@ -1,6 +1,7 @@
 //! `GET /api/v1/server`: one form for a single server, a cluster, and instances over Redis.
 
-use journal_redis::{Caveat, Persistence, Problem, Server, Status};
+use instances::{Shards, Storage};
+use journal_redis::{Problem, Status};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use types::WallTime;
@@ -70,7 +71,7 @@ enum Durability {
 struct ServerRedis {
     version: Option<String>,
     replicas: Option<u32>,
-    /// What can be lost
+    /// What can be lost, on the weakest shard
     promise: Option<String>,
     /// What is wrong, and what to try
     problem: Option<String>,
@@ -116,7 +117,10 @@ impl Endpoint for ShowServer {
 
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<ServerInfo, AdminAnswer> {
         let (survey, host) = (api.survey(call.query.max_age).await, &api.watch.host);
-        let redis = api.instance.as_ref().map(|instance| instance.log().status());
+        let redis = api
+            .instance
+            .as_ref()
+            .map(|instance| (instance.log().status(), instance.shards()));
         let on_disk = match host.syncs() {
             true => Durability::Synced,
             false => Durability::Unsynced,
@@ -130,9 +134,13 @@ impl Endpoint for ShowServer {
                 let voters = members.values().filter(|(_, has_vote)| *has_vote).count();
                 (ServerMode::Cluster, on_disk, voters / 2 + 1)
             }
-            (None, Some(redis)) => {
-                let durability = redis.server.as_ref().map_or(Durability::Unknown, in_redis);
-                (ServerMode::Redis, durability, 1 + redis.waits_for as usize)
+            (None, Some((_, shards))) => {
+                let waits_for = shards.all().iter().map(|shard| shard.waits_for).min();
+                (
+                    ServerMode::Redis,
+                    in_redis(shards),
+                    1 + waits_for.unwrap_or(0) as usize,
+                )
             }
             (None, None) => (ServerMode::Single, on_disk, 1),
         };
@@ -157,34 +165,28 @@ impl Endpoint for ShowServer {
                 .map(|age| WallTime::from_millis(1_000 * now.saturating_sub(age)).to_rfc3339()),
             last_backup_age_seconds: backup_age,
             sqs_url: host.sqs_url(&call.query.host),
-            redis: redis.map(ServerRedis::from),
+            redis: redis.map(|(status, shards)| ServerRedis::new(status, &shards)),
             nodes_serving: survey.serving(),
             nodes: nodes().map(|node| ServerNode::new(node, &survey, mode)).collect(),
         })
     }
 }
 
-fn in_redis(server: &Server) -> Durability {
-    let has = |caveats: [Caveat; 2]| caveats.into_iter().any(|caveat| server.has(caveat));
-    match server.persistence {
-        Persistence::Unknown => Durability::Unknown,
-        Persistence::Off => Durability::Memory,
-        _ if has([Caveat::AofIncomplete, Caveat::AofFailing]) => Durability::Memory,
-        Persistence::Always if !has([Caveat::NoSyncOnRewrite, Caveat::SyncOnRewriteUnknown]) => {
-            Durability::Synced
-        }
-        Persistence::Always | Persistence::EverySecond | Persistence::Unsynced => Durability::Unsynced,
+fn in_redis(shards: &Shards) -> Durability {
+    match shards.all().iter().map(|shard| shard.storage).max() {
+        Some(Storage::Synced) => Durability::Synced,
+        Some(Storage::Unsynced) => Durability::Unsynced,
+        Some(Storage::Memory) => Durability::Memory,
+        Some(Storage::Unknown) | None => Durability::Unknown,
     }
 }
 
-impl From<Status> for ServerRedis {
-    fn from(status: Status) -> Self {
-        let server = status.server.as_ref();
-        let listing = server.filter(|server| !server.has(Caveat::ReplicasUnknown));
+impl ServerRedis {
+    fn new(status: Status, shards: &Shards) -> Self {
         Self {
-            version: server.map(|server| server.version.clone()),
-            replicas: listing.map(|server| server.replicas),
-            promise: server.map(|server| server.promise(status.waits_for)),
+            version: status.server.map(|server| server.version),
+            replicas: shards.all().iter().map(|shard| shard.replicas).min().flatten(),
+            promise: shards.promise(),
             problem: status
                 .problem
                 .map(|(Problem::Waiting(text) | Problem::Lost(text))| text),

@@ -32,6 +32,13 @@ codes! {
     RedisDown: Some("HoldfastRedisDown"), "redis", "The instance cannot use Redis";
     PartitionUnavailable: Some("HoldfastPartitionUnavailable"), "partition-unavailable", "The accounts of the partition are not served";
     NoLeader: Some("HoldfastNoLeader"), "no-leader", "No leader answers the node";
+    EntriesDropped: Some("HoldfastRedisEntriesDropped"), "entries-dropped", "The instance had entries that Redis lost, and another owner went on without them";
+    NoMajority: Some("HoldfastRedisNoMajority"), "no-majority", "Writes are acknowledged by fewer than a majority of the shard's copies";
+    NoWitnesses: None, "no-majority", "Nothing can confirm the shard's primary, so a network split can lose writes";
+    ReplicasBelowMajority: None, "no-majority", "redis.replicas is too low for a majority of the shard's copies";
+    SecondCopy: Some("HoldfastSecondCopy"), "stray-data", "The partition has a second copy of the account, which is not served";
+    OrphanLog: Some("HoldfastRedisOrphanLog"), "stray-data", "Redis has logs that belong to no partition";
+    ClockSkew: Some("HoldfastClockWrong"), "clock-skew", "The clock of the instance or shard is more than 3 s from the date of the deployment";
     DiskFull: Some("HoldfastDiskShort"), "disk-full", "Less than the reserve is free";
     DiskLow: Some("HoldfastDiskFullSoon"), "disk-full", "The disk is full within 12 hours, or an account is refused for lack of space";
     SlowDisk: Some("HoldfastSyncSlow"), "slow-disk", "Syncs take more than 100 ms, or a write hangs";

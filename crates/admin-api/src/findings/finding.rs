@@ -41,7 +41,7 @@ pub(crate) enum FindingLevel {
     Held,
 }
 
-/// What a finding is about; empty for a single server, and for the memory of Redis
+/// What a finding is about; empty for a single server, and for a whole deployment
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
 pub(crate) struct FindingSubject {
     /// Account number, 12 digits
@@ -60,6 +60,9 @@ pub(crate) struct FindingSubject {
     pub(crate) node: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) partition: Option<u32>,
+    /// The address of a primary of Redis
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) shard: Option<String>,
 }
 
 // Each code has a few of these.
@@ -75,7 +78,7 @@ pub(crate) struct Numbers {
     /// Growth of the visible messages
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) per_minute: Option<u64>,
-    /// New dead letters, quarantined jobs, failed requests in a row, or throttled requests per second
+    /// New dead letters, quarantined jobs, failed requests in a row, throttled requests per second, dropped entries, or logs
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) count: Option<u64>,
     /// The queue that dead letters came from, if it is only one
@@ -109,6 +112,15 @@ pub(crate) struct Numbers {
     /// Requests that it refused within the last minute
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) refusals: Option<u64>,
+    /// Where the node has saved dropped entries
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) file: Option<String>,
+    /// How far a clock is ahead; negative if it is behind
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) ahead_seconds: Option<i64>,
+    /// The numbers in the hash tags of logs
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) tags: Option<Vec<u32>>,
 }
 
 /// A limit on what an account holds

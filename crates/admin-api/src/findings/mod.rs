@@ -1,6 +1,6 @@
 //! Findings: what needs attention, on any node and in any queue. Clients make the sentences from a code and its numbers.
 //!
-//! `code.rs` has the table, and `of_nodes.rs` and `of_queues.rs` have the rules. `checkup` gathers what they judge.
+//! `code.rs` has the table, and the files `of_*.rs` have the rules. `checkup` gathers what they judge.
 
 mod code;
 mod finding;
@@ -8,6 +8,7 @@ mod meters;
 mod nodes;
 mod of_nodes;
 mod of_queues;
+mod of_redis;
 mod vitals;
 mod watch;
 
@@ -17,6 +18,7 @@ pub(crate) use meters::Reading;
 pub(crate) use nodes::{Node, NodeRole};
 pub(crate) use of_nodes::{of_nodes, of_partition, of_traffic};
 pub(crate) use of_queues::QueueFindings;
+pub(crate) use of_redis::{of_instances, of_orphans, of_shards};
 pub(crate) use vitals::{FailingTopic, Vitals, account};
 pub use vitals::{Host, NodeStatus};
 pub(crate) use watch::Survey;

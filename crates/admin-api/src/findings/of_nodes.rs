@@ -21,9 +21,9 @@ const SYNCS_MIN: u64 = 10;
 const CERTIFICATE_SECONDS_MIN: u64 = 14 * 86_400;
 const CERTIFICATE_PARTS: u64 = 6;
 
-type Found = Option<((FindingCode, FindingLevel), Numbers)>;
+pub(super) type Found = Option<((FindingCode, FindingLevel), Numbers)>;
 
-/// Returns what is wrong with the nodes. Instances over Redis have their storage in common.
+/// Returns what is wrong with the nodes. The storage of instances over Redis is judged by shard.
 pub(crate) fn of_nodes(nodes: &[Node], is_redis: bool, now: WallTime) -> Vec<Finding> {
     let finding = |name: Option<&String>, found: Found| {
         let subject = FindingSubject {
@@ -49,10 +49,6 @@ pub(crate) fn of_nodes(nodes: &[Node], is_redis: bool, now: WallTime) -> Vec<Fin
                 .chain(vitals.refusals.iter().map(|(name, count)| resource(name, *count)))
                 .filter_map(|found| finding(node.name.as_ref(), found)),
         );
-    }
-    if is_redis {
-        let found = nodes.iter().filter_map(|node| disk(&node.vitals));
-        findings.extend(finding(None, found.min_by_key(|(kind, _)| *kind)));
     }
     findings
 }
@@ -143,7 +139,7 @@ fn status(node: &Node, nodes: &[Node]) -> Found {
     Some((kind, Numbers::default()))
 }
 
-fn disk(vitals: &Vitals) -> Found {
+pub(super) fn disk(vitals: &Vitals) -> Found {
     let seconds_left = vitals.disk_seconds_left;
     let is_filling = seconds_left.is_some_and(|left| left < DISK_SECONDS_MIN);
     let (kind, seconds_left) = match vitals.is_disk_short {
@@ -305,6 +301,6 @@ mod tests {
             [(NodeDown, Warning), (NodeBehind, Warning), (NodeDown, Held)]
         );
         let full = json!({ "is_disk_short": true, "refuses_sends": true });
-        assert_eq!(found(&[full.clone(), full], true), [(DiskFull, Critical)]);
+        assert_eq!(found(&[full.clone(), full], true), []);
     }
 }

@@ -74,6 +74,12 @@ pub(crate) struct Vitals {
     /// Shared resources by name, and how many requests each has refused within the last minute.
     pub(crate) refusals: Vec<(String, u64)>,
     pub(crate) failing_topics: Vec<FailingTopic>,
+    /// How far its own clock is ahead of the date of a deployment over Redis.
+    pub(crate) clock_ahead_millis: i64,
+    /// Files of dropped entries, if they could be saved, and how many entries were dropped.
+    pub(crate) dropped: Vec<(Option<String>, u64)>,
+    /// Partitions that it owns, and accounts of which they have a second copy.
+    pub(crate) second_copies: Vec<(u32, types::TenantId)>,
 }
 
 /// A topic, with the one of its webhooks that has failed most often.

@@ -3,6 +3,8 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
+use types::TenantId;
+
 use super::finding::{Finding, FirstSeen};
 use super::meters::Meters;
 use super::nodes::Node;
@@ -15,6 +17,7 @@ pub struct Watch {
     started: Instant,
     meters: Mutex<Meters>,
     last_backup: Mutex<Option<Instant>>,
+    second_copies: Mutex<Vec<(u32, TenantId)>>,
     pub(crate) survey: tokio::sync::Mutex<(Option<Arc<Survey>>, FirstSeen)>,
 }
 
@@ -34,6 +37,7 @@ impl Watch {
             started: Instant::now(),
             meters: Mutex::default(),
             last_backup: Mutex::default(),
+            second_copies: Mutex::default(),
             survey: tokio::sync::Mutex::default(),
         }
     }
@@ -44,6 +48,11 @@ impl Watch {
 
     pub(crate) fn meters(&self) -> MutexGuard<'_, Meters> {
         self.meters.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the owned partitions and the accounts of which they have a second copy.
+    pub(crate) fn second_copies(&self) -> MutexGuard<'_, Vec<(u32, TenantId)>> {
+        self.second_copies.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Notes that a backup has been sent completely.

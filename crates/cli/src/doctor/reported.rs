@@ -11,15 +11,22 @@ use crate::session::Common;
 
 /// Returns what the server reports beyond `said`; nothing without an operator's token, or from an older server.
 pub(super) fn reported(common: &Common, said: &[Finding]) -> Vec<Finding> {
-    let asked = Operator::find(&common.target, None).and_then(|operator| findings::ask(&operator));
-    let list = asked.unwrap_or_default();
+    let Ok(operator) = Operator::find(&common.target, None) else {
+        return Vec::new();
+    };
+    let Ok(list) = findings::ask(&operator) else {
+        return Vec::new();
+    };
     let new = items(&list, "findings").filter(|finding| !is_said(finding, &list["node"], said));
     let warning = |finding: &Value| {
         let check = match text(finding, "code").as_str() {
             "webhook_failing" => "webhooks",
             "quarantine" => "jobs",
-            "partition_unavailable" => "partitions",
+            "partition_unavailable" | "second_copy" | "orphan_log" => "partitions",
+            "entries_dropped" => "durability",
+            "clock_skew" => "clock",
             "certificate" => "certificate",
+            _ if finding["subject"]["shard"].is_string() => "shards",
             _ if finding["resource"].is_string() => "resources",
             _ if finding["subject"]["queue"].is_string() => "queues",
             _ if finding["subject"]["account"].is_string() => "accounts",
@@ -28,7 +35,16 @@ pub(super) fn reported(common: &Common, said: &[Finding]) -> Vec<Finding> {
         let next = format!("see `holdfast docs runbooks {}`", text(finding, "runbook"));
         Finding::warning(check, findings::sentence(finding), next)
     };
-    new.map(warning).collect()
+    new.map(warning).chain(redis_settings(&operator)).collect()
+}
+
+/// Returns the recommended settings that a shard lacks; nothing without Redis, or without an admin's token.
+fn redis_settings(operator: &Operator) -> Vec<Finding> {
+    let status = operator.get("/redis").unwrap_or_default();
+    let advice = items(&status, "advice").filter_map(|advice| advice.as_str()?.split_once(": "));
+    advice
+        .map(|(found, next)| Finding::warning("shards", found, next))
+        .collect()
 }
 
 /// `own_node` is the node that `doctor` has checked.
@@ -48,6 +64,9 @@ fn is_said(finding: &Value, own_node: &Value, said: &[Finding]) -> bool {
         "account_limit" => says("accounts", &format!("account {account} has ")),
         "throttled" => says("accounts", &format!("a second of account {account} ")),
         "webhook_failing" => finding["cause"] == "blocked" && says("webhooks", "blocked"),
+        "disk_full" | "disk_low" if let Some(shard) = subject["shard"].as_str() => {
+            says("ready", &format!("shard {shard} ")) || says("ready", "raise maxmemory")
+        }
         "disk_full" | "disk_low" => is_own && (says("ready", "refused") || says("ready", "disk is full")),
         "partition_unavailable" => says("partitions", "unavailable"),
         "slow_disk" => is_own && says("ready", "stalled"),

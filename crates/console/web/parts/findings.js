@@ -9,7 +9,7 @@ export const outlook = (queue) => flagged(queue.outlook.level ?? "soft", say(w.o
 
 /** @type {(finding: Api.Finding) => View} */
 const show = (finding) => {
-  const { code, level, limit, total, subject: { account, tenant = account, queue, topic, node, partition } } = finding;
+  const { code, level, limit, total, subject: { account, tenant = account, queue, topic, node, partition, shard } } = finding;
   const [label, to] = total > 1 && queue && code != "quarantine" ? [w.lookAtThem, link("", [], { sort: "outlook" })]
     : code == "quarantine" ? [w.lookAtThem, link("jobs", [], { state: "quarantined" })]
     : queue ? [code == "new_dead_letters" ? w.lookAtThem : w.openQueue, link("queues", [`${tenant}`, queue])]
@@ -18,8 +18,8 @@ const show = (finding) => {
   const sizes = limit == "bytes" || code == "memory_low" ? { used: bytes(finding.used), max: bytes(finding.max) } : {};
   const template = finding.resource ? w.shortResource : code == "certificate" && !finding.seconds_left ? w.badCertificate : w.findings[code];
   return html`<li class="finding"><span role="img" aria-label=${w.levels[level]}>${flagged(level, "")}</span>
-    <b>${partition == null ? queue ?? topic ?? node ?? tenant ?? w.tabs.server : `${w.partition} ${partition}`}</b>
-    <p>${say(template, { ...finding, ...sizes, seconds: finding.seconds_left, limit: limit && w.limits[limit] })} ${total > 1 ? say(w.andMore, { n: total - 1 }) : ""}</p>
+    <b>${partition == null ? queue ?? topic ?? node ?? shard ?? tenant ?? w.tabs.server : `${w.partition} ${partition}`}</b>
+    <p>${say(template, { ...finding, ...sizes, tenant, seconds: finding.seconds_left, limit: limit && w.limits[limit] })} ${total > 1 ? say(w.andMore, { n: total - 1 }) : ""}</p>
     <span class="faint">${say(w.since, finding)}</span><a class="act" href=${to}>${label}</a></li>`;
 };
 

@@ -1,0 +1,158 @@
+//! The findings that only a deployment over Redis can have.
+
+use std::collections::BTreeSet;
+
+use instances::{OrphanLog, SKEW_MILLIS_MAX, Shard};
+use queue_core::Tenants;
+use types::WallTime;
+
+use super::code::FindingCode;
+use super::finding::FindingLevel::{Critical, Warning};
+use super::finding::{Finding, FindingSubject, Numbers};
+use super::nodes::Node;
+use super::of_nodes::{Found, disk};
+
+/// Returns what is wrong with the shards that answer. One that does not shows as its partitions, or as `redis_down`.
+pub(crate) fn of_shards(shards: &[Shard], nodes: &[Node], now: WallTime) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for shard in shards.iter().filter(|shard| shard.is_up) {
+        let warning = |code, applies: bool| applies.then(|| ((code, Warning), Numbers::default()));
+        let found = [
+            memory(shard).or_else(|| memory_by_vitals(shard, shards, nodes)),
+            warning(FindingCode::NoMajority, shard.lacks_majority),
+            warning(FindingCode::NoWitnesses, shard.lacks_witnesses),
+            warning(FindingCode::ReplicasBelowMajority, shard.waits_for_too_few),
+            clock(shard.clock_ahead_millis),
+        ];
+        let subject = FindingSubject {
+            shard: Some(shard.address.clone()),
+            ..FindingSubject::default()
+        };
+        findings.extend(
+            found
+                .into_iter()
+                .flatten()
+                .map(|(kind, numbers)| Finding::new(kind, subject.clone(), now, numbers)),
+        );
+    }
+    findings
+}
+
+/// Returns what the instances report of their clocks, logs and partitions.
+pub(crate) fn of_instances(nodes: &[Node], tenants: &Tenants, now: WallTime) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for node in nodes {
+        let dropped = node.vitals.dropped.iter().map(|(file, count)| {
+            let numbers = Numbers {
+                count: Some(*count),
+                file: file.clone(),
+                ..Numbers::default()
+            };
+            ((FindingCode::EntriesDropped, Critical), numbers)
+        });
+        let found = dropped.chain(clock(node.vitals.clock_ahead_millis));
+        let subject = FindingSubject {
+            node: node.name.clone(),
+            ..FindingSubject::default()
+        };
+        findings.extend(found.map(|(kind, numbers)| Finding::new(kind, subject.clone(), now, numbers)));
+    }
+    for (partition, account) in BTreeSet::from_iter(nodes.iter().flat_map(|node| &node.vitals.second_copies))
+    {
+        let subject = FindingSubject {
+            account: Some(*account),
+            tenant: tenants.get(account).map(|managed| managed.name.to_string()),
+            partition: Some(*partition),
+            ..FindingSubject::default()
+        };
+        findings.push(Finding::new(
+            (FindingCode::SecondCopy, Warning),
+            subject,
+            now,
+            Numbers::default(),
+        ));
+    }
+    findings
+}
+
+/// Returns the finding for logs that belong to no partition, if there are any.
+pub(crate) fn of_orphans(logs: &[OrphanLog], now: WallTime) -> Option<Finding> {
+    let numbers = Numbers {
+        count: Some(logs.len() as u64),
+        tags: Some(logs.iter().map(|log| log.tag).collect()),
+        ..Numbers::default()
+    };
+    (!logs.is_empty()).then(|| {
+        Finding::new(
+            (FindingCode::OrphanLog, Warning),
+            FindingSubject::default(),
+            now,
+            numbers,
+        )
+    })
+}
+
+fn memory(shard: &Shard) -> Found {
+    let kind = match (shard.refuses_sends, shard.refuses_account) {
+        (true, _) => (FindingCode::DiskFull, Critical),
+        (false, true) => (FindingCode::DiskLow, Warning),
+        (false, false) => return None,
+    };
+    Some((
+        kind,
+        Numbers {
+            free_bytes: shard.available_bytes,
+            ..Numbers::default()
+        },
+    ))
+}
+
+/// Vitals add the pace, and speak for earlier versions. They describe an instance's fullest shard, which its free memory identifies.
+fn memory_by_vitals(shard: &Shard, shards: &[Shard], nodes: &[Node]) -> Found {
+    let is_meant = |node: &&Node| {
+        let gap = |shard: &&Shard| {
+            let both = shard.available_bytes.zip(node.vitals.disk_free_bytes);
+            both.map_or(u64::MAX, |(one, other)| one.abs_diff(other))
+        };
+        shards.iter().min_by_key(gap) == Some(shard)
+    };
+    nodes
+        .iter()
+        .filter(is_meant)
+        .filter_map(|node| disk(&node.vitals))
+        .min_by_key(|(kind, _)| *kind)
+}
+
+fn clock(ahead_millis: i64) -> Found {
+    let numbers = Numbers {
+        ahead_seconds: Some(ahead_millis.saturating_add(500).div_euclid(1_000)),
+        ..Numbers::default()
+    };
+    (ahead_millis.unsigned_abs() > SKEW_MILLIS_MAX).then_some(((FindingCode::ClockSkew, Warning), numbers))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn each_shard_is_named_once_for_its_memory() {
+        let shards: Vec<Shard> = from_value(json!([
+            { "address": "a", "is_up": true, "available_bytes": 900 },
+            { "address": "b", "is_up": true, "available_bytes": 10, "refuses_sends": true },
+            { "address": "c", "is_up": true, "available_bytes": 400 },
+        ]))
+        .unwrap();
+        let full = json!({ "disk_free_bytes": 11, "is_disk_short": true, "refuses_sends": true });
+        let filling = json!({ "disk_free_bytes": 410, "disk_seconds_left": 60 });
+        let nodes = [full.clone(), full, filling].map(|vitals| Node {
+            vitals: from_value(vitals).unwrap(),
+            ..Node::default()
+        });
+        let found = of_shards(&shards, &nodes, WallTime::default());
+        let found = Vec::from_iter(found.iter().map(|one| (one.code, &one.subject.shard)));
+        assert_eq!(json!(found), json!([["disk_full", "b"], ["disk_low", "c"]]));
+    }
+}
