@@ -7,13 +7,15 @@ use anyhow::Result;
 use harness::ZONES;
 
 use super::deployment::Deployment;
-use super::phases::{FAILOVERS, Run};
+use super::phases::{FAILOVERS, Run, stop_owner};
 use crate::clients::on_every_side;
 
 /// Longer than writes wait for a silent replica, and than the lease.
 const STALE: Duration = Duration::from_millis(1_500);
 /// How much longer a split lasts at most, in later rounds. That is beyond the timeouts of Cluster and Sentinel.
 const SPLIT_MILLIS_MAX: u64 = 8_000;
+/// How often instances are restarted at most, to bring an owner into the zone of its primary.
+const RESTARTS_MAX: usize = 8;
 
 /// The owner still reaches its primary and its lease, while the other side elects successors for both.
 pub(super) fn isolate_primary(run: &mut Run<'_>) -> Result<()> {
@@ -90,20 +92,18 @@ fn can_fail_over(deployment: &Deployment, zone: usize) -> bool {
 
 /// Returns a primary that can be voted out, and whose zone also has the owner of one of its busy partitions.
 ///
-/// Nobody can choose an owner, so this moves accounts and primaries. If that does not help, it returns any busy primary.
+/// Nobody can choose an owner, so this moves accounts and restarts instances. If that does not help, it returns any busy primary.
 fn primary_beside_owner(run: &mut Run<'_>) -> Result<usize> {
     let suits = |deployment: &Deployment, partition| {
         let zone = deployment.zone_of(deployment.primary(partition)?);
         Ok(deployment.owner(partition)? == zone && can_fail_over(deployment, zone))
     };
-    for attempt in 0..2 * ZONES {
+    for _ in 0..RESTARTS_MAX {
         if let Some((partition, _)) = run.occupy(suits)? {
             run.count("owners cut off with their primary", 1);
             return run.deployment.primary(partition);
         }
-        run.deployment
-            .redis
-            .fail_over(run.deployment.primary(attempt % ZONES)?)?;
+        stop_owner(run)?;
         run.deployment.settle()?;
     }
     let partition = run.busy_partition()?;
