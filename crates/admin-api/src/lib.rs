@@ -51,6 +51,7 @@ mod queues;
 mod readings;
 mod recent;
 mod refusals;
+mod restores;
 mod role;
 mod samples;
 mod secret_box;
