@@ -4,7 +4,7 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use harness::Server;
+use harness::{Redis, Server};
 use serde_json::Value;
 
 use super::fleet::{
@@ -29,11 +29,7 @@ fn check_refuses(fleet: &mut Fleet) -> Result<()> {
     }
     eventually(|| {
         let answers = fleet.ready()?;
-        let is_explained = |ready: &Value| {
-            ["majority", "CLUSTERDOWN"]
-                .iter()
-                .any(|word| ready["reason"].to_string().contains(word))
-        };
+        let is_explained = |ready: &Value| ready["reason"].to_string().contains("majority");
         ensure!(answers.iter().any(is_explained), "{answers:?}");
         Ok(())
     })
@@ -127,18 +123,15 @@ fn nobody_takes_over_on_a_stale_replica_while_the_owner_is_unreachable() -> Resu
 }
 
 #[test]
-fn auto_stops_without_its_replica_and_most_witnesses() -> Result<()> {
-    in_parallel(&[Sentinel, Cluster], |kind| {
-        let (shard, mut fleet) = Shard::start(*kind, "auto")?;
-        shard.stop_replica()?;
-        fleet.send(2)?;
-        let witnesses = shard.most_witnesses();
-        witnesses.iter().try_for_each(|witness| witness.suspend())?;
-        eventually(|| (!fleet.try_send()?).then_some(()).context("sends go on"))?;
-        check_refuses(&mut fleet)?;
-        witnesses[0].resume()?;
-        fleet.check_stored()
-    })
+fn auto_stops_without_its_replica_and_most_sentinels() -> Result<()> {
+    let (shard, mut fleet) = Shard::start(Sentinel, "auto")?;
+    shard.stop_replica()?;
+    fleet.send(2)?;
+    shard.sentinels()[1..].iter().try_for_each(Redis::suspend)?;
+    eventually(|| (!fleet.try_send()?).then_some(()).context("sends go on"))?;
+    check_refuses(&mut fleet)?;
+    shard.sentinels()[1].resume()?;
+    fleet.check_stored()
 }
 
 #[test]

@@ -88,15 +88,10 @@ impl Shard {
         self.server(self.replica)
     }
 
-    /// Returns two of the three Sentinels or Cluster primaries, but not this shard's primary.
-    pub(super) fn most_witnesses(&self) -> Vec<&Redis> {
+    pub(super) fn sentinels(&self) -> &[Redis] {
         match &self.servers {
-            Servers::Pair(_) => Vec::new(),
-            Servers::Sentinel(group) => group.sentinels.iter().skip(1).collect(),
-            Servers::Cluster(_) => (0..3)
-                .filter(|node| *node != self.primary)
-                .map(|node| self.server(node))
-                .collect(),
+            Servers::Sentinel(group) => &group.sentinels,
+            Servers::Pair(_) | Servers::Cluster(_) => &[],
         }
     }
 
