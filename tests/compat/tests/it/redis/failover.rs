@@ -145,7 +145,7 @@ fn instances_follow_their_slot_in_a_redis_cluster() -> Result<()> {
     set_slot(&source, "MIGRATING", &target)?;
     // With the log on one node and its head on the other, it must not look lost.
     migrate("{ssq:leader}:log:1")?;
-    fleet.wait_until_unready("wait until the hash slot has moved")?;
+    fleet.wait_until_unready("redis-cli --cluster fix")?;
     for key in list(&source.command(&["CLUSTER", "GETKEYSINSLOT", &slot, "100"])?) {
         migrate(key.as_str().context("no key")?)?;
     }

@@ -13,7 +13,7 @@ const RELEASED_ACL: &str =
     "--user holdfast on >secret ~ssq:* ~{ssq:* +@read +@write +@scripting +@connection +wait +info";
 /// That release asks of a Sentinel only the address of the primary.
 const HIDE_GROUP: &str =
-    "ACL SETUSER default -sentinel|sentinels -sentinel|replicas -sentinel|slaves -sentinel|master";
+    "ACL SETUSER default -sentinel|sentinels -sentinel|replicas -sentinel|myid -sentinel|master";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Rights {
