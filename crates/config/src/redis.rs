@@ -30,8 +30,10 @@ pub struct RedisOptions {
     pub maxmemory_bytes: Option<u64>,
     /// What all keys begin with.
     pub prefix: String,
-    /// How many replicas must have a change; `None` for one while one answers.
+    /// How many replicas must have a change; `None` for all that answer.
     pub replicas: Option<u32>,
+    /// Whether those that answer must make a majority with their primary.
+    pub requires_majority: bool,
     /// How many instances follow each further partition beside its owner.
     pub standbys: usize,
     /// Whether `/ready` is 200 on the owner alone.
@@ -118,9 +120,12 @@ pub(crate) fn check(
         prefix: raw.parse(&table::PREFIX, |text| is_prefix(text).then(|| text.to_owned()))?,
         replicas: raw.parse(&table::REPLICAS, |text| {
             match &*text.trim().to_ascii_lowercase() {
-                "auto" => Some(None),
+                "auto" | "majority" => Some(None),
                 number => number.parse::<u8>().ok().map(|count| Some(count.into())),
             }
+        })?,
+        requires_majority: raw.parse(&table::REPLICAS, |text| {
+            Some(text.trim().eq_ignore_ascii_case("majority"))
         })?,
         standbys: raw.number(&table::STANDBYS)?,
         is_only_owner_ready,

@@ -8,6 +8,7 @@
 
 mod agreement;
 mod date;
+mod departure;
 mod handover;
 mod instance;
 mod lifecycle;
@@ -30,6 +31,7 @@ mod serving;
 mod shard;
 mod shards;
 mod status;
+mod vouching;
 mod watch;
 
 pub use date::SKEW_MILLIS_MAX;

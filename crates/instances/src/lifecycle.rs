@@ -70,6 +70,8 @@ impl Instance {
             .settings
             .runtime
             .spawn(Watch::new(self.clone(), broker.clone()).run());
+        self.0.settings.runtime.spawn(self.clone().keep_exchanging());
+        self.0.settings.runtime.spawn(self.clone().keep_archiving());
         self.0.settings.runtime.spawn(self.clone().keep_observing());
         self.0
             .settings
@@ -106,6 +108,7 @@ impl Instance {
     /// Ends the links, after the journals have ended.
     pub async fn shutdown(&self) {
         self.seats().iter().for_each(|seat| seat.note());
+        self.depart().await;
         self.close_links().await;
     }
 }

@@ -20,13 +20,19 @@ pub(crate) const RELAY_DATA: u16 = 517;
 pub(crate) const RELAY_CONTROL: u16 = 518;
 /// The lease is about to be released for the instance that is asked.
 pub(crate) const INVITE: u16 = 519;
+/// The vouchers of an instance, answered with those of the other.
+pub(crate) const VOUCHERS: u16 = 520;
+/// Records that Redis may lack, from an instance that stops.
+pub(crate) const RECORDS: u16 = 521;
+/// Asks for an instance's clock, and for what it sees of the shards.
+pub(crate) const OBSERVE: u16 = 530;
 
 pub(crate) fn request(partition: PartitionId, kind: u16, body: &[u8]) -> Request {
     Request {
         arrival: None,
         kind,
         body: [&partition.0.to_le_bytes(), body].concat().into(),
-        has_priority: !matches!(kind, FORWARD | RELAY_DATA | RELAY_CONTROL),
+        has_priority: !matches!(kind, FORWARD | RELAY_DATA | RELAY_CONTROL | RECORDS),
     }
 }
 

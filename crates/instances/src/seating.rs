@@ -147,6 +147,7 @@ impl Instance {
                 partition,
             }),
             partition,
+            deployment: self.log().status().marker.map(|first| first.log),
             instance: Some(self.id()),
             disk,
             marker,

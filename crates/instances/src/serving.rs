@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use broker::{Asker, OsRandom};
 use bytes::Bytes;
-use journal_redis::{Identity, Peers, Registration};
+use journal_redis::{Excerpt, Identity, Peers, Registration};
 use link::{
     ClusterId, Handler, HandlerError, Links, NoObserver, NodeId, Outside, Peer, PieceSender, Secret,
     Security, Tcp,
@@ -16,7 +16,10 @@ use tracing::info;
 use types::{LogIndex, PartitionId};
 
 use crate::instance::{Inner, Instance};
-use crate::messages::{self, CATCH_UP, FORWARD, INVITE, LOOK, RELAY_CONTROL, RELAY_DATA, REPORT, VITALS};
+use crate::messages::{
+    self, CATCH_UP, FORWARD, INVITE, LOOK, OBSERVE, RECORDS, RELAY_CONTROL, RELAY_DATA, REPORT, VITALS,
+    VOUCHERS,
+};
 use crate::others::{ASK_TIMEOUT, lock};
 use crate::relay_handler::RelayHandler;
 use crate::report::Report;
@@ -54,8 +57,10 @@ impl Peers for LogPeers {
     }
 
     fn registered(&self, others: Vec<Registration>) {
-        self.instance()
-            .inspect(|instance| instance.0.others.registered(others));
+        if let Some(instance) = self.instance() {
+            instance.0.others.registered(others);
+            instance.learn_date();
+        }
     }
 
     fn furthest(&self) -> Option<(LogIndex, u64, String)> {
@@ -69,6 +74,12 @@ impl Peers for LogPeers {
             .into_iter()
             .map(|(other, report)| (report.index, report.chain, other.name))
             .max()
+    }
+
+    fn exchange_vouchers(&self) {
+        if let Some(instance) = self.instance() {
+            instance.0.settings.runtime.block_on(instance.exchange_vouchers());
+        }
     }
 
     fn announce(&self) {
@@ -114,6 +125,14 @@ impl Handler for Serving {
                 let answer = instance.relay_handler(kind)?.call(from, body);
                 Ok(answer.await)
             }
+            VOUCHERS => Ok(instance.answer_vouchers(&body)),
+            RECORDS => {
+                instance
+                    .log_of(partition)
+                    .ok_or(HandlerError::Busy)?
+                    .offer(Excerpt::decode(body));
+                Ok(Bytes::new())
+            }
             // Boxed, so that the task of each forwarded request stays short.
             _ => Box::pin(instance.answer(&peer, kind, partition)).await,
         }
@@ -155,6 +174,7 @@ impl Instance {
                 ));
             }
             VITALS => return Ok(lock(&self.0.vitals).clone()),
+            OBSERVE => return Ok(self.observation()),
             LOOK => {
                 if let Some(seat) = seat {
                     seat.log.look_now();

@@ -62,7 +62,7 @@ impl Watch {
     pub(crate) async fn run(mut self) {
         loop {
             self.instance.survey(None).await;
-            let (partitions, others) = (self.broker.placement().count(), self.instance.0.others.all());
+            let (partitions, others) = (self.broker.placement().next_id().0, self.instance.0.others.all());
             for seat in self.instance.seats() {
                 self.judge(&seat, &others);
                 self.tend(&seat, &others);
@@ -70,7 +70,7 @@ impl Watch {
             self.find_cut_off();
             self.age_keys();
             if partitions > 1 || self.instance.seats().len() > 1 {
-                self.follow_plan(&others, partitions as u32);
+                self.follow_plan(&others, partitions);
                 self.count_neighbours();
             }
             sleep_until(Instant::now() + SURVEY_EVERY).await;
@@ -123,7 +123,12 @@ impl Watch {
         if status.marker.is_some_and(|marker| seat.is_note_due(marker)) {
             block_in_place(|| seat.note());
         }
+        // Where Redis has replicas, the missing entries may only be on the other side of a split.
         if self.instance.0.settings.is_dev
+            && status
+                .server
+                .as_ref()
+                .is_some_and(|server| server.promotable == 0)
             && matches!(status.problem, Some(Problem::Lost(_)))
             && let Err(error) = block_in_place(|| self.instance.accept_loss_of(seat.partition))
         {

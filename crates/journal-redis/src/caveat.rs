@@ -25,6 +25,14 @@ pub enum Caveat {
     NoWait,
     /// It refuses `COPY` or `RENAME`.
     NoCopy,
+    /// It has replicas, and no majority of Sentinels or primaries can be asked whether it has been replaced.
+    NoWitnesses,
+    /// Writes are acknowledged although fewer than a majority of its copies answer.
+    NoMajority,
+    /// `redis.replicas` is a number that makes no majority of its copies.
+    ReplicasBelowMajority,
+    /// The hash slot of the log is being migrated.
+    SlotMigrating,
     /// It is in a Redis Cluster with `cluster-require-full-coverage yes`.
     FullCoverage,
     /// Its `proto-max-bulk-len` is below the default.
@@ -75,6 +83,18 @@ impl Caveat {
             }
             Self::ShortReplies => {
                 "Redis may disconnect an instance that reads the log: set client-output-buffer-limit to normal 0 0 0"
+            }
+            Self::NoWitnesses => {
+                "a network split cannot be told from a replica that is down: set redis.replicas to majority, or use Sentinel or a Redis Cluster with the ACL in `holdfast docs redis`"
+            }
+            Self::NoMajority => {
+                "writes are acknowledged without a majority of the copies: start the missing replicas, or remove them with SENTINEL RESET or CLUSTER FORGET"
+            }
+            Self::ReplicasBelowMajority => {
+                "redis.replicas is too low for a majority of the copies, so a network split can lose writes: set it to auto or majority"
+            }
+            Self::SlotMigrating => {
+                "the hash slot of a partition is being migrated, which delays its cleanup: if no reshard is running, run `redis-cli --cluster fix`"
             }
             Self::NoCopy => {
                 "Redis refuses COPY or RENAME, so finished segments can take up to twice the memory: allow both commands"

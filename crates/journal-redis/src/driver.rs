@@ -72,7 +72,12 @@ impl RedisJournal {
 
     /// Gives a record to the session, and returns where its payload will lie.
     fn queue(&self, state: &mut State, kind: (Kind, Term), payload: &[u8], ticket: Option<Ticket>) -> Place {
-        let record = Record::new(state.tip(), kind, payload, self.shared.segment_bytes(state));
+        let segment_bytes = if state.keeps_segment {
+            u32::MAX
+        } else {
+            self.shared.segment_bytes(state)
+        };
+        let record = Record::new(state.tip(), kind, payload, segment_bytes);
         let place = record.payload_place();
         state.counters.bytes_written += record.bytes.len() as u64;
         let proposal = ticket.map(|ticket| (ticket, self.shared.now() + self.shared.options.timeout));
@@ -217,7 +222,7 @@ impl Journal for RedisJournal {
 
     fn snapshot_after_bytes(&self) -> Option<u64> {
         let state = self.shared.lock();
-        self.fence(&state)?;
+        self.fence(&state).filter(|_| !state.keeps_segment)?;
         let space = state.status.server.as_ref().and_then(|server| server.space);
         let least = 2 * u64::from(self.shared.segment_bytes(&state));
         Some(space.map_or(u64::MAX, |space| least.max(space.available / 8 / state.sharers())))

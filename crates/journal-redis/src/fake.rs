@@ -13,7 +13,10 @@ use crate::key::Key;
 use crate::options::Machine;
 use crate::record::{End, TRAILER_BYTES};
 use crate::server::Server;
-use crate::store::{Append, Connect, Fence, Head, Holder, Identity, REPLICA_WAIT, Store, StoreError};
+use crate::store::{
+    Append, Connect, Fence, Group, Head, Holder, Identity, LogName, REPLICA_WAIT, Store, StoreError,
+};
+use crate::term_starts::TermStarts;
 
 /// Everything that a server stores. A clone is a replica or a backup.
 #[derive(Debug, Clone, Default)]
@@ -77,12 +80,25 @@ pub struct Servers {
 /// Decides the fate of a call, by its name. It may also block, or change the servers.
 pub type Network = Arc<dyn Fn(&'static str) -> Fate + Send + Sync>;
 
+/// The replicas and witnesses of a primary, for a simulation that has several servers. It replaces [`Servers::replica`].
+pub trait Surroundings: Send + Sync {
+    /// Returns how many replicas the primary lists as answering.
+    fn replicas(&self) -> u32;
+    /// Does [`Store::wait`].
+    fn wait(&self, replicas: u32, within: Duration) -> u32;
+    /// Does [`Store::group`].
+    fn group(&self) -> Group;
+    /// Does [`Store::is_confirmed`].
+    fn is_confirmed(&self) -> bool;
+}
+
 /// The way to a Redis in memory, and a connection to it.
 #[derive(Clone)]
 pub struct FakeRedis {
     servers: Arc<Mutex<Servers>>,
     machine: Arc<dyn Machine>,
     network: Network,
+    surroundings: Option<Arc<dyn Surroundings>>,
     restarts: u64,
 }
 
@@ -99,6 +115,7 @@ impl FakeRedis {
             servers: Arc::default(),
             machine,
             network: Arc::new(|_| Fate::Answered),
+            surroundings: None,
             restarts: 0,
         }
     }
@@ -110,6 +127,22 @@ impl FakeRedis {
             network,
             ..self.clone()
         }
+    }
+
+    /// Returns a way to the same primary, among other servers.
+    #[must_use]
+    pub fn among(&self, surroundings: Arc<dyn Surroundings>) -> Self {
+        Self {
+            surroundings: Some(surroundings),
+            ..self.clone()
+        }
+    }
+
+    /// Returns how many replicas have a write, of which `own` are among [`Servers`].
+    fn acknowledged(&self, own: u32, wanted: u32, within: Duration) -> u32 {
+        self.surroundings
+            .as_ref()
+            .map_or(own, |others| others.wait(wanted, within))
     }
 
     /// Returns the servers, to look at them or to harm them.
@@ -196,10 +229,11 @@ impl Connect for FakeRedis {
 
 impl Store for FakeRedis {
     fn server(&mut self) -> Result<Server, StoreError> {
+        let others = self.surroundings.as_ref().map(|others| others.replicas());
         self.call("server", |servers| {
             let used = servers.primary.strings.values().map(|bytes| bytes.len() as u64);
             Ok(Server {
-                replicas: servers.replica.is_some().into(),
+                replicas: others.unwrap_or(servers.replica.is_some().into()),
                 promotable: servers.replica.is_some().into(),
                 replica_lag_bytes: servers.replica_lag_bytes,
                 copy_buffer_bytes: servers.copy_buffer_bytes,
@@ -210,6 +244,19 @@ impl Store for FakeRedis {
                 ..Server::plain("7.0.0", [127, 0, 0, 1].into())
             })
         })
+    }
+
+    fn group(&self) -> Group {
+        self.surroundings
+            .as_ref()
+            .map(|others| others.group())
+            .unwrap_or_default()
+    }
+
+    fn is_confirmed(&mut self, _: Duration) -> bool {
+        self.surroundings
+            .as_ref()
+            .is_some_and(|others| others.is_confirmed())
     }
 
     fn look(&mut self) -> Result<Option<Head>, StoreError> {
@@ -232,6 +279,8 @@ impl Store for FakeRedis {
                 floor,
                 end: End::of(Place { segment, offset: 0 }, &[]),
                 manifest: Vec::new(),
+                replicas: 0,
+                starts: TermStarts::default(),
             });
             if head.identity.log == identity.log {
                 head.floor = head.floor.max(floor);
@@ -249,6 +298,20 @@ impl Store for FakeRedis {
             (head.fence, head.holder, head.lease) = (fence, Some(holder.clone()), Some(holder.name.clone()));
             servers.primary.lease_until = self.machine.now() + ttl;
             Ok(())
+        })
+    }
+
+    fn label(
+        &mut self,
+        fence: Fence,
+        _: LogName,
+        replicas: u32,
+        starts: &TermStarts,
+    ) -> Result<(), StoreError> {
+        self.call("label", |servers| {
+            servers
+                .fenced(fence)
+                .map(|head| (head.replicas, head.starts) = (replicas, starts.clone()))
         })
     }
 
@@ -286,6 +349,7 @@ impl Store for FakeRedis {
             segment.extend_from_slice(append.bytes);
             Ok(servers.wait(replicas))
         });
+        let appended = appended.map(|own| self.acknowledged(own, replicas, REPLICA_WAIT));
         let counts = self.servers().bug == Some(Bug::CountedWhenSent);
         appended.or_else(|error| if counts { Ok(replicas) } else { Err(error) })
     }
@@ -300,6 +364,7 @@ impl Store for FakeRedis {
             1.. if within < REPLICA_WAIT => Ok(0),
             _ => Ok(servers.wait(replicas)),
         })
+        .map(|own| self.acknowledged(own, replicas, within))
     }
 
     fn read(&mut self, key: Key, ranges: &[Range<u32>]) -> Result<Vec<Vec<u8>>, StoreError> {

@@ -30,8 +30,8 @@ pub(crate) struct Garbage {
 
 impl Garbage {
     /// Returns how many bytes an instance could remove if it became the owner. It must not begin its term by refusing sends for them.
-    pub(crate) fn measure(store: &mut dyn Store) -> Result<u64, StoreError> {
-        let Some(manifest) = store.look()?.and_then(|head| Manifest::decode(&head.manifest)) else {
+    pub(crate) fn measure(store: &mut dyn Store, head: Option<Head>) -> Result<u64, StoreError> {
+        let Some(manifest) = head.and_then(|head| Manifest::decode(&head.manifest)) else {
             return Ok(0);
         };
         let mut unneeded = store.keys()?;

@@ -10,8 +10,9 @@ use tracing::warn;
 use types::LogIndex;
 
 use crate::driver::RedisJournal;
+use crate::excerpt::Excerpt;
 use crate::options::Options;
-use crate::session::{AcceptError, ReadSegment, Salvaged, Session};
+use crate::session::{AcceptError, DEPOSIT_FILE, ReadSegment, Salvaged, Session};
 use crate::shared::{Candidacy, Handover, Neighbours, Problem, Shared, State, Status};
 
 /// A log in Redis, as one instance sees it. Clones are the same instance.
@@ -141,6 +142,43 @@ impl RedisLog {
             .after_entry(index)
             .filter(|_| state.loaded.is_none() && !state.must_load)?;
         Some(cursor.end.chain)
+    }
+
+    /// Returns the records after an entry, as far as they are in memory.
+    pub fn records_since(&self, index: LogIndex) -> Vec<Excerpt> {
+        let tail = self.shared.lock().tail.clone();
+        Excerpt::of(tail.since(index))
+    }
+
+    /// Whether Redis had all records of this instance when it was last reached.
+    pub fn was_stored(&self) -> bool {
+        self.shared.lock().is_stored
+    }
+
+    /// Returns the records in memory that Redis may lack when it comes back.
+    pub fn unsettled(&self) -> Vec<Excerpt> {
+        let state = self.shared.lock();
+        let (tail, settled) = (state.tail.clone(), state.settled);
+        drop(state);
+        Excerpt::of(tail.after(settled))
+    }
+
+    /// Leaves records in the data directory for the next start. Returns false if messages may not be kept there.
+    pub fn deposit(&self, excerpts: &[Excerpt]) -> io::Result<bool> {
+        let Some(disk) = self.shared.disk_for_records() else {
+            return Ok(false);
+        };
+        // An earlier deposit may have records that this start has not needed yet.
+        let mut all = Excerpt::load(disk, DEPOSIT_FILE)?;
+        all.retain(|earlier| !excerpts.contains(earlier));
+        all.extend_from_slice(excerpts);
+        Excerpt::save(all.into_iter(), disk, DEPOSIT_FILE).map(|()| true)
+    }
+
+    /// Takes records from an instance that stops. Those that do not continue this log are ignored.
+    pub fn offer(&self, excerpts: Vec<Excerpt>) {
+        self.shared.lock().offered.extend(excerpts);
+        self.shared.nudge();
     }
 
     /// Looks at the log now, rather than at the next interval.

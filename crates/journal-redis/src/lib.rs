@@ -8,11 +8,15 @@
 
 #![forbid(unsafe_code)]
 
+mod address;
+mod archive;
 mod caveat;
 mod commands;
 mod connector;
 mod deference;
+mod dialer;
 mod driver;
+mod excerpt;
 pub mod fake;
 mod garbage;
 mod handle;
@@ -22,6 +26,7 @@ mod marker;
 mod options;
 mod password;
 mod promise;
+mod quorum;
 mod reader;
 mod record;
 mod redis;
@@ -31,21 +36,30 @@ mod report;
 mod resp;
 mod restore;
 mod ring;
+mod route;
+mod scripts;
 mod segment;
 mod server;
 mod session;
 mod shared;
+mod siblings;
 mod snapshot;
 mod spill;
 mod store;
 mod survey;
 mod tags;
 mod tail;
+mod term_starts;
+mod topology;
+mod voucher;
 mod writer;
 
+pub use archive::Archive;
 pub use caveat::Caveat;
-pub use connector::{Connector, Endpoint};
+pub use connector::Connector;
+pub use dialer::Endpoint;
 pub use driver::RedisJournal;
+pub use excerpt::Excerpt;
 pub use handle::RedisLog;
 pub use key::Key;
 pub use marker::Marker;
@@ -58,4 +72,9 @@ pub use restore::{Restore, RestoredPartition};
 pub use server::{Persistence, Server};
 pub use session::{AcceptError, ReadSegment, Salvaged};
 pub use shared::{Neighbours, Problem, Status};
-pub use store::{Append, Connect, Fence, Head, Holder, Identity, Store, StoreError};
+pub use siblings::Sibling;
+pub use store::{
+    Append, Connect, Fence, Group, Head, Holder, Identity, LogName, Store, StoreError, Witnesses,
+};
+pub use term_starts::TermStarts;
+pub use voucher::Vouchers;

@@ -12,6 +12,7 @@ use types::{LogIndex, PartitionId};
 use crate::marker::Marker;
 use crate::registry::Registration;
 use crate::store::{Connect, Identity};
+use crate::voucher::Vouchers;
 
 /// The settings of one instance.
 #[derive(Debug, Clone)]
@@ -24,6 +25,10 @@ pub struct Options {
     pub peers: Arc<dyn Peers>,
     /// The partition whose log it is. Instances register only in the first.
     pub partition: PartitionId,
+    /// The id of the first partition's log, if this is another.
+    pub deployment: Option<u128>,
+    /// What the instance knows of the progress of all logs.
+    pub vouchers: Vouchers,
     /// The id of the instance, if it has one from another log.
     pub instance: Option<u64>,
     /// The value of the lease while this instance holds it, without spaces.
@@ -58,6 +63,8 @@ impl Options {
             machine: Arc::new(OsMachine),
             peers: Arc::new(Alone),
             partition: PartitionId::FIRST,
+            deployment: None,
+            vouchers: Vouchers::default(),
             instance: None,
             name: name.to_owned(),
             level: 0,
@@ -77,8 +84,10 @@ impl Options {
 /// How many replicas must have an entry before it counts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Replicas {
-    /// One, while one answers.
+    /// All that answer. If some do not, the witnesses of the primary must confirm it.
     Auto,
+    /// The same, but never fewer than make a majority with the primary.
+    Majority,
     /// So many; with fewer, nothing is committed.
     Exactly(u32),
 }
@@ -140,6 +149,9 @@ pub trait Peers: Debug + Send + Sync {
     fn furthest(&self) -> Option<(LogIndex, u64, String)> {
         None
     }
+
+    /// Exchanges [`Options::vouchers`] with the others, and waits for their answers.
+    fn exchange_vouchers(&self) {}
 
     /// Tells the others that this instance has taken or released the lease.
     fn announce(&self) {}

@@ -10,6 +10,7 @@ impl Server {
     pub fn promise(&self, waits_for: u32) -> String {
         let losses = [
             self.loss_in_failover(waits_for),
+            self.loss_in_split(waits_for),
             self.loss_in_power_cut(),
             self.loss_in_restart(waits_for),
             self.loss_by_eviction(),
@@ -42,7 +43,7 @@ impl Server {
             Persistence::EverySecond => 2,
             Persistence::Always => 1 - is_alone,
         };
-        let is_unguarded = self.has(Caveat::NoWitnesses) || self.has(Caveat::ReplicasBelowMajority);
+        let is_unguarded = self.loss_in_split(waits_for).is_some();
         let by_split = 2 * u8::from(is_unguarded) + u8::from(self.has(Caveat::NoMajority));
         let by_failover = self.loss_in_failover(waits_for).map_or(0, |_| 1 + is_alone);
         [by_eviction, by_restart, by_split, by_failover]
@@ -75,16 +76,22 @@ impl Server {
     fn loss_in_failover(&self, waits_for: u32) -> Option<&'static str> {
         match (self.has(Caveat::ReplicasUnknown), waits_for) {
             (true, 0) => Some(
-                "Redis does not list its replicas: a failover while all instances die may lose what the promoted replica lacks",
+                "Redis does not list its replicas: a failover while the owner is dead or unreachable may lose what the promoted replica lacks",
             ),
             (false, _) if self.promotable <= waits_for => None,
-            (false, 0) => {
-                Some("a failover of Redis while all instances die can lose what the promoted replica lacks")
-            }
+            (false, 0) => Some(
+                "a failover of Redis while the owner is dead or unreachable can lose what the promoted replica lacks",
+            ),
             (_, _) => Some(
-                "writes can be lost if all instances die and a replica is promoted that has not answered",
+                "writes can be lost if the owner is dead or unreachable and a replica is promoted that has not answered",
             ),
         }
+    }
+
+    fn loss_in_split(&self, waits_for: u32) -> Option<&'static str> {
+        let is_blind = waits_for == 0 && (self.has(Caveat::NoWait) || self.has(Caveat::ReplicasUnknown));
+        (is_blind || self.has(Caveat::NoWitnesses) || self.has(Caveat::ReplicasBelowMajority))
+            .then_some("if the owner is cut off with a primary that is replaced, what it acknowledges meanwhile can be lost")
     }
 
     fn loss_in_power_cut(&self) -> Option<&'static str> {

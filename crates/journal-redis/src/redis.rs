@@ -2,8 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use journal::Place;
@@ -13,11 +11,17 @@ use crate::caveat::Caveat;
 use crate::key::{Key, Names};
 use crate::options::{Machine, OsMachine};
 use crate::record::End;
-use crate::refusal::{refusal, unreachable};
-use crate::resp::{Command, Connection, Reply};
+use crate::refusal::refusal;
+use crate::resp::{Command, Reply};
+use crate::route::Route;
+use crate::scripts::{
+    APPEND, BEGIN_SEGMENT, CHECK_PIECES, DEMAND, ERASE, LABEL, LOOK, PUBLISH, PUT, REGISTER, RELEASE, REMOVE,
+    RENEW, TAKE,
+};
 use crate::server::Server;
-use crate::store::{Append, Fence, Head, Holder, Identity, REPLICA_WAIT, Store, StoreError};
+use crate::store::{Append, Fence, Group, Head, Holder, Identity, LogName, REPLICA_WAIT, Store, StoreError};
 use crate::survey::Survey;
+use crate::term_starts::TermStarts;
 
 /// The version of everything in `docs/formats/redis.md`.
 const FORMAT: &str = "1";
@@ -26,238 +30,36 @@ const ITEMS_MAX: usize = 1_000;
 /// How often a look is repeated because the log has moved on to another segment.
 const LOOKS_MAX: usize = 64;
 
-/// A script that writes. Without the flag, a full Redis would refuse deletes of messages too.
-macro_rules! writing {
-    ($($part:expr),*) => { concat!("#!lua flags=allow-oom\n", $($part),*) };
-}
-
-/// A script of the owner. `KEYS[1]` is the head, and `ARGV[1]` the fence.
-macro_rules! fenced {
-    ($body:literal) => {
-        writing!(
-            "local term, last, holder = unpack(redis.call('HMGET', KEYS[1], 'term', 'last', 'holder'))
-if term ~= ARGV[1] then return redis.error_reply('FENCED term') end",
-            $body
-        )
-    };
-}
-
-/// A script may use only the keys that it is given. If the newest segment is not the expected one, it returns only its number.
-const LOOK: &str = "#!lua flags=no-writes
-local head = redis.call('HMGET', KEYS[1], 'format', 'log', 'term', 'instance', 'holder', 'address', 'since', 'beat', 'floor', 'last')
-if not head[1] then return {} end
-if head[10] ~= ARGV[1] then return {head[10]} end
-return {head, redis.call('HGET', KEYS[1], 'link_secret'), redis.call('GET', KEYS[2]), redis.call('GET', KEYS[3]),
-  redis.call('STRLEN', KEYS[4]), redis.call('GETRANGE', KEYS[4], -16, -1)}";
-
-const DEMAND: &str = writing!(
-    "if redis.call('EXISTS', KEYS[1]) == 0 then
-  local last = redis.call('EXISTS', KEYS[2]) == 1 and ARGV[3] or 1
-  redis.call('HSET', KEYS[1], 'format', ARGV[5], 'log', ARGV[1], 'link_secret', ARGV[2], 'last', last,
-    'term', '0-0000000000000000', 'beat', 0, 'floor', 0)
-end
-local log, floor = unpack(redis.call('HMGET', KEYS[1], 'log', 'floor'))
-if log == ARGV[1] and tonumber(floor) < tonumber(ARGV[4]) then redis.call('HSET', KEYS[1], 'floor', ARGV[4]) end"
-);
-
-const TAKE: &str = fenced!(
-    "
-local log, beat, floor = unpack(redis.call('HMGET', KEYS[1], 'log', 'beat', 'floor'))
-if log ~= ARGV[2] or beat ~= ARGV[3] or floor ~= ARGV[4] then return redis.error_reply('FENCED head') end
-local lease = redis.call('GET', KEYS[2])
-if lease and lease ~= holder and lease ~= ARGV[7] then return redis.error_reply('FENCED lease') end
-redis.call('HSET', KEYS[1], 'term', ARGV[5], 'instance', ARGV[6], 'holder', ARGV[7], 'address', ARGV[8], 'since', ARGV[9])
-redis.call('SET', KEYS[2], ARGV[7], 'PX', ARGV[10])"
-);
-
-const RENEW: &str = fenced!(
-    "
-local lease = redis.call('GET', KEYS[2])
-if not holder or (lease and lease ~= holder) then return redis.error_reply('FENCED lease') end
-if last ~= ARGV[2] or redis.call('STRLEN', KEYS[3]) ~= tonumber(ARGV[3]) then return redis.error_reply('LENGTH log') end
-redis.call('SET', KEYS[2], holder, 'PX', ARGV[4])
-redis.call('HINCRBY', KEYS[1], 'beat', 1)
-redis.call('HSET', KEYS[1], 'floor', 0)"
-);
-
-const RELEASE: &str = fenced!(
-    "
-if redis.call('GET', KEYS[2]) == holder then redis.call('DEL', KEYS[2]) end
-redis.call('HDEL', KEYS[1], 'instance', 'holder', 'address', 'since')"
-);
-
-const APPEND: &str = fenced!(
-    "
-if last ~= ARGV[2] or redis.call('STRLEN', KEYS[2]) ~= tonumber(ARGV[3]) then return redis.error_reply('LENGTH log') end
-redis.call('APPEND', KEYS[2], ARGV[4])"
-);
-
-/// Checks the length of the segment before: that the new one is empty would not show a loss.
-///
-/// It then replaces that segment with a copy, which has no spare capacity. What `APPEND` allocates depends on the lengths of the writes, so a
-/// log that was written again could take a sixth more memory than before.
-const BEGIN_SEGMENT: &str = fenced!(
-    "
-if last ~= ARGV[2] or redis.call('STRLEN', KEYS[2]) ~= tonumber(ARGV[3]) then return redis.error_reply('LENGTH log') end
-redis.call('SADD', KEYS[4], 'log:' .. ARGV[5])
-redis.call('SET', KEYS[3], ARGV[4])
-redis.call('HSET', KEYS[1], 'last', ARGV[5])
-if redis.pcall('COPY', KEYS[2], KEYS[5], 'REPLACE') == 1 and redis.pcall('RENAME', KEYS[5], KEYS[2]).err then
-  redis.call('DEL', KEYS[5])
-end"
-);
-
-const PUT: &str = fenced!(
-    "
-redis.call('SADD', KEYS[3], ARGV[2])
-redis.call('SET', KEYS[2], ARGV[3])"
-);
-
-const CHECK_PIECES: &str = fenced!(
-    "
-for i = 2, #KEYS do
-  if redis.call('EXISTS', KEYS[i]) == 0 then return redis.error_reply('LENGTH snapshot') end
-end"
-);
-
-const PUBLISH: &str = fenced!(
-    "
-if redis.call('STRLEN', KEYS[3]) < tonumber(ARGV[3]) then return redis.error_reply('LENGTH log') end
-for i = 4, #KEYS do
-  if redis.call('EXISTS', KEYS[i]) == 0 then return redis.error_reply('LENGTH snapshot') end
-end
-redis.call('SET', KEYS[2], ARGV[4])
-if tonumber(last) < tonumber(ARGV[2]) then redis.call('HSET', KEYS[1], 'last', ARGV[2]) end"
-);
-
-const REMOVE: &str = fenced!(
-    "
-if (redis.call('GET', KEYS[2]) or '') ~= ARGV[2] then return end
-for i = 4, #KEYS do
-  redis.call('DEL', KEYS[i])
-  redis.call('SREM', KEYS[3], ARGV[i - 1])
-end"
-);
-
-const ERASE: &str = fenced!(
-    "
-for i = 1, #KEYS do redis.call('DEL', KEYS[i]) end"
-);
-
-const REGISTER: &str = writing!(
-    "for i = 1, #ARGV, 2 do
-  if ARGV[i + 1] == '' then redis.call('HDEL', KEYS[1], ARGV[i]) else redis.call('HSET', KEYS[1], ARGV[i], ARGV[i + 1]) end
-end
-return redis.call('HGETALL', KEYS[1])"
-);
-
-/// What learns of failovers.
-pub(crate) trait FailoverWatch: Send + Sync {
-    /// Asks for the primary now, and counts a failover if it is another.
-    fn refresh(&self);
-}
-
 #[derive(Debug)]
 pub(crate) struct Redis {
-    connection: Connection,
-    address: String,
-    names: Names,
-    /// Counts the failovers that Sentinel reports, and how many there were when this connection was opened.
-    failovers: (Arc<AtomicU64>, u64),
-    watch: Weak<dyn FailoverWatch>,
+    pub(crate) route: Route,
+    pub(crate) names: Names,
     survey: Survey,
     /// The segment in which the log ended at the last look or append.
     newest: u32,
     /// The lengths of keys, for a server that does not show how much memory it uses.
     known_lengths: BTreeMap<Key, u32>,
-    /// How many commands were sent whose replies are not read yet.
-    unanswered: usize,
 }
 
 impl Redis {
-    pub(crate) fn new(
-        connection: Connection,
-        address: &str,
-        names: Names,
-        survey: Survey,
-        failovers: &Arc<AtomicU64>,
-        watch: Weak<dyn FailoverWatch>,
-    ) -> Self {
+    pub(crate) fn new(route: Route, names: Names, survey: Survey) -> Self {
         Self {
-            connection,
-            address: address.to_owned(),
+            route,
             names,
-            failovers: (failovers.clone(), failovers.load(Ordering::Relaxed)),
-            watch,
             survey,
             newest: 1,
             known_lengths: BTreeMap::new(),
-            unanswered: 0,
         }
     }
 
     /// Whether shared-sqs has stored queues here. A server that refuses the question has none to show.
     pub(crate) fn has_old_keys(&mut self) -> Result<bool, StoreError> {
         let exists = Command::new("EXISTS").text(format!("{}:queues", self.names.prefix));
-        Ok(self.try_call(exists)?.into_text() == "1")
-    }
-
-    pub(crate) fn address(&self) -> &str {
-        &self.address
-    }
-
-    /// Asks whether keys exist. A node of a Redis Cluster answers with a redirect for those of other nodes.
-    pub(crate) fn touch(&mut self, keys: &[String]) -> Result<Vec<Reply>, StoreError> {
-        self.send(&Vec::from_iter(
-            keys.iter().map(|key| Command::new("EXISTS").text(key)),
-        ))?;
-        self.try_receive()
-    }
-
-    /// Sends a command that the server may refuse.
-    fn try_call(&mut self, command: Command) -> Result<Reply, StoreError> {
-        self.connection
-            .call(command)
-            .map_err(|error| unreachable(&self.address, &error))
-    }
-
-    fn pipeline(&mut self, commands: &[Command]) -> Result<Vec<Reply>, StoreError> {
-        self.send(commands)?;
-        self.receive()
-    }
-
-    fn send(&mut self, commands: &[Command]) -> Result<(), StoreError> {
-        assert_eq!(
-            self.unanswered, 0,
-            "a reply would be taken for that of another command"
-        );
-        if self.failovers.0.load(Ordering::Relaxed) != self.failovers.1 {
-            return Err(self.problem("is no longer the primary: Sentinel names another"));
-        }
-        self.unanswered = commands.len();
-        self.connection
-            .send(commands)
-            .map_err(|error| unreachable(&self.address, &error))
-    }
-
-    /// Reads the replies, of which any may be an error.
-    fn try_receive(&mut self) -> Result<Vec<Reply>, StoreError> {
-        let replies = self.connection.receive(std::mem::take(&mut self.unanswered));
-        replies.map_err(|error| unreachable(&self.address, &error))
-    }
-
-    fn receive(&mut self) -> Result<Vec<Reply>, StoreError> {
-        let replies = self.try_receive()?;
-        for reply in &replies {
-            if let Reply::Error(text) = reply {
-                return Err(refusal(&self.address, text));
-            }
-        }
-        Ok(replies)
+        Ok(self.route.at_head().call(&exists)?.into_text() == "1")
     }
 
     fn call(&mut self, command: Command) -> Result<Reply, StoreError> {
-        Ok(self.pipeline(&[command])?.remove(0))
+        self.route.call(command)
     }
 
     /// Begins the call of a script, with the head as its first key.
@@ -291,8 +93,8 @@ impl Redis {
             .bytes(bytes)
             .text(segment);
         match replicas {
-            0 => self.send(&[script]),
-            _ => self.send(&[script, wait(replicas, REPLICA_WAIT)]),
+            0 => self.route.send(vec![script]),
+            _ => self.route.send(vec![script, wait(replicas, REPLICA_WAIT)]),
         }
     }
 
@@ -322,7 +124,7 @@ impl Redis {
     }
 
     fn problem(&self, text: &str) -> StoreError {
-        StoreError::Unavailable(format!("Redis at {} {text}", self.address))
+        StoreError::Unavailable(format!("Redis at {} {text}", self.route.address()))
     }
 }
 
@@ -330,29 +132,41 @@ impl Store for Redis {
     fn server(&mut self) -> Result<Server, StoreError> {
         let now = OsMachine.now();
         let questions = self.survey.questions(now);
-        self.send(&Vec::from_iter(
+        self.route.send(Vec::from_iter(
             questions.iter().map(|question| question.command()),
         ))?;
-        let answers = questions.into_iter().zip(self.try_receive()?);
+        let answers = questions.into_iter().zip(self.route.try_receive()?);
         let report = self
             .survey
             .report(answers, now)
-            .map_err(|text| refusal(&self.address, &text))?;
+            .map_err(|text| refusal(self.route.address(), &text))?;
         let local = self
-            .connection
-            .local_address()
-            .map_err(|error| unreachable(&self.address, &error))?;
+            .route
+            .at_head()
+            .with(|connection| connection.local_address())?;
         let mut server = self
             .survey
             .server(&report, local, now)
             .map_err(|text| self.problem(&text))?;
-        server.address.clone_from(&self.address);
+        self.route.address().clone_into(&mut server.address);
+        server.note(
+            Caveat::SlotMigrating,
+            self.route.check_migration(&self.names.of("copy"))?,
+        );
         if server.has(Caveat::UsageUnknown)
             && let Some(space) = &mut server.space
         {
             space.available = space.total.saturating_sub(self.stored_bytes()?);
         }
         Ok(server)
+    }
+
+    fn group(&self) -> Group {
+        self.route.group()
+    }
+
+    fn is_confirmed(&mut self, age: Duration) -> bool {
+        self.route.is_confirmed(age)
     }
 
     fn look(&mut self) -> Result<Option<Head>, StoreError> {
@@ -398,9 +212,7 @@ impl Store for Redis {
 
     fn take(&mut self, seen: &Head, fence: Fence, holder: &Holder, ttl: Duration) -> Result<(), StoreError> {
         // The lease may be free because its holder has moved to a new primary. The old one would take writes that are then lost.
-        if let Some(watch) = self.watch.upgrade() {
-            watch.refresh();
-        }
+        self.route.ask_sentinel();
         let take = self
             .script(TAKE, std::slice::from_ref(&self.names.lease))
             .text(seen.fence)
@@ -413,6 +225,21 @@ impl Store for Redis {
                 &holder.address,
             ]);
         self.call(take.text(holder.since_millis).text(ttl.as_millis()))
+            .map(drop)
+    }
+
+    fn label(
+        &mut self,
+        fence: Fence,
+        name: LogName,
+        replicas: u32,
+        starts: &TermStarts,
+    ) -> Result<(), StoreError> {
+        let label = self
+            .script(LABEL, &[])
+            .text(fence)
+            .text(format!("{:032x}", name.deployment));
+        self.call(label.texts([name.partition.0, replicas]).text(starts))
             .map(drop)
     }
 
@@ -436,10 +263,11 @@ impl Store for Redis {
     }
 
     fn append(&mut self, fence: Fence, append: Append<'_>, replicas: u32) -> Result<u32, StoreError> {
-        if self.unanswered == 0 {
+        if !self.route.awaits_replies() {
             self.send_append(fence, append, replicas)?;
         }
-        self.receive()?
+        self.route
+            .receive()?
             .into_iter()
             .nth(1)
             .map_or(Ok(0), |waited| self.number(waited))
@@ -453,9 +281,7 @@ impl Store for Redis {
         within: Duration,
     ) -> Result<bool, StoreError> {
         self.send_append(fence, append, replicas)?;
-        self.connection
-            .await_lines(self.unanswered, within)
-            .map_err(|error| unreachable(&self.address, &error))
+        self.route.await_lines(within)
     }
 
     fn wait(&mut self, replicas: u32, within: Duration) -> Result<u32, StoreError> {
@@ -476,7 +302,7 @@ impl Store for Redis {
             };
             Command::new("GETRANGE").text(&name).texts(bounds)
         };
-        let replies = self.pipeline(&Vec::from_iter(ranges.iter().map(read)))?;
+        let replies = self.route.pipeline(Vec::from_iter(ranges.iter().map(read)))?;
         Ok(replies.into_iter().map(Reply::into_bytes).collect())
     }
 
@@ -485,7 +311,8 @@ impl Store for Redis {
             keys.iter()
                 .map(|key| Command::new("STRLEN").text(self.names.of(key))),
         );
-        self.pipeline(&commands)?
+        self.route
+            .pipeline(commands)?
             .into_iter()
             .map(|reply| self.number(reply))
             .collect()
@@ -536,7 +363,7 @@ impl Store for Redis {
     }
 
     fn erase(&mut self, fence: Fence) -> Result<(), StoreError> {
-        let mut keys = Vec::from(["snap", "keys", "instances"].map(|part| self.names.of(part)));
+        let mut keys = Vec::from(["snap", "keys", "instances", "vouchers"].map(|part| self.names.of(part)));
         keys.push(self.names.lease.clone());
         self.call(self.script(ERASE, &keys).text(fence)).map(drop)
     }
@@ -565,7 +392,7 @@ fn wait(replicas: u32, within: Duration) -> Command {
 
 fn parse_head(parts: Vec<Reply>) -> Option<Head> {
     let [fields, secret, lease, manifest, length, trailer]: [Reply; 6] = parts.try_into().ok()?;
-    let fields: [String; 10] = fields.into_texts().try_into().ok()?;
+    let fields: [String; 12] = fields.into_texts().try_into().ok()?;
     let [
         format,
         log,
@@ -577,6 +404,8 @@ fn parse_head(parts: Vec<Reply>) -> Option<Head> {
         beat,
         floor,
         last,
+        replicas,
+        starts,
     ] = fields;
     let (term, nonce) = fence.split_once('-').filter(|_| format == FORMAT)?;
     let holder = match name.is_empty() {
@@ -607,5 +436,7 @@ fn parse_head(parts: Vec<Reply>) -> Option<Head> {
         floor: LogIndex(floor.parse().ok()?),
         end: End::of(place, &trailer.into_bytes()),
         manifest: manifest.into_bytes(),
+        replicas: replicas.parse().unwrap_or(0),
+        starts: TermStarts::parse(&starts),
     })
 }

@@ -56,7 +56,7 @@ pub(crate) fn refusal(address: &str, text: &str) -> StoreError {
         }
         "LOADING" => "wait until it has loaded its data",
         "BUSY" => "wait for the script to end, or end it with SCRIPT KILL",
-        "MOVED" | "ASK" | "TRYAGAIN" => "wait until the hash slot has moved",
+        "MOVED" | "ASK" | "TRYAGAIN" => "another node has the hash slot now, and this instance reconnects",
         "CLUSTERDOWN" => "check the Redis Cluster with CLUSTER INFO",
         "NOREPLICAS" => "start a replica, or lower min-replicas-to-write",
         "MISCONF" => "check its disk",
@@ -76,6 +76,14 @@ pub(crate) fn refusal(address: &str, text: &str) -> StoreError {
         _ => "check its log, and redis.url",
     };
     StoreError::Unavailable(format!("Redis at {address} answers \"{text}\": {hint}"))
+}
+
+/// Explains why a log cannot be used during the migration of its slot.
+pub(crate) fn migrating(address: &str, slot: u16) -> String {
+    format!(
+        "Redis at {address} is migrating slot {slot}: wait until the hash slot has moved. If this lasts longer than 10 seconds \
+         and no reshard is running, run `redis-cli --cluster fix {address}`"
+    )
 }
 
 /// Removes the arguments that an error about an unknown command repeats: they can be a password or a message.

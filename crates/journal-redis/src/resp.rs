@@ -1,5 +1,6 @@
 //! A blocking connection that speaks RESP2. `docs/decisions/0010` says why it is not a library's.
 
+use std::collections::BTreeMap;
 use std::fmt::{Debug, Display};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{IpAddr, TcpStream, ToSocketAddrs};
@@ -20,7 +21,7 @@ impl<S: Read + Write + Send + Debug> Stream for S {}
 #[derive(Debug)]
 pub(crate) struct Connection {
     stream: BufReader<Box<dyn Stream>>,
-    socket: TcpStream,
+    socket: Arc<TcpStream>,
     timeout: Duration,
     /// The read timeout that the socket has now.
     patience: Option<Duration>,
@@ -56,7 +57,7 @@ impl Connection {
         };
         Ok(Self {
             stream: BufReader::new(stream),
-            socket,
+            socket: Arc::new(socket),
             timeout,
             patience: Some(timeout),
             early: Vec::new(),
@@ -120,8 +121,14 @@ impl Connection {
         (0..count).map(|_| Reply::read(&mut from, 0)).collect()
     }
 
-    pub(crate) fn call(&mut self, command: Command) -> io::Result<Reply> {
-        Ok(self.pipeline(&[command])?.remove(0))
+    /// Returns the address that the name of the server resolved to.
+    pub(crate) fn peer_address(&self) -> io::Result<String> {
+        Ok(self.socket.peer_addr()?.to_string())
+    }
+
+    /// Returns a handle with which another thread can close the connection.
+    pub(crate) fn socket(&self) -> Arc<TcpStream> {
+        self.socket.clone()
     }
 }
 
@@ -130,6 +137,7 @@ pub(crate) fn is_timeout(error: &io::Error) -> bool {
 }
 
 /// A command with its arguments. It may hold a password, so it has no `Debug`.
+#[derive(Clone)]
 pub(crate) struct Command {
     count: usize,
     arguments: Vec<u8>,
@@ -164,6 +172,12 @@ impl Command {
 
     pub(crate) fn texts(self, arguments: impl IntoIterator<Item = impl Display>) -> Self {
         arguments.into_iter().fold(self, Self::text)
+    }
+
+    /// Returns the name and the arguments.
+    pub(crate) fn words(&self) -> impl Iterator<Item = Vec<u8>> {
+        let mut rest = self.arguments.as_slice();
+        std::iter::from_fn(move || Reply::read(&mut rest, 0).ok().map(Reply::into_bytes))
     }
 }
 
@@ -219,6 +233,25 @@ impl Reply {
         }
     }
 
+    pub(crate) fn error(&self) -> Option<&str> {
+        match self {
+            Self::Error(text) => Some(text),
+            Self::Bytes(_) | Self::List(_) => None,
+        }
+    }
+
+    /// Whether it is an error with this code.
+    pub(crate) fn is_error(&self, code: &str) -> bool {
+        self.error()
+            .is_some_and(|text| text.split(' ').next() == Some(code))
+    }
+
+    /// Reads a list of alternating names and values.
+    pub(crate) fn into_fields(self) -> Fields {
+        let mut items = self.into_list().into_iter();
+        Fields(std::iter::from_fn(|| Some((items.next()?.into_text(), items.next()?))).collect())
+    }
+
     pub(crate) fn into_bytes(self) -> Vec<u8> {
         match self {
             Self::Bytes(bytes) => bytes,
@@ -239,6 +272,21 @@ impl Reply {
 
     pub(crate) fn into_texts(self) -> Vec<String> {
         self.into_list().into_iter().map(Self::into_text).collect()
+    }
+}
+
+/// The values of a map, by name.
+#[derive(Debug)]
+pub(crate) struct Fields(pub(crate) BTreeMap<String, Reply>);
+
+impl Fields {
+    /// Takes a value out. One that is missing is nil.
+    pub(crate) fn take(&mut self, name: &str) -> Reply {
+        self.0.remove(name).unwrap_or(Reply::Bytes(Vec::new()))
+    }
+
+    pub(crate) fn text(&mut self, name: &str) -> String {
+        self.take(name).into_text()
     }
 }
 

@@ -122,6 +122,15 @@ impl Restore {
         index: LogIndex,
         bytes: u64,
     ) -> Result<Option<Self>, StoreError> {
+        // An instance may have made an empty head for the deployment whose other logs are still there. This is a new one.
+        let mut store = first.connect()?;
+        if let Some(head) = store.look()?.filter(|head| head.end == Cursor::START.end)
+            && !first.scan()?.found.is_empty()
+        {
+            let fence = take(&mut *store, &head)?;
+            remove_strings(&mut *store, fence, &head)?;
+            store.erase(fence)?;
+        }
         let Some(mut restore) = Self::begin_log(first, fresh_identity(&OsMachine), index, bytes)? else {
             return Ok(None);
         };

@@ -4,6 +4,8 @@
 //! which nothing of the old connection can arrive, and then sees in the log what became of its writes.
 
 mod loss;
+mod rescue;
+mod takeover;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,16 +19,20 @@ use crate::garbage::Garbage;
 use crate::key::Key;
 use crate::manifest::Manifest;
 use crate::marker::Marker;
-use crate::options::{Replicas, fresh_identity};
+use crate::options::fresh_identity;
 use crate::reader::{Loaded, read_next};
+use crate::refusal::migrating;
 use crate::registry::{Registration, Registry};
 use crate::restore::NO_INSTANCE;
-use crate::shared::{Candidacy, Handover, Lease, Problem, Shared};
-use crate::store::{Fence, Head, Holder, Identity, Store, StoreError};
+use crate::shared::{Handover, Lease, Problem, Shared};
+use crate::store::{Fence, Head, Identity, LogName, Store, StoreError};
 use crate::tail::Stored;
-use crate::writer::{Writer, too_few};
+use crate::term_starts::TermStarts;
+use crate::writer::Writer;
 
 pub use loss::{AcceptError, ReadSegment, Salvaged};
+pub(crate) use rescue::DEPOSIT_FILE;
+use rescue::Rescue;
 
 /// How often a follower looks at the log, and a lost connection is tried again.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
@@ -39,12 +45,19 @@ const CREATE_AFTER: Duration = Duration::from_millis(300);
 /// Bytes of entries that may wait for the owner's thread.
 const EVENT_BYTES_MAX: usize = 16 << 20;
 
+/// How long the newest segment may grow while Redis creates no keys.
+const KEPT_SEGMENT_BYTES_MAX: u32 = 32 << 20;
+/// How old the answers of the witnesses may be at a renewal. The logs of one instance share them.
+const CONFIRMED_FOR: Duration = Duration::from_millis(500);
+
 /// Why a step did not get through.
 #[derive(Debug)]
 enum Stop {
     Store(StoreError),
     /// No term may begin.
     Blocked(String),
+    /// The primary may have been replaced, so nothing is served from it.
+    Unconfirmed(String),
     /// Redis lacks what this instance cannot write again. Another instance may still do so.
     Lost(String),
 }
@@ -74,6 +87,11 @@ pub(crate) struct Session {
     writer: Writer,
     garbage: Garbage,
     registry: Registry,
+    rescue: Rescue,
+    /// As it has recorded them in its last term.
+    starts: TermStarts,
+    /// The term for which this instance has vouched, until it ends.
+    vouched: Option<Term>,
     /// The log that this instance has joined, and how it registers there.
     member: Option<(Identity, Registration)>,
     /// The highest term that it has seen.
@@ -104,6 +122,9 @@ impl Session {
             role: Role::Follower,
             garbage: Garbage::default(),
             registry: Registry::default(),
+            rescue: Rescue::default(),
+            starts: TermStarts::default(),
+            vouched: None,
             member: None,
             term: Term(0),
             inspected: None,
@@ -120,6 +141,10 @@ impl Session {
     /// Does what is due, and returns how long to pause unless something is proposed.
     pub(crate) fn step(&mut self) -> Duration {
         let only_followed = self.only_follows();
+        let offered = std::mem::take(&mut self.shared.lock().offered);
+        if !offered.is_empty() && matches!(self.role, Role::Follower) {
+            self.extend_tail(offered);
+        }
         let stepped = self.connect().map_err(Stop::Store).and_then(|mut store| {
             let stepped = self.act(&mut *store);
             self.store = Some(store);
@@ -191,6 +216,7 @@ impl Session {
         if let Role::Owner { .. } = self.role {
             (self.role, pause) = (Role::Claimant, Duration::ZERO);
         }
+        self.close_voucher();
         let (now, lost_since) = (self.shared.now(), self.lost_since.take());
         match stop {
             Stop::Store(StoreError::Unavailable(text)) => {
@@ -200,6 +226,11 @@ impl Session {
                 return pause;
             }
             Stop::Store(StoreError::Fenced | StoreError::Length) => {}
+            Stop::Store(StoreError::Unreplicated) => self.inspected = None,
+            Stop::Unconfirmed(text) => {
+                self.store = None;
+                self.report(Some(Problem::Waiting(text)));
+            }
             Stop::Blocked(text) => self.report(Some(Problem::Waiting(text))),
             Stop::Lost(text) => {
                 let since = *self.lost_since.insert(lost_since.unwrap_or(now));
@@ -247,14 +278,23 @@ impl Session {
     }
 
     fn inspect(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        let server = self.shared.lock().status.server.clone();
+        let is_migrating = server.is_some_and(|server| server.has(Caveat::SlotMigrating));
         let garbage_bytes = match self.role {
+            // The keys to remove may be on two nodes.
+            Role::Owner { .. } if is_migrating => 0,
             Role::Owner { fence, .. } => self.garbage.collect(store, &self.shared, fence)?,
-            Role::Follower | Role::Claimant => Garbage::measure(store)?,
+            Role::Follower | Role::Claimant => {
+                let head = store.look()?;
+                self.writer.quorum.recorded = head.as_ref().map_or(0, |head| head.replicas);
+                Garbage::measure(store, head)?
+            }
         };
-        let server = self.shared.server(store)?;
+        let mut server = self.shared.server(store)?;
         self.shared.watch_replicas(&server);
-        self.writer.adapt(&server);
         let is_owner = matches!(self.role, Role::Owner { .. });
+        self.writer.adapt(store, &mut server, is_owner)?;
+        self.settle(&server);
         let may_go_on = self.writer.pace(store, &server, is_owner)?;
         let mut state = self.shared.lock();
         let (before, waits_for) = (
@@ -262,6 +302,7 @@ impl Session {
             state.status.waits_for,
         );
         state.garbage_bytes = garbage_bytes;
+        state.keeps_segment = self.writer.quorum.group.leaving_slot.is_some();
         drop(state);
         if is_owner {
             self.writer.release_spill();
@@ -291,16 +332,16 @@ impl Session {
         if let Some(refusal) = server.eviction_refusal() {
             return Err(Stop::Blocked(refusal));
         }
-        match self.shared.options.replicas {
+        if let Some(slot) = self.writer.quorum.group.leaving_slot
+            && state.tail.cursor().end.place.offset > KEPT_SEGMENT_BYTES_MAX
+        {
+            return Err(Stop::Blocked(migrating(&server.address, slot)));
+        }
+        match self.writer.quorum.refusal(server) {
             // This ends the connection, and the next one finds out at once whether WAIT is allowed by then.
-            Replicas::Exactly(count @ 1..) if server.has(Caveat::NoWait) => Err(StoreError::Unavailable(format!(
-                "redis.replicas is {count}, but Redis refuses WAIT: allow that command, or set redis.replicas to auto or 0"
-            ))
-            .into()),
-            Replicas::Exactly(count) if server.replicas < count && !server.has(Caveat::ReplicasUnknown) => {
-                Err(Stop::Blocked(too_few(server.replicas, count)))
-            }
-            Replicas::Exactly(_) | Replicas::Auto => Ok(()),
+            Some(text) if server.has(Caveat::NoWait) => Err(StoreError::Unavailable(text).into()),
+            Some(text) => Err(Stop::Blocked(text)),
+            None => Ok(()),
         }
     }
 
@@ -322,10 +363,18 @@ impl Session {
         Ok(due.saturating_sub(self.shared.now()).min(INSPECT_EVERY))
     }
 
-    fn renew(&mut self, store: &mut dyn Store, fence: Fence) -> Result<(), StoreError> {
+    fn renew(&mut self, store: &mut dyn Store, fence: Fence) -> Result<(), Stop> {
+        self.writer
+            .quorum
+            .confirm(store, CONFIRMED_FOR)
+            .map_err(Stop::Unconfirmed)?;
         let (sent, ttl) = (self.shared.now(), self.shared.options.ttl);
         let end = self.shared.lock().tail.cursor().end;
         store.renew(fence, end.place, ttl)?;
+        if self.writer.quorum.recorded != self.writer.quorum.known {
+            self.label(store, fence)?;
+        }
+        self.vouch(store, fence.term, end.index, true)?;
         self.role = Role::Owner { fence, renewed: sent };
         let mut state = self.shared.lock();
         // The clocks of other machines may run a tenth faster.
@@ -333,7 +382,7 @@ impl Session {
             fence,
             until: sent + ttl * 9 / 10,
         });
-        state.heard = Some(sent);
+        (state.heard, state.is_stored) = (Some(sent), true);
         Ok(())
     }
 
@@ -348,6 +397,7 @@ impl Session {
 
     fn step_down(&mut self) {
         self.role = Role::Follower;
+        self.close_voucher();
         let mut state = self.shared.lock();
         state.abandon();
         state.handover = Handover::None;
@@ -355,6 +405,14 @@ impl Session {
 
     /// Writes what is pending, releases the lease and leaves the registry.
     pub(crate) fn end(&mut self) -> Result<(), StoreError> {
+        let left = self.leave();
+        self.close_voucher();
+        left.inspect_err(|error| {
+            self.shared.lock().status.problem = Some(Problem::Waiting(error.to_string()))
+        })
+    }
+
+    fn leave(&mut self) -> Result<(), StoreError> {
         let Some(mut store) = self.store.take() else {
             return Ok(());
         };
@@ -369,6 +427,10 @@ impl Session {
     }
 
     fn follow(&mut self, store: &mut dyn Store) -> Result<Duration, Stop> {
+        // Read before the head, so that it is ahead of that only if Redis lacks entries.
+        let vouched = self
+            .foreign_voucher()
+            .map_or(LogIndex(0), |voucher| voucher.index);
         let Some(mut head) = self.look(store)? else {
             return self.create(store);
         };
@@ -379,6 +441,7 @@ impl Session {
             false => self.compare(&head),
         };
         self.shared.lock().status.is_current = stored == Stored::Same && head.end.index >= head.floor;
+        self.shared.lock().is_stored = matches!(stored, Stored::Same | Stored::Longer);
         if let (Stored::Same, Some(holder)) = (stored, &head.holder) {
             self.agreed_millis = holder.since_millis;
         }
@@ -400,6 +463,9 @@ impl Session {
             ));
         }
         let has = self.shared.lock().tip().end.index.max(head.end.index);
+        if has < head.floor.max(vouched) && self.search_deposits(head.identity.log)? {
+            return Ok(Duration::ZERO);
+        }
         if stored == Stored::BeyondRepair || has < head.floor {
             if head
                 .holder
@@ -409,16 +475,13 @@ impl Session {
                 let text = "a restore has not finished: wait for it, or run `holdfast restore` again";
                 return Err(Stop::Blocked(text.to_owned()));
             }
-            let (stored, known) = (head.end.index, head.floor);
-            return Err(self.lost(&format!(
-                "Redis has the log up to entry {stored}, but entry {known} was acknowledged"
-            )));
+            return Err(self.lacks(&head, head.floor.max(vouched)));
         }
         self.check_server()?;
         // An owner that still has a whole state to apply would hold the lease without serving.
         let is_loading = self.shared.lock().loaded.is_some();
         if self.may_take_over(&head, is_short, is_overruled)? && !is_loading {
-            self.check_peers(store, &head)?;
+            self.check_succession(store, &head)?;
             self.take_over(store, &head)?;
             return Ok(Duration::ZERO);
         }
@@ -486,6 +549,9 @@ impl Session {
             return Ok(());
         }
         let options = &self.shared.options;
+        if self.shared.is_first() {
+            options.connect.recall(&options.vouchers)?;
+        }
         let address = options
             .peers
             .listen(&head.identity, store.server()?.local_address)
@@ -499,6 +565,11 @@ impl Session {
         };
         self.member = Some((head.identity.clone(), own));
         Ok(self.register(store)?)
+    }
+
+    /// Returns the id of the log that this instance has joined.
+    fn log(&self) -> Option<u128> {
+        self.member.as_ref().map(|(identity, _)| identity.log)
     }
 
     fn marker(&self) -> Option<Marker> {
@@ -515,10 +586,21 @@ impl Session {
 
     /// Makes a head where there is none: that of the log that was there, or of a new one.
     fn create(&mut self, store: &mut dyn Store) -> Result<Duration, Stop> {
-        let (known, machine) = (self.marker(), &self.shared.options.machine);
+        let (mut known, machine) = (self.marker(), &self.shared.options.machine);
         // If Redis was just emptied, the running instances come first.
         if known.is_none() && self.shared.now() < self.disturbed + CREATE_AFTER {
             return Ok(LOOK_EVERY);
+        }
+        if known.is_none() && self.shared.is_first() {
+            // The logs of further partitions show that this one has had entries.
+            let newest = self.shared.options.connect.all_siblings()?.pop();
+            let log = |name: Option<LogName>| {
+                name.map_or_else(|| fresh_identity(&**machine).log, |name| name.deployment)
+            };
+            known = newest.map(|sibling| Marker {
+                log: log(sibling.name),
+                index: LogIndex(1),
+            });
         }
         let fresh = || {
             let fresh = fresh_identity(&**machine);
@@ -600,26 +682,25 @@ impl Session {
     fn load(&mut self, store: &mut dyn Store, head: &Head) -> Result<(), Stop> {
         let damaged = |part| self.lost(&format!("{part} is missing or damaged in Redis"));
         let loaded = Loaded::fetch(store, head, self.shared.options.tail_bytes)?.map_err(damaged)?;
+        let own = self.shared.lock().tail.clone();
+        let common = own
+            .last_common(&loaded.log)
+            .or_else(|| head.starts.end_of(own.cursor().term));
+        if let Some(common) = common.filter(|_| self.log() == Some(head.identity.log)) {
+            self.drop_entries(&own, common);
+        }
         let mut state = self.shared.lock();
-        let own = state.tail.cursor().end.index;
-        let dropped = state.tail.last_common(&loaded.log).map(|common| own.0 - common.0);
         state.replace(loaded);
         state.status.marker.get_or_insert(Marker {
             log: head.identity.log,
             index: LogIndex(0),
         });
         drop(state);
-        match dropped {
-            Some(entries @ 1..) => error!(
-                entries,
-                "Redis lost entries, and another owner went on without them: they are dropped"
-            ),
-            Some(0) | None => info!(
-                had = own.0,
-                last_index = head.end.index.0,
-                "read the snapshot and the log from Redis"
-            ),
-        }
+        info!(
+            had = own.cursor().end.index.0,
+            last_index = head.end.index.0,
+            "read the snapshot and the log from Redis"
+        );
         Ok(())
     }
 
@@ -650,135 +731,5 @@ impl Session {
             head.floor = known;
         }
         Ok((true, false))
-    }
-
-    fn may_take_over(&self, head: &Head, is_short: bool, is_overruled: bool) -> Result<bool, Stop> {
-        let (now, options) = (self.shared.now(), &self.shared.options);
-        let holder = head.holder.as_ref().map(|holder| &holder.name);
-        if let Some(lease) = head
-            .lease
-            .as_ref()
-            .filter(|lease| Some(*lease) != holder && **lease != options.name)
-        {
-            return Err(Stop::Blocked(format!(
-                "the lease is held by {lease}, which is not an instance of this log: stop it, or use another redis.prefix"
-            )));
-        }
-        // The key of the lease decides nothing: it outlives its owner if the clock of Redis is set back, and is evicted or deleted
-        // while its owner still answers.
-        let silence = now - self.beat.1;
-        let is_vacant = holder.is_none() || silence >= options.ttl;
-        let is_released = holder.is_none() && !is_short;
-        let is_calm = is_released || now >= self.disturbed + options.ttl;
-        let state = self.shared.lock();
-        Ok(match state.candidacy {
-            Candidacy::Never => false,
-            Candidacy::AtOnce | Candidacy::IfNobodyElse
-                if is_overruled || matches!(self.role, Role::Claimant) =>
-            {
-                true
-            }
-            Candidacy::AtOnce => is_vacant && is_calm && !state.deference.waits(now),
-            Candidacy::IfNobodyElse => is_calm && silence >= 2 * options.ttl,
-        })
-    }
-
-    /// Leaves the log to an instance that has entries which neither Redis nor this one has.
-    fn check_peers(&mut self, store: &mut dyn Store, head: &Head) -> Result<(), Stop> {
-        if let Some((index, name)) = self.peer_ahead() {
-            self.awaited = Some((name, index, self.shared.now() + self.shared.options.ttl));
-        }
-        let has = self.shared.lock().tail.cursor().end.index.max(head.end.index);
-        self.awaited
-            .take_if(|(_, index, until)| *index <= has || self.shared.now() >= *until);
-        let Some((name, index, _)) = self.awaited.clone() else {
-            return Ok(());
-        };
-        if store.look()?.is_some_and(|head| head.end.index >= index) {
-            // The owner has written them just now.
-            return Err(StoreError::Fenced.into());
-        }
-        Err(Stop::Blocked(format!(
-            "the instance {name} has entries that Redis has lost: let it reach Redis, or stop it to go on without them"
-        )))
-    }
-
-    /// Returns the last entry and the name of an instance that has more than this one.
-    fn peer_ahead(&self) -> Option<(LogIndex, String)> {
-        let (index, chain, name) = self.shared.options.peers.furthest()?;
-        let state = self.shared.lock();
-        // A follower can have read what is still pending here. Another entry with that index may have been acknowledged.
-        let is_pending = state
-            .pending
-            .iter()
-            .any(|pending| pending.record.after.end.chain == chain);
-        (index > state.tail.cursor().end.index && !is_pending).then_some((index, name))
-    }
-
-    /// Sets a new fence. No earlier owner can write after that.
-    fn take(&mut self, store: &mut dyn Store, head: &Head) -> Result<Fence, StoreError> {
-        let options = &self.shared.options;
-        let term = self.term.max(self.shared.lock().tip().term);
-        let fence = Fence {
-            term: Term(term.0 + 1),
-            nonce: options.machine.random(),
-        };
-        let holder = Holder {
-            instance: self.shared.instance,
-            name: options.name.clone(),
-            address: self
-                .member
-                .as_ref()
-                .map(|(_, own)| own.address.clone())
-                .unwrap_or_default(),
-            since_millis: options.machine.wall_millis(),
-        };
-        self.shared.lock().lease = None;
-        store.take(head, fence, &holder, options.ttl)?;
-        (self.term, self.role, self.demanded) = (fence.term, Role::Claimant, None);
-        self.agreed_millis = holder.since_millis;
-        // Otherwise a replica without it, once promoted, would give the log back to a paused owner.
-        self.writer.wait(store)?;
-        Ok(fence)
-    }
-
-    fn take_over(&mut self, store: &mut dyn Store, seen: &Head) -> Result<(), Stop> {
-        let fence = self.take(store, seen)?;
-        let head = self
-            .look(store)?
-            .filter(|head| head.fence == fence)
-            .ok_or(StoreError::Fenced)?;
-        // A claim on a log that cannot be read would keep the others out.
-        let is_lost = |stop: &Stop| matches!(stop, Stop::Lost(_));
-        match self.catch_up(store, &head, usize::MAX) {
-            Ok(Stored::Same) => {}
-            Ok(Stored::Shorter) => self.writer.write_again(store, fence, head.end)?,
-            Ok(Stored::Longer | Stored::BeyondRepair | Stored::Diverged) => {
-                return Err(StoreError::Length.into());
-            }
-            Err(stop) if is_lost(&stop) => {
-                return self.release(store, fence).map_err(Stop::Store).and(Err(stop));
-            }
-            Err(stop) => return Err(stop),
-        }
-        while self.writer.flush(store, fence)? {}
-        if self.shared.lock().must_load {
-            // Redis has the whole log now, so the next step can read it.
-            return Ok(());
-        }
-        self.renew(store, fence)?;
-        self.adopt(&head);
-        let mut state = self.shared.lock();
-        state.status.terms += 1;
-        state.status.lag_entries = 0;
-        let promise = state
-            .status
-            .server
-            .as_ref()
-            .map(|server| server.promise(state.status.waits_for));
-        drop(state);
-        info!(term = fence.term.0, promise, "this instance owns the log");
-        self.shared.options.peers.announce();
-        Ok(())
     }
 }

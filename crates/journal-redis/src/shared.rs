@@ -5,12 +5,13 @@ use std::fmt;
 use std::sync::{Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
-use journal::{Counters, Event, File, Lag, Source, Ticket, Waker};
+use journal::{Counters, Disk, Event, File, Lag, Place, Source, Ticket, Waker};
 use tracing::{Span, error_span};
 use types::{LogIndex, PartitionId, Term};
 
 use crate::caveat::Caveat;
 use crate::deference::Deference;
+use crate::excerpt::Excerpt;
 use crate::manifest::Manifest;
 use crate::marker::Marker;
 use crate::options::Options;
@@ -59,6 +60,10 @@ pub struct Status {
     pub terms: u64,
     /// How many entries it has written again.
     pub entries_written_again: u64,
+    /// How many acknowledged entries it has dropped, because another owner went on without them.
+    pub entries_dropped: u64,
+    /// The file to which it saved the last of them.
+    pub dropped_file: Option<String>,
     /// The bytes of the log that a start needs.
     pub log_bytes: u64,
     /// The bytes of the snapshot.
@@ -127,6 +132,16 @@ pub(crate) struct State {
     pub(crate) last_entry: Option<Cursor>,
     /// The last entry that was not read during the term that wrote it.
     pub(crate) last_late: LogIndex,
+    /// The last entry that a client may have been answered for. A follower can read one that its owner then fails to commit.
+    pub(crate) acknowledged: LogIndex,
+    /// Records from an instance that has stopped, until the session adds them.
+    pub(crate) offered: Vec<Excerpt>,
+    /// Whether Redis had all committed records at the last look or renewal.
+    pub(crate) is_stored: bool,
+    /// Redis has had the log up to here for a while, on all its replicas.
+    pub(crate) settled: Place,
+    /// Whether the newest segment has to grow, because Redis creates no keys.
+    pub(crate) keeps_segment: bool,
     pub(crate) lease: Option<Lease>,
     pub(crate) handover: Handover,
     pub(crate) candidacy: Candidacy,
@@ -191,6 +206,8 @@ impl State {
         let (Cursor { end, term, .. }, place) = (record.after, record.payload_place());
         match record.kind {
             Kind::Entry => {
+                let may_be_pending = own.is_none() && self.status.waits_for > 0;
+                self.acknowledged = LogIndex(end.index.0 - u64::from(may_be_pending));
                 let source = match own.and_then(|own| own.proposal) {
                     Some((ticket, _)) => Source::Own(ticket),
                     None => Source::Foreign(record.payload().to_vec()),
@@ -241,6 +258,7 @@ impl State {
         self.tail = loaded.log.clone();
         self.tail.trim();
         (self.last_entry, self.last_late) = (None, self.tail.cursor().end.index);
+        (self.acknowledged, self.settled) = (self.last_late, Cursor::START.end.place);
         self.manifest = loaded.manifest.clone();
         (self.loaded, self.must_load) = (Some(loaded), false);
     }
@@ -287,6 +305,11 @@ impl Shared {
             event_bytes: 0,
             last_entry: None,
             last_late: LogIndex(0),
+            acknowledged: LogIndex(0),
+            offered: Vec::new(),
+            settled: Cursor::START.end.place,
+            is_stored: true,
+            keeps_segment: false,
             lease: None,
             handover: Handover::None,
             candidacy: Candidacy::AtOnce,
@@ -327,13 +350,12 @@ impl Shared {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
-        // Every change is whole.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.state)
     }
 
     /// Writes what has left the tail to the spill file, and returns that.
     pub(crate) fn spill(&self) -> MutexGuard<'_, Spill> {
-        let mut spill = self.spill.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut spill = lock(&self.spill);
         let trimmed = self.lock().tail.take_trimmed(spill.is_active());
         spill.append(trimmed);
         spill
@@ -344,6 +366,14 @@ impl Shared {
         self.spill().watch(server, &self.options);
         // The tail collects from this call on.
         drop(self.spill());
+    }
+
+    /// Returns the data directory, unless messages must be kept off the local disk.
+    pub(crate) fn disk_for_records(&self) -> Option<&dyn Disk> {
+        self.options
+            .disk
+            .as_deref()
+            .filter(|_| self.options.spill_bytes_max > 0)
     }
 
     pub(crate) fn is_first(&self) -> bool {
@@ -461,6 +491,11 @@ impl Shared {
     }
 
     fn readers(&self) -> MutexGuard<'_, Readers> {
-        self.readers.lock().unwrap_or_else(PoisonError::into_inner)
+        lock(&self.readers)
     }
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // Every change is whole.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

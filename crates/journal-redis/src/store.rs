@@ -5,32 +5,63 @@ use std::ops::Range;
 use std::time::Duration;
 
 use journal::Place;
-use types::{LogIndex, Term};
+use types::{LogIndex, PartitionId, Term};
 use zeroize::Zeroizing;
 
+use crate::excerpt::Excerpt;
 use crate::key::Key;
 use crate::record::End;
 use crate::server::Server;
+use crate::siblings::Sibling;
+use crate::term_starts::TermStarts;
+use crate::voucher::Vouchers;
 
 /// How long replicas may take to acknowledge a write.
 pub(crate) const REPLICA_WAIT: Duration = Duration::from_secs(1);
 
-/// Finds the primary.
+/// Finds the primary of a log, and what other shards hold about it.
 pub trait Connect: Debug + Send + Sync {
     /// Opens a connection to it.
     fn connect(&self) -> Result<Box<dyn Store>, StoreError>;
+
+    /// Returns the logs of further partitions. It fails unless every shard answers.
+    fn all_siblings(&self) -> Result<Vec<Sibling>, StoreError> {
+        Ok(Vec::new())
+    }
+
+    /// Adds the vouchers from the archives that can be reached.
+    fn recall(&self, _vouchers: &Vouchers) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    /// Returns the records of a log that were deposited in those archives.
+    fn deposits(&self, _log: u128) -> Result<Vec<Excerpt>, StoreError> {
+        Ok(Vec::new())
+    }
 }
 
 /// One connection to the primary. Each call is atomic. It never reconnects: after [`StoreError::Unavailable`] it is dropped.
 pub trait Store: Debug + Send {
     /// Returns what the server says about itself.
     fn server(&mut self) -> Result<Server, StoreError>;
+    /// Returns what Sentinel or the Cluster has lately said about it.
+    fn group(&self) -> Group;
+    /// Whether its witnesses name it as the primary, in answers to questions of at most this age.
+    fn is_confirmed(&mut self, age: Duration) -> bool;
     /// Returns the head of the log; none if there is no log.
     fn look(&mut self) -> Result<Option<Head>, StoreError>;
     /// Creates the head if there is none, and raises its floor. `segment` is the newest one that the caller knows.
     fn demand(&mut self, identity: &Identity, segment: u32, floor: LogIndex) -> Result<(), StoreError>;
     /// Begins a term, unless fence, beat or floor have changed since they were seen, or another program holds the lease.
     fn take(&mut self, seen: &Head, fence: Fence, holder: &Holder, ttl: Duration) -> Result<(), StoreError>;
+    /// Records in the head what the log belongs to, how many replicas its shard has, and where its terms began.
+    fn label(
+        &mut self,
+        fence: Fence,
+        name: LogName,
+        replicas: u32,
+        starts: &TermStarts,
+    ) -> Result<(), StoreError>;
     /// Renews the lease and clears the floor, if the log ends where its owner expects.
     fn renew(&mut self, fence: Fence, end: Place, ttl: Duration) -> Result<(), StoreError>;
     /// Gives the lease up.
@@ -81,9 +112,46 @@ pub enum StoreError {
     /// Nothing was written.
     #[error("Redis lacks data that it had acknowledged")]
     Length,
+    /// The primary has the write, and a replica that was waited for may not. Only a new term can go on without that replica.
+    #[error("a replica of Redis has stopped answering")]
+    Unreplicated,
     /// A write may have happened. The text says what is wrong and what to try.
     #[error("{0}")]
     Unavailable(String),
+}
+
+/// A primary, as Sentinel or its Redis Cluster sees it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Group {
+    /// Its IP address and port.
+    pub primary: String,
+    /// Its replicas, including those that are down; none if nobody lists them.
+    pub replicas: Option<u32>,
+    /// Who can confirm that it has not been replaced.
+    pub witnesses: Witnesses,
+    /// The log's hash slot, while that is being migrated away. The primary then creates no keys in it.
+    pub leaving_slot: Option<u16>,
+}
+
+/// Who confirms a primary.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Witnesses {
+    /// Nobody: a plain server, a proxy, or a Cluster with one shard.
+    #[default]
+    None,
+    /// A Sentinel whose ACL hides the others, so it may be cut off together with the primary.
+    Some,
+    /// A majority of those that decide a failover.
+    Majority,
+}
+
+/// What a log belongs to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LogName {
+    /// The id of the first partition's log.
+    pub deployment: u128,
+    /// Its partition.
+    pub partition: PartitionId,
 }
 
 /// Records for the end of the log.
@@ -159,4 +227,8 @@ pub struct Head {
     pub end: End,
     /// The manifest of the snapshot that counts; empty if there is none.
     pub manifest: Vec<u8>,
+    /// How many replicas its last owner knew of.
+    pub replicas: u32,
+    /// Where its last terms began.
+    pub starts: TermStarts,
 }

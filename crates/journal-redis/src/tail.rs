@@ -161,6 +161,16 @@ impl Tail {
         self.records_after(move |end| end.place <= place)
     }
 
+    /// Returns the records after an entry.
+    pub(crate) fn since(&self, index: LogIndex) -> impl Iterator<Item = Record> {
+        let place = self.after_entry(index).unwrap_or(self.start).end.place;
+        self.after(if index > self.cursor().end.index {
+            self.cursor().end.place
+        } else {
+            place
+        })
+    }
+
     /// Returns the bytes at a place, if all of them are in one run.
     pub(crate) fn slice(&self, place: Place, bytes: usize) -> Option<Vec<u8>> {
         let Run { before, after } = self.runs_after(|end| end.place <= place).next()?;

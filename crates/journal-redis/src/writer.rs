@@ -8,6 +8,7 @@ use tracing::warn;
 
 use crate::caveat::Caveat;
 use crate::options::Replicas;
+use crate::quorum::Quorum;
 use crate::record::{End, Record};
 use crate::server::Server;
 use crate::shared::{Pending, Shared};
@@ -20,8 +21,6 @@ const APPEND_BYTES: usize = 1 << 20;
 const INLINE_BYTES_MAX: usize = 32 << 10;
 /// How long that thread waits for the answer, before it leaves it to the session.
 const INLINE_WAIT: Duration = Duration::from_millis(3);
-/// How long a silent replica is not waited for. After that, the primary reports its silence too.
-const SILENT_FOR: Duration = Duration::from_secs(3);
 /// A replica may lack one part in so many of the log that is kept in memory.
 const LAGS_IN_TAIL: u64 = 4;
 /// What Redis may buffer for a replica that is copying the data set. By default, it starts the copy again after a minute at twice that.
@@ -44,8 +43,7 @@ fn lag_of_copy(server: &Server) -> Option<Lag> {
 #[derive(Debug)]
 pub(crate) struct Writer {
     shared: Arc<Shared>,
-    waits_for: u32,
-    silent_until: Duration,
+    pub(crate) quorum: Quorum,
     /// The least lag of the replica since it has been far behind.
     least_lag: Option<u64>,
     /// When the first pending record was sent ahead, until its answer is read.
@@ -55,22 +53,23 @@ pub(crate) struct Writer {
 impl Writer {
     pub(crate) fn new(shared: Arc<Shared>) -> Self {
         Self {
+            quorum: Quorum::new(shared.clone()),
             shared,
-            waits_for: 0,
-            silent_until: Duration::ZERO,
             least_lag: None,
             sent_ahead: None,
         }
     }
 
     /// Decides how many replicas to wait for.
-    pub(crate) fn adapt(&mut self, server: &Server) {
+    pub(crate) fn adapt(
+        &mut self,
+        store: &mut dyn Store,
+        server: &mut Server,
+        is_owner: bool,
+    ) -> Result<(), StoreError> {
         // One that is far behind would only let each wait run out.
-        let is_back = self.shared.now() >= self.silent_until && self.least_lag.is_none();
-        self.wait_for(match self.shared.options.replicas {
-            Replicas::Exactly(count) => count,
-            Replicas::Auto => u32::from(server.replicas > 0 && is_back && !server.has(Caveat::NoWait)),
-        });
+        let usable = self.least_lag.map_or(server.replicas, |_| 0);
+        self.quorum.adapt(store, server, usable, is_owner)
     }
 
     /// Keeps a replica that writes do not wait for within the log in memory: after a failover, only that can be written again.
@@ -88,7 +87,7 @@ impl Writer {
         );
         let before = self.least_lag.take();
         let runs_away = before.is_some_and(|least| bytes > least + 2 * max);
-        let has_lag = is_owner && self.waits_for == 0 && server.replicas > 0;
+        let has_lag = is_owner && self.quorum.waits_for == 0 && server.replicas > 0;
         let patience = if runs_away { REPLICA_WAIT } else { GLANCE };
         if has_lag && bytes > max && (server.has(Caveat::NoWait) || store.wait(1, patience)? == 0) {
             self.least_lag = Some(before.unwrap_or(bytes).min(bytes));
@@ -120,28 +119,10 @@ impl Writer {
         }
     }
 
-    fn wait_for(&mut self, replicas: u32) {
-        self.waits_for = replicas;
-        self.shared.lock().status.waits_for = replicas;
-    }
-
     /// Waits until the replicas have all that was written before.
     pub(crate) fn wait(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
-        let acknowledged = store.wait(self.waits_for, REPLICA_WAIT)?;
-        self.check(acknowledged)
-    }
-
-    fn check(&mut self, acknowledged: u32) -> Result<(), StoreError> {
-        match self.shared.options.replicas {
-            _ if acknowledged >= self.waits_for => {}
-            Replicas::Exactly(count) => return Err(StoreError::Unavailable(too_few(acknowledged, count))),
-            Replicas::Auto => {
-                warn!("no replica of Redis answers: writes do not wait for one until it does");
-                self.silent_until = self.shared.now() + SILENT_FOR;
-                self.wait_for(0);
-            }
-        }
-        Ok(())
+        let acknowledged = store.wait(self.quorum.waits_for, REPLICA_WAIT)?;
+        self.quorum.check(acknowledged)
     }
 
     /// Sends the first pending record if it is short. Returns whether [`Writer::flush`] can commit it without waiting.
@@ -165,7 +146,7 @@ impl Writer {
             segment: record.place().segment,
             bytes: &record.bytes,
         };
-        let is_answered = store.send_ahead(fence, append, self.waits_for, INLINE_WAIT)?;
+        let is_answered = store.send_ahead(fence, append, self.quorum.waits_for, INLINE_WAIT)?;
         self.sent_ahead = Some(began);
         Ok(is_answered)
     }
@@ -199,7 +180,7 @@ impl Writer {
         let appended = self.append(store, fence, end, &records);
         let nanos = (self.shared.now() - began).as_nanos() as u64;
         let mut state = self.shared.lock();
-        if let Err(StoreError::Unavailable(_)) = appended {
+        if let Err(StoreError::Unavailable(_) | StoreError::Unreplicated) = appended {
             state
                 .pending
                 .iter_mut()
@@ -258,8 +239,8 @@ impl Writer {
             segment: records[0].place().segment,
             bytes: &bytes,
         };
-        let acknowledged = store.append(fence, append, self.waits_for)?;
-        self.check(acknowledged)
+        let acknowledged = store.append(fence, append, self.quorum.waits_for)?;
+        self.quorum.check(acknowledged)
     }
 }
 
@@ -272,10 +253,4 @@ fn batch(records: impl Iterator<Item = Record>) -> Vec<Record> {
         is_first || (bytes <= APPEND_BYTES && record.place().offset > 0)
     };
     records.take_while(fits).collect()
-}
-
-pub(crate) fn too_few(answering: u32, wanted: u32) -> String {
-    format!(
-        "redis.replicas is {wanted}, but the number of replicas that answer is {answering}: start a replica, or set it to auto"
-    )
 }

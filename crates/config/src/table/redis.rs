@@ -116,12 +116,13 @@ pub(crate) static PREFIX: Declared = Declared {
 
 pub(crate) static REPLICAS: Declared = Declared {
     name: "redis.replicas",
-    kind: Kind::Text("\"auto\", or a number from 0 to 255"),
+    kind: Kind::Text("\"auto\", \"majority\", or a number from 0 to 255"),
     default: Some("auto"),
     variable: Some("HOLDFAST_REDIS_REPLICAS"),
-    doc: "How many replicas of Redis must have a change before it is answered. `auto` waits for one while one is \
-          connected, and stops waiting for one that is silent for a second. With a number, nothing is served while \
-          fewer answer. If Redis refuses `WAIT`, `auto` waits for none.",
+    doc: "How many replicas of Redis must have a change before it is answered. `auto` waits for all that answer within a \
+          second. It goes on without the others only while a majority of the Sentinels or of the Cluster's primaries confirms \
+          the primary, or if there are none to ask. `majority` also serves nothing while the primary and the replicas that \
+          answer are not a majority of the copies. A number waits for exactly so many. If Redis refuses `WAIT`, `auto` waits for none.",
     ..Declared::BLANK
 };
 

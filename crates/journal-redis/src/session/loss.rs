@@ -9,7 +9,7 @@ use super::{LOOK_EVERY, Role, Session, Stop};
 use crate::key::Key;
 use crate::segment::away;
 use crate::snapshot::{Upload, read_whole};
-use crate::store::{Store, StoreError};
+use crate::store::{Head, Store, StoreError};
 use crate::tail::Stored;
 
 /// An accepted loss skips so many segments, so that the log goes on beyond where any instance has been.
@@ -57,6 +57,14 @@ impl Session {
         let command = self.shared.accept_command();
         Stop::Lost(format!(
             "{what}. Bring the data of Redis back, or run `{command}` to go on with what is left"
+        ))
+    }
+
+    /// Says that Redis lacks an entry.
+    pub(super) fn lacks(&self, head: &Head, known: LogIndex) -> Stop {
+        let stored = head.end.index;
+        self.lost(&format!(
+            "Redis has the log up to entry {stored}, but entry {known} was acknowledged"
         ))
     }
 
@@ -137,7 +145,7 @@ impl From<Stop> for AcceptError {
     fn from(stop: Stop) -> Self {
         Self::Store(match stop {
             Stop::Store(error) => error,
-            Stop::Blocked(text) | Stop::Lost(text) => StoreError::Unavailable(text),
+            Stop::Blocked(text) | Stop::Unconfirmed(text) | Stop::Lost(text) => StoreError::Unavailable(text),
         })
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! `HOLDFAST_SEEDS=100000` runs more seeds.
 
+mod zones;
+
 use std::panic::catch_unwind;
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::Duration;

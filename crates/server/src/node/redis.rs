@@ -90,7 +90,11 @@ impl OverRedis {
             ttl: redis.leader_ttl,
             interval: redis.leader_interval,
             timeout: redis.timeout,
-            replicas: redis.replicas.map_or(Replicas::Auto, Replicas::Exactly),
+            replicas: match redis.replicas {
+                Some(count) => Replicas::Exactly(count),
+                None if redis.requires_majority => Replicas::Majority,
+                None => Replicas::Auto,
+            },
             segment_bytes: options.store.segment_bytes.min(usual.segment_bytes.into()) as u32,
             marker: marker
                 .map_err(|error| ServeError::Redis(error.to_string()))?

@@ -1,0 +1,89 @@
+//! What an instance passes on before it stops: its vouchers, and the records that an unavailable shard may lack.
+
+use futures_util::future::join_all;
+use journal_redis::Archive;
+use tokio::task::spawn_blocking;
+use tracing::{error, info, warn};
+
+use crate::instance::Instance;
+use crate::messages::{RECORDS, request};
+use crate::seat::Seat;
+
+impl Instance {
+    /// Call it after the journals have ended, and before the links do.
+    pub(crate) async fn depart(&self) {
+        self.exchange_vouchers().await;
+        let open = |(_, tag)| {
+            let instance = self.clone();
+            spawn_blocking(move || instance.sync_archive(tag, None))
+        };
+        let opened = join_all(self.archives().into_iter().map(open)).await;
+        let mut archives = Vec::from_iter(opened.into_iter().flatten().flatten());
+        let mut stranded = self.seats();
+        stranded.retain(|seat| self.is_stranded(seat));
+        join_all(stranded.iter().map(|seat| self.pass_to_holders(seat))).await;
+        let instance = self.clone();
+        let deposit = move || {
+            stranded
+                .iter()
+                .for_each(|seat| instance.deposit(seat, &mut archives))
+        };
+        if let Err(error) = spawn_blocking(deposit).await {
+            error!(%error, "cannot deposit the end of the log");
+        }
+    }
+
+    /// Whether this instance has records that Redis may lack.
+    fn is_stranded(&self, seat: &Seat) -> bool {
+        let status = seat.log.status();
+        let is_troubled = status.problem.is_some() || !seat.log.was_stored();
+        is_troubled && status.index.0 > 0 && self.halted().is_none()
+    }
+
+    /// Sends the other holders what they have not read.
+    async fn pass_to_holders(&self, seat: &Seat) {
+        let reports = self.reports(seat.partition).await;
+        for (other, report) in reports.iter().filter(|(_, report)| report.index.0 > 0) {
+            for excerpt in seat.log.records_since(report.index) {
+                if self
+                    .0
+                    .others
+                    .ask(other, request(seat.partition, RECORDS, &excerpt.encode()))
+                    .await
+                    .is_none()
+                {
+                    break;
+                }
+            }
+        }
+    }
+
+    /// Leaves the records for a later holder: in another shard, and in the data directory. It blocks.
+    fn deposit(&self, seat: &Seat, archives: &mut Vec<Archive>) {
+        let (partition, excerpts) = (seat.partition, seat.log.unsettled());
+        let Some(marker) = seat.log.status().marker.filter(|_| !excerpts.is_empty()) else {
+            return;
+        };
+        while let Some(archive) = archives.first_mut()
+            && let Err(error) = archive.deposit(marker.log, &excerpts, &self.0.options.vouchers)
+        {
+            warn!(%partition, %error, "cannot deposit the end of the log in a shard");
+            archives.remove(0);
+        }
+        let on_disk = seat.log.deposit(&excerpts).unwrap_or_else(|error| {
+            warn!(%partition, %error, "cannot save the end of the log in the data directory");
+            false
+        });
+        match (archives.is_empty(), on_disk) {
+            (false, _) => {
+                info!(%partition, "Redis may lack the end of the log: deposited it for the next owner")
+            }
+            (true, true) => {
+                warn!(%partition, "Redis may lack the end of the log: keep this data directory, or another instance running")
+            }
+            (true, false) => {
+                error!(%partition, "Redis may lack the end of the log, and only the other instances have it now")
+            }
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! Spreads what each log has acknowledged: among the instances, and to the archives in other shards.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::join_all;
+use journal_redis::{Archive, StoreError};
+use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::time::{Instant, sleep_until};
+use tracing::debug;
+use types::PartitionId;
+
+use crate::instance::Instance;
+use crate::messages::{VOUCHERS, request};
+
+/// How often vouchers are exchanged with the instances, and with the archives.
+const EXCHANGE_EVERY: Duration = Duration::from_millis(500);
+
+impl Instance {
+    /// Exchanges vouchers with the instances that answer.
+    pub(crate) async fn exchange_vouchers(&self) {
+        let (others, vouchers) = (&self.0.others, &self.0.options.vouchers);
+        let (live, own) = (
+            others.all().into_iter().filter(|other| !other.is_silent()),
+            &vouchers.encode(),
+        );
+        let exchanges = live.map(|other| async move {
+            let answer = others
+                .ask(&other.registration, request(PartitionId::FIRST, VOUCHERS, own))
+                .await;
+            vouchers.merge(&answer.unwrap_or_default());
+        });
+        join_all(exchanges).await;
+    }
+
+    pub(crate) fn answer_vouchers(&self, heard: &[u8]) -> Bytes {
+        self.0.options.vouchers.merge(heard);
+        self.0.options.vouchers.encode().into()
+    }
+
+    /// It never ends.
+    pub(crate) async fn keep_exchanging(self) {
+        loop {
+            self.exchange_vouchers().await;
+            sleep_until(Instant::now() + EXCHANGE_EVERY).await;
+        }
+    }
+
+    /// Keeps the archives beside the logs that this instance owns. A shard that hangs delays only its own. It never ends.
+    pub(crate) async fn keep_archiving(self) {
+        let mut running = BTreeMap::<u32, JoinHandle<Option<Archive>>>::new();
+        loop {
+            let is_owned = |partition| self.log_of(partition).is_some_and(|log| log.status().is_owner);
+            let mut before = std::mem::take(&mut running);
+            for (_, tag) in self
+                .archives()
+                .into_iter()
+                .filter(|(partition, _)| is_owned(*partition))
+            {
+                let instance = self.clone();
+                let sync = |open| spawn_blocking(move || instance.sync_archive(tag, open).ok());
+                let task = match before.remove(&tag) {
+                    Some(task) if !task.is_finished() => task,
+                    Some(task) => sync(task.await.ok().flatten()),
+                    None => sync(None),
+                };
+                running.insert(tag, task);
+            }
+            sleep_until(Instant::now() + EXCHANGE_EVERY).await;
+        }
+    }
+
+    /// Returns the partitions that have archives, with their tags.
+    pub(crate) fn archives(&self) -> Vec<(PartitionId, u32)> {
+        let has_any = self.is_partitioned() && self.0.settings.connector.has_archives();
+        let Some(broker) = self.0.broker.get().filter(|_| has_any) else {
+            return Vec::new();
+        };
+        let placement = broker.placement();
+        let ready = placement
+            .ids()
+            .filter(|id| Archive::is_beside(*id) && placement.is_ready(*id));
+        ready
+            .map(|id| (id, placement.partitions.get(&id).map_or(0, |entry| entry.tag)))
+            .collect()
+    }
+
+    /// It blocks.
+    pub(crate) fn sync_archive(&self, tag: u32, open: Option<Archive>) -> Result<Archive, StoreError> {
+        let opened = open.map_or_else(|| Archive::open(&self.0.settings.connector, tag), Ok);
+        let synced = opened.and_then(|mut archive| archive.sync(&self.0.options.vouchers).map(|()| archive));
+        synced.inspect_err(|error| debug!(tag, %error, "cannot store vouchers beside a log"))
+    }
+}

@@ -1,0 +1,133 @@
+//! Records that Redis lacks, outside the tail: those that a stopped instance has left behind, and those that have to be dropped.
+
+use std::time::Duration;
+
+use journal::Place;
+use tracing::{error, info, warn};
+use types::LogIndex;
+
+use super::Session;
+use crate::excerpt::Excerpt;
+use crate::server::Server;
+use crate::store::StoreError;
+use crate::tail::Tail;
+
+/// The file in which an instance leaves records for its own next start.
+pub(crate) const DEPOSIT_FILE: &str = "redis-deposit";
+/// How often deposits are looked for while entries are missing.
+const SEARCH_EVERY: Duration = Duration::from_secs(2);
+/// How long a healthy Redis must have had a record before no stopping instance passes it on.
+const SETTLES_AFTER: Duration = Duration::from_secs(15);
+/// A replica that lags by more does not count as healthy for that.
+const SETTLED_LAG_BYTES_MAX: u64 = 1 << 20;
+
+#[derive(Debug, Default)]
+pub(super) struct Rescue {
+    search_due: Duration,
+    /// Where the log ended when Redis was healthy, and when that was.
+    settling: Option<(Place, Duration)>,
+    is_file_removed: bool,
+}
+
+impl Session {
+    /// Adds the records that continue this instance's log, and returns whether there were any. A take-over then writes them again.
+    pub(super) fn extend_tail(&self, mut excerpts: Vec<Excerpt>) -> bool {
+        excerpts.sort_by_key(|excerpt| excerpt.place);
+        let mut state = self.shared.lock();
+        let before = state.tail.cursor();
+        if state.must_load || !state.pending.is_empty() {
+            return false;
+        }
+        for excerpt in excerpts {
+            excerpt
+                .after(state.tail.cursor())
+                .into_iter()
+                .for_each(|record| state.commit(record));
+        }
+        let after = state.tail.cursor();
+        drop(state);
+        if after != before {
+            info!(
+                entries = after.end.index.0 - before.end.index.0,
+                "took over entries from an instance that has stopped"
+            );
+        }
+        after != before
+    }
+
+    /// Looks for missing records in the data directory and in other shards. Returns whether it has found some.
+    pub(super) fn search_deposits(&mut self, log: u128) -> Result<bool, StoreError> {
+        if self.shared.now() < self.rescue.search_due {
+            return Ok(false);
+        }
+        let mut excerpts = self.shared.options.connect.deposits(log)?;
+        match self
+            .shared
+            .options
+            .disk
+            .as_deref()
+            .map(|disk| Excerpt::load(disk, DEPOSIT_FILE))
+        {
+            Some(Ok(saved)) => excerpts.extend(saved),
+            Some(Err(error)) => {
+                warn!(%error, "cannot read the entries that this instance saved at its last stop")
+            }
+            None => {}
+        }
+        self.rescue.search_due = self.shared.now() + SEARCH_EVERY;
+        Ok(self.extend_tail(excerpts))
+    }
+
+    /// Advances the point before which a stopping instance need not pass records on.
+    pub(super) fn settle(&mut self, server: &Server) {
+        let (now, mut state) = (self.shared.now(), self.shared.lock());
+        let is_whole = state.status.problem.is_none() && state.is_stored;
+        if !is_whole
+            || server.replicas < server.promotable
+            || server.replica_lag_bytes > SETTLED_LAG_BYTES_MAX
+        {
+            self.rescue.settling = None;
+            return;
+        }
+        let (place, since) = *self
+            .rescue
+            .settling
+            .get_or_insert((state.tail.cursor().end.place, now));
+        if now < since + SETTLES_AFTER {
+            return;
+        }
+        (state.settled, self.rescue.settling) = (place, None);
+        drop(state);
+        if !std::mem::replace(&mut self.rescue.is_file_removed, true)
+            && let Some(disk) = &self.shared.options.disk
+        {
+            // Usually there is none.
+            disk.remove(DEPOSIT_FILE).ok();
+        }
+    }
+
+    /// Counts and saves the entries of this instance that are not in the log that it has read from Redis.
+    pub(super) fn drop_entries(&self, own: &Tail, common: LogIndex) {
+        let (end, acknowledged) = (own.cursor().end, self.shared.lock().acknowledged);
+        let entries = end.index.0.saturating_sub(common.0);
+        if entries == 0 {
+            return;
+        }
+        if acknowledged <= common {
+            return info!("dropped an entry that a former owner could not commit");
+        }
+        let name = format!("redis-dropped-{}-{:016x}", end.index, end.chain);
+        let file = self.shared.disk_for_records().and_then(|disk| {
+            let saved = Excerpt::save(Excerpt::of(own.since(common)).into_iter(), disk, &name);
+            let saved = saved.inspect_err(|error| warn!(%error, "cannot save the dropped entries"));
+            saved.ok().map(|()| disk.describe(&name))
+        });
+        error!(
+            entries,
+            file, "Redis lost entries, and another owner went on without them: they are dropped"
+        );
+        let status = &mut self.shared.lock().status;
+        status.entries_dropped += entries;
+        status.dropped_file = file;
+    }
+}

@@ -1,0 +1,144 @@
+//! Asks a server for the map of its Redis Cluster: with `CLUSTER SHARDS`, or else from the redirects of some keys.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::map::{Map, Shard};
+use crate::address::{SLOTS, named_by, redirect, slot_of};
+use crate::dialer::{Endpoint, Remote};
+use crate::key::Names;
+use crate::refusal::{is_passing, refusal};
+use crate::report::Report;
+use crate::resp::{Command, Reply};
+use crate::store::StoreError;
+
+/// How many tags are sampled beside those in use. They seldom miss one of 20 equal shards.
+const SAMPLES: u32 = 128;
+
+/// Returns none if the server is not part of a Redis Cluster. The map has the slots of all `tags`.
+pub(super) fn ask(
+    remote: &mut Remote,
+    endpoint: &Endpoint,
+    tags: &BTreeSet<u32>,
+    may_list: bool,
+) -> Result<Option<Map>, StoreError> {
+    let report = Report {
+        info: optional(remote, &Command::new("INFO"))?.into_text(),
+        ..Report::default()
+    };
+    let is_enabled = report.number("cluster_enabled").map(|flag| flag != 0);
+    if is_enabled == Some(false) {
+        return Ok(None);
+    }
+    let peer = remote.with(|connection| connection.peer_address())?;
+    let mut map = Map {
+        server: report.field("run_id").unwrap_or(&peer).to_owned(),
+        ..Map::default()
+    };
+    if may_list && is_enabled.is_some() {
+        for shard in optional(remote, &Command::new("CLUSTER").text("SHARDS"))?.into_list() {
+            add_shard(&mut map, shard, &remote.address, endpoint.tls.is_some());
+        }
+    }
+    // After a failover, some versions list a shard with two primaries, or without its slots.
+    let ranges = map.shards.iter().flat_map(|shard| &shard.slots);
+    if ranges.map(ExactSizeIterator::len).sum::<usize>() < usize::from(SLOTS) {
+        // A name in the URL may resolve to another node next time.
+        let own = if endpoint.hosts.contains(&remote.address) {
+            peer
+        } else {
+            remote.address.clone()
+        };
+        let tags = BTreeSet::from_iter((0..SAMPLES).chain(tags.iter().copied()));
+        let keys = Vec::from_iter(
+            tags.into_iter()
+                .map(|tag| Names::new(&endpoint.prefix, tag).lease),
+        );
+        map.shards = sample(remote, &own, &keys)?;
+        if is_enabled.is_none() && map.shards.iter().all(|shard| shard.primary == own) {
+            return Ok(None);
+        }
+        let replicas = report.replicas().into_iter().flatten();
+        map.nodes
+            .extend(replicas.filter_map(|line| replica_address(&own, line)));
+        map.nodes
+            .extend(map.shards.iter().map(|shard| shard.primary.clone()).chain([own]));
+    }
+    map.voters = Some(map.serving().count());
+    Ok(Some(map))
+}
+
+/// Sends a command that an ACL may refuse. The refusal reads as an empty reply.
+fn optional(remote: &mut Remote, command: &Command) -> Result<Reply, StoreError> {
+    let reply = remote.call(command)?;
+    match reply.error().filter(|text| is_passing(text)) {
+        Some(text) => Err(refusal(&remote.address, text)),
+        None => Ok(reply),
+    }
+}
+
+fn add_shard(map: &mut Map, shard: Reply, asked: &str, is_tls: bool) {
+    let mut shard = shard.into_fields();
+    let bounds = shard.take("slots").into_texts();
+    let range = |pair: &[String]| Some(pair[0].parse::<u16>().ok()?..=pair[1].parse().ok()?);
+    let slots = Vec::from_iter(bounds.chunks_exact(2).filter_map(range));
+    let (nodes, mut primaries) = (shard.take("nodes").into_list(), Vec::new());
+    let replicas = Some(nodes.len().saturating_sub(1) as u32);
+    for mut node in nodes.into_iter().map(Reply::into_fields) {
+        let has_tls_port = node.0.contains_key("tls-port") && (is_tls || !node.0.contains_key("port"));
+        let port = node.text(if has_tls_port { "tls-port" } else { "port" });
+        // The endpoint is "?" where host names are preferred and the node has none.
+        let host = Some(node.text("endpoint"))
+            .filter(|host| host != "?")
+            .unwrap_or_else(|| node.text("ip"));
+        let address = named_by(asked, &host, &port);
+        if matches!(&*node.text("role"), "master" | "primary") {
+            primaries.push((address.clone(), node.text("health").starts_with("fail")));
+        }
+        map.ids.insert(node.text("id"));
+        map.nodes.insert(address);
+    }
+    if primaries.len() > 1 || slots.is_empty() {
+        primaries.retain(|(_, has_failed)| !has_failed);
+    }
+    if let Ok([(primary, _)]) = <[_; 1]>::try_from(primaries) {
+        map.shards.push(Shard {
+            primary,
+            slots,
+            replicas,
+        });
+    }
+}
+
+/// Returns the primaries of some keys, each with the slots of those keys.
+fn sample(remote: &mut Remote, own: &str, keys: &[String]) -> Result<Vec<Shard>, StoreError> {
+    let replies = remote.pipeline(&Vec::from_iter(
+        keys.iter().map(|key| Command::new("EXISTS").text(key)),
+    ))?;
+    let (mut found, mut trouble) = (BTreeMap::<String, Vec<_>>::new(), None);
+    for (key, reply) in keys.iter().zip(&replies) {
+        if let Some(text) = reply.error().filter(|text| is_passing(text)) {
+            trouble = Some(text);
+            continue;
+        }
+        let primary = redirect("MOVED", &remote.address, reply).unwrap_or_else(|| own.to_owned());
+        let slot = slot_of(key);
+        found.entry(primary).or_default().push(slot..=slot);
+    }
+    if let Some(text) = trouble.filter(|_| found.is_empty()) {
+        return Err(refusal(&remote.address, text));
+    }
+    Ok(found
+        .into_iter()
+        .map(|(primary, slots)| Shard {
+            primary,
+            slots,
+            replicas: None,
+        })
+        .collect())
+}
+
+/// Reads a replica's line of `INFO`.
+fn replica_address(asked: &str, line: &str) -> Option<String> {
+    let value = |name| line.split(',').find_map(|part| part.strip_prefix(name));
+    Some(named_by(asked, value("ip=")?, value("port=")?))
+}

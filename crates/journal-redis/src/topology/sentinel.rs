@@ -1,0 +1,79 @@
+//! Asks a Sentinel for the primary and for the other Sentinels.
+
+use super::map::{Map, Shard};
+use crate::address::{SLOTS, named_by};
+use crate::dialer::{Dialer, Remote};
+use crate::refusal::without_arguments;
+use crate::resp::{Command, Reply};
+use crate::store::StoreError;
+
+/// Without `may_list`, it sends only the one command that every ACL allows.
+pub(super) fn ask(
+    remote: &mut Remote,
+    dialer: &Dialer,
+    name: &str,
+    may_list: bool,
+) -> Result<Map, StoreError> {
+    let about = |subject| Command::new("SENTINEL").texts([subject, name]);
+    let mut questions = vec![about("GET-MASTER-ADDR-BY-NAME")];
+    if may_list {
+        questions.extend([
+            about("MASTER"),
+            about("SENTINELS"),
+            Command::new("SENTINEL").text("MYID"),
+        ]);
+    }
+    let mut replies = remote.pipeline(&questions)?;
+    if (replies[0].is_error("NOAUTH") || replies[0].is_error("NOPERM"))
+        && let Some(login) = dialer.sentinel_login()
+    {
+        replies = match remote.call(&login)? {
+            refused @ Reply::Error(_) => vec![refused],
+            Reply::Bytes(_) | Reply::List(_) => remote.pipeline(&questions)?,
+        };
+    }
+    let mut shard = Shard {
+        primary: primary(&remote.address, name, replies.remove(0))?,
+        slots: vec![0..=SLOTS - 1],
+        replicas: None,
+    };
+    let mut map = Map {
+        server: remote.with(|connection| connection.peer_address())?,
+        ..Map::default()
+    };
+    replies.retain(|reply| reply.error().is_none());
+    if let Ok([state, others, id]) = <[Reply; 3]>::try_from(replies) {
+        let (mut state, others) = (state.into_fields(), others.into_list());
+        shard.replicas = state.text("num-slaves").parse().ok();
+        map.epoch = state.text("config-epoch").parse().unwrap_or(0);
+        map.voters = Some(others.len() + 1);
+        map.server = id.into_text();
+        // After SENTINEL RESET, the primary is all that links a Sentinel to its group.
+        map.ids.extend([map.server.clone(), shard.primary.clone()]);
+        for mut other in others.into_iter().map(Reply::into_fields) {
+            map.ids.insert(other.text("runid"));
+            map.nodes
+                .insert(named_by(&remote.address, &other.text("ip"), &other.text("port")));
+        }
+        map.nodes.insert(remote.address.clone());
+    }
+    map.shards.push(shard);
+    Ok(map)
+}
+
+fn primary(asked: &str, name: &str, reply: Reply) -> Result<String, StoreError> {
+    let problem = match reply {
+        Reply::Error(text) => {
+            let hint = match text.starts_with("NOPERM") {
+                true => "give redis.sentinel_user the right +sentinel|get-master-addr-by-name",
+                false => "check redis.url, redis.sentinel_user and redis.sentinel_password",
+            };
+            format!("answers \"{}\": {hint}", without_arguments(&text))
+        }
+        reply @ (Reply::Bytes(_) | Reply::List(_)) => match &*reply.into_texts() {
+            [host, port] => return Ok(named_by(asked, host, port)),
+            _ => format!("knows no primary named {name}: check the name at the end of redis.url"),
+        },
+    };
+    Err(StoreError::Unavailable(format!("Sentinel at {asked} {problem}")))
+}

@@ -1,0 +1,391 @@
+//! The latest answer of each Sentinel or node, and what follows from them. It does no I/O.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::map::{Map, Shard};
+use crate::store::Witnesses;
+
+/// How long an address is still asked after the group has stopped listing it.
+const FORGET_AFTER: Duration = Duration::from_secs(30);
+/// How much older than the newest answer one may be, and still help to choose a primary.
+const COUNTS_FOR: Duration = Duration::from_millis(1_500);
+/// With so many Sentinels in the URL, those are taken for the whole group if it cannot be listed.
+const WHOLE_GROUP_MIN: usize = 3;
+
+#[derive(Debug, Default)]
+enum Answer {
+    #[default]
+    None,
+    Member(Map),
+    /// From another group, or from a server that is in none.
+    Foreign(Option<Map>),
+    Failed(String),
+}
+
+#[derive(Debug, Default)]
+struct Node {
+    /// When a member last listed it.
+    listed: Duration,
+    /// When the question was sent that `answer` belongs to.
+    asked: Duration,
+    answer: Answer,
+}
+
+/// A server that holds a log.
+#[derive(Debug, Clone)]
+pub(crate) struct Site {
+    /// What identifies it: the run id of a node, or the address under which Sentinel knows it.
+    pub(crate) server: String,
+    /// The slot that it must own; none if it is importing that.
+    pub(crate) slot: Option<u16>,
+}
+
+#[derive(Debug)]
+pub(super) struct View {
+    /// The hosts of the URL, which are never forgotten.
+    seeds: Vec<String>,
+    is_sentinel: bool,
+    nodes: BTreeMap<String, Node>,
+    /// The newest map of a member. It decides who else is one.
+    group: Option<Map>,
+}
+
+impl View {
+    pub(super) fn new(seeds: Vec<String>, is_sentinel: bool) -> Self {
+        let nodes = seeds.iter().map(|seed| (seed.clone(), Node::default())).collect();
+        Self {
+            seeds,
+            is_sentinel,
+            nodes,
+            group: None,
+        }
+    }
+
+    /// Whether the URL leads to Sentinels or to a Redis Cluster.
+    pub(super) fn has_group(&self) -> bool {
+        self.group.is_some()
+    }
+
+    /// Whether it leads to servers that are in no group.
+    pub(super) fn is_plain(&self) -> bool {
+        let answers = || self.nodes.values().map(|node| &node.answer);
+        !self.has_group()
+            && answers().any(|answer| matches!(answer, Answer::Foreign(None)))
+            && !answers().any(|answer| matches!(answer, Answer::None))
+    }
+
+    /// Returns the addresses that were not asked since a time, the longest ago first.
+    pub(super) fn unasked(&self, since: Duration) -> Vec<String> {
+        let mut due = Vec::from_iter(self.nodes.iter().filter(|(_, node)| node.asked < since));
+        due.sort_by_key(|(_, node)| node.asked);
+        due.into_iter().map(|(address, _)| address.clone()).collect()
+    }
+
+    /// Takes an answer. `Ok(None)` is that of a server in no group.
+    pub(super) fn record(&mut self, address: &str, asked: Duration, answer: Result<Option<Map>, String>) {
+        if self.nodes.get(address).is_some_and(|node| node.asked > asked) {
+            return;
+        }
+        let answer = match answer {
+            Ok(Some(map)) if self.admits(&map) => {
+                for listed in &map.nodes {
+                    self.nodes.entry(listed.clone()).or_default().listed = asked;
+                }
+                self.nodes.retain(|address, node| {
+                    asked < node.listed + FORGET_AFTER || self.seeds.contains(address)
+                });
+                self.group = Some(map.clone());
+                Answer::Member(map)
+            }
+            Ok(map) => Answer::Foreign(map),
+            Err(text) => Answer::Failed(text),
+        };
+        if let Some(node) = self.nodes.get_mut(address) {
+            (node.asked, node.answer) = (asked, answer);
+        }
+        self.choose_group();
+    }
+
+    pub(super) fn admits(&self, map: &Map) -> bool {
+        self.group.as_ref().is_some_and(|group| map.continues(group))
+    }
+
+    /// Takes the group that most hosts of the URL are in. It replaces a known one only if none of its members answers, and a majority of
+    /// the URL agrees, as after a Cluster was created anew.
+    fn choose_group(&mut self) {
+        if self
+            .nodes
+            .values()
+            .any(|node| matches!(node.answer, Answer::None | Answer::Member(_)))
+        {
+            return;
+        }
+        let foreign = |seed: &String| match &self.nodes[seed] {
+            Node {
+                answer: Answer::Foreign(Some(map)),
+                asked,
+                ..
+            } => Some((seed.clone(), *asked, map.clone())),
+            _ => None,
+        };
+        let answers = Vec::from_iter(self.seeds.iter().filter_map(foreign));
+        let support = |map: &Map| {
+            answers
+                .iter()
+                .filter(|(_, _, other)| other.continues(map))
+                .count()
+        };
+        let best = answers.iter().rev().max_by_key(|(_, _, map)| support(map));
+        let Some(best) = best.filter(|(_, _, map)| !self.has_group() || 2 * support(map) > self.seeds.len())
+        else {
+            return;
+        };
+        self.group = Some(best.2.clone());
+        for (seed, asked, map) in std::iter::once(best).chain(&answers) {
+            self.record(seed, *asked, Ok(Some(map.clone())));
+        }
+    }
+
+    fn members(&self, since: Duration) -> impl Iterator<Item = (&str, Duration, &Map)> {
+        self.nodes
+            .iter()
+            .filter_map(move |(address, node)| match &node.answer {
+                Answer::Member(map) => (node.asked >= since).then_some((&**address, node.asked, map)),
+                Answer::None | Answer::Foreign(_) | Answer::Failed(_) => None,
+            })
+    }
+
+    fn recent(&self) -> impl Iterator<Item = (&str, Duration, &Map)> {
+        let newest = self.members(Duration::ZERO).map(|(_, asked, _)| asked).max();
+        self.members(newest.unwrap_or_default().saturating_sub(COUNTS_FOR))
+    }
+
+    pub(super) fn is_member(&self, address: &str) -> bool {
+        self.map_at(address).is_some()
+    }
+
+    fn map_at(&self, address: &str) -> Option<&Map> {
+        match &self.nodes.get(address)?.answer {
+            Answer::Member(map) => Some(map),
+            Answer::None | Answer::Foreign(_) | Answer::Failed(_) => None,
+        }
+    }
+
+    fn is_primary_of(&self, server: &str, shard: &Shard) -> bool {
+        self.map_at(&shard.primary)
+            .map_or(&shard.primary, |map| &map.server)
+            == server
+    }
+
+    /// Returns the primary of a slot: that of the highest epoch, or else the one that most members name.
+    pub(super) fn primary(&self, slot: u16) -> Option<&str> {
+        let mut ranks = BTreeMap::<&str, (u64, usize)>::new();
+        for (_, _, map) in self.recent() {
+            if let Some(primary) = map.primary(slot) {
+                let (epoch, count) = ranks.entry(primary).or_default();
+                (*epoch, *count) = (map.epoch.max(*epoch), *count + 1);
+            }
+        }
+        ranks
+            .into_iter()
+            .max_by_key(|(_, rank)| *rank)
+            .map(|(primary, _)| primary)
+    }
+
+    /// Whether enough members have answered since a time to choose the primary of a slot.
+    pub(super) fn is_informed(&self, slot: u16, since: Duration) -> bool {
+        let primary = self.primary(slot).and_then(|primary| self.nodes.get(primary));
+        self.voters(since, |_| true) >= self.quorum().0
+            && !primary.is_some_and(|node| matches!(node.answer, Answer::None))
+    }
+
+    /// Returns where to connect for a slot. A node that does not answer at its own address may do so at that of the URL, so a member
+    /// is then asked for a redirect.
+    pub(super) fn entrance(&self, slot: u16) -> Result<String, String> {
+        let primary = self.primary(slot);
+        let direct = primary.filter(|primary| self.is_sentinel || self.is_member(primary));
+        let agreeing = self.recent().filter(|(_, _, map)| map.primary(slot) == primary);
+        let newest = agreeing
+            .max_by_key(|(_, asked, _)| *asked)
+            .map(|(address, ..)| address);
+        direct
+            .or(newest)
+            .map(str::to_owned)
+            .ok_or_else(|| self.failures())
+    }
+
+    fn failures(&self) -> String {
+        let failure = |seed: &String| match &self.nodes[seed].answer {
+            Answer::Failed(text) => text.clone(),
+            Answer::Foreign(_) if self.has_group() => foreign(seed),
+            Answer::None | Answer::Member(_) | Answer::Foreign(_) => {
+                format!("waiting for an answer from {seed}")
+            }
+        };
+        match self.seeds.is_empty() {
+            true => "redis.url names no host".to_owned(),
+            false => Vec::from_iter(self.seeds.iter().map(failure)).join(". Also, "),
+        }
+    }
+
+    /// Returns how many witnesses must confirm a primary, and how much that proves.
+    pub(super) fn quorum(&self) -> (usize, Witnesses) {
+        let maps = self
+            .members(Duration::ZERO)
+            .map(|(_, _, map)| map)
+            .chain(&self.group);
+        match maps.filter_map(|map| map.voters).max() {
+            Some(voters) if self.is_sentinel || voters > 1 => (voters / 2 + 1, Witnesses::Majority),
+            None if self.is_sentinel && self.seeds.len() >= WHOLE_GROUP_MIN => {
+                (self.seeds.len() / 2 + 1, Witnesses::Majority)
+            }
+            None if self.is_sentinel => (1, Witnesses::Some),
+            Some(_) | None => (1, Witnesses::None),
+        }
+    }
+
+    /// Counts the Sentinels or primaries that were asked since a time, and whose map passes a test.
+    fn voters(&self, since: Duration, test: impl Fn(&Map) -> bool) -> usize {
+        let votes = |map: &&Map| {
+            self.is_sentinel || map.serving().any(|shard| self.is_primary_of(&map.server, shard))
+        };
+        let maps = self.members(since).map(|(_, _, map)| map).filter(votes);
+        BTreeSet::from_iter(maps.filter(|map| test(map)).map(|map| &map.server)).len()
+    }
+
+    fn shard_at<'a>(&self, map: &'a Map, site: &Site) -> Option<&'a Shard> {
+        let fits = |shard: &&Shard| site.slot.is_none_or(|slot| shard.has(slot));
+        map.shards
+            .iter()
+            .filter(fits)
+            .find(|shard| self.is_primary_of(&site.server, shard))
+    }
+
+    /// Counts the witnesses that have named a server as the primary since a time.
+    pub(super) fn confirmations(&self, site: &Site, since: Duration) -> usize {
+        self.voters(since, |map| self.shard_at(map, site).is_some())
+    }
+
+    /// Returns the most replicas that any member lists for a primary.
+    pub(super) fn replicas(&self, site: &Site) -> Option<u32> {
+        self.members(Duration::ZERO)
+            .filter_map(|(_, _, map)| self.shard_at(map, site)?.replicas)
+            .max()
+    }
+}
+
+/// Says why a server is not used.
+pub(super) fn foreign(address: &str) -> String {
+    format!(
+        "the server at {address} does not belong to the Redis Cluster or Sentinel group that this instance has been using: \
+         bring that back, or correct redis.url and restart the instance"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn at(second: u64) -> Duration {
+        Duration::from_secs(second)
+    }
+
+    /// Each letter is a node, and is the primary of the slot at its position. Digits are replicas.
+    fn cluster(server: &str, nodes: &str) -> Map {
+        let shard = |(slot, name): (u16, char)| Shard {
+            primary: name.into(),
+            slots: vec![slot..=slot],
+            replicas: Some(1),
+        };
+        let shards = Vec::from_iter(
+            (0..)
+                .zip(nodes.chars().filter(char::is_ascii_alphabetic))
+                .map(shard),
+        );
+        let nodes = BTreeSet::from_iter(nodes.chars().map(String::from));
+        Map {
+            server: server.to_owned(),
+            epoch: 0,
+            ids: nodes.clone(),
+            nodes,
+            voters: Some(shards.len()),
+            shards,
+        }
+    }
+
+    fn hear(view: &mut View, second: u64, from: &str, nodes: &str) {
+        for node in from.chars().map(String::from) {
+            view.record(&node, at(second), Ok(Some(cluster(&node, nodes))));
+        }
+    }
+
+    fn seeded(seeds: &str, is_sentinel: bool) -> View {
+        View::new(seeds.chars().map(String::from).collect(), is_sentinel)
+    }
+
+    #[test]
+    fn replaced_nodes_are_followed_and_forgotten_and_their_addresses_are_not_trusted() {
+        let mut view = seeded("a", false);
+        for (second, from, nodes) in [
+            (1, "a", "abc"),
+            (2, "b", "dbc"),
+            (3, "d", "dec"),
+            (60, "def", "def"),
+        ] {
+            hear(&mut view, second, from, nodes);
+        }
+        assert_eq!(view.unasked(at(99)), ["a", "d", "e", "f"]);
+        for answer in [None, Some(cluster("a", "axy"))] {
+            view.record("a", at(61), Ok(answer));
+            assert!(!view.is_member("a") && !view.is_plain());
+            assert_eq!(view.entrance(0).as_deref(), Ok("d"));
+        }
+    }
+
+    #[test]
+    fn a_start_takes_the_cluster_that_most_of_the_url_is_in() {
+        for first in [None, Some(cluster("x", "xyz"))] {
+            let mut view = seeded("xab", false);
+            view.record("x", at(1), Ok(first));
+            assert!(!view.is_plain() && view.entrance(0).is_err());
+            hear(&mut view, 1, "ab", "abc");
+            assert_eq!(view.entrance(0).as_deref(), Ok("a"));
+        }
+    }
+
+    #[test]
+    fn only_fresh_answers_of_distinct_primaries_confirm() {
+        let (mut view, site) = (
+            seeded("a", false),
+            Site {
+                server: "a".to_owned(),
+                slot: Some(0),
+            },
+        );
+        hear(&mut view, 1, "abc12", "abc12");
+        assert_eq!(
+            (view.confirmations(&site, at(1)), view.quorum()),
+            (3, (2, Witnesses::Majority))
+        );
+        hear(&mut view, 5, "a1", "abc12");
+        view.record("2", at(5), Ok(Some(cluster("a", "abc12"))));
+        hear(&mut view, 5, "b", "dbc12");
+        assert_eq!(view.confirmations(&site, at(5)), 1);
+    }
+
+    #[test]
+    fn the_sentinel_with_the_highest_epoch_names_the_primary() {
+        let mut view = seeded("123", true);
+        hear(&mut view, 1, "12", "a123");
+        view.record(
+            "3",
+            at(1),
+            Ok(Some(Map {
+                epoch: 1,
+                ..cluster("3", "b123")
+            })),
+        );
+        assert_eq!(view.entrance(0).as_deref(), Ok("b"));
+    }
+}

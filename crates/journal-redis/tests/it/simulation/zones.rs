@@ -1,0 +1,396 @@
+//! Three zones, each with an instance, its clients and a witness, and a shard spread over them. Links between zones are cut, servers
+//! stop and are replaced, instances are rolled, and the witnesses promote whichever replica they reach.
+
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use journal_redis::fake::{Data, FakeRedis, Fate, Surroundings};
+use journal_redis::{
+    Connect, Excerpt, Group, Options, Peers, RedisLog, Store, StoreError, Vouchers, Witnesses,
+};
+use types::LogIndex;
+
+use crate::world::{Node, TICK, World};
+
+const ZONES: usize = 3;
+/// The zone of each server. The first begins as the primary.
+const LAYOUTS: [&[usize]; 4] = [&[0, 1], &[0, 1, 2], &[0, 0, 1], &[0, 0, 1, 2]];
+const FAULTS: usize = 10;
+
+/// When an owner may go on without a replica.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Rule {
+    Always,
+    WithWitnesses,
+    WithWitnessesAndVouchers,
+}
+
+#[derive(Debug)]
+struct Server {
+    redis: FakeRedis,
+    zone: usize,
+    is_up: bool,
+    follows: Option<usize>,
+    /// The epoch in which it got its role.
+    epoch: u64,
+    silent_ticks: u32,
+}
+
+#[derive(Debug, Default)]
+struct Network {
+    /// By the zone that a link does not touch.
+    is_cut: [bool; ZONES],
+    servers: Vec<Server>,
+    /// The epoch and the primary that each witness knows.
+    named: [(u64, usize); ZONES],
+    suspected_ticks: usize,
+    instances: [Option<(RedisLog, Vouchers)>; ZONES],
+    deposits: Vec<Excerpt>,
+}
+
+impl Network {
+    fn zones_from(&self, from: usize) -> Vec<usize> {
+        (0..ZONES)
+            .filter(|to| *to == from || !self.is_cut[ZONES - from - to])
+            .collect()
+    }
+
+    fn reaches(&self, zone: usize, server: usize) -> bool {
+        self.servers[server].is_up && self.zones_from(zone).contains(&self.servers[server].zone)
+    }
+
+    fn named_to(&self, zone: usize) -> (u64, usize) {
+        self.zones_from(zone)
+            .iter()
+            .map(|zone| self.named[*zone])
+            .max()
+            .unwrap()
+    }
+
+    fn data(&self, server: usize) -> Data {
+        self.servers[server].redis.servers().primary.clone()
+    }
+
+    fn replicate(&mut self, primary: usize) -> u32 {
+        let is_linked = |server: &Server| {
+            server.is_up && server.follows == Some(primary) && self.reaches(server.zone, primary)
+        };
+        let linked = Vec::from_iter((0..self.servers.len()).filter(|at| is_linked(&self.servers[*at])));
+        for at in &linked {
+            self.servers[*at].redis.servers().primary = self.data(primary);
+            self.servers[*at].silent_ticks = 0;
+        }
+        linked.len() as u32
+    }
+
+    fn tick(&mut self, down_after_ticks: usize) {
+        let (epoch, primary) = *self.named.iter().max().unwrap();
+        let suspecting = Vec::from_iter((0..ZONES).filter(|zone| !self.reaches(*zone, primary)));
+        let leader = suspecting
+            .iter()
+            .find(|zone| suspecting.len() > 1 && self.zones_from(**zone).len() > 1);
+        self.suspected_ticks = leader.map_or(0, |_| self.suspected_ticks + 1);
+        if let Some(&leader) = leader.filter(|_| self.suspected_ticks > down_after_ticks) {
+            let is_fit = |at: &usize| self.reaches(leader, *at) && self.servers[*at].follows == Some(primary);
+            let best = (0..self.servers.len())
+                .filter(is_fit)
+                .min_by_key(|at| self.servers[*at].silent_ticks);
+            self.named[leader] = best.map_or(self.named[leader], |best| (epoch + 1, best));
+        }
+        self.named = std::array::from_fn(|zone| self.named_to(zone));
+        for server in &mut self.servers {
+            let (epoch, primary) = self.named[server.zone];
+            if server.is_up && server.epoch < epoch {
+                (server.epoch, server.follows) = (epoch, Some(primary));
+                server.redis.servers().restarts += 1;
+            }
+            server.silent_ticks += 1;
+        }
+        for at in 0..self.servers.len() {
+            self.servers[at].follows.take_if(|primary| *primary == at);
+            if self.servers[at].follows.is_none() {
+                self.replicate(at);
+            }
+        }
+    }
+}
+
+/// The network as the instance of one zone sees it, while it is connected to one server.
+#[derive(Debug, Clone)]
+struct Access {
+    network: Arc<Mutex<Network>>,
+    rule: Rule,
+    zone: usize,
+    server: usize,
+}
+
+impl Access {
+    fn network(&self) -> MutexGuard<'_, Network> {
+        self.network.lock().unwrap()
+    }
+
+    fn instances(&self) -> Vec<(RedisLog, Vouchers)> {
+        let network = self.network();
+        network
+            .zones_from(self.zone)
+            .iter()
+            .filter_map(|zone| network.instances[*zone].clone())
+            .collect()
+    }
+
+    fn fate(&self) -> Fate {
+        let network = self.network();
+        let is_primary =
+            network.servers[self.server].follows.is_none() && network.named_to(self.zone).1 == self.server;
+        if is_primary && network.reaches(self.zone, self.server) {
+            Fate::Answered
+        } else {
+            Fate::RequestLost
+        }
+    }
+
+    fn start(&self, world: &World) -> Node {
+        let options = Options {
+            connect: Arc::new(self.clone()),
+            peers: Arc::new(self.clone()),
+            segment_bytes: 4_000,
+            ..world.options("")
+        };
+        let (vouchers, node) = (options.vouchers.clone(), Node::new(options));
+        self.network().instances[self.zone] = Some((node.log.clone(), vouchers));
+        self.exchange_vouchers();
+        node
+    }
+}
+
+impl Connect for Access {
+    fn connect(&self) -> Result<Box<dyn Store>, StoreError> {
+        let server = self.network().named_to(self.zone).1;
+        let access = Arc::new(Self {
+            server,
+            ..self.clone()
+        });
+        let redis = self.network().servers[server].redis.among(access.clone());
+        redis.over(Arc::new(move |_| access.fate())).connect()
+    }
+
+    fn deposits(&self, _: u128) -> Result<Vec<Excerpt>, StoreError> {
+        Ok(self.network().deposits.clone())
+    }
+}
+
+impl Surroundings for Access {
+    fn replicas(&self) -> u32 {
+        let is_listed = |server: &&Server| server.follows == Some(self.server) && server.silent_ticks < 20;
+        self.network().servers.iter().filter(is_listed).count() as u32
+    }
+
+    fn wait(&self, replicas: u32, _: Duration) -> u32 {
+        if replicas == 0 {
+            0
+        } else {
+            self.network().replicate(self.server)
+        }
+    }
+
+    fn group(&self) -> Group {
+        Group {
+            primary: self.server.to_string(),
+            replicas: Some(self.network().servers.len() as u32 - 1),
+            witnesses: if self.rule == Rule::Always {
+                Witnesses::None
+            } else {
+                Witnesses::Majority
+            },
+            leaving_slot: None,
+        }
+    }
+
+    fn is_confirmed(&self) -> bool {
+        let network = self.network();
+        network
+            .zones_from(self.zone)
+            .iter()
+            .filter(|zone| network.named[**zone].1 == self.server)
+            .count()
+            > ZONES / 2
+    }
+}
+
+impl Peers for Access {
+    fn furthest(&self) -> Option<(LogIndex, u64, String)> {
+        self.instances()
+            .iter()
+            .map(|(log, _)| (log.status().index, log.status().chain, String::new()))
+            .max()
+    }
+
+    fn exchange_vouchers(&self) {
+        let (_, own) = self.network().instances[self.zone].clone().unwrap();
+        for (_, other) in self
+            .instances()
+            .iter()
+            .filter(|_| self.rule == Rule::WithWitnessesAndVouchers)
+        {
+            other.merge(&own.encode());
+            own.merge(&other.encode());
+        }
+    }
+}
+
+struct Run {
+    world: World,
+    zones: [Access; ZONES],
+    nodes: [Node; ZONES],
+    acknowledged: Vec<u64>,
+    proposed: u64,
+}
+
+impl Run {
+    fn new(seed: u64, rule: Rule) -> Self {
+        let world = World::new(seed);
+        let server = |(at, zone): (usize, &usize)| Server {
+            redis: FakeRedis::new(world.machine.clone()),
+            zone: *zone,
+            is_up: true,
+            follows: (at > 0).then_some(0),
+            epoch: 0,
+            silent_ticks: 0,
+        };
+        let servers = LAYOUTS[seed as usize % LAYOUTS.len()]
+            .iter()
+            .enumerate()
+            .map(server)
+            .collect();
+        let network = Arc::new(Mutex::new(Network {
+            servers,
+            ..Network::default()
+        }));
+        let zones: [_; ZONES] = std::array::from_fn(|zone| Access {
+            network: network.clone(),
+            rule,
+            zone,
+            server: 0,
+        });
+        Self {
+            nodes: zones.each_ref().map(|zone| zone.start(&world)),
+            world,
+            zones,
+            acknowledged: Vec::new(),
+            proposed: 0,
+        }
+    }
+
+    fn pass(&mut self, ticks: usize) {
+        let down_after_ticks = 5 + self.world.machine.below(30);
+        for tick in 0..ticks {
+            self.world.machine.advance(TICK);
+            self.zones[0].network().tick(down_after_ticks);
+            for (node, zone) in self.nodes.iter_mut().zip(&self.zones) {
+                if node.proposed.is_empty() && self.world.machine.below(3) == 0 {
+                    self.proposed += 1;
+                    node.propose(self.proposed);
+                }
+                node.step();
+                self.acknowledged.append(&mut node.acknowledged);
+                if tick % 5 == 0 {
+                    zone.exchange_vouchers();
+                }
+            }
+        }
+    }
+
+    fn fault(&mut self) {
+        let (random, mut network) = (&self.world.machine, self.zones[0].network());
+        let (zone, at) = (random.below(ZONES), random.below(network.servers.len()));
+        let primary = network.named.iter().max().unwrap().1;
+        match random.below(10) {
+            0..4 => network.is_cut = std::array::from_fn(|link| link != zone),
+            4 => network.is_cut[zone] ^= true,
+            5 => network.is_cut = [false; ZONES],
+            6 => network.servers[at].is_up = false,
+            7 if network.servers[at].follows == Some(primary)
+                && network.reaches(network.servers[at].zone, primary) =>
+            {
+                network.servers[at].redis.servers().primary = Data::default();
+                network.servers[at].is_up = true;
+            }
+            // The weaker rules are tried without it, so that what they lose is due to a split.
+            8 if self.zones[0].rule == Rule::WithWitnessesAndVouchers => {
+                network.is_cut = [false; ZONES];
+                network.servers.iter_mut().for_each(|server| server.is_up = false);
+                drop(network);
+                self.roll();
+            }
+            _ => network.servers.iter_mut().for_each(|server| server.is_up = true),
+        }
+    }
+
+    /// Replaces all instances while the shard is away, and then starts its replicas first.
+    fn roll(&mut self) {
+        for zone in 0..ZONES {
+            self.pass(6);
+            self.zones[0]
+                .network()
+                .deposits
+                .extend(self.nodes[zone].log.unsettled());
+            self.nodes[zone] = self.zones[zone].start(&self.world);
+        }
+        self.zones[0]
+            .network()
+            .servers
+            .iter_mut()
+            .for_each(|server| server.is_up = server.follows.is_some());
+    }
+}
+
+/// Returns how many entries were acknowledged, how many of them are lost, and whether an instance serves in the end.
+fn simulate(seed: u64, rule: Rule) -> (usize, usize, bool) {
+    let mut run = Run::new(seed, rule);
+    run.pass(20);
+    for _ in 0..FAULTS {
+        run.fault();
+        run.pass(10 + run.world.machine.below(100));
+    }
+    run.zones[0].network().is_cut = [false; ZONES];
+    run.zones[0]
+        .network()
+        .servers
+        .iter_mut()
+        .for_each(|server| server.is_up = true);
+    run.pass(150);
+    let mut network = run.zones[0].network();
+    network.instances = Default::default();
+    run.world.restore(network.data(network.named[0].1));
+    let stored = run.world.stored();
+    let lost = run.acknowledged.iter().filter(|number| !stored.contains(number));
+    (
+        run.acknowledged.len(),
+        lost.count(),
+        run.nodes.iter().any(Node::leads),
+    )
+}
+
+#[test]
+fn nothing_is_lost_when_the_network_splits() {
+    let seeds = std::env::var("HOLDFAST_SEEDS").map_or(200, |seeds| seeds.parse().unwrap());
+    let runs = Vec::from_iter((0..seeds).map(|seed| (seed, simulate(seed, Rule::WithWitnessesAndVouchers))));
+    let failed = Vec::from_iter(runs.iter().filter(|(_, (_, lost, serves))| *lost > 0 || !serves));
+    assert!(
+        failed.is_empty(),
+        "seeds, with acknowledged, lost and whether it serves: {failed:?}"
+    );
+    assert!(
+        runs.iter()
+            .map(|(_, (acknowledged, ..))| *acknowledged as u64)
+            .sum::<u64>()
+            > 80 * seeds
+    );
+}
+
+#[test]
+fn going_on_alone_loses_entries_and_so_do_witnesses_without_vouchers() {
+    for rule in [Rule::Always, Rule::WithWitnesses] {
+        assert!((0..200).any(|seed| simulate(seed, rule).1 > 0), "{rule:?}");
+    }
+}
