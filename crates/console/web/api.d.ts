@@ -1,6 +1,10 @@
 // Generated from the admin API by: UPDATE_REFERENCE=1 cargo xtask test --only 'test(reference)'
 
 export type AcceptedLoss = {
+  /** The intact partitions that partition 0 had lost, and has again */
+  attached: number[];
+  /** How many more are still to be attached */
+  attaching?: number | null;
   /** Messages dropped because their bodies are lost, by queue */
   dropped: { [key: string]: number };
   /** Messages kept from the state in memory; null if the log in Redis was taken as it is */
@@ -313,6 +317,8 @@ export type Definitions = {
 export type DeletedAccount = {
   /** Account number */
   deleted: string;
+  /** The partitions in which a second copy of the account was deleted with it */
+  second_copies: number[];
 };
 
 /** Whether a queue delivers messages */
@@ -360,14 +366,18 @@ export type FindResults = {
 /** Something that needs attention */
 export type Finding = {
   age_seconds: number;
+  /** How far a clock is ahead; negative if it is behind */
+  ahead_seconds?: number | null;
   /** The Prometheus alert for the same trouble */
   alert?: string | null;
   cause?: WebhookCause | null;
   /** The option that raises the limit of one account or address */
   client_option?: string | null;
   code: FindingCode;
-  /** New dead letters, quarantined jobs, failed requests in a row, or throttled requests per second */
+  /** New dead letters, quarantined jobs, failed requests in a row, throttled requests per second, dropped entries, or logs */
   count?: number | null;
+  /** Where the node has saved dropped entries */
+  file?: string | null;
   /** Until the oldest message reaches the retention */
   first_expires_in_seconds?: number | null;
   free_bytes?: number | null;
@@ -393,6 +403,8 @@ export type Finding = {
   source?: string | null;
   subject: FindingSubject;
   sync_millis?: number | null;
+  /** The numbers in the hash tags of logs */
+  tags?: number[] | null;
   /** How many findings this line stands for. More than three with one code are one line: the worst and oldest of them */
   total: number;
   /** Usage of a limit, or bytes of memory */
@@ -401,7 +413,7 @@ export type Finding = {
 };
 
 /** What was found */
-export type FindingCode = "redis_down" | "partition_unavailable" | "no_leader" | "disk_full" | "disk_low" | "slow_disk" | "memory_low" | "node_down" | "node_behind" | "certificate" | "account_limit" | "throttled" | "unread" | "undeleted" | "growing" | "new_dead_letters" | "quarantine" | "webhook_failing" | "paused";
+export type FindingCode = "redis_down" | "partition_unavailable" | "no_leader" | "entries_dropped" | "no_majority" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "clock_skew" | "disk_full" | "disk_low" | "slow_disk" | "memory_low" | "node_down" | "node_behind" | "certificate" | "account_limit" | "throttled" | "unread" | "undeleted" | "growing" | "new_dead_letters" | "quarantine" | "webhook_failing" | "paused";
 
 /** critical: requests are refused, or messages are about to be lost; held: an operator has stopped something */
 export type FindingLevel = "critical" | "warning" | "held";
@@ -424,7 +436,7 @@ export type FindingList = {
   nodes_serving: number;
 };
 
-/** What a finding is about; empty for a single server, and for the memory of Redis */
+/** What a finding is about; empty for a single server, and for a whole deployment */
 export type FindingSubject = {
   /** Account number, 12 digits */
   account?: string | null;
@@ -432,6 +444,8 @@ export type FindingSubject = {
   node?: string | null;
   partition?: number | null;
   queue?: string | null;
+  /** The address of a primary of Redis */
+  shard?: string | null;
   /** The name of the account, if it is managed */
   tenant?: string | null;
   topic?: string | null;
@@ -1102,6 +1116,17 @@ export type NewPartitions = {
   count?: number;
 };
 
+export type NewRestore = {
+  /** The highest entry that the account's bodies can have had */
+  after: number;
+  /** Id of the backup, for the audit log */
+  backup: string;
+  /** Their bytes, with those of the state */
+  bytes: number;
+  /** How many message bodies will be sent */
+  contents: number;
+};
+
 export type Node = {
   address: string;
   applied_index?: number | null;
@@ -1540,13 +1565,36 @@ export type RedisInstance = {
   version: string;
 };
 
+/** A primary that stores partitions, as it was last inspected */
+export type RedisShard = {
+  /** Null if no instance has reached it */
+  address?: string | null;
+  /** always, everysec, no, off or unknown */
+  appendfsync: string;
+  /** What it takes before all sends are refused */
+  free_bytes?: number | null;
+  partitions: number[];
+  /** What it can lose */
+  promise: string;
+  /** Replicas that answer; null if it does not list them */
+  replicas?: number | null;
+  /** Whether it answers */
+  up: boolean;
+  version: string;
+  /** How many of them a write waits for */
+  waits_for: number;
+};
+
 export type RedisStatus = {
+  /** Recommended settings that Redis lacks */
+  advice: string[];
   /** The instance that was asked comes first */
   instances: RedisInstance[];
   /** What is wrong, and what to try */
   problem?: string | null;
-  /** What can be lost */
+  /** What can be lost, on the weakest shard */
   promise?: string | null;
+  shards: RedisShard[];
   term: number;
   /** Version of Redis or Valkey */
   version?: string | null;
@@ -1581,6 +1629,42 @@ export type ReportResults = {
   results: ReportResult[];
 };
 
+export type Restore = {
+  /** Account number, 12 digits */
+  account: string;
+  id: number;
+  /** The partition that the account lives in */
+  partition: number;
+};
+
+export type RestoreBytes = {
+  at: number;
+  base64: string;
+};
+
+export type RestoreEnd = {
+  /** Id of the backup, for the audit log */
+  backup: string;
+  /** The length of all pieces of the state together */
+  state_bytes: number;
+};
+
+export type RestorePiece = {
+  /** Stored message bodies; `at` is the place of each among those of the account */
+  contents?: RestoreBytes[];
+  /** A piece of the account's state instead; `at` is its offset */
+  state?: RestoreBytes | null;
+};
+
+export type RestoredRecord = {
+  /** False if the account was managed already, and keeps its name, quotas and suspension */
+  created: boolean;
+  /** Ids of the keys that came back */
+  keys: string[];
+  /** The name that the account has now */
+  name: string;
+};
+
 export type RevokedKey = {
   /** Id of the key */
   revoked: string;
@@ -1594,6 +1678,13 @@ export type Rotation = {
   expires_in_seconds?: number | null;
   /** How long the old key stays valid */
   grace_seconds?: number;
+};
+
+export type SavedRecord = {
+  /** Id of the backup, for the audit log */
+  backup: string;
+  /** The account's record as the backup stores it, with the keys that are to come back */
+  record: unknown;
 };
 
 /** A schedule as it stands. */
@@ -1694,7 +1785,7 @@ export type ServerNode = {
 export type ServerRedis = {
   /** What is wrong, and what to try */
   problem?: string | null;
-  /** What can be lost */
+  /** What can be lost, on the weakest shard */
   promise?: string | null;
   replicas?: number | null;
   version?: string | null;

@@ -11,12 +11,11 @@ use crate::commands;
 use crate::dialer::Endpoint;
 use crate::excerpt::Excerpt;
 use crate::key::Names;
+use crate::lock::lock;
 use crate::redis::Redis;
 use crate::resp::{Command, Reply};
 use crate::route::Route;
-use crate::shared::lock;
-use crate::siblings::Sibling;
-use crate::store::{Connect, Store, StoreError};
+use crate::store::{Connect, Sibling, Store, StoreError};
 use crate::survey::Survey;
 use crate::tags::Shards;
 use crate::topology::Topology;
@@ -154,9 +153,10 @@ impl Connect for Connector {
         Ok(Box::new(redis))
     }
 
-    fn all_siblings(&self) -> Result<Vec<Sibling>, StoreError> {
+    fn newest_sibling(&self) -> Result<Option<Sibling>, StoreError> {
         let scan = self.scan()?;
-        scan.failure.map_or(Ok(scan.found), Err)
+        let newest = scan.found.last().copied();
+        scan.failure.filter(|_| newest.is_none()).map_or(Ok(newest), Err)
     }
 
     fn recall(&self, vouchers: &Vouchers) -> Result<(), StoreError> {

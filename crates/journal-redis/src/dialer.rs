@@ -7,10 +7,10 @@ use std::{fmt, io};
 use tokio_rustls::rustls::{ClientConfig, Error as TlsError};
 
 use crate::address::host_of;
+use crate::lock::lock;
 use crate::password::Password;
 use crate::refusal::{refusal, unreachable};
 use crate::resp::{Command, Connection, Reply};
-use crate::shared::lock;
 use crate::store::StoreError;
 
 /// How long each step of connecting may take, and each answer until the caller sets another limit.

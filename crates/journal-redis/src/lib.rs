@@ -21,6 +21,7 @@ pub mod fake;
 mod garbage;
 mod handle;
 mod key;
+mod lock;
 mod manifest;
 mod marker;
 mod options;
@@ -72,9 +73,8 @@ pub use restore::{Restore, RestoredPartition};
 pub use server::{Persistence, Server};
 pub use session::{AcceptError, ReadSegment, Salvaged};
 pub use shared::{Neighbours, Problem, Status};
-pub use siblings::Sibling;
 pub use store::{
-    Append, Connect, Fence, Group, Head, Holder, Identity, LogName, Store, StoreError, Witnesses,
+    Append, Connect, Fence, Group, Head, Holder, Identity, LogName, Sibling, Store, StoreError, Witnesses,
 };
 pub use term_starts::TermStarts;
 pub use voucher::Vouchers;

@@ -593,7 +593,11 @@ impl Session {
         }
         if known.is_none() && self.shared.is_first() {
             // The logs of further partitions show that this one has had entries.
-            let newest = self.shared.options.connect.all_siblings()?.pop();
+            let newest = self.shared.options.connect.newest_sibling().map_err(|error| {
+                Stop::Blocked(format!(
+                    "a new log is created only when every shard answers: {error}"
+                ))
+            })?;
             let log = |name: Option<LogName>| {
                 name.map_or_else(|| fresh_identity(&**machine).log, |name| name.deployment)
             };

@@ -12,6 +12,7 @@ use types::{LogIndex, PartitionId, Term};
 use crate::caveat::Caveat;
 use crate::deference::Deference;
 use crate::excerpt::Excerpt;
+use crate::lock::lock;
 use crate::manifest::Manifest;
 use crate::marker::Marker;
 use crate::options::Options;
@@ -493,9 +494,4 @@ impl Shared {
     fn readers(&self) -> MutexGuard<'_, Readers> {
         lock(&self.readers)
     }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Every change is whole.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

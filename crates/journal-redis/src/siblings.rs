@@ -11,18 +11,7 @@ use crate::connector::{CANDIDATES, Connector};
 use crate::dialer::Remote;
 use crate::refusal::{is_passing, refusal};
 use crate::resp::{Command, Reply};
-use crate::store::{LogName, StoreError};
-
-/// A log with the same prefix, and a tag other than that of the first partition.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Sibling {
-    /// The number in the hash tag of its keys.
-    pub tag: u32,
-    /// Its id.
-    pub log: u128,
-    /// What it belongs to; none if no owner has recorded that.
-    pub name: Option<LogName>,
-}
+use crate::store::{LogName, Sibling, StoreError};
 
 #[derive(Debug, Default)]
 pub(crate) struct Scan {

@@ -12,7 +12,6 @@ use crate::excerpt::Excerpt;
 use crate::key::Key;
 use crate::record::End;
 use crate::server::Server;
-use crate::siblings::Sibling;
 use crate::term_starts::TermStarts;
 use crate::voucher::Vouchers;
 
@@ -24,9 +23,9 @@ pub trait Connect: Debug + Send + Sync {
     /// Opens a connection to it.
     fn connect(&self) -> Result<Box<dyn Store>, StoreError>;
 
-    /// Returns the logs of further partitions. It fails unless every shard answers.
-    fn all_siblings(&self) -> Result<Vec<Sibling>, StoreError> {
-        Ok(Vec::new())
+    /// Returns the log of a further partition. It says that there is none only if every shard answers.
+    fn newest_sibling(&self) -> Result<Option<Sibling>, StoreError> {
+        Ok(None)
     }
 
     /// Adds the vouchers from the archives that can be reached.
@@ -152,6 +151,17 @@ pub struct LogName {
     pub deployment: u128,
     /// Its partition.
     pub partition: PartitionId,
+}
+
+/// A log with the same prefix, and a tag other than that of the first partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Sibling {
+    /// The number in the hash tag of its keys.
+    pub tag: u32,
+    /// Its id.
+    pub log: u128,
+    /// What it belongs to; none if no owner has recorded that.
+    pub name: Option<LogName>,
 }
 
 /// Records for the end of the log.

@@ -19,8 +19,8 @@ use self::map::Map;
 pub(crate) use self::view::Site;
 use self::view::{View, foreign};
 use crate::dialer::{CONNECT_TIMEOUT, Dialer, Endpoint, Remote};
+use crate::lock::lock;
 use crate::options::{Machine, OsMachine};
-use crate::shared::lock;
 use crate::store::{StoreError, Witnesses};
 
 /// How often Sentinels are asked. After a planned failover the old primary goes on taking writes for several seconds.

@@ -7,7 +7,7 @@ use bytes::{Buf, BufMut};
 use types::{LogIndex, Term};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::shared::lock;
+use crate::lock::lock;
 
 const VERSION: u8 = 1;
 

@@ -108,7 +108,8 @@ impl Run {
 
     fn before_call(self: &Arc<Self>, number: usize, call: &str) -> Fate {
         self.check_fence();
-        if self.notes().is_calm {
+        // A label is always next to another fenced write, which gets the faults.
+        if self.notes().is_calm || call == "label" {
             return Fate::Answered;
         }
         match self.below(200) {

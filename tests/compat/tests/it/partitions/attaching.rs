@@ -210,6 +210,7 @@ fn p6_a_log_of_another_deployment_is_reported_and_left_alone() -> Result<()> {
     let shell = operator(&deployment.instances[0]);
     deployment.kill_all();
     roll_back(&redis, FIRST)?;
+    redis.run("DEL ssq:leader")?;
     shell.done(&["restore", &to, "--redis", &redis.url()])?;
 
     deployment.add_instances(1)?;

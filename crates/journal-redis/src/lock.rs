@@ -1,0 +1,8 @@
+//! Locks that survive a panic of another thread.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // Every change is whole.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
