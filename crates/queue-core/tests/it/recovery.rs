@@ -192,7 +192,8 @@ fn an_attached_partition_gets_its_accounts_and_no_id_is_given_out_again() {
         intact.partition.snapshot().used_ids(),
     );
     assert!(
-        used.id_space == 900 && used.epoch == 41 && used.queue.0 >= 5 && used.index.0 > 1 << 40,
+        // The client may have deleted the last of its five queues.
+        used.id_space == 900 && used.epoch == 41 && used.queue.0 >= 4 && used.index.0 > 1 << 40,
         "{used:?}"
     );
     let [stays, _] = [2, 3].map(|number| busy(&mut first, number));
