@@ -6,6 +6,7 @@ use bytes::{Buf, BufMut, Bytes};
 use journal::{Disk, Place};
 
 use crate::record::{Cursor, Record};
+use crate::tail::Tail;
 
 const VERSION: u8 = 1;
 /// An excerpt takes no more records once it has this length.
@@ -68,8 +69,38 @@ impl Excerpt {
         std::iter::from_fn(next).collect()
     }
 
+    /// Returns the histories that some excerpts make of a tail. Instances on two sides of a split leave different ones.
+    pub(crate) fn branches(mut excerpts: Vec<Self>, tail: Tail) -> Vec<Tail> {
+        excerpts.sort_by_key(|excerpt| excerpt.place);
+        let mut branches = vec![tail];
+        for excerpt in excerpts {
+            let continued = branches.iter().enumerate().filter_map(|(at, branch)| {
+                let from = branch.last_where(|end| end.place <= excerpt.place);
+                let mut records = Some(excerpt.after(from)).filter(|records| !records.is_empty())?;
+                let known = records.partition_point(|record| branch.has(record.after.end));
+                let common = records
+                    .drain(..known)
+                    .next_back()
+                    .map_or(from, |record| record.after);
+                Some((at, common, records))
+            });
+            let Some((mut at, common, records)) = continued.min_by_key(|(_, _, records)| records.len())
+            else {
+                continue;
+            };
+            if common != branches[at].cursor() && !records.is_empty() {
+                branches.push(branches[at].up_to(common.end.place));
+                at = branches.len() - 1;
+            }
+            records
+                .iter()
+                .for_each(|record| branches[at].push_untrimmed(record));
+        }
+        branches
+    }
+
     /// Returns those of its records that continue a log from a position.
-    pub(crate) fn after(&self, mut at: Cursor) -> Vec<Record> {
+    fn after(&self, mut at: Cursor) -> Vec<Record> {
         if self.place == at.in_next_segment().end.place {
             at = at.in_next_segment();
         }

@@ -14,7 +14,7 @@ use crate::options::Machine;
 use crate::record::{End, TRAILER_BYTES};
 use crate::server::Server;
 use crate::store::{
-    Append, Connect, Fence, Group, Head, Holder, Identity, LogName, REPLICA_WAIT, Store, StoreError,
+    Append, Connect, Fence, Group, Head, Holder, Identity, Links, LogName, REPLICA_WAIT, Store, StoreError,
 };
 use crate::term_starts::TermStarts;
 
@@ -82,8 +82,8 @@ pub type Network = Arc<dyn Fn(&'static str) -> Fate + Send + Sync>;
 
 /// The replicas and witnesses of a primary, for a simulation that has several servers. It replaces [`Servers::replica`].
 pub trait Surroundings: Send + Sync {
-    /// Returns how many replicas the primary lists as answering.
-    fn replicas(&self) -> u32;
+    /// Returns the links of the replicas that the primary lists as answering.
+    fn links(&self) -> Links;
     /// Does [`Store::wait`].
     fn wait(&self, replicas: u32, within: Duration) -> u32;
     /// Does [`Store::group`].
@@ -229,7 +229,7 @@ impl Connect for FakeRedis {
 
 impl Store for FakeRedis {
     fn server(&mut self) -> Result<Server, StoreError> {
-        let others = self.surroundings.as_ref().map(|others| others.replicas());
+        let others = self.surroundings.as_ref().map(|others| others.links().connected);
         self.call("server", |servers| {
             let used = servers.primary.strings.values().map(|bytes| bytes.len() as u64);
             Ok(Server {
@@ -257,6 +257,10 @@ impl Store for FakeRedis {
         self.surroundings
             .as_ref()
             .is_some_and(|others| others.is_confirmed())
+    }
+
+    fn links(&mut self) -> Result<Option<Links>, StoreError> {
+        Ok(self.surroundings.as_ref().map(|others| others.links()))
     }
 
     fn look(&mut self) -> Result<Option<Head>, StoreError> {
@@ -322,6 +326,20 @@ impl Store for FakeRedis {
             (head.beat, head.floor) = (head.beat + 1, LogIndex(0));
             servers.primary.lease_until = self.machine.now() + ttl;
             Ok(())
+        })
+    }
+
+    fn truncate(&mut self, fence: Fence, end: Place) -> Result<(), StoreError> {
+        self.call("truncate", |servers| {
+            servers.fenced(fence)?;
+            let key = Key::Segment(end.segment);
+            let kept = servers
+                .primary
+                .string(key)
+                .get(..end.offset as usize)
+                .ok_or(StoreError::Length)?;
+            servers.primary.strings.insert(key, Arc::new(kept.to_vec()));
+            servers.fenced(fence).map(|head| head.end.place = end)
         })
     }
 

@@ -51,10 +51,7 @@ impl RedisLog {
         let log = self.clone();
         let run = move || {
             while log.shared.pause(log.step()) {}
-            let _span = log.shared.span.enter();
-            if let Err(error) = log.session().end() {
-                warn!(%error, "cannot release the lease: another instance takes over when it expires");
-            }
+            log.end();
         };
         journal.thread = Some(
             thread::Builder::new()
@@ -73,6 +70,14 @@ impl RedisLog {
     /// Does what is due, and returns how long to pause.
     pub fn step(&self) -> Duration {
         self.shared.span.in_scope(|| self.session().step())
+    }
+
+    /// Takes the last step: writes what is pending, releases the lease and closes the voucher.
+    pub fn end(&self) {
+        let _span = self.shared.span.enter();
+        if let Err(error) = self.session().end() {
+            warn!(%error, "cannot release the lease: another instance takes over when it expires");
+        }
     }
 
     fn session(&self) -> MutexGuard<'_, Session> {
@@ -137,11 +142,10 @@ impl RedisLog {
     pub fn chain_at(&self, index: LogIndex) -> Option<u64> {
         let state = self.shared.lock();
         // Until the owner has taken a new state, its entries are of another history.
-        let cursor = state
+        state
             .tail
-            .after_entry(index)
-            .filter(|_| state.loaded.is_none() && !state.must_load)?;
-        Some(cursor.end.chain)
+            .chain_at(index)
+            .filter(|_| state.loaded.is_none() && !state.must_load)
     }
 
     /// Returns the records after an entry, as far as they are in memory.

@@ -74,7 +74,8 @@ pub use server::{Persistence, Server};
 pub use session::{AcceptError, ReadSegment, Salvaged};
 pub use shared::{Neighbours, Problem, Status};
 pub use store::{
-    Append, Connect, Fence, Group, Head, Holder, Identity, LogName, Sibling, Store, StoreError, Witnesses,
+    Append, Connect, Fence, Group, Head, Holder, Identity, Links, LogName, Sibling, Store, StoreError,
+    Witnesses,
 };
 pub use term_starts::TermStarts;
 pub use voucher::Vouchers;

@@ -9,7 +9,7 @@ use crate::caveat::Caveat;
 use crate::options::Replicas;
 use crate::server::Server;
 use crate::shared::Shared;
-use crate::store::{Group, Store, StoreError, Witnesses};
+use crate::store::{Group, Links, Store, StoreError, Witnesses};
 use crate::voucher::Reach;
 
 /// How long a silent replica is not waited for. After that, the primary reports its silence too.
@@ -33,7 +33,9 @@ pub(crate) struct Quorum {
     /// The fewest that the setting allows.
     required: u32,
     /// Whether going on without a replica needs witnesses.
-    is_guarded: bool,
+    pub(crate) is_guarded: bool,
+    /// The primary's replication links before this term began, if the term waits for all of them.
+    links: Option<Links>,
     pub(crate) waits_for: u32,
     /// How many answered when a wait last ran out, and until when no more are tried.
     answered: (u32, Duration),
@@ -54,6 +56,7 @@ impl Quorum {
             recorded: 0,
             required: 0,
             is_guarded: false,
+            links: None,
             waits_for: 0,
             answered: (0, Duration::ZERO),
         }
@@ -89,6 +92,9 @@ impl Quorum {
             fewer if is_owner && fewer < self.waits_for => self.drop_to(fewer)?,
             more if is_owner && more > self.waits_for && can_wait => self.rise_to(store, more)?,
             count => self.wait_for(count),
+        }
+        if is_owner {
+            self.check_links(store)?;
         }
         let is_minority = self.waits_for < majority(self.known);
         let goes_on_alone = adapts && setting == Replicas::Auto && self.known > 0;
@@ -150,10 +156,37 @@ impl Quorum {
         self.shared.lock().status.waits_for = replicas;
     }
 
+    /// Returns the primary's links, if a replica is missing and writes wait for all that are connected.
+    fn awaited_links(&self, store: &mut dyn Store) -> Result<Option<Links>, StoreError> {
+        if self.reach() == Reach::Any || self.waits_for == 0 {
+            return Ok(None);
+        }
+        Ok(store.links()?.filter(|links| links.connected <= self.waits_for))
+    }
+
+    /// Call it before the new fence is set, so that no replica gets that unnoticed.
+    pub(crate) fn begin_term(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
+        self.links = self.awaited_links(store)?;
+        Ok(())
+    }
+
+    /// Ends the term when a replica comes or goes. `WAIT` does not say who has answered, so either that one or another may lack a write.
+    fn check_links(&self, store: &mut dyn Store) -> Result<(), StoreError> {
+        match self.awaited_links(store)? == self.links {
+            true => Ok(()),
+            false => Err(StoreError::Unreplicated),
+        }
+    }
+
+    /// Whether only one side of a split can acknowledge writes.
+    pub(crate) fn is_exclusive(&self) -> bool {
+        self.is_guarded || self.required >= majority(self.known).max(1)
+    }
+
     /// Decides whether a write counts that so many replicas have.
-    pub(crate) fn check(&mut self, acknowledged: u32) -> Result<(), StoreError> {
+    pub(crate) fn check(&mut self, store: &mut dyn Store, acknowledged: u32) -> Result<(), StoreError> {
         if acknowledged >= self.waits_for {
-            return Ok(());
+            return self.links.map_or(Ok(()), |_| self.check_links(store));
         }
         if acknowledged < self.required {
             return Err(StoreError::Unavailable(self.too_few(acknowledged)));
@@ -192,8 +225,8 @@ impl Quorum {
     pub(crate) fn reach(&self) -> Reach {
         match self.waits_for {
             count if !self.is_guarded || count >= self.known => Reach::Any,
-            0 => Reach::only(&self.group.primary),
-            _ => Reach::Term,
+            1.. if self.links.is_some() => Reach::Term,
+            _ => Reach::only(&self.group.primary),
         }
     }
 

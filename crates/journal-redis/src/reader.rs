@@ -46,6 +46,25 @@ pub(crate) fn read_next(
     Ok(Some(records))
 }
 
+/// Returns the end of the log after the snapshot; none if that is damaged.
+pub(crate) fn read_log(
+    store: &mut dyn Store,
+    head: &Head,
+    tail_bytes: u64,
+) -> Result<Option<Tail>, StoreError> {
+    let Some(manifest) = Manifest::decode(&head.manifest) else {
+        return Ok(None);
+    };
+    let mut log = Tail::new(manifest.cursor, tail_bytes);
+    while log.cursor().end != head.end {
+        let Some(next) = read_next(store, log.cursor(), head.end.place)? else {
+            return Ok(None);
+        };
+        next.iter().for_each(|record| log.push(record));
+    }
+    Ok(Some(log))
+}
+
 /// A snapshot and the log after it. All is read before the old state is given up, as Redis may go away at any time.
 #[derive(Debug)]
 pub(crate) struct Loaded {

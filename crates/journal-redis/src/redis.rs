@@ -16,10 +16,12 @@ use crate::resp::{Command, Reply};
 use crate::route::Route;
 use crate::scripts::{
     APPEND, BEGIN_SEGMENT, CHECK_PIECES, DEMAND, ERASE, LABEL, LOOK, PUBLISH, PUT, REGISTER, RELEASE, REMOVE,
-    RENEW, TAKE,
+    RENEW, TAKE, TRUNCATE,
 };
 use crate::server::Server;
-use crate::store::{Append, Fence, Group, Head, Holder, Identity, LogName, REPLICA_WAIT, Store, StoreError};
+use crate::store::{
+    Append, Fence, Group, Head, Holder, Identity, Links, LogName, REPLICA_WAIT, Store, StoreError,
+};
 use crate::survey::Survey;
 use crate::term_starts::TermStarts;
 
@@ -169,6 +171,22 @@ impl Store for Redis {
         self.route.is_confirmed(age)
     }
 
+    fn links(&mut self) -> Result<Option<Links>, StoreError> {
+        let info = Command::new("INFO").texts(["replication", "stats"]);
+        let text = self.route.at_head().call(&info)?.into_text();
+        let number = |name: &str| {
+            text.lines()
+                .find_map(|line| line.strip_prefix(name)?.parse::<u64>().ok())
+        };
+        let links = || {
+            Some(Links {
+                connected: number("connected_slaves:")? as u32,
+                opened: number("sync_full:")? + number("sync_partial_ok:")?,
+            })
+        };
+        Ok(links())
+    }
+
     fn look(&mut self) -> Result<Option<Head>, StoreError> {
         let unknown_format = |redis: &Self| {
             let head = redis.names.of("head");
@@ -252,6 +270,12 @@ impl Store for Redis {
                 .text(ttl.as_millis()),
         )
         .map(drop)
+    }
+
+    fn truncate(&mut self, fence: Fence, end: Place) -> Result<(), StoreError> {
+        let truncate = self.script(TRUNCATE, &[self.segment(end.segment)]);
+        self.call(truncate.text(fence).texts([end.segment, end.offset]))
+            .map(drop)
     }
 
     fn release(&mut self, fence: Fence) -> Result<(), StoreError> {

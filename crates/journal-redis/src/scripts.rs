@@ -84,6 +84,14 @@ if redis.pcall('COPY', KEYS[2], KEYS[5], 'REPLACE') == 1 and redis.pcall('RENAME
 end"
 );
 
+pub(crate) const TRUNCATE: &str = fenced!(
+    "
+local length = tonumber(ARGV[3])
+if redis.call('STRLEN', KEYS[2]) < length then return redis.error_reply('LENGTH log') end
+redis.call('SET', KEYS[2], length > 0 and redis.call('GETRANGE', KEYS[2], 0, length - 1) or '')
+redis.call('HSET', KEYS[1], 'last', ARGV[2])"
+);
+
 pub(crate) const PUT: &str = fenced!(
     "
 redis.call('SADD', KEYS[3], ARGV[2])

@@ -3,6 +3,7 @@
 //! The session moves in steps, and has no thread or timer of its own. A lost connection ends a term: the owner begins a new one, after
 //! which nothing of the old connection can arrive, and then sees in the log what became of its writes.
 
+mod fork;
 mod loss;
 mod rescue;
 mod takeover;
@@ -30,6 +31,7 @@ use crate::tail::Stored;
 use crate::term_starts::TermStarts;
 use crate::writer::Writer;
 
+use fork::Fork;
 pub use loss::{AcceptError, ReadSegment, Salvaged};
 pub(crate) use rescue::DEPOSIT_FILE;
 use rescue::Rescue;
@@ -88,6 +90,7 @@ pub(crate) struct Session {
     garbage: Garbage,
     registry: Registry,
     rescue: Rescue,
+    fork: Fork,
     /// As it has recorded them in its last term.
     starts: TermStarts,
     /// The term for which this instance has vouched, until it ends.
@@ -100,6 +103,8 @@ pub(crate) struct Session {
     inspected: Option<(Duration, u64)>,
     /// The owner's last sign of life, and since when it has been the same.
     beat: ((Fence, u64), Duration),
+    /// The primary on which the present term was first seen.
+    fenced_on: String,
     /// When Redis was last reached anew, or found to lack entries. The last owner has the most, so others let it go first.
     disturbed: Duration,
     /// The beat at which this instance raised the floor.
@@ -123,12 +128,14 @@ impl Session {
             garbage: Garbage::default(),
             registry: Registry::default(),
             rescue: Rescue::default(),
+            fork: Fork::Unknown,
             starts: TermStarts::default(),
             vouched: None,
             member: None,
             term: Term(0),
             inspected: None,
             beat: Default::default(),
+            fenced_on: String::new(),
             disturbed: Duration::ZERO,
             demanded: None,
             lost_since: None,
@@ -143,7 +150,7 @@ impl Session {
         let only_followed = self.only_follows();
         let offered = std::mem::take(&mut self.shared.lock().offered);
         if !offered.is_empty() && matches!(self.role, Role::Follower) {
-            self.extend_tail(offered);
+            self.extend_tail(&self.best_branch(offered));
         }
         let stepped = self.connect().map_err(Stop::Store).and_then(|mut store| {
             let stepped = self.act(&mut *store);
@@ -207,6 +214,7 @@ impl Session {
         }
         let store = self.shared.options.connect.connect()?;
         self.shared.close_readers();
+        self.fork = Fork::Unknown;
         (self.inspected, self.demanded, self.disturbed) = (None, None, self.shared.now());
         Ok(store)
     }
@@ -428,9 +436,8 @@ impl Session {
 
     fn follow(&mut self, store: &mut dyn Store) -> Result<Duration, Stop> {
         // Read before the head, so that it is ahead of that only if Redis lacks entries.
-        let vouched = self
-            .foreign_voucher()
-            .map_or(LogIndex(0), |voucher| voucher.index);
+        let voucher = self.foreign_voucher();
+        let vouched = voucher.map_or(LogIndex(0), |voucher| voucher.index);
         let Some(mut head) = self.look(store)? else {
             return self.create(store);
         };
@@ -452,7 +459,8 @@ impl Session {
             return Ok(LOOK_EVERY / 10);
         }
         let (is_short, is_overruled) = self.demand(store, &mut head, stored)?;
-        if is_overruled && stored != Stored::Shorter {
+        if is_overruled && (stored != Stored::Shorter || self.fork.end().is_some()) {
+            head.end = self.fork.end().unwrap_or(head.end);
             self.load(store, &head)?;
             self.adopt(&head);
             return Ok(Duration::ZERO);
@@ -463,7 +471,11 @@ impl Session {
             ));
         }
         let has = self.shared.lock().tip().end.index.max(head.end.index);
-        if has < head.floor.max(vouched) && self.search_deposits(head.identity.log)? {
+        let is_behind = has < head.floor
+            || voucher.is_some_and(|voucher| {
+                !self.has_vouched(&head, &voucher) || self.is_bypassed(&head, &voucher)
+            });
+        if is_behind && self.search_deposits(store, &head)? {
             return Ok(Duration::ZERO);
         }
         if stored == Stored::BeyondRepair || has < head.floor {
@@ -503,7 +515,7 @@ impl Session {
     /// Reads the head, and takes note of who owns the log.
     fn look(&mut self, store: &mut dyn Store) -> Result<Option<Head>, Stop> {
         let sent = self.shared.now();
-        let Some(head) = store.look()? else {
+        let Some(head) = self.read_head(store)? else {
             return Ok(None);
         };
         if let Some(known) = self.marker().filter(|known| known.log != head.identity.log) {
@@ -528,6 +540,9 @@ impl Session {
             self.step_down();
         }
         self.term = self.term.max(head.fence.term);
+        if self.beat.0.0 != head.fence {
+            self.fenced_on.clone_from(&self.writer.quorum.group.primary);
+        }
         if self.beat.0 != (head.fence, head.beat) {
             self.beat = ((head.fence, head.beat), self.shared.now());
         }

@@ -70,6 +70,12 @@ impl Spill {
         matches!(self, Self::Active(_))
     }
 
+    /// Returns the position before its first record.
+    pub(crate) fn start(&self) -> Option<End> {
+        let Self::Active(spilled) = self else { return None };
+        spilled.start
+    }
+
     /// Adds what has left the tail. `None` means that the tail is a new one, which earlier records do not lead up to.
     pub(crate) fn append(&mut self, trimmed: Option<Trimmed>) {
         let Self::Active(spilled) = self else { return };

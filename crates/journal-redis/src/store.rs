@@ -47,6 +47,8 @@ pub trait Store: Debug + Send {
     fn group(&self) -> Group;
     /// Whether its witnesses name it as the primary, in answers to questions of at most this age.
     fn is_confirmed(&mut self, age: Duration) -> bool;
+    /// Returns its replication links at this moment; none if it hides them.
+    fn links(&mut self) -> Result<Option<Links>, StoreError>;
     /// Returns the head of the log; none if there is no log.
     fn look(&mut self) -> Result<Option<Head>, StoreError>;
     /// Creates the head if there is none, and raises its floor. `segment` is the newest one that the caller knows.
@@ -63,6 +65,8 @@ pub trait Store: Debug + Send {
     ) -> Result<(), StoreError>;
     /// Renews the lease and clears the floor, if the log ends where its owner expects.
     fn renew(&mut self, fence: Fence, end: Place, ttl: Duration) -> Result<(), StoreError>;
+    /// Makes the log end at an earlier place.
+    fn truncate(&mut self, fence: Fence, end: Place) -> Result<(), StoreError>;
     /// Gives the lease up.
     fn release(&mut self, fence: Fence) -> Result<(), StoreError>;
     /// Appends records, then does [`Store::wait`] in the same round trip.
@@ -130,6 +134,15 @@ pub struct Group {
     pub witnesses: Witnesses,
     /// The log's hash slot, while that is being migrated away. The primary then creates no keys in it.
     pub leaving_slot: Option<u16>,
+}
+
+/// The connections of replicas to a primary.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Links {
+    /// How many are open, even if they are silent or still copying.
+    pub connected: u32,
+    /// How many have been opened.
+    pub opened: u64,
 }
 
 /// Who confirms a primary.

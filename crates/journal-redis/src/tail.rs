@@ -149,11 +149,41 @@ impl Tail {
 
     /// Returns the last entry that both have, if the other begins within this one.
     pub(crate) fn last_common(&self, other: &Self) -> Option<LogIndex> {
-        let is_common = |end| matches!(self.compare(end), Stored::Same | Stored::Shorter);
-        is_common(other.start.end).then(|| match other.first_after(is_common) {
-            Some(next) => LogIndex(next.after.end.index.0 - u64::from(next.kind == Kind::Entry)),
-            None => other.cursor().end.index,
-        })
+        self.has(other.start.end)
+            .then(|| other.last_where(|end| self.has(end)).end.index)
+    }
+
+    /// Whether a position is one of this history.
+    pub(crate) fn has(&self, end: End) -> bool {
+        matches!(self.compare(end), Stored::Same | Stored::Shorter)
+    }
+
+    /// Returns the position before the first record.
+    pub(crate) fn start(&self) -> Cursor {
+        self.start
+    }
+
+    /// Returns the last position for which something holds that also holds for all before it; the start if there is none.
+    pub(crate) fn last_where(&self, holds: impl Fn(End) -> bool) -> Cursor {
+        let runs = self.runs.partition_point(|run| holds(run.after.end));
+        let from = runs.checked_sub(1).map_or(self.start, |at| self.runs[at].after);
+        let later = self.after(from.end.place).map(|record| record.after);
+        later.take_while(|at| holds(at.end)).last().unwrap_or(from)
+    }
+
+    /// Returns a copy without the records after a place.
+    pub(crate) fn up_to(&self, place: Place) -> Self {
+        let mut copy = Self::new(self.start, self.bytes_max);
+        let records = self.after(self.start.end.place);
+        records
+            .take_while(|record| record.after.end.place <= place)
+            .for_each(|record| copy.push_untrimmed(&record));
+        copy
+    }
+
+    /// Returns the hash of the log up to an entry.
+    pub(crate) fn chain_at(&self, index: LogIndex) -> Option<u64> {
+        self.after_entry(index).map(|at| at.end.chain)
     }
 
     /// Returns the records that end after a place.

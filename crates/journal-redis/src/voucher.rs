@@ -16,7 +16,7 @@ const VERSION: u8 = 1;
 pub(crate) enum Reach {
     /// A successor need not check: every replica is waited for, the term has ended, or the promise names the loss.
     Any,
-    /// Those that have its term. A replica that is no longer waited for was silent before that began.
+    /// Those that have its term. Every replica that has been connected since that began is waited for.
     Term,
     /// Only the primary whose address has this hash.
     Primary(u64),
@@ -39,6 +39,8 @@ pub(crate) struct Voucher {
     pub(crate) term: Term,
     /// The log has had this entry.
     pub(crate) index: LogIndex,
+    /// The hash of the log up to that entry, if the owner has it in memory.
+    pub(crate) chain: Option<u64>,
     pub(crate) reach: Reach,
     /// Whether the owner has renewed its lease in this term, which shows that Redis had the whole log.
     pub(crate) is_stored: bool,
@@ -54,6 +56,13 @@ impl Voucher {
                 term < self.term || (term == self.term && only != Reach::only(primary))
             }
         }
+    }
+
+    /// Whether a log with this hash at `index` is another history.
+    pub(crate) fn contradicts(&self, chain: Option<u64>) -> bool {
+        self.chain
+            .zip(chain)
+            .is_some_and(|(vouched, other)| vouched != other)
     }
 
     fn rank(&self) -> (u64, u64, u64) {
@@ -75,6 +84,7 @@ impl Voucher {
             self.owner,
             self.term.0,
             self.index.0,
+            self.chain.unwrap_or(0),
         ] {
             to.put_u64_le(number);
         }
@@ -95,6 +105,7 @@ impl Voucher {
             owner: next()?,
             term: Term(next()?),
             index: LogIndex(next()?),
+            chain: Some(next()?).filter(|chain| *chain != 0),
         })
     }
 }
@@ -143,12 +154,15 @@ impl Vouchers {
     }
 
     /// Records that an owner has acknowledged its last entry, unless a successor has vouched since.
-    pub(crate) fn close(&self, log: u128, (owner, term): (u64, Term), index: LogIndex) {
+    pub(crate) fn close(&self, log: u128, (owner, term): (u64, Term), index: LogIndex, chain: Option<u64>) {
         if let Some(own) = lock(&self.0)
             .get_mut(&log)
             .filter(|known| (known.owner, known.term) == (owner, term))
         {
-            (own.serial, own.index, own.reach) = (own.serial + 1, own.index.max(index), Reach::Any);
+            (own.serial, own.reach) = (own.serial + 1, Reach::Any);
+            if index > own.index {
+                (own.index, own.chain) = (index, chain);
+            }
         }
     }
 }
@@ -165,6 +179,7 @@ mod tests {
         owner: 5,
         term: Term(6),
         index: LogIndex(7),
+        chain: Some(8),
         is_stored: true,
     };
 
@@ -172,7 +187,7 @@ mod tests {
     fn the_bytes_are_those_of_the_format() {
         let bytes = [
             &[1, 1, 2],
-            [1, 0, 2, 3, 4, 5, 6, 7].map(u64::to_le_bytes).as_flattened(),
+            [1, 0, 2, 3, 4, 5, 6, 7, 8].map(u64::to_le_bytes).as_flattened(),
         ]
         .concat();
         assert_eq!(VOUCHER.encode(), bytes);
@@ -190,7 +205,7 @@ mod tests {
             term: Term(2),
             ..VOUCHER
         });
-        former.close(1, (5, Term(6)), LogIndex(9));
+        former.close(1, (5, Term(6)), LogIndex(9), None);
         successor.merge(&former.encode());
         former.merge(&successor.encode());
         assert_eq!((former.get(1).unwrap().owner, former.all()), (1, successor.all()));

@@ -122,7 +122,7 @@ impl Writer {
     /// Waits until the replicas have all that was written before.
     pub(crate) fn wait(&mut self, store: &mut dyn Store) -> Result<(), StoreError> {
         let acknowledged = store.wait(self.quorum.waits_for, REPLICA_WAIT)?;
-        self.quorum.check(acknowledged)
+        self.quorum.check(store, acknowledged)
     }
 
     /// Sends the first pending record if it is short. Returns whether [`Writer::flush`] can commit it without waiting.
@@ -240,7 +240,7 @@ impl Writer {
             bytes: &bytes,
         };
         let acknowledged = store.append(fence, append, self.quorum.waits_for)?;
-        self.quorum.check(acknowledged)
+        self.quorum.check(store, acknowledged)
     }
 }
 

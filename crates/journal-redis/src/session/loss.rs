@@ -97,7 +97,7 @@ impl Session {
         has_lost_contents: bool,
         salvage: impl FnOnce(ReadSegment<'_>) -> io::Result<Salvaged>,
     ) -> Result<(), AcceptError> {
-        let head = store.look()?.ok_or(AcceptError::NoState)?;
+        let head = self.read_head(store)?.ok_or(AcceptError::NoState)?;
         if self.marker().is_some_and(|known| known.log != head.identity.log) {
             self.step_down();
             self.load(store, &head)?;
@@ -123,7 +123,11 @@ impl Session {
             snapshot,
         } = salvage(&mut |number| read_whole(store, Key::Segment(number)).map_err(away))?;
         let fence = self.take(store, &head)?;
-        let segment = tip.place.segment.max(head.end.place.segment) + SEGMENTS_SKIPPED;
+        let segment = tip
+            .place
+            .segment
+            .max(self.fork.end().unwrap_or(head.end).place.segment)
+            + SEGMENTS_SKIPPED;
         let end = Upload::begin_log(
             store,
             (fence, &*self.shared.options.machine),

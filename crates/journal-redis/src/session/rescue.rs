@@ -6,10 +6,11 @@ use journal::Place;
 use tracing::{error, info, warn};
 use types::LogIndex;
 
-use super::Session;
+use super::{Fork, Session, Stop};
 use crate::excerpt::Excerpt;
+use crate::reader::read_log;
 use crate::server::Server;
-use crate::store::StoreError;
+use crate::store::{Head, Store};
 use crate::tail::Tail;
 
 /// The file in which an instance leaves records for its own next start.
@@ -30,23 +31,28 @@ pub(super) struct Rescue {
 }
 
 impl Session {
+    /// Returns the newest history that some excerpts make of this instance's log.
+    pub(super) fn best_branch(&self, excerpts: Vec<Excerpt>) -> Tail {
+        let own = self.shared.lock().tail.clone();
+        let branches = Excerpt::branches(excerpts, own).into_iter().rev();
+        let best = branches.max_by_key(|branch| (self.rank(branch), branch.cursor().bytes));
+        best.expect("the own log is a branch")
+    }
+
     /// Adds the records that continue this instance's log, and returns whether there were any. A take-over then writes them again.
-    pub(super) fn extend_tail(&self, mut excerpts: Vec<Excerpt>) -> bool {
-        excerpts.sort_by_key(|excerpt| excerpt.place);
+    pub(super) fn extend_tail(&mut self, branch: &Tail) -> bool {
         let mut state = self.shared.lock();
         let before = state.tail.cursor();
-        if state.must_load || !state.pending.is_empty() {
+        if state.must_load || !branch.has(before.end) {
             return false;
         }
-        for excerpt in excerpts {
-            excerpt
-                .after(state.tail.cursor())
-                .into_iter()
-                .for_each(|record| state.commit(record));
-        }
+        branch
+            .after(before.end.place)
+            .for_each(|record| state.commit(record));
         let after = state.tail.cursor();
         drop(state);
         if after != before {
+            self.fork = Fork::Unknown;
             info!(
                 entries = after.end.index.0 - before.end.index.0,
                 "took over entries from an instance that has stopped"
@@ -56,11 +62,11 @@ impl Session {
     }
 
     /// Looks for missing records in the data directory and in other shards. Returns whether it has found some.
-    pub(super) fn search_deposits(&mut self, log: u128) -> Result<bool, StoreError> {
+    pub(super) fn search_deposits(&mut self, store: &mut dyn Store, head: &Head) -> Result<bool, Stop> {
         if self.shared.now() < self.rescue.search_due {
             return Ok(false);
         }
-        let mut excerpts = self.shared.options.connect.deposits(log)?;
+        let mut excerpts = self.shared.options.connect.deposits(head.identity.log)?;
         match self
             .shared
             .options
@@ -75,7 +81,22 @@ impl Session {
             None => {}
         }
         self.rescue.search_due = self.shared.now() + SEARCH_EVERY;
-        Ok(self.extend_tail(excerpts))
+        let branch = self.best_branch(excerpts);
+        let own = self.shared.lock().tail.cursor().end;
+        if !branch.has(own)
+            && self.writer.quorum.is_exclusive()
+            && let Some(stored) = read_log(store, head, self.shared.options.tail_bytes)?
+            && let Some(end) = self.last_common(&branch, &stored)
+        {
+            // This instance has applied a dead branch, so it goes back to before the fork.
+            self.shared.lock().acknowledged = end.index;
+            self.load(store, &Head { end, ..head.clone() })?;
+        }
+        if branch.cursor().end != own {
+            // A pending record that is among them must not be answered before Redis has it.
+            self.step_down();
+        }
+        Ok(self.extend_tail(&branch))
     }
 
     /// Advances the point before which a stopping instance need not pass records on.

@@ -6,6 +6,7 @@ use tracing::info;
 use types::{LogIndex, Term};
 
 use super::{Role, Session, Stop};
+use crate::record::Kind;
 use crate::shared::Candidacy;
 use crate::store::{Fence, Head, Holder, LogName, Store, StoreError};
 use crate::tail::Stored;
@@ -33,8 +34,12 @@ impl Session {
         // while its owner still answers.
         let silence = now - self.beat.1;
         let is_vacant = holder.is_none() || silence >= options.ttl;
-        let is_released = holder.is_none() && !is_short;
-        let is_calm = is_released || now >= self.disturbed + options.ttl;
+        // After a failover, the voucher shows whether the last owner has more, so that need not be waited for.
+        let quorum = &self.writer.quorum;
+        let is_vouched =
+            quorum.is_guarded && quorum.group.primary != self.fenced_on && self.foreign_voucher().is_some();
+        let is_whole = (holder.is_none() || is_vouched) && !is_short;
+        let is_calm = is_whole || now >= self.disturbed + options.ttl;
         let state = self.shared.lock();
         Ok(match state.candidacy {
             Candidacy::Never => false,
@@ -61,12 +66,12 @@ impl Session {
             return Ok(());
         };
         let has = self.shared.lock().tip().end.index.max(head.end.index);
-        let is_bypassed = voucher.bypasses(&self.writer.quorum.group.primary, head.fence.term);
-        if has >= voucher.index && !is_bypassed {
+        let is_bypassed = self.is_bypassed(head, &voucher);
+        if self.has_vouched(head, &voucher) && !is_bypassed {
             return Ok(());
         }
-        if store
-            .look()?
+        if self
+            .read_head(store)?
             .is_some_and(|now| (now.fence, now.end) != (head.fence, head.end))
         {
             // The voucher is only newer than the head that was read.
@@ -78,8 +83,29 @@ impl Session {
                  the instance that has them does not answer. Reconnect that instance, or run `{}` if it is gone for good",
                 self.shared.accept_command()
             )),
+            false if has >= voucher.index => self.lost(&format!(
+                "entry {} in Redis is not the one that was acknowledged",
+                voucher.index
+            )),
             false => self.lacks(head, voucher.index),
         })
+    }
+
+    /// Whether this primary may lack entries after the one that a voucher names.
+    pub(super) fn is_bypassed(&self, head: &Head, voucher: &Voucher) -> bool {
+        voucher.bypasses(&self.writer.quorum.group.primary, head.fence.term)
+    }
+
+    /// Whether a term of this instance would begin with the entry that a voucher names.
+    pub(super) fn has_vouched(&self, head: &Head, voucher: &Voucher) -> bool {
+        let state = self.shared.lock();
+        let mut pending = state.pending.iter().map(|pending| &pending.record);
+        let entry =
+            pending.find(|record| record.kind == Kind::Entry && record.after.end.index == voucher.index);
+        let chain = entry
+            .map(|entry| entry.after.end.chain)
+            .or_else(|| state.tail.chain_at(voucher.index));
+        state.tip().end.index.max(head.end.index) >= voucher.index && !voucher.contradicts(chain)
     }
 
     /// Returns the newest voucher for this log, if another instance has issued it.
@@ -100,6 +126,7 @@ impl Session {
         let (options, reach) = (&self.shared.options, self.writer.quorum.reach());
         let (log, owner) = (self.log().ok_or(StoreError::Fenced)?, self.shared.instance);
         self.vouched = Some(term);
+        let chain = self.shared.lock().tail.chain_at(index);
         let is_new = options.vouchers.issue(Voucher {
             log,
             era: 0,
@@ -107,6 +134,7 @@ impl Session {
             owner,
             term,
             index,
+            chain,
             reach,
             is_stored,
         });
@@ -124,10 +152,11 @@ impl Session {
     pub(super) fn close_voucher(&mut self) {
         if let (Some(term), Some(log)) = (self.vouched.take(), self.log()) {
             let index = self.shared.lock().tail.cursor().end.index;
+            let chain = self.shared.lock().tail.chain_at(index);
             self.shared
                 .options
                 .vouchers
-                .close(log, (self.shared.instance, term), index);
+                .close(log, (self.shared.instance, term), index, chain);
         }
     }
 
@@ -161,7 +190,7 @@ impl Session {
         let Some((name, index, _)) = self.awaited.clone() else {
             return Ok(());
         };
-        if store.look()?.is_some_and(|head| head.end.index >= index) {
+        if self.read_head(store)?.is_some_and(|head| head.end.index >= index) {
             // The owner has written them just now.
             return Err(StoreError::Fenced.into());
         }
@@ -179,7 +208,8 @@ impl Session {
             .pending
             .iter()
             .any(|pending| pending.record.after.end.chain == chain);
-        (index > state.tail.cursor().end.index && !is_pending).then_some((index, name))
+        let is_dead = self.fork.end().is_some_and(|end| end.chain == chain);
+        (index > state.tail.cursor().end.index && !is_pending && !is_dead).then_some((index, name))
     }
 
     /// Sets a new fence. No earlier owner can write after that.
@@ -202,6 +232,7 @@ impl Session {
             since_millis: options.machine.wall_millis(),
         };
         self.shared.lock().lease = None;
+        self.writer.quorum.begin_term(store)?;
         store.take(head, fence, &holder, options.ttl)?;
         (self.term, self.role, self.demanded) = (fence.term, Role::Claimant, None);
         self.agreed_millis = holder.since_millis;
@@ -218,6 +249,7 @@ impl Session {
             .look(store)?
             .filter(|head| head.fence == fence)
             .ok_or(StoreError::Fenced)?;
+        self.truncate(store, fence, &head)?;
         // A claim on a log that cannot be read would keep the others out.
         let is_lost = |stop: &Stop| matches!(stop, Stop::Lost(_));
         match self.catch_up(store, &head, usize::MAX) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use journal_redis::fake::{Data, FakeRedis, Fate, Surroundings};
 use journal_redis::{
-    Connect, Excerpt, Group, Options, Peers, RedisLog, Store, StoreError, Vouchers, Witnesses,
+    Connect, Excerpt, Group, Links, Options, Peers, RedisLog, Store, StoreError, Vouchers, Witnesses,
 };
 use types::LogIndex;
 
@@ -15,6 +15,8 @@ use crate::world::{Node, TICK, World};
 const ZONES: usize = 3;
 /// The zone of each server. The first begins as the primary.
 const LAYOUTS: [&[usize]; 4] = [&[0, 1], &[0, 1, 2], &[0, 0, 1], &[0, 0, 1, 2]];
+/// After so much silence, a primary closes the link of a replica.
+const LINK_TICKS: u32 = 20;
 const FAULTS: usize = 10;
 
 /// When an owner may go on without a replica.
@@ -34,6 +36,7 @@ struct Server {
     /// The epoch in which it got its role.
     epoch: u64,
     silent_ticks: u32,
+    links_opened: u64,
 }
 
 #[derive(Debug, Default)]
@@ -78,6 +81,7 @@ impl Network {
         let linked = Vec::from_iter((0..self.servers.len()).filter(|at| is_linked(&self.servers[*at])));
         for at in &linked {
             self.servers[*at].redis.servers().primary = self.data(primary);
+            self.servers[primary].links_opened += u64::from(self.servers[*at].silent_ticks >= LINK_TICKS);
             self.servers[*at].silent_ticks = 0;
         }
         linked.len() as u32
@@ -180,9 +184,14 @@ impl Connect for Access {
 }
 
 impl Surroundings for Access {
-    fn replicas(&self) -> u32 {
-        let is_listed = |server: &&Server| server.follows == Some(self.server) && server.silent_ticks < 20;
-        self.network().servers.iter().filter(is_listed).count() as u32
+    fn links(&self) -> Links {
+        let is_listed =
+            |server: &&Server| server.follows == Some(self.server) && server.silent_ticks < LINK_TICKS;
+        let network = self.network();
+        Links {
+            connected: network.servers.iter().filter(is_listed).count() as u32,
+            opened: network.servers[self.server].links_opened,
+        }
     }
 
     fn wait(&self, replicas: u32, _: Duration) -> u32 {
@@ -256,6 +265,7 @@ impl Run {
             follows: (at > 0).then_some(0),
             epoch: 0,
             silent_ticks: 0,
+            links_opened: 0,
         };
         let servers = LAYOUTS[seed as usize % LAYOUTS.len()]
             .iter()
@@ -330,6 +340,8 @@ impl Run {
     fn roll(&mut self) {
         for zone in 0..ZONES {
             self.pass(6);
+            self.nodes[zone].log.end();
+            self.zones[zone].exchange_vouchers();
             self.zones[0]
                 .network()
                 .deposits
@@ -380,22 +392,29 @@ fn simulate(seed: u64, rule: Rule) -> (usize, Outcome) {
         false if run.nodes.iter().all(Node::has_lost) => Outcome::LogLost,
         false => Outcome::SilentLoss,
     };
+    for status in run
+        .nodes
+        .iter()
+        .filter(|_| outcome != Outcome::Whole)
+        .map(|node| node.log.status())
+    {
+        println!(
+            "seed {seed}: entry {}, chain {:x}, {:?}",
+            status.index, status.chain, status.problem
+        );
+    }
     (run.acknowledged.len(), outcome)
 }
 
-/// A known gap: a second failover promotes a server from the losing side of a split, whose log ends with an entry that was never
-/// committed. Instances cannot cut that entry off to write theirs again, so they stop.
-const FORKED: [u64; 3] = [59, 86, 94];
-
 #[test]
-fn a_split_loses_nothing_unless_a_forked_log_is_promoted_which_is_reported() {
+fn a_split_loses_nothing() {
     let (mut acknowledged, mut failed) = (0, Vec::new());
-    for seed in 0..200 {
+    for seed in 0..std::env::var("HOLDFAST_SEEDS").map_or(200, |seeds| seeds.parse().unwrap()) {
         let (count, outcome) = simulate(seed, Rule::WithWitnessesAndVouchers);
         acknowledged += count;
         failed.extend((outcome != Outcome::Whole).then_some((seed, outcome)));
     }
-    assert_eq!(failed, FORKED.map(|seed| (seed, Outcome::LogLost)));
+    assert_eq!(failed, []);
     assert!(
         acknowledged > 16_000,
         "only {acknowledged} entries were acknowledged"
