@@ -105,6 +105,13 @@ pub(crate) fn valkey() -> Result<PathBuf> {
     conda_program("valkey-server", "9.1.0")
 }
 
+/// Returns the path of SeaweedFS, a server of S3. One in `PATH` is not used, because its flags change between versions.
+pub fn seaweedfs() -> Result<PathBuf> {
+    let (folder, package) = (home()?.join("seaweedfs"), "seaweedfs=4.18");
+    once(&folder, package, || conda_package(&folder, package))?;
+    Ok(folder.join("bin/weed"))
+}
+
 /// Returns the path of the linter for GitHub workflows.
 pub(crate) fn actionlint() -> Result<PathBuf> {
     conda_program("actionlint", "1.7.12")

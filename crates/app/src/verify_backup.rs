@@ -4,9 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::ExitCode;
 
-use backup::{Checked, Damage, Directory, Error, Stored};
+use backup::{Checked, Damage, Directory, Error, Location, Stored};
 use broker::StateInspection;
+use clap::ArgMatches;
 use cli::Progress;
+use cli::backup::{explain, open_location};
 use journal::Corruption;
 use serde_json::{Value, json};
 
@@ -28,9 +30,11 @@ impl Found {
     }
 }
 
-/// Checks all backups in a directory; `is_deep` replays the states too.
-pub(crate) fn run(directory: &Path, is_deep: bool, is_json: bool) -> ExitCode {
-    let found = match verified(directory, is_deep, is_json) {
+/// Checks all backups in a directory; `--deep` replays the states too.
+pub(crate) fn run(directory: &Path, matches: &ArgMatches) -> ExitCode {
+    let (is_deep, is_json) = (matches.get_flag("deep"), matches.get_flag("json"));
+    let location = open_location(directory, matches).map_err(Failure::from);
+    let found = match location.and_then(|location| verified(&location, is_deep, is_json)) {
         Ok(found) => found,
         Err(failure) => return failure.report(is_json),
     };
@@ -56,12 +60,12 @@ pub(crate) fn run(directory: &Path, is_deep: bool, is_json: bool) -> ExitCode {
     }
 }
 
-fn verified(directory: &Path, is_deep: bool, is_silent: bool) -> Result<Vec<Found>, Failure> {
+fn verified(directory: &Location, is_deep: bool, is_silent: bool) -> Result<Vec<Found>, Failure> {
     let backups = Directory::list(directory)?;
     if backups.is_empty() {
         // All that is there was left by one that was interrupted.
         return Err(Error::NoSuchBackup {
-            directory: directory.display().to_string(),
+            directory: directory.to_string(),
             id: "at all".to_owned(),
         }
         .into());
@@ -89,7 +93,7 @@ fn verified(directory: &Path, is_deep: bool, is_silent: bool) -> Result<Vec<Foun
 }
 
 fn verify(
-    directory: &Path,
+    directory: &Location,
     id: &str,
     is_deep: bool,
     checked: &mut Checked,
@@ -120,6 +124,32 @@ fn verify(
     contents.find(&mut state)?;
     found.state = Some(state.inspect(&stored.path().display().to_string()));
     Ok(found)
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let (code, mut hint) = explain(&error);
+        let (mut what, mut place) = ("the backup cannot be read", "the backup directory".to_owned());
+        if let Error::Damaged(Damage {
+            file: Some(file),
+            offset,
+            ..
+        }) = &error
+        {
+            what = "the backup is damaged";
+            place = format!("{} at byte {offset}", file.display());
+            hint = "see what is affected: holdfast verify DIR; choose another backup with --backup";
+        } else if matches!(error, Error::NoSuchBackup { .. }) {
+            what = "there is no such backup";
+        }
+        Self {
+            code,
+            what: what.to_owned(),
+            cause: error.to_string(),
+            place,
+            hint: hint.to_owned(),
+        }
+    }
 }
 
 fn corruption(damage: Damage) -> Corruption {

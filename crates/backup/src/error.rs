@@ -24,6 +24,37 @@ impl fmt::Display for Damage {
     }
 }
 
+/// Why a location cannot be used, whatever the state of its files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fault {
+    /// Its address, its key or one of its settings is malformed.
+    Invalid,
+    /// The key is missing, or is not that of the backups.
+    WrongKey,
+    /// The bucket does not exist.
+    NoBucket,
+    /// Credentials are missing, wrong, or lack a permission.
+    Denied,
+    /// The store does not answer, or reports a failure of its own.
+    Unavailable,
+    /// The store refuses a request for another reason.
+    Rejected,
+    /// The store does not enforce conditional writes, so it cannot keep two writers apart.
+    Unconditional,
+    /// Another writer has the lease on the store.
+    Leased,
+}
+
+impl Fault {
+    /// Returns the error with this cause.
+    pub fn because(self, cause: impl Into<String>) -> Error {
+        Error::Location {
+            fault: self,
+            cause: cause.into(),
+        }
+    }
+}
+
 /// Why a backup was not taken, read or deleted.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -52,6 +83,14 @@ pub enum Error {
         /// The directory.
         directory: String,
     },
+    /// The location cannot be used.
+    #[error("{cause}")]
+    Location {
+        /// The kind of reason.
+        fault: Fault,
+        /// The reason, for people.
+        cause: String,
+    },
     /// The server could not go on.
     #[error("the server gave up: {0}")]
     Refused(String),
@@ -78,15 +117,28 @@ pub enum Error {
     },
 }
 
+impl From<Error> for io::Error {
+    fn from(error: Error) -> Self {
+        Self::other(error)
+    }
+}
+
 impl Error {
     /// Returns what an operation on a file failed with.
-    pub(crate) fn io(operation: &'static str, file: &Path) -> impl FnOnce(io::Error) -> Self {
+    pub(crate) fn io(operation: &'static str, file: &Path) -> impl FnOnce(io::Error) -> Self + use<> {
         let file = file.display().to_string();
-        move |source| Self::Io {
-            operation,
-            file,
-            source,
+        move |source| {
+            source.downcast().unwrap_or_else(|source| Self::Io {
+                operation,
+                file,
+                source,
+            })
         }
+    }
+
+    /// Whether a file or a directory does not exist.
+    pub fn is_not_found(&self) -> bool {
+        matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::NotFound)
     }
 
     pub(crate) fn damaged(file: &Path, offset: u64, reason: impl Into<String>) -> Self {

@@ -7,16 +7,19 @@ use std::io::{self, Read, Write};
 use xxhash_rust::xxh3::Xxh3;
 
 use crate::error::{Damage, Error};
+use crate::key::{self, FileKey, Key, SALT_BYTES, TAG_BYTES};
 
 const MAGIC: &[u8; 8] = b"HFBACKUP";
 const VERSION: u32 = 1;
+/// The version of files in which all frames after the begin are encrypted.
+const VERSION_ENCRYPTED: u32 = 2;
 const HEADER_BYTES: usize = 12;
 /// A frame is not read into memory that says that it is longer. One holds all contents of an entry, which has 16 MiB.
 const PAYLOAD_BYTES_MAX: usize = 32 << 20;
 const BEGIN_BYTES: usize = 40;
 const END_BYTES: usize = 32;
-/// Length of the last frame of a file.
-pub(crate) const END_FRAME_BYTES: u64 = (HEADER_BYTES + END_BYTES) as u64;
+/// Greatest length of the first frame of a file.
+pub(crate) const BEGIN_FRAME_BYTES_MAX: u64 = (HEADER_BYTES + BEGIN_BYTES + SALT_BYTES) as u64;
 
 /// What a frame holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -131,6 +134,7 @@ impl fmt::Debug for Hash {
 #[derive(Debug)]
 pub struct FrameWriter<W> {
     out: W,
+    key: Option<FileKey>,
     hash: Hash,
     offset: u64,
 }
@@ -138,24 +142,39 @@ pub struct FrameWriter<W> {
 impl<W: Write> FrameWriter<W> {
     /// Begins with the first frame.
     pub fn begin(out: W, begin: &Begin) -> io::Result<Self> {
+        Self::begin_with(out, begin, None)
+    }
+
+    /// Does the same, and encrypts all later frames if there is a key.
+    pub(crate) fn begin_with(out: W, begin: &Begin, key: Option<&Key>) -> io::Result<Self> {
         let mut writer = Self {
             out,
+            key: None,
             hash: Hash(Box::default()),
             offset: 0,
         };
         let mut payload = Vec::with_capacity(BEGIN_BYTES);
         payload.extend_from_slice(MAGIC);
-        payload.extend_from_slice(&VERSION.to_le_bytes());
+        payload.extend_from_slice(&key.map_or(VERSION, |_| VERSION_ENCRYPTED).to_le_bytes());
         payload.extend_from_slice(&begin.holds.code().to_le_bytes());
         for number in [begin.entry, begin.after, begin.wall_millis] {
             payload.extend_from_slice(&number.to_le_bytes());
         }
+        if key.is_some() {
+            payload.extend_from_slice(&key::salt()?);
+        }
         writer.put(Kind::Begin, &payload)?;
+        writer.key = key.map(|key| key.of_file(&payload));
         Ok(writer)
     }
 
     /// Writes a frame.
     pub fn put(&mut self, kind: Kind, payload: &[u8]) -> io::Result<()> {
+        let sealed = self
+            .key
+            .as_ref()
+            .map(|key| key.seal(self.offset, kind.code(), payload));
+        let payload = sealed.as_deref().unwrap_or(payload);
         let length = u32::try_from(payload.len()).map_err(io::Error::other)?;
         let header = header(kind.code(), length, payload);
         for bytes in [&header[..], payload] {
@@ -171,11 +190,6 @@ impl<W: Write> FrameWriter<W> {
         self.offset
     }
 
-    /// Returns what is written to.
-    pub(crate) fn out(&self) -> &W {
-        &self.out
-    }
-
     /// Hands over what is written.
     pub fn flush(&mut self) -> io::Result<()> {
         self.out.flush()
@@ -184,6 +198,16 @@ impl<W: Write> FrameWriter<W> {
     /// Writes the last frame, and returns what it was written to with the hash in it. `list_at` is where the list of a pack
     /// begins, and `through` the last entry whose contents are all there; both are 0 where they mean nothing.
     pub fn end(mut self, list_at: u64, through: u64) -> io::Result<(W, u128)> {
+        let hash = self.put_end(list_at, through)?;
+        Ok((self.out, hash))
+    }
+
+    pub(crate) fn into_inner(self) -> W {
+        self.out
+    }
+
+    /// Writes the last frame, and returns the hash in it.
+    pub(crate) fn put_end(&mut self, list_at: u64, through: u64) -> io::Result<u128> {
         let hash = self.hash.0.digest128();
         let mut payload = Vec::with_capacity(END_BYTES);
         payload.extend_from_slice(&list_at.to_le_bytes());
@@ -191,7 +215,7 @@ impl<W: Write> FrameWriter<W> {
         payload.extend_from_slice(&hash.to_le_bytes());
         self.put(Kind::End, &payload)?;
         self.out.flush()?;
-        Ok((self.out, hash))
+        Ok(hash)
     }
 }
 
@@ -209,6 +233,9 @@ fn header(kind: u32, length: u32, payload: &[u8]) -> [u8; HEADER_BYTES] {
 pub struct FrameReader<R> {
     input: R,
     name: Source,
+    key: Option<FileKey>,
+    /// The hash that the manifest has for the file.
+    expected: Option<String>,
     payload: Vec<u8>,
     hash: Hash,
     /// Whether everything was read from the beginning on, so that the hash says something.
@@ -253,11 +280,24 @@ impl Source {
 }
 
 impl<R: Read> FrameReader<R> {
-    /// Begins with the first frame, which must say that this is held.
-    pub(crate) fn begin(input: R, name: Source, holds: Holds) -> Result<(Self, Begin), Error> {
-        let mut reader = Self::at(input, name, 0);
-        reader.is_whole = true;
-        let name = reader.name.clone();
+    /// Begins with the first frame, which must say that this is held. With a key, only encrypted frames are accepted.
+    pub(crate) fn begin(
+        input: R,
+        name: Source,
+        holds: Holds,
+        key: Option<&Key>,
+    ) -> Result<(Self, Begin), Error> {
+        let mut reader = Self {
+            input,
+            name: name.clone(),
+            key: None,
+            expected: None,
+            payload: Vec::new(),
+            hash: Hash(Box::default()),
+            is_whole: true,
+            offset: 0,
+            end: None,
+        };
         let first = reader.frame()?;
         let payload = match &first {
             Some(Frame {
@@ -272,7 +312,7 @@ impl<R: Read> FrameReader<R> {
             }) => return Err(Error::Refused(String::from_utf8_lossy(payload).into_owned())),
             Some(_) | None => return Err(name.damaged(0, "it does not begin as a backup does")),
         };
-        let begin = decode_begin(payload).map_err(|wrong| match wrong {
+        let begin = decode_begin(payload, key.is_some()).map_err(|wrong| match wrong {
             Wrong::Damaged(reason) => name.damaged(0, reason),
             Wrong::Unsupported(what) => name.unsupported(what),
         })?;
@@ -282,28 +322,35 @@ impl<R: Read> FrameReader<R> {
                 format!("it holds {:?}, and {holds:?} was expected", begin.holds),
             ));
         }
+        reader.key = key.map(|key| key.of_file(payload));
         Ok((reader, begin))
     }
 
-    /// Reads from somewhere in the midst; the hash then says nothing.
-    pub(crate) fn at(input: R, name: Source, offset: u64) -> Self {
-        Self {
-            input,
-            name,
-            payload: Vec::new(),
-            hash: Hash(Box::default()),
-            is_whole: false,
-            offset,
-            end: None,
-        }
+    /// Refuses the file at its end, unless it has this hash.
+    pub(crate) fn expect_hash(&mut self, hash: &str) {
+        self.expected = Some(hash.to_owned());
     }
 
-    /// Reads the last frame alone, which begins at `offset`.
-    pub(crate) fn last(input: R, name: Source, offset: u64) -> Result<End, Error> {
-        let mut reader = Self::at(input, name, offset);
-        reader.frame()?;
-        let end = reader.end;
-        end.ok_or_else(|| reader.damaged(offset, "it does not end as a part of a backup does"))
+    /// Continues with an input that begins at another offset of the file; the hash then says nothing.
+    pub(crate) fn jump(&mut self, input: R, offset: u64) {
+        (self.input, self.offset, self.is_whole, self.end) = (input, offset, false, None);
+    }
+
+    /// Returns the length of the last frame.
+    pub(crate) fn end_frame_bytes(&self) -> u64 {
+        (HEADER_BYTES + END_BYTES + self.tag_bytes()) as u64
+    }
+
+    fn tag_bytes(&self) -> usize {
+        self.key.as_ref().map_or(0, |_| TAG_BYTES)
+    }
+
+    /// Reads the next frame, which must be the last one.
+    pub(crate) fn last(&mut self) -> Result<End, Error> {
+        let offset = self.offset;
+        self.frame()?;
+        self.end
+            .ok_or_else(|| self.damaged(offset, "it does not end as a part of a backup does"))
     }
 
     /// Returns the next frame; none behind the last one, whose hash was compared.
@@ -322,7 +369,7 @@ impl<R: Read> FrameReader<R> {
         found.copy_from_slice(&self.payload);
         let number = |at: usize| u32::from_le_bytes([found[at], found[at + 1], found[at + 2], found[at + 3]]);
         let (code, length) = (number(0), number(4));
-        if length as usize > PAYLOAD_BYTES_MAX {
+        if length as usize > PAYLOAD_BYTES_MAX + self.tag_bytes() {
             return Err(self.name.damaged(offset, "no frame begins here"));
         }
         if self.read(length as usize)? < length as usize {
@@ -331,28 +378,43 @@ impl<R: Read> FrameReader<R> {
         if header(code, length, &self.payload) != found {
             return Err(self.name.damaged(offset, "the checksum does not fit"));
         }
+        if code != Kind::End.code() {
+            self.hash.0.update(&found);
+            self.hash.0.update(&self.payload);
+        }
+        self.offset += (HEADER_BYTES + self.payload.len()) as u64;
+        if let Some(key) = &self.key {
+            let opened = key.open(offset, code, &mut self.payload);
+            opened.ok_or_else(|| self.name.damaged(offset, "the frame is not as it was encrypted"))?;
+        }
         let Some(kind) = Kind::ALL.into_iter().find(|kind| kind.code() == code) else {
             return Err(self
                 .name
                 .unsupported(format!("a frame of kind {code} at byte {offset}")));
         };
         if kind == Kind::End {
-            let end = decode_end(&self.payload).ok_or_else(|| self.name.damaged(offset, "no end"))?;
-            if self.is_whole && self.hash.0.digest128() != end.hash {
-                return Err(self
-                    .name
-                    .damaged(offset, "the hash of everything before does not fit"));
-            }
-            self.end = Some(end);
+            self.end = Some(self.checked_end(offset)?);
         }
-        self.hash.0.update(&found);
-        self.hash.0.update(&self.payload);
-        self.offset += (HEADER_BYTES + self.payload.len()) as u64;
         Ok(Some(Frame {
             kind,
             payload: &self.payload,
             offset,
         }))
+    }
+
+    fn checked_end(&self, offset: u64) -> Result<End, Error> {
+        let end = decode_end(&self.payload).ok_or_else(|| self.damaged(offset, "no end"))?;
+        if self.is_whole && self.hash.0.digest128() != end.hash {
+            return Err(self.damaged(offset, "the hash of everything before does not fit"));
+        }
+        if self
+            .expected
+            .as_ref()
+            .is_some_and(|hash| *hash != format!("{:032x}", end.hash))
+        {
+            return Err(self.damaged(0, "it is whole, but not the file that the backup was made with"));
+        }
+        Ok(end)
     }
 
     /// Reads so many bytes into the buffer, fewer only at the end of the input.
@@ -361,11 +423,6 @@ impl<R: Read> FrameReader<R> {
         let input = self.input.by_ref();
         let read = input.take(bytes as u64).read_to_end(&mut self.payload);
         read.map_err(|error| self.name.failed(error))
-    }
-
-    /// Returns what the last frame said, once it was read.
-    pub(crate) fn end(&self) -> Option<End> {
-        self.end
     }
 
     pub(crate) fn damaged(&self, offset: u64, reason: impl Into<String>) -> Error {
@@ -378,7 +435,7 @@ enum Wrong {
     Unsupported(String),
 }
 
-fn decode_begin(payload: &[u8]) -> Result<Begin, Wrong> {
+fn decode_begin(payload: &[u8], has_key: bool) -> Result<Begin, Wrong> {
     let Some((magic, rest)) = payload.split_at_checked(MAGIC.len()) else {
         return Err(Wrong::Damaged("it is too short"));
     };
@@ -390,11 +447,15 @@ fn decode_begin(payload: &[u8]) -> Result<Begin, Wrong> {
         Some(u32::from_le_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]))
     };
     let version = number(0).ok_or(Wrong::Damaged("it is too short"))?;
-    if version != VERSION {
-        return Err(Wrong::Unsupported(format!("format {version}")));
-    }
+    let length = match (version, has_key) {
+        (VERSION, false) => BEGIN_BYTES,
+        (VERSION_ENCRYPTED, true) => BEGIN_BYTES + SALT_BYTES,
+        (VERSION, true) => return Err(Wrong::Damaged("it is not encrypted, unlike its backup")),
+        (VERSION_ENCRYPTED, false) => return Err(Wrong::Damaged("it is encrypted, unlike its backup")),
+        _ => return Err(Wrong::Unsupported(format!("format {version}"))),
+    };
     let holds = number(4).and_then(|code| Holds::ALL.into_iter().find(|holds| holds.code() == code));
-    let (Some(holds), BEGIN_BYTES) = (holds, payload.len()) else {
+    let Some(holds) = holds.filter(|_| payload.len() == length) else {
         return Err(Wrong::Damaged("its beginning makes no sense"));
     };
     let long = |at| number_at(payload, at);

@@ -10,10 +10,10 @@ use std::io::Read;
 
 use crate::accounts::{Accounts, Home};
 use crate::content::Content;
-use crate::directory::{Directory, state_name};
+use crate::directory::Directory;
 use crate::error::Error;
 use crate::frame::Source;
-use crate::manifest::{Manifest, Part};
+use crate::manifest::{Manifest, Origin, Part};
 use crate::pack::Pack;
 use crate::taking::{Finished, Moved, Received};
 use crate::wanted::Wanted;
@@ -48,8 +48,7 @@ pub struct Gathering<'a> {
 impl Directory {
     /// Begins a backup of a server that has several partitions.
     pub fn gather<'a>(&'a self, id: &'a str) -> Result<Gathering<'a>, Error> {
-        let manifests = Self::list(&self.root)?.into_iter();
-        let manifests = Vec::from_iter(manifests.filter_map(|(_, manifest)| manifest.ok()));
+        let manifests = self.predecessors()?;
         let used = BTreeSet::from_iter(manifests.iter().flat_map(Manifest::files).map(|file| &file.file));
         let packs = self.packs()?;
         let was_interrupted = packs.iter().any(|pack| !used.contains(&pack.stored.file));
@@ -103,7 +102,7 @@ impl Gathering<'_> {
         answer: impl Read,
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<(), Error> {
-        let name = state_name(self.id, partition);
+        let name = self.directory.state_name(self.id, partition)?;
         let received = self
             .directory
             .receive(answer, name, Some(wanted), &self.packs, progress)?;
@@ -171,17 +170,17 @@ impl Gathering<'_> {
         }
     }
 
-    /// Makes the backup count. `source` is the server that it is of.
+    /// Makes the backup count.
     ///
     /// # Panics
     ///
     /// If [`Gathering::next_request`] still has a request.
-    pub fn finish(self, source: &str) -> Result<Finished, Error> {
+    pub fn finish(self, origin: &Origin) -> Result<Finished, Error> {
         assert!(self.next_request().is_none(), "a backup has all its parts");
         let first = self.first.expect("no request is left");
         let mut others = Vec::from_iter(self.others.into_values().map(|(part, _)| part));
         count_once(&mut others, self.listed);
-        let mut manifest = Manifest::of_partitions(self.id, source, first, others);
+        let mut manifest = Manifest::of_partitions(self.id, origin, first, others);
         manifest.left_out = self.left_out;
         self.directory.finish(manifest, self.moved)
     }

@@ -3,7 +3,7 @@
 //! A backup is the state of one moment and the contents of its messages. Contents never change, so they are kept in packs
 //! that later backups in the same directory use too. This crate knows frames, files and what a backup needs of them; the
 //! state is a string of bytes here, and whoever sends or restores one knows what it means. Start reading at
-//! [`Directory::take`]. A backup of several partitions has such a part for each: see [`Gathering`].
+//! [`Directory::take`]. A backup of several partitions has such a part for each: see [`Gathering`]. The files are in a [`Store`].
 
 #![forbid(unsafe_code)]
 
@@ -13,9 +13,14 @@ mod directory;
 mod error;
 mod frame;
 mod gathering;
+mod key;
+mod local;
+mod location;
 mod manifest;
 mod pack;
 mod plan;
+mod retention;
+mod store;
 mod stored;
 mod taking;
 mod wanted;
@@ -23,11 +28,15 @@ mod wanted;
 pub use accounts::{Accounts, Home, Ids};
 pub use content::{Content, contents, put_content};
 pub use directory::{Directory, Listed};
-pub use error::{Damage, Error};
+pub use error::{Damage, Error, Fault};
 pub use frame::{Begin, Frame, FrameReader, FrameWriter, Holds, Kind};
 pub use gathering::Gathering;
-pub use manifest::{Manifest, Part, StoredFile};
+pub use key::Key;
+pub use location::Location;
+pub use manifest::{HISTORY_HEADER, Manifest, Origin, Part, StoredFile};
 pub use pack::EachContent;
+pub use retention::Pruned;
+pub use store::{Lock, Piece, Store, Upload};
 pub use stored::{Checked, StateReader, Stored};
 pub use taking::{Finished, Moved, Taken};
 pub use wanted::Wanted;

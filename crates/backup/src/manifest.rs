@@ -1,19 +1,33 @@
 //! What a backup consists of: the file that makes it one, written last.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
+use serde_json::value::RawValue;
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::error::Error;
+use crate::error::{Error, Fault};
+use crate::key::Key;
 
 /// What the file of a manifest is called after the id of its backup.
 pub(crate) const EXTENSION: &str = "manifest";
 const SCHEMA: &str = "holdfast.backup/1";
 /// Of a server with several partitions. A version that would restore only the first refuses it.
 const SCHEMA_OF_PARTITIONS: &str = "holdfast.backup/2";
+/// Of an encrypted backup: it wraps one of the others.
+const SCHEMA_ENCRYPTED: &str = "holdfast.backup/3";
+/// The header in which a server names the history of the state that it sends.
+pub const HISTORY_HEADER: &str = "holdfast-history";
+
+/// Where a backup comes from.
+#[derive(Debug, Clone, Default)]
+pub struct Origin {
+    /// The URL of the server.
+    pub source: String,
+    /// What it has sent as [`HISTORY_HEADER`].
+    pub history: Option<String>,
+}
 
 /// One backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +37,12 @@ pub struct Manifest {
     pub id: String,
     /// The server that it is of.
     pub source: String,
+    /// An id that changes when a server starts empty. Earlier versions name none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub history: Option<String>,
+    /// The id of its key, if it is encrypted.
+    #[serde(skip)]
+    pub key_id: Option<String>,
     /// The part of the first partition.
     #[serde(flatten)]
     pub first: Part,
@@ -84,13 +104,44 @@ struct Checksum {
     xxh3: String,
 }
 
+/// The manifest of an encrypted backup, with the proof that the owner of the key wrote it.
+#[derive(Serialize, Deserialize)]
+struct Signed {
+    schema: String,
+    key_id: String,
+    hmac: String,
+    backup: Box<RawValue>,
+}
+
+impl Signed {
+    fn verified(&self, path: &Path, key: Option<&Key>) -> Result<&[u8], Error> {
+        let Some(key) = key.filter(|key| key.id() == self.key_id) else {
+            let given = key.map_or("no key was given".to_owned(), |key| {
+                format!("the given key is {}", key.id())
+            });
+            let cause = format!(
+                "{} is encrypted with key {}, and {given}",
+                path.display(),
+                self.key_id.escape_debug()
+            );
+            return Err(Fault::WrongKey.because(cause));
+        };
+        match key.has_signed(self.backup.get(), &self.hmac) {
+            true => Ok(self.backup.get().as_bytes()),
+            false => Err(Error::damaged(path, 0, "its HMAC does not fit")),
+        }
+    }
+}
+
 impl Manifest {
     /// Describes a backup of a server with one partition.
-    pub(crate) fn new(id: &str, source: &str, first: Part) -> Self {
+    pub(crate) fn new(id: &str, origin: &Origin, first: Part) -> Self {
         Self {
             schema: SCHEMA.to_owned(),
             id: id.to_owned(),
-            source: source.to_owned(),
+            source: origin.source.clone(),
+            history: origin.history.clone(),
+            key_id: None,
             first,
             others: Vec::new(),
             left_out: BTreeSet::new(),
@@ -98,17 +149,26 @@ impl Manifest {
     }
 
     /// Describes a backup of a server with several.
-    pub(crate) fn of_partitions(id: &str, source: &str, first: Part, others: Vec<Part>) -> Self {
+    pub(crate) fn of_partitions(id: &str, origin: &Origin, first: Part, others: Vec<Part>) -> Self {
         Self {
             schema: SCHEMA_OF_PARTITIONS.to_owned(),
             others,
-            ..Self::new(id, source, first)
+            ..Self::new(id, origin, first)
         }
     }
 
     /// Returns the bytes of its file: a line for it, and a line with the hash of that line.
-    pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut bytes = serde_json::to_vec(self).expect("plain values always encode");
+    pub(crate) fn encode(&self, key: Option<&Key>) -> Vec<u8> {
+        let line = serde_json::value::to_raw_value(self).and_then(|backup| match key {
+            None => serde_json::to_vec(&backup),
+            Some(key) => serde_json::to_vec(&Signed {
+                schema: SCHEMA_ENCRYPTED.to_owned(),
+                key_id: key.id(),
+                hmac: key.sign(backup.get()),
+                backup,
+            }),
+        });
+        let mut bytes = line.expect("plain values always encode");
         let checksum = Checksum {
             xxh3: format!("{:032x}", xxh3_128(&bytes)),
         };
@@ -118,8 +178,7 @@ impl Manifest {
         bytes
     }
 
-    pub(crate) fn read(path: &Path) -> Result<Self, Error> {
-        let bytes = fs::read(path).map_err(Error::io("read", path))?;
+    pub(crate) fn decode(bytes: &[u8], path: &Path, key: Option<&Key>) -> Result<Self, Error> {
         let damaged = |offset: usize, reason: &str| Error::damaged(path, offset as u64, reason);
         let Some(end) = bytes.iter().position(|byte| *byte == b'\n') else {
             return Err(damaged(bytes.len(), "it ends too early"));
@@ -134,7 +193,15 @@ impl Manifest {
             file: path.display().to_string(),
             what,
         };
-        let manifest: Self = serde_json::from_slice(line).map_err(|error| unsupported(error.to_string()))?;
+        let signed = serde_json::from_slice::<Signed>(line).ok();
+        let line = match &signed {
+            Some(signed) if signed.schema == SCHEMA_ENCRYPTED => signed.verified(path, key)?,
+            Some(signed) => return Err(unsupported(signed.schema.clone())),
+            None => line,
+        };
+        let mut manifest: Self =
+            serde_json::from_slice(line).map_err(|error| unsupported(error.to_string()))?;
+        manifest.key_id = signed.map(|signed| signed.key_id);
         match manifest.schema.as_str() {
             SCHEMA | SCHEMA_OF_PARTITIONS if manifest.first.partition != 0 => {
                 Err(unsupported(format!("partition {}", manifest.first.partition)))
@@ -142,6 +209,12 @@ impl Manifest {
             SCHEMA | SCHEMA_OF_PARTITIONS => Ok(manifest),
             other => Err(unsupported(other.to_owned())),
         }
+    }
+
+    /// Whether its state can have grown out of that of an earlier backup. It has not if the server started empty or went back in between.
+    pub fn continues(&self, earlier: &Self) -> bool {
+        let histories = self.history.as_ref().zip(earlier.history.as_ref());
+        histories.is_none_or(|(own, other)| own == other) && self.first.entry >= earlier.first.entry
     }
 
     /// Whether it is of a server with several partitions. Those that were not founded yet have no part.

@@ -2,6 +2,7 @@
 
 use crate::content::Content;
 use crate::error::Error;
+use crate::location::Location;
 use crate::pack::{self, Pack, Packer};
 
 /// About how many bytes of contents a frame holds.
@@ -119,9 +120,15 @@ impl Plan {
     }
 
     /// Writes what is needed of a pack again.
-    pub(crate) fn copy(&self, at: u32, path: &std::path::Path, packer: &mut Packer<'_>) -> Result<(), Error> {
+    pub(crate) fn copy(
+        &self,
+        at: u32,
+        location: &Location,
+        pack: &Pack,
+        packer: &mut Packer<'_>,
+    ) -> Result<(), Error> {
         let (mut payload, mut listed) = (Vec::new(), Vec::new());
-        pack::read(path, &mut |content, bytes| {
+        pack::read(location, &pack.stored, &mut |content, bytes| {
             let is_needed = self.find(&content).is_some_and(|place| self.packs[place] == at);
             if is_needed {
                 crate::content::put_content(&mut payload, content.entry, content.ordinal, bytes);

@@ -1,35 +1,42 @@
 //! A backup in its directory, to be checked and restored.
 
 use std::collections::BTreeMap;
-use std::fs::File;
-use std::io::{self, BufReader, Read};
-use std::path::{Path, PathBuf};
+use std::io::{self, Read};
+use std::path::PathBuf;
 
 use crate::content::Content;
-use crate::directory::{Directory, manifest_path, no_such_backup};
+use crate::directory::{ids, no_such_backup};
 use crate::error::{Damage, Error};
-use crate::frame::{FrameReader, Holds, Kind, Source};
+use crate::frame::{FrameReader, Holds, Kind};
+use crate::location::{Location, Reader, manifest_name};
 use crate::manifest::{Manifest, Part, StoredFile};
 use crate::pack::{self, Pack};
 
 /// A stored backup.
 #[derive(Debug)]
 pub struct Stored {
-    root: PathBuf,
+    location: Location,
     manifest: Manifest,
 }
 
 impl Stored {
     /// Opens a backup: the newest one if none is named.
-    pub fn open(root: &Path, id: Option<&str>) -> Result<Self, Error> {
-        let mut all = Directory::list(root)?.into_iter();
-        let Some((_, manifest)) = all.rfind(|(found, _)| id.is_none_or(|id| id == found)) else {
-            return Err(no_such_backup(root, id.unwrap_or("at all")));
-        };
+    pub fn open(location: &Location, id: Option<&str>) -> Result<Self, Error> {
+        let found = ids(location)?
+            .into_iter()
+            .rfind(|found| id.is_none_or(|id| id == found));
+        let found = found.ok_or_else(|| no_such_backup(location, id.unwrap_or("at all")))?;
+        let manifest = location.manifest(&found)?;
+        let key = location.key.clone().filter(|_| manifest.key_id.is_some());
         Ok(Self {
-            root: root.to_owned(),
-            manifest: manifest?,
+            location: location.clone().with_key(key),
+            manifest,
         })
+    }
+
+    /// Returns where it is.
+    pub fn location(&self) -> &Location {
+        &self.location
     }
 
     /// Returns what it consists of.
@@ -39,7 +46,7 @@ impl Stored {
 
     /// Returns where its manifest is.
     pub fn path(&self) -> PathBuf {
-        manifest_path(&self.root, &self.manifest.id)
+        self.location.path().join(manifest_name(&self.manifest.id))
     }
 
     /// Reads every file of it that was not checked before, and returns what is damaged: the first place in each file.
@@ -70,8 +77,8 @@ impl Stored {
         match self.check(stored, read) {
             Ok(()) => Ok(None),
             Err(Error::Damaged(damage)) => Ok(Some(damage)),
-            Err(Error::Io { source, .. }) if source.kind() == io::ErrorKind::NotFound => Ok(Some(Damage {
-                file: Some(self.root.join(&stored.file)),
+            Err(error) if error.is_not_found() => Ok(Some(Damage {
+                file: Some(self.location.path().join(&stored.file)),
                 offset: 0,
                 reason: "it is not there".to_owned(),
             })),
@@ -80,36 +87,28 @@ impl Stored {
     }
 
     fn check(&self, stored: &StoredFile, read: &dyn Fn(u64)) -> Result<(), Error> {
-        let path = self.root.join(&stored.file);
         let holds = match self.manifest.parts().any(|part| part.state.file == stored.file) {
             true => Holds::State,
             false => Holds::Pack,
         };
-        let mut frames = open(&path, holds)?;
+        let mut frames = self.location.frames(stored, holds)?;
         let mut told = 0;
         while let Some(frame) = frames.frame()? {
             read(frame.offset.saturating_sub(told));
             told = frame.offset;
         }
         read(stored.bytes.saturating_sub(told));
-        let hash = frames.end().map(|end| format!("{:032x}", end.hash));
-        match hash.as_deref() == Some(&stored.hash) {
-            true => Ok(()),
-            false => Err(Error::damaged(
-                &path,
-                0,
-                "it is whole, but not the file that the backup was made with",
-            )),
-        }
+        Ok(())
     }
 
     /// Returns what reads the state of a part.
     pub fn state(&self, part: &Part) -> Result<StateReader, Error> {
-        let frames = open(&self.root.join(&part.state.file), Holds::State)?;
+        let frames = self.location.frames(&part.state, Holds::State)?;
         Ok(StateReader {
             frames,
             piece: Vec::new(),
             at: 0,
+            error: None,
         })
     }
 
@@ -117,7 +116,7 @@ impl Stored {
     pub fn listed(&self, part: &Part) -> Result<Vec<Content>, Error> {
         let mut listed = Vec::new();
         for stored in &part.packs {
-            listed.append(&mut Pack::open(&self.root, &stored.file)?.contents);
+            listed.append(&mut Pack::open(&self.location, &stored.file)?.contents);
         }
         Ok(listed)
     }
@@ -128,10 +127,9 @@ impl Stored {
         part: &Part,
         each: &mut pack::EachContent<'_, E>,
     ) -> Result<(), E> {
-        let packs = part.packs.iter();
-        packs
-            .map(|pack| self.root.join(&pack.file))
-            .try_for_each(|path| pack::read(&path, each))
+        part.packs
+            .iter()
+            .try_for_each(|pack| pack::read(&self.location, pack, each))
     }
 }
 
@@ -139,25 +137,27 @@ impl Stored {
 #[derive(Debug, Default)]
 pub struct Checked(BTreeMap<(String, String), Option<Damage>>);
 
-fn open(path: &Path, holds: Holds) -> Result<FrameReader<BufReader<File>>, Error> {
-    let file = File::open(path).map_err(Error::io("open", path))?;
-    let input = BufReader::with_capacity(256 << 10, file);
-    let (frames, _) = FrameReader::begin(input, Source::File(path.to_owned()), holds)?;
-    Ok(frames)
-}
-
 /// Reads the bytes of a state.
 #[derive(Debug)]
 pub struct StateReader {
-    frames: FrameReader<BufReader<File>>,
+    frames: FrameReader<Reader>,
     piece: Vec<u8>,
     at: usize,
+    error: Option<Error>,
+}
+
+impl StateReader {
+    /// Returns why a read has failed. A decoder would take an unavailable store for a damaged state.
+    pub fn take_error(&mut self) -> Option<Error> {
+        self.error.take()
+    }
 }
 
 impl Read for StateReader {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         while self.at == self.piece.len() {
-            let Some(frame) = self.frames.frame().map_err(io::Error::other)? else {
+            let failed = |error| io::Error::other(self.error.insert(error).to_string());
+            let Some(frame) = self.frames.frame().map_err(failed)? else {
                 return Ok(0);
             };
             if frame.kind == Kind::State {

@@ -1,16 +1,16 @@
 //! Takes a backup from what a server sends.
 
-use std::fs::File;
-use std::io::{BufWriter, Read, Write};
-use std::path::{Path, PathBuf};
+use std::io::Read;
 
 use crate::accounts::Accounts;
 use crate::content::{Content, contents};
-use crate::directory::{self, Directory, state_name};
+use crate::directory::Directory;
 use crate::error::Error;
-use crate::frame::{Begin, Frame, FrameReader, FrameWriter, Holds, Kind, Source};
-use crate::manifest::{EXTENSION, Manifest, Part, StoredFile};
-use crate::pack::{self, Pack, Packer};
+use crate::frame::{Begin, Frame, FrameReader, Holds, Kind, Source};
+use crate::key::Key;
+use crate::location::Writer;
+use crate::manifest::{Manifest, Origin, Part, StoredFile};
+use crate::pack::{Pack, Packer};
 use crate::plan::{Plan, Use};
 use crate::wanted::Wanted;
 
@@ -61,16 +61,20 @@ impl Directory {
     pub fn take(
         &self,
         answer: impl Read,
-        (id, source): (&str, &str),
+        (id, origin): (&str, &Origin),
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<Taken, Error> {
-        match self.receive(answer, state_name(id, 0), None, &self.packs()?, progress)? {
-            Received::Again(Wanted { after, .. }) => Ok(Taken::Again { after }),
+        let packs = self.packs()?;
+        match self.receive(answer, self.state_name(id, 0)?, None, &packs, progress)? {
+            Received::Again(Wanted { after, .. }) => {
+                self.prefetched.replace(Some(packs));
+                Ok(Taken::Again { after })
+            }
             Received::Part(mut part, moved, _, listed) => {
                 // Once an account was restored, the ids of contents run ahead of the entries.
                 let last = listed.last().map(|content| content.entry);
                 part.through = last.filter(|last| *last > part.entry).unwrap_or_default();
-                let manifest = Manifest::new(id, source, *part);
+                let manifest = Manifest::new(id, origin, *part);
                 self.finish(manifest, moved).map(Taken::Backup)
             }
         }
@@ -85,11 +89,17 @@ impl Directory {
         packs: &[Pack],
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<Received, Error> {
-        self.remove_temporary()?;
-        let (mut frames, begin) = FrameReader::begin(answer, Source::Server, Holds::Answer)?;
-        let mut state = StateFile::create(&self.root, name, &begin)?;
+        let (mut frames, begin) = FrameReader::begin(answer, Source::Server, Holds::Answer, None)?;
+        let mut state = self.location.create(
+            name,
+            &Begin {
+                holds: Holds::State,
+                after: 0,
+                ..begin
+            },
+        )?;
         let mut accounts = Accounts::default();
-        let (needed, first) = state.read(&mut frames, &mut accounts)?;
+        let (needed, first) = read_state(&mut state, &mut frames, &mut accounts)?;
         let mut plan = Plan::new(needed, packs);
         // One range of entries says nothing about a pack with contents of several id spaces.
         let after = wanted.is_none().then_some(begin.after);
@@ -100,7 +110,7 @@ impl Directory {
         let expected = plan.bytes_of(|content| wanted.includes(accounts.ids, content));
         progress(0, expected);
         let mut receiving = Receiving {
-            packer: Packer::new(&self.root, self.next_pack()?, after),
+            packer: Packer::new(&self.location, self.next_pack()?, after),
             plan: &mut plan,
             moved: Moved::default(),
             expected,
@@ -132,7 +142,7 @@ impl Directory {
             wall_millis: begin.wall_millis,
             contents,
             content_bytes,
-            state: state.keep(&self.root, begin.entry)?,
+            state: state.finish(0, begin.entry)?,
             packs: kept.into_iter().chain(fresh).collect(),
         };
         Ok(Received::Part(
@@ -144,8 +154,9 @@ impl Directory {
     }
 
     /// Makes a backup count whose files are all there, and removes what no backup needs.
-    pub(crate) fn finish(&self, manifest: Manifest, moved: Moved) -> Result<Finished, Error> {
-        self.store(&manifest)?;
+    pub(crate) fn finish(&self, mut manifest: Manifest, moved: Moved) -> Result<Finished, Error> {
+        manifest.key_id = self.location.key.as_ref().map(Key::id);
+        self.commit(&manifest)?;
         Ok(Finished {
             manifest: Box::new(manifest),
             moved,
@@ -156,30 +167,18 @@ impl Directory {
     /// Returns the earlier packs that the backup uses. Those of which it needs less than half are written anew without the
     /// rest, so that what one backup takes is bounded by twice what is in it.
     fn kept(&self, plan: &Plan, packs: &[Pack], next: u64) -> Result<Vec<StoredFile>, Error> {
-        let mut packer = Packer::new(&self.root, next, None);
+        let mut packer = Packer::new(&self.location, next, None);
         let mut kept = Vec::new();
         for ((at, pack), used) in (0..).zip(packs).zip(plan.uses(packs)) {
             match used {
                 Use::None => {}
                 Use::Whole => kept.push(pack.stored.clone()),
-                Use::Sparse => plan.copy(at, &self.root.join(&pack.stored.file), &mut packer)?,
+                Use::Sparse => plan.copy(at, &self.location, pack, &mut packer)?,
             }
         }
         packer.close(0)?;
         kept.append(&mut packer.done);
         Ok(kept)
-    }
-
-    fn store(&self, manifest: &Manifest) -> Result<(), Error> {
-        directory::sync(&self.root)?;
-        let name = format!("{}.{EXTENSION}", manifest.id);
-        let path = self.root.join(pack::temporary(&name));
-        let mut file = pack::create_file(&path)?;
-        file.write_all(&manifest.encode())
-            .and_then(|()| file.sync_all())
-            .map_err(Error::io("write", &path))?;
-        pack::rename(&self.root, &name)?;
-        directory::sync(&self.root)
     }
 }
 
@@ -190,64 +189,31 @@ fn no_sense(frame: &Frame<'_>) -> Error {
     )
 }
 
-/// The file of a state that is being written.
-struct StateFile {
-    name: String,
-    path: PathBuf,
-    frames: FrameWriter<BufWriter<File>>,
-}
-
 /// A frame that outlives the next one.
 type Kept = (Kind, u64, Vec<u8>);
 
-impl StateFile {
-    fn create(root: &Path, name: String, answer: &Begin) -> Result<Self, Error> {
-        let begin = Begin {
-            holds: Holds::State,
-            after: 0,
-            ..*answer
-        };
-        Ok(Self {
-            path: root.join(pack::temporary(&name)),
-            frames: pack::create(root, &name, &begin)?,
-            name,
-        })
-    }
-
-    /// Takes the state, and returns the list of its contents with the frame behind it.
-    fn read<R: Read>(
-        &mut self,
-        answer: &mut FrameReader<R>,
-        accounts: &mut Accounts,
-    ) -> Result<(Vec<Content>, Option<Kept>), Error> {
-        let mut needed = Vec::new();
-        while let Some(frame) = answer.frame()? {
-            match frame.kind {
-                Kind::State => {
-                    let written = self.frames.put(Kind::State, frame.payload);
-                    written.map_err(Error::io("write", &self.path))?;
-                }
-                Kind::Accounts => accounts.read(frame.payload).ok_or_else(|| no_sense(&frame))?,
-                Kind::List => {
-                    let listed = Content::read_list(frame.payload).ok_or_else(|| no_sense(&frame))?;
-                    needed.extend(listed);
-                }
-                Kind::Contents | Kind::End | Kind::Begin | Kind::Failure => {
-                    let kept = (frame.kind, frame.offset, frame.payload.to_vec());
-                    return Ok((needed, Some(kept)));
-                }
+/// Takes the state, and returns the list of its contents with the frame behind it.
+fn read_state<R: Read>(
+    file: &mut Writer,
+    answer: &mut FrameReader<R>,
+    accounts: &mut Accounts,
+) -> Result<(Vec<Content>, Option<Kept>), Error> {
+    let mut needed = Vec::new();
+    while let Some(frame) = answer.frame()? {
+        match frame.kind {
+            Kind::State => file.put(Kind::State, frame.payload)?,
+            Kind::Accounts => accounts.read(frame.payload).ok_or_else(|| no_sense(&frame))?,
+            Kind::List => {
+                let listed = Content::read_list(frame.payload).ok_or_else(|| no_sense(&frame))?;
+                needed.extend(listed);
+            }
+            Kind::Contents | Kind::End | Kind::Begin | Kind::Failure => {
+                let kept = (frame.kind, frame.offset, frame.payload.to_vec());
+                return Ok((needed, Some(kept)));
             }
         }
-        Ok((needed, None))
     }
-
-    /// Makes it durable under its name.
-    fn keep(self, root: &Path, entry: u64) -> Result<StoredFile, Error> {
-        let ended = self.frames.end(0, entry);
-        let (out, hash) = ended.map_err(Error::io("write", &self.path))?;
-        let bytes = pack::keep(root, &self.name, out)?;
-        Ok(StoredFile::new(self.name, bytes, hash))
-    }
+    Ok((needed, None))
 }
 
 /// Contents on their way into packs.

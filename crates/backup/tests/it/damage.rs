@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use backup::{Directory, Error};
+use backup::{Directory, Error, Location};
 
-use crate::server::{Server, check, restore};
+use crate::server::{Server, check, origin, restore};
 
 fn small_server() -> Server {
     let mut server = Server::default();
@@ -20,19 +20,19 @@ fn an_answer_that_is_cut_or_changed_anywhere_makes_no_backup() {
     server.back_up(root.path(), "a").unwrap();
     let first = server.clone();
     server.send([b"four".to_vec()]);
-    let directory = Directory::lock(root.path()).unwrap();
+    let directory = Directory::lock(&Location::local(root.path())).unwrap();
     let answer = server.answer(2);
     let mut changed = answer.clone();
     for at in 0..answer.len() {
-        let cut = directory.take(&answer[..at], ("b", "test"), &mut |_, _| {});
+        let cut = directory.take(&answer[..at], ("b", &origin()), &mut |_, _| {});
         assert!(cut.is_err(), "cut at {at}");
         changed[at] ^= 0x10;
-        let flipped = directory.take(&changed[..], ("b", "test"), &mut |_, _| {});
+        let flipped = directory.take(&changed[..], ("b", &origin()), &mut |_, _| {});
         assert!(flipped.is_err(), "flipped at {at}");
         changed[at] ^= 0x10;
     }
     drop(directory);
-    assert_eq!(Directory::list(root.path()).unwrap().len(), 1);
+    assert_eq!(Directory::list(&Location::local(root.path())).unwrap().len(), 1);
     check(root.path(), "a", &first);
     server.back_up(root.path(), "b").unwrap();
     check(root.path(), "b", &server);

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
-use backup::{Directory, Error, Moved};
+use backup::{Directory, Error, Location, Moved};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use crate::server::{Server, check, restore};
+use crate::server::{Server, check, origin, restore};
 
 fn bytes_in(root: &Path) -> u64 {
     let files = fs::read_dir(root)
@@ -50,7 +50,10 @@ fn what_one_backup_takes_is_bounded_by_what_is_in_it() {
     // What is left is copied here, and not sent again.
     assert_eq!(server.back_up(root.path(), "b").unwrap(), Moved::default());
     check(root.path(), "b", &server);
-    let freed = Directory::lock(root.path()).unwrap().delete("a").unwrap();
+    let freed = Directory::lock(&Location::local(root.path()))
+        .unwrap()
+        .delete("a")
+        .unwrap();
     assert!(freed >= 200_000, "{freed} bytes");
     assert!(bytes_in(root.path()) < full / 5);
     check(root.path(), "b", &server);
@@ -100,10 +103,10 @@ fn an_interrupted_backup_goes_on_where_it_was() {
     (0..40).for_each(|number| server.send([vec![number; MIB]]));
     let answer = server.answer(0);
     let cut = &answer[..36 * MIB];
-    let directory = Directory::lock(root.path()).unwrap();
-    let refused = directory.take(cut, ("a", "test"), &mut |_, _| {});
+    let directory = Directory::lock(&Location::local(root.path())).unwrap();
+    let refused = directory.take(cut, ("a", &origin()), &mut |_, _| {});
     assert!(matches!(refused, Err(Error::Damaged(_))), "{refused:?}");
-    assert!(Directory::list(root.path()).unwrap().is_empty());
+    assert!(Directory::list(&Location::local(root.path())).unwrap().is_empty());
     assert_eq!(directory.through().unwrap(), 32, "two packs are whole");
     drop(directory);
 
@@ -119,13 +122,13 @@ fn the_newest_is_the_last_also_within_a_second() {
     let mut server = Server::default();
     for number in 0..12 {
         server.send([content(number)]);
-        let id = Directory::lock(root.path())
+        let id = Directory::lock(&Location::local(root.path()))
             .unwrap()
             .new_id("20261130T235959Z")
             .unwrap();
         assert_eq!(server.back_up(root.path(), &id).unwrap().contents, 1);
     }
-    let newest = backup::Stored::open(root.path(), None).unwrap();
+    let newest = backup::Stored::open(&Location::local(root.path()), None).unwrap();
     assert_eq!(newest.manifest().first.entry, 12);
 }
 
@@ -136,19 +139,25 @@ fn the_newest_is_the_last_also_after_one_with_a_later_date() {
     let times = ["20271130T235959Z", "20261130T000000Z", "20261130T000001Z"];
     for (number, time) in (0..).zip(times) {
         server.send([content(number)]);
-        let id = Directory::lock(root.path()).unwrap().new_id(time).unwrap();
+        let id = Directory::lock(&Location::local(root.path()))
+            .unwrap()
+            .new_id(time)
+            .unwrap();
         assert_eq!(server.back_up(root.path(), &id).unwrap().contents, 1);
     }
-    let newest = backup::Stored::open(root.path(), None).unwrap();
+    let newest = backup::Stored::open(&Location::local(root.path()), None).unwrap();
     assert_eq!(newest.manifest().first.entry, 3);
 }
 
 #[test]
 fn two_do_not_write_to_one_directory() {
     let root = tempfile::tempdir().unwrap();
-    let held = Directory::lock(root.path()).unwrap();
+    let held = Directory::lock(&Location::local(root.path())).unwrap();
     assert_eq!(held.new_id("t").unwrap(), "t");
-    assert!(matches!(Directory::lock(root.path()), Err(Error::Locked { .. })));
+    assert!(matches!(
+        Directory::lock(&Location::local(root.path())),
+        Err(Error::Locked { .. })
+    ));
     for id in ["a", "", "../a", "lock"] {
         assert!(
             matches!(held.delete(id), Err(Error::NoSuchBackup { .. })),
@@ -207,7 +216,7 @@ proptest! {
                     backups.insert(id, server.clone());
                 }
                 Step::Delete(number) => if let Some(id) = chosen(number) {
-                    Directory::lock(root.path()).unwrap().delete(&id).unwrap();
+                    Directory::lock(&Location::local(root.path())).unwrap().delete(&id).unwrap();
                     backups.remove(&id);
                 },
                 Step::SetBack(number) => if let Some(id) = chosen(number) {
@@ -218,7 +227,7 @@ proptest! {
         for (id, server) in &backups {
             check(root.path(), id, server);
         }
-        let listed: Vec<_> = Directory::list(root.path()).unwrap().into_iter().map(|(id, _)| id).collect();
+        let listed: Vec<_> = Directory::list(&Location::local(root.path())).unwrap().into_iter().map(|(id, _)| id).collect();
         prop_assert!(listed.iter().eq(backups.keys()));
         prop_assert!(restore(root.path(), "none").is_err());
     }

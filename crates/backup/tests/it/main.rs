@@ -3,10 +3,14 @@
 #[cfg(test)]
 mod damage;
 #[cfg(test)]
+mod encryption;
+#[cfg(test)]
 mod golden;
 #[cfg(test)]
 mod history;
 #[cfg(test)]
 mod partitions;
+#[cfg(test)]
+mod retention;
 #[cfg(test)]
 mod server;

@@ -7,10 +7,12 @@ use std::path::Path;
 
 use backup::{
     Accounts, Begin, Checked, Content, Directory, Error, Finished, FrameWriter, Holds, Home, Ids, Kind,
-    Stored, Wanted, put_content,
+    Location, Stored, Wanted, put_content,
 };
 use proptest::collection::vec;
 use proptest::prelude::*;
+
+use crate::server::origin;
 
 /// Contents by their names, each with its account.
 type Owned = BTreeMap<(u64, u32), (u64, Vec<u8>)>;
@@ -132,7 +134,7 @@ impl Deployment {
         id: &str,
         mut before: impl FnMut(&mut Self, u32),
     ) -> Result<(Finished, Vec<u32>), Error> {
-        let (directory, mut asked) = (Directory::lock(root)?, Vec::new());
+        let (directory, mut asked) = (Directory::lock(&Location::local(root))?, Vec::new());
         let mut gathering = directory.gather(id)?;
         while let Some(request) = gathering.next_request() {
             before(self, request.0);
@@ -140,7 +142,7 @@ impl Deployment {
             let answer = self.answer(request.0, &request.1);
             gathering.take(request, &answer[..], &mut |_, _| {})?;
         }
-        Ok((gathering.finish("test")?, asked))
+        Ok((gathering.finish(&origin())?, asked))
     }
 }
 
@@ -149,7 +151,7 @@ type State = (BTreeMap<u64, u32>, Vec<((u64, u32), u64)>);
 
 /// Reads a backup as a restore does: each account from the part that the table of the first names.
 fn restore(root: &Path, id: &str) -> Owned {
-    let stored = Stored::open(root, Some(id)).unwrap();
+    let stored = Stored::open(&Location::local(root), Some(id)).unwrap();
     assert!(stored.damage(&mut Checked::default()).unwrap().is_empty());
     let (mut homes, mut restored) = (BTreeMap::new(), Owned::new());
     for part in stored.manifest().parts() {
@@ -193,7 +195,10 @@ fn only_what_is_new_is_sent_also_after_a_move_in_either_direction() {
     assert_eq!(sent(&mut deployment, "d"), (1, vec![0, 1, 2]));
     for (id, contents) in backups {
         assert_eq!(restore(root.path(), id), contents, "{id}");
-        Directory::lock(root.path()).unwrap().delete(id).unwrap();
+        Directory::lock(&Location::local(root.path()))
+            .unwrap()
+            .delete(id)
+            .unwrap();
     }
     assert_eq!(
         fs::read_dir(root.path()).unwrap().count(),
@@ -242,7 +247,7 @@ fn a_copy_that_the_new_home_has_lost_makes_no_backup() {
     let refused = deployment.back_up(root.path(), "a", |_, _| {}).unwrap_err();
     let expected = "account 000000000001 is not whole in partition 2";
     assert!(refused.to_string().contains(expected), "{refused}");
-    assert!(Directory::list(root.path()).unwrap().is_empty());
+    assert!(Directory::list(&Location::local(root.path())).unwrap().is_empty());
 
     // What was sent for it is not sent again.
     *deployment.home(1) = Home {
@@ -253,6 +258,26 @@ fn a_copy_that_the_new_home_has_lost_makes_no_backup() {
     let (finished, _) = deployment.back_up(root.path(), "a", |_, _| {}).unwrap();
     assert_eq!(finished.moved.contents, 1);
     assert_eq!(restore(root.path(), "a"), deployment.contents());
+}
+
+#[test]
+fn pruning_spares_the_last_backup_with_a_partition() {
+    let (root, mut deployment) = (tempfile::tempdir().unwrap(), Deployment::new());
+    for id in ["a", "b"] {
+        deployment.back_up(root.path(), id, |_, _| {}).unwrap();
+    }
+    let directory = Directory::lock(&Location::local(root.path())).unwrap();
+    let mut gathering = directory.gather("c").unwrap();
+    while let Some(request) = gathering.next_request() {
+        if !gathering.leave_out(request.0) {
+            let answer = deployment.answer(request.0, &request.1);
+            gathering.take(request, &answer[..], &mut |_, _| {}).unwrap();
+        }
+    }
+    gathering.finish(&origin()).unwrap();
+    let pruned = directory.prune("z");
+    assert_eq!([pruned.deleted, pruned.spared], [["a"], ["b"]]);
+    assert_eq!(restore(root.path(), "b"), deployment.contents());
 }
 
 #[test]

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use backup::{
-    Begin, Checked, Content, Directory, Error, Finished, FrameWriter, Holds, Kind, Moved, Stored, Taken,
-    put_content,
+    Begin, Checked, Content, Directory, Error, Finished, FrameWriter, Holds, Kind, Location, Moved, Origin,
+    Stored, Taken, put_content,
 };
 
 /// Contents by entry and place in it.
@@ -13,6 +13,7 @@ pub(crate) type Contents = BTreeMap<(u64, u32), Vec<u8>>;
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Server {
+    pub(crate) history: Option<String>,
     pub(crate) entry: u64,
     pub(crate) contents: Contents,
 }
@@ -63,11 +64,19 @@ impl Server {
 
     /// Takes a backup, and returns what had to be sent.
     pub(crate) fn back_up(&self, root: &Path, id: &str) -> Result<Moved, Error> {
-        let directory = Directory::lock(root)?;
+        self.back_up_to(&Location::local(root), id)
+    }
+
+    pub(crate) fn back_up_to(&self, location: &Location, id: &str) -> Result<Moved, Error> {
+        let origin = Origin {
+            history: self.history.clone(),
+            ..origin()
+        };
+        let directory = Directory::lock(location)?;
         let mut after = directory.through()?;
         loop {
             let answer = self.answer(after);
-            match directory.take(&answer[..], (id, "test"), &mut |_, _| {})? {
+            match directory.take(&answer[..], (id, &origin), &mut |_, _| {})? {
                 Taken::Again { after: earlier } => after = earlier,
                 Taken::Backup(Finished { moved, leftover, .. }) => {
                     assert!(leftover.is_none(), "{leftover:?}");
@@ -78,9 +87,20 @@ impl Server {
     }
 }
 
+pub(crate) fn origin() -> Origin {
+    Origin {
+        source: "test".to_owned(),
+        history: None,
+    }
+}
+
 /// Reads a backup back: the state, and the contents that its packs hold.
 pub(crate) fn restore(root: &Path, id: &str) -> Result<(Vec<u8>, Contents), Error> {
-    let stored = Stored::open(root, Some(id))?;
+    restore_from(&Location::local(root), id)
+}
+
+pub(crate) fn restore_from(location: &Location, id: &str) -> Result<(Vec<u8>, Contents), Error> {
+    let stored = Stored::open(location, Some(id))?;
     if let Some(damage) = stored.damage(&mut Checked::default())?.pop() {
         return Err(Error::Damaged(damage));
     }

@@ -19,3 +19,4 @@ mod shorthand;
 pub(crate) use api::Api;
 pub use command::run;
 pub(crate) use operations::{SNS, SQS, Service};
+pub(crate) use profile::Profile;

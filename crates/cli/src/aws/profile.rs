@@ -17,7 +17,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 const CREDENTIALS: [&str; 3] = ["aws_access_key_id", "aws_secret_access_key", "aws_session_token"];
 
 /// A profile, which need not exist.
-pub(super) struct Profile {
+pub(crate) struct Profile {
     credentials: Section,
     config: Section,
 }
@@ -40,6 +40,11 @@ impl Profile {
         )
     }
 
+    /// Reads the profile that a variable names, or the default one.
+    pub(crate) fn of_environment(variable: Variables<'_>) -> Result<Self, String> {
+        Self::chosen(&Options::default(), variable).map_err(|exit| exit.text.trim().to_owned())
+    }
+
     fn read(name: &str, variable: Variables<'_>) -> Result<Self, Exit> {
         let path = |named: &str, file: &str| {
             let usual = || Some(Path::new(&variable("HOME")?).join(".aws").join(file));
@@ -55,7 +60,7 @@ impl Profile {
         })
     }
 
-    pub(super) fn setting(&self, name: &str) -> Option<String> {
+    pub(crate) fn setting(&self, name: &str) -> Option<String> {
         let found = self.credentials.find(name).or_else(|| self.config.find(name));
         found.map(|(_, value)| value.to_owned())
     }

@@ -23,6 +23,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 /// The body of an answer.
 #[derive(Debug)]
 pub(super) struct Answer {
+    /// The history that the server has named.
+    pub(super) history: Option<String>,
     runtime: Runtime,
     body: Incoming,
     piece: Bytes,
@@ -37,9 +39,12 @@ impl Answer {
         let answer = asked
             .map_err(|_| unavailable(url, format!("no answer within {} s", PATIENCE.as_secs())))?
             .map_err(|error| unavailable(url, error.to_string()))?;
+        let history = answer.headers().get(::backup::HISTORY_HEADER);
+        let history = history.and_then(|value| value.to_str().ok()).map(str::to_owned);
         let (status, body) = (answer.status(), answer.into_body());
         if status == StatusCode::OK {
             return Ok(Self {
+                history,
                 runtime,
                 body,
                 piece: Bytes::new(),
@@ -68,7 +73,9 @@ async fn ask(url: &Endpoint, path: &str, token: Option<&str>) -> io::Result<http
 
 impl Read for Answer {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let Self { runtime, body, piece } = self;
+        let Self {
+            runtime, body, piece, ..
+        } = self;
         while !piece.has_remaining() {
             let frame = runtime.block_on(async { timeout(PATIENCE, body.frame()).await });
             let Some(frame) = frame.map_err(|_| io::Error::other("the server stopped sending"))? else {

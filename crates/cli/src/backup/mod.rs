@@ -1,65 +1,62 @@
 //! `holdfast backup`: takes backups of servers that go on serving, shows and deletes them.
 //!
-//! Everything that a backup consists of is written here, on the machine where the verb runs. `restore` and `verify` know what
+//! Everything that a backup consists of is written here, by the verb and not by the server. `restore` and `verify` know what
 //! a state means, and are verbs of the binary.
 
 mod answer;
+mod create;
+mod document;
+pub(crate) mod failure;
+mod location;
+mod report;
 mod restore;
+mod s3;
 mod take;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
-use std::time::{SystemTime, UNIX_EPOCH};
 
-use ::backup::{Directory, Error, Finished, Manifest, Moved, Part};
+use ::backup::{Directory, Error, Location, Manifest};
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
-use client::Endpoint;
-use serde_json::{Value, json};
-use types::WallTime;
+use serde_json::json;
 
+use self::create::Create;
+use self::document::{document, stored_bytes};
+pub use self::failure::explain;
+use self::failure::failure;
+use self::location::locate;
+pub use self::location::{is_location, local_path, location_arguments, open_location};
 pub use self::restore::{SavedAccount, SavedQueues, account_arguments, restore_account};
-use self::take::{failure, take};
-use crate::access::Target;
 use crate::dry_run;
 use crate::failure::{Failure, Kind};
-use crate::operator::Operator;
-use crate::output::{complain, print, print_line, text_or_json};
+use crate::output::{print, print_line, text_or_json};
 use crate::quantity::size;
 use crate::session::confirm;
 use crate::table::Table;
 
 const AFTER_HELP: &str = "\
 URL is either port of a server, such as http://10.0.1.11:4101, or of any node or instance. A backup has all partitions. DIR is a local
-directory for any number of backups; data that it already has is not transferred again. `holdfast restore` creates a data
-directory from a backup, and `holdfast verify DIR` checks all backups.
+directory or s3://BUCKET/PREFIX, for any number of backups; data that it already has is not transferred again. `holdfast restore`
+creates a data directory from a backup, and `holdfast verify DIR` checks all backups.
 
-Exit codes: 0 done, 1 failed, 2 invalid argument, 4 no such backup, 5 not possible in the current state or not confirmed,
-6 token not accepted, 7 the server is unavailable or throttling, 8 something in DIR is damaged.";
+S3 is reached with the usual AWS variables, and AWS_ENDPOINT_URL_S3 for other providers. All backups in DIR have the same key, or none.
+Make a key with `openssl rand -base64 32`, and keep a copy elsewhere: nothing can be restored without it.
+
+Exit codes: 0 done, 1 failed, 2 invalid argument, 4 no such backup or bucket, 5 not possible in the current state or not confirmed,
+6 token, key or S3 credentials not accepted, 7 the server or S3 is unavailable or throttling, 8 something in DIR is damaged.";
 
 #[derive(Debug, Subcommand)]
 enum Verb {
     /// Backs up a running server. After an interruption, run it again to continue.
-    Create {
-        /// URL of the server, the same as --endpoint.
-        #[arg(conflicts_with = "endpoint", value_parser = Endpoint::typed)]
-        url: Option<Endpoint>,
-        /// Directory for backups; created if missing.
-        #[arg(long, value_name = "DIR")]
-        to: PathBuf,
-        /// Leaves out partitions that are unavailable, instead of failing. Partition 0 is always needed.
-        #[arg(long)]
-        skip_unavailable: bool,
-        #[command(flatten)]
-        target: Box<Target>,
-    },
+    Create(Box<Create>),
     /// Lists the backups in a directory, oldest first.
     List {
-        /// The directory.
+        /// The directory, or s3://BUCKET/PREFIX.
         directory: PathBuf,
     },
     /// Deletes a backup, and data that no other backup needs.
     Delete {
-        /// The directory.
+        /// The directory, or s3://BUCKET/PREFIX.
         directory: PathBuf,
         /// Id of the backup, as shown by `list`.
         id: String,
@@ -88,6 +85,7 @@ struct Arguments {
 pub fn command() -> Command {
     // Said after the arguments were added: they would put their own description in its place.
     Arguments::augment_args(Command::new("backup"))
+        .args(location_arguments().map(|argument| argument.global(true)))
         .about("Creates, lists and deletes backups")
         .long_about(None)
         .after_help(AFTER_HELP)
@@ -98,132 +96,24 @@ pub fn run(matches: &ArgMatches) -> ExitCode {
     let arguments = Arguments::from_arg_matches(matches).expect("the matches are those of this command");
     let as_json = arguments.json;
     let done = match arguments.verb {
-        Verb::Create {
-            url,
-            to,
-            skip_unavailable,
-            mut target,
-        } => {
-            target.endpoint = target.endpoint.or(url);
-            let server = Operator::find(&target, arguments.token);
-            server.and_then(|server| create(&server, &to, skip_unavailable, as_json))
-        }
-        Verb::List { directory } => list(&directory, as_json),
+        Verb::Create(create) => create.run(matches, arguments.token, as_json),
+        Verb::List { directory } => open_location(&directory, matches)
+            .map_err(|error| failure(error, &directory))
+            .and_then(|location| list(&location, as_json)),
         Verb::Delete {
             directory,
             id,
             yes,
             force,
-        } => delete(&directory, &id, yes, force, as_json),
+        } => locate(&directory, matches)
+            .map_err(|error| failure(error, &directory))
+            .and_then(|location| delete(&location, &id, yes, force, as_json)),
     };
     done.unwrap_or_else(|failure| failure.report(as_json))
 }
 
-fn create(server: &Operator, to: &Path, skips_unavailable: bool, as_json: bool) -> Result<ExitCode, Failure> {
-    let of_directory = |error| failure(error, to);
-    let url = &server.control;
-    // Whoever may not look at what goes on may take no backup either: then nothing is made.
-    server.get("/operations")?;
-    dry_run::check_writable(to)?;
-    dry_run::stop_before(|| {
-        let change = json!({ "action": "backup create", "server": url.to_string(), "directory": to });
-        (format!("write a backup of {url} to {}", to.display()), change)
-    })?;
-    let directory = Directory::lock(to).map_err(of_directory)?;
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    let now = WallTime::from_millis(u64::try_from(now.as_millis()).unwrap_or(u64::MAX));
-    let id = directory.new_id(&now.to_utc()).map_err(of_directory)?;
-    let Finished {
-        manifest,
-        moved,
-        leftover,
-    } = take(server, &directory, to, &id, skips_unavailable)?;
-    if let Some(left_out) = manifest.left_out_text() {
-        complain(format_args!(
-            "warning: backup {id} leaves out {left_out}: keep an earlier backup for the accounts there"
-        ));
-    }
-    if let Some(leftover) = leftover {
-        complain(format_args!(
-            "warning: cannot delete files that no backup needs: {leftover}"
-        ));
-    }
-    Ok(match as_json {
-        true => print_line(created(&manifest, moved)),
-        false => print_line(created_text(&manifest, moved)),
-    })
-}
-
-fn created(manifest: &Manifest, moved: Moved) -> Value {
-    json!({
-        "schema": "holdfast.backup.create/v1",
-        "backup": document(manifest),
-        "sent": { "contents": moved.contents, "bytes": moved.bytes },
-    })
-}
-
-fn created_text(manifest: &Manifest, moved: Moved) -> String {
-    let of = match manifest.is_partitioned() {
-        true => format!(" of {}", partitions_text(manifest)),
-        false => String::new(),
-    };
-    // The bodies of an account that moves may be sent by both of its partitions.
-    format!(
-        "backup {}{of}: {} message bodies ({}), {} of them new ({})",
-        manifest.id,
-        manifest.contents(),
-        size(manifest.content_bytes()),
-        moved.contents.min(manifest.contents()),
-        size(moved.bytes.min(manifest.content_bytes()))
-    )
-}
-
-fn partitions_text(manifest: &Manifest) -> String {
-    let without = manifest
-        .left_out_text()
-        .map(|left_out| format!(", without {left_out}"));
-    format!(
-        "{} partitions{}",
-        manifest.parts().count(),
-        without.unwrap_or_default()
-    )
-}
-
-fn document(manifest: &Manifest) -> Value {
-    let mut document = json!({
-        "id": manifest.id,
-        "source": manifest.source,
-        "entry": manifest.first.entry,
-        "wall_millis": manifest.first.wall_millis,
-        "contents": manifest.contents(),
-        "content_bytes": manifest.content_bytes(),
-        "stored_bytes": stored_bytes(manifest),
-    });
-    if manifest.is_partitioned() {
-        document["partitions"] = manifest.parts().map(part_document).collect();
-    }
-    if !manifest.left_out.is_empty() {
-        document["missing_partitions"] = json!(manifest.left_out);
-    }
-    document
-}
-
-fn part_document(part: &Part) -> Value {
-    json!({
-        "partition": part.partition,
-        "entry": part.entry,
-        "wall_millis": part.wall_millis,
-        "contents": part.contents,
-        "content_bytes": part.content_bytes,
-    })
-}
-
-fn stored_bytes(manifest: &Manifest) -> u64 {
-    manifest.files().map(|file| file.bytes).sum()
-}
-
-fn list(directory: &Path, as_json: bool) -> Result<ExitCode, Failure> {
-    let backups = Directory::list(directory).map_err(|error| failure(error, directory))?;
+fn list(location: &Location, as_json: bool) -> Result<ExitCode, Failure> {
+    let backups = Directory::list(location).map_err(|error| failure(error, location.path()))?;
     let is_damaged = backups.iter().any(|(_, manifest)| manifest.is_err());
     if as_json {
         let items = backups.iter().map(|(id, manifest)| match manifest {
@@ -272,15 +162,16 @@ fn row(id: &str, manifest: &Result<Manifest, Error>) -> [String; 6] {
     [id.to_owned(), contents, bytes, stored, entry, source]
 }
 
-fn delete(directory: &Path, id: &str, yes: bool, force: bool, as_json: bool) -> Result<ExitCode, Failure> {
+fn delete(location: &Location, id: &str, yes: bool, force: bool, as_json: bool) -> Result<ExitCode, Failure> {
+    let directory = location.path();
     let of_directory = |error| failure(error, directory);
-    if !directory.is_dir() {
+    if location.is_local() && !directory.is_dir() {
         let cause = "expected a directory of backups".to_owned();
         let what = format!("there is no directory {}", directory.display());
         let hint = "use the directory that you pass to `holdfast backup create --to`";
         return Err(Failure::new(Kind::NotFound, what, cause, hint));
     }
-    let found = Directory::list(directory).map_err(of_directory)?;
+    let found = Directory::list(location).map_err(of_directory)?;
     if !found.iter().any(|(known, _)| known == id) {
         return Err(of_directory(Error::NoSuchBackup {
             directory: directory.display().to_string(),
@@ -306,7 +197,7 @@ fn delete(directory: &Path, id: &str, yes: bool, force: bool, as_json: bool) -> 
         &format!("This will delete backup {id} in {}", directory.display()),
         yes,
     )?;
-    let locked = Directory::lock(directory).map_err(of_directory)?;
+    let locked = Directory::lock(location).map_err(of_directory)?;
     let freed = locked.delete(id).map_err(of_directory)?;
     let document = json!({ "schema": "holdfast.backup.delete/v1", "backup": id, "freed_bytes": freed });
     let text = format!("deleted backup {id}, which freed {}\n", size(freed));

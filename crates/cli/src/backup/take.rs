@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
-use ::backup::{Directory, Error, Finished, Taken};
+use ::backup::{Directory, Finished, Origin, Taken};
 
 use super::answer::Answer;
+use super::failure::failure;
 use crate::failure::{Failure, Kind};
 use crate::operator::Operator;
 use crate::progress::Progress;
@@ -21,7 +22,6 @@ pub(super) fn take(
     skips_unavailable: bool,
 ) -> Result<Finished, Failure> {
     let of_directory = |error| failure(error, root);
-    let source = server.control.to_string();
     let mut after = directory.through().map_err(of_directory)?;
     loop {
         // Servers of earlier versions refuse a request that names a partition, so the first one names none.
@@ -31,7 +31,8 @@ pub(super) fn take(
             }
             answer => answer?,
         };
-        let taken = with_progress(|progress| directory.take(answer, (id, &source), progress));
+        let origin = origin_of(server, &answer);
+        let taken = with_progress(|progress| directory.take(answer, (id, &origin), progress));
         match taken.map_err(of_directory)? {
             Taken::Again { after: earlier } => after = earlier,
             Taken::Backup(finished) => return Ok(finished),
@@ -53,6 +54,7 @@ fn take_partitions(
 ) -> Result<Finished, Failure> {
     let of_directory = |error| failure(error, root);
     let mut gathering = directory.gather(id).map_err(of_directory)?;
+    let mut origin = Origin::default();
     while let Some((partition, wanted)) = gathering.next_request() {
         let missing = |failure: Failure| Failure {
             what: format!("no backup was taken: partition {partition} is missing"),
@@ -73,13 +75,21 @@ fn take_partitions(
             }
             answer => answer.map_err(missing)?,
         };
+        if partition == 0 {
+            origin = origin_of(server, &answer);
+        }
         with_progress(|progress| gathering.take((partition, wanted), answer, progress))
             .map_err(of_directory)
             .map_err(missing)?;
     }
-    gathering
-        .finish(&server.control.to_string())
-        .map_err(of_directory)
+    gathering.finish(&origin).map_err(of_directory)
+}
+
+fn origin_of(server: &Operator, answer: &Answer) -> Origin {
+    Origin {
+        source: server.control.to_string(),
+        history: answer.history.clone(),
+    }
 }
 
 fn ask(server: &Operator, query: &str) -> Result<Answer, Failure> {
@@ -96,42 +106,4 @@ fn with_progress<T>(work: impl FnOnce(&mut dyn FnMut(u64, u64)) -> T) -> T {
         progress.of(of);
         progress.at(done);
     })
-}
-
-/// Says what it means to an operator that something went wrong with a directory of backups.
-pub(super) fn failure(error: Error, directory: &Path) -> Failure {
-    let (kind, hint) = match &error {
-        Error::Damaged(damage) if damage.file.is_none() => (Kind::Failed, "try again"),
-        Error::Damaged(_) => (
-            Kind::Damage,
-            "see what is affected: holdfast verify DIR; move the damaged file away, and the next backup will be complete",
-        ),
-        Error::Unsupported { .. } => (
-            Kind::Failed,
-            "use the version of holdfast that wrote it, or a later one",
-        ),
-        Error::NoSuchBackup { .. } => (Kind::NotFound, "list the backups: holdfast backup list DIR"),
-        Error::Locked { .. } => (Kind::Precondition, "wait until the other process is done"),
-        Error::Refused(_) => (
-            Kind::Failed,
-            "take the backup from another node, or stop the server and run `holdfast repair`",
-        ),
-        Error::Moving { .. } => (
-            Kind::Precondition,
-            "wait until the moves have ended, and run it again",
-        ),
-        Error::Broken(_) => (Kind::Unavailable, "run it again to continue"),
-        Error::Io { .. } => (
-            Kind::Failed,
-            "check the directory, its permissions and the free disk space, and run it again",
-        ),
-    };
-    let what = format!("cannot use {}", directory.display());
-    let what = match &error {
-        Error::Refused(_) | Error::Broken(_) | Error::Moving { .. } => "no backup was taken".to_owned(),
-        Error::Locked { .. } => format!("{} is in use", directory.display()),
-        Error::NoSuchBackup { .. } => "there is no such backup".to_owned(),
-        Error::Damaged(_) | Error::Unsupported { .. } | Error::Io { .. } => what,
-    };
-    Failure::new(kind, what, error.to_string(), hint)
 }

@@ -1,0 +1,100 @@
+//! The key of encrypted backups, and the keys derived from it: see "Encryption" in `docs/formats/backup.md`.
+
+use std::io;
+
+use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce};
+use ring::rand::{SecureRandom, SystemRandom};
+use ring::{hkdf, hmac};
+
+pub(crate) const SALT_BYTES: usize = 32;
+/// What encryption adds to a frame.
+pub(crate) const TAG_BYTES: usize = 16;
+const ID_BYTES: usize = 8;
+const SHORT_ENOUGH: &str = "HKDF yields far more than one key";
+
+/// The key of a directory of backups. Its debug form shows no secret.
+#[derive(Debug, Clone)]
+pub struct Key(hkdf::Prk);
+
+impl Key {
+    /// The shortest secret.
+    pub const BYTES_MIN: usize = 32;
+
+    /// Returns the key of a secret; none if that is too short.
+    pub fn new(secret: &[u8]) -> Option<Self> {
+        let salt = hkdf::Salt::new(hkdf::HKDF_SHA256, b"holdfast backup");
+        (secret.len() >= Self::BYTES_MIN).then(|| Self(salt.extract(secret)))
+    }
+
+    /// Returns its public name, which tells a wrong key from damage.
+    pub fn id(&self) -> String {
+        hex(&hmac::sign(&self.mac_key(b"id"), b"").as_ref()[..ID_BYTES])
+    }
+
+    /// Returns the HMAC of a manifest.
+    pub(crate) fn sign(&self, manifest: &str) -> String {
+        hex(hmac::sign(&self.mac_key(b"manifest"), manifest.as_bytes()).as_ref())
+    }
+
+    pub(crate) fn has_signed(&self, manifest: &str, mac: &str) -> bool {
+        let byte = |at: usize| u8::from_str_radix(mac.get(at..at + 2)?, 16).ok();
+        let mac: Option<Vec<u8>> = (0..mac.len()).step_by(2).map(byte).collect();
+        mac.is_some_and(|mac| hmac::verify(&self.mac_key(b"manifest"), manifest.as_bytes(), &mac).is_ok())
+    }
+
+    /// Returns the key of the file with this begin. The salt in it makes the key unique, and a change of any field gives another key.
+    pub(crate) fn of_file(&self, begin: &[u8]) -> FileKey {
+        let info = [b"file".as_slice(), begin];
+        let key = self.0.expand(&info, &AES_256_GCM).expect(SHORT_ENOUGH);
+        FileKey(Box::new(LessSafeKey::new(key.into())))
+    }
+
+    fn mac_key(&self, purpose: &[u8]) -> hmac::Key {
+        self.0
+            .expand(&[purpose], hmac::HMAC_SHA256)
+            .expect(SHORT_ENOUGH)
+            .into()
+    }
+}
+
+/// Encrypts the frames of one file. A frame opens only at the offset, and as the kind, that it was written with.
+#[derive(Debug)]
+pub(crate) struct FileKey(Box<LessSafeKey>);
+
+impl FileKey {
+    pub(crate) fn seal(&self, offset: u64, kind: u32, payload: &[u8]) -> Vec<u8> {
+        let mut sealed = Vec::with_capacity(payload.len() + TAG_BYTES);
+        sealed.extend_from_slice(payload);
+        self.0
+            .seal_in_place_append_tag(nonce(offset), Aad::from(kind.to_le_bytes()), &mut sealed)
+            .expect("a frame is far shorter than the limit of AES-GCM");
+        sealed
+    }
+
+    /// Decrypts a payload in place; none if it is not authentic.
+    pub(crate) fn open(&self, offset: u64, kind: u32, payload: &mut Vec<u8>) -> Option<()> {
+        let opened = self
+            .0
+            .open_in_place(nonce(offset), Aad::from(kind.to_le_bytes()), payload);
+        let length = opened.ok()?.len();
+        payload.truncate(length);
+        Some(())
+    }
+}
+
+pub(crate) fn salt() -> io::Result<[u8; SALT_BYTES]> {
+    let mut salt = [0; SALT_BYTES];
+    let filled = SystemRandom::new().fill(&mut salt);
+    filled.map_err(|_| io::Error::other("the system has no random source"))?;
+    Ok(salt)
+}
+
+fn nonce(offset: u64) -> Nonce {
+    let mut nonce = [0; NONCE_LEN];
+    nonce[..8].copy_from_slice(&offset.to_le_bytes());
+    Nonce::assume_unique_for_key(nonce)
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}

@@ -1,0 +1,143 @@
+//! The store in a local directory.
+
+use std::collections::BTreeMap;
+use std::fs::{self, DirBuilder, File, OpenOptions, TryLockError};
+use std::io::{self, Write};
+use std::ops::Range;
+use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use crate::error::Error;
+use crate::store::{Lock, Piece, Store, Upload};
+
+const LOCK: &str = "lock";
+const TEMPORARY: &str = ".tmp";
+/// A backup holds messages and keys: only its owner reads it.
+const FILE_MODE: u32 = 0o600;
+const DIRECTORY_MODE: u32 = 0o700;
+/// Files are synced in steps: one sync of a whole pack would hold up a server that writes to the same disk.
+const SYNC_STEP_BYTES: usize = 2 << 20;
+
+/// A directory, which the first writer creates.
+#[derive(Debug)]
+pub(crate) struct Local(pub(crate) PathBuf);
+
+impl Store for Local {
+    fn list(&self) -> io::Result<BTreeMap<String, u64>> {
+        let mut files = BTreeMap::new();
+        for entry in fs::read_dir(&self.0)? {
+            let entry = entry?;
+            // A name that is not UTF-8 is none of ours, and a writer may have removed the file since.
+            if let Ok(name) = entry.file_name().into_string() {
+                files.insert(name, entry.metadata().map_or(0, |metadata| metadata.len()));
+            }
+        }
+        Ok(files)
+    }
+
+    fn read(&self, name: &str, range: Range<u64>) -> io::Result<Piece> {
+        let file = File::open(self.0.join(name))?;
+        let file_bytes = file.metadata()?.len();
+        let mut bytes = vec![0; range.end.min(file_bytes).saturating_sub(range.start) as usize];
+        file.read_exact_at(&mut bytes, range.start)?;
+        Ok(Piece { bytes, file_bytes })
+    }
+
+    fn create(&self, name: &str) -> io::Result<Box<dyn Upload>> {
+        let temporary = self.0.join(format!("{name}{TEMPORARY}"));
+        Ok(Box::new(NewFile {
+            file: create(&temporary)?,
+            temporary,
+            path: self.0.join(name),
+            unsynced: 0,
+        }))
+    }
+
+    fn delete(&self, name: &str) -> io::Result<()> {
+        fs::remove_file(self.0.join(name))
+    }
+
+    fn lock(&self) -> io::Result<Box<dyn Lock>> {
+        let made = DirBuilder::new()
+            .recursive(true)
+            .mode(DIRECTORY_MODE)
+            .create(&self.0);
+        made.map_err(Error::io("make", &self.0))?;
+        let file = create(&self.0.join(LOCK))?;
+        file.try_lock().map_err(|error| match error {
+            TryLockError::WouldBlock => io::Error::from(Error::Locked {
+                directory: self.0.display().to_string(),
+            }),
+            TryLockError::Error(error) => error,
+        })?;
+        for name in self.list()?.keys().filter(|name| name.ends_with(TEMPORARY)) {
+            self.delete(name)
+                .map_err(Error::io("remove", &self.0.join(name)))?;
+        }
+        Ok(Box::new(FileLock {
+            directory: File::open(&self.0)?,
+            _file: file,
+        }))
+    }
+}
+
+fn create(path: &Path) -> io::Result<File> {
+    OpenOptions::new()
+        .write(true)
+        .create(true)
+        .truncate(true)
+        .mode(FILE_MODE)
+        .open(path)
+}
+
+#[derive(Debug)]
+struct FileLock {
+    directory: File,
+    _file: File,
+}
+
+impl Lock for FileLock {
+    fn fenced(&self, change: &dyn Fn() -> io::Result<()>) -> io::Result<()> {
+        self.directory.sync_all()?;
+        change()?;
+        self.directory.sync_all()
+    }
+}
+
+#[derive(Debug)]
+struct NewFile {
+    file: File,
+    temporary: PathBuf,
+    path: PathBuf,
+    unsynced: usize,
+}
+
+impl Write for NewFile {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.unsynced >= SYNC_STEP_BYTES {
+            self.file.sync_data()?;
+            self.unsynced = 0;
+        }
+        let written = self.file.write(bytes)?;
+        self.unsynced += written;
+        Ok(written)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+impl Upload for NewFile {
+    fn finish(self: Box<Self>) -> io::Result<()> {
+        self.file.sync_all()?;
+        fs::rename(&self.temporary, &self.path)
+    }
+}
+
+impl Drop for NewFile {
+    fn drop(&mut self) {
+        // A finished file no longer has this name, and the next writer removes what stays.
+        let _ = fs::remove_file(&self.temporary);
+    }
+}

@@ -1,0 +1,229 @@
+//! Where backups are: a store with its name and its key. All reading and writing of files goes through here.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::io::{self, Cursor, Read};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use crate::error::{Error, Fault};
+use crate::frame::{BEGIN_FRAME_BYTES_MAX, Begin, FrameReader, FrameWriter, Holds, Kind, Source};
+use crate::key::Key;
+use crate::local::Local;
+use crate::manifest::{EXTENSION, Manifest, StoredFile};
+use crate::store::{Store, Upload};
+
+/// How much of a file is read at a time: each read of an object store costs a round trip.
+const READ_BYTES: u64 = 6 << 20;
+/// Enough for a backup of several terabytes.
+const MANIFEST_BYTES_MAX: u64 = 64 << 20;
+
+/// A directory of backups, local or in an object store.
+#[derive(Debug, Clone)]
+pub struct Location {
+    path: PathBuf,
+    is_local: bool,
+    pub(crate) store: Arc<dyn Store>,
+    pub(crate) key: Option<Key>,
+}
+
+impl Location {
+    /// Names a local directory.
+    pub fn local(path: &Path) -> Self {
+        Self {
+            path: path.to_owned(),
+            is_local: true,
+            store: Arc::new(Local(path.to_owned())),
+            key: None,
+        }
+    }
+
+    /// Names another store. With a key, unencrypted backups are refused there: anybody who can write to the store could have made them.
+    pub fn remote(url: &str, store: Arc<dyn Store>) -> Self {
+        Self {
+            path: url.into(),
+            is_local: false,
+            store,
+            key: None,
+        }
+    }
+
+    /// Sets the key that encrypts new backups and opens existing ones.
+    #[must_use]
+    pub fn with_key(self, key: Option<Key>) -> Self {
+        Self { key, ..self }
+    }
+
+    /// Returns the path or the URL, for messages.
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Whether it is in this machine's file system.
+    pub fn is_local(&self) -> bool {
+        self.is_local
+    }
+
+    /// Whether it has a key.
+    pub fn has_key(&self) -> bool {
+        self.key.is_some()
+    }
+
+    /// Refuses a key for a backup that has none.
+    pub fn check_key_of(&self, manifest: &Manifest) -> Result<(), Error> {
+        if self.has_key() && manifest.key_id.is_none() {
+            let cause = format!(
+                "backup {} in {self} is not encrypted, and a key was given",
+                manifest.id
+            );
+            return Err(Fault::WrongKey.because(cause));
+        }
+        Ok(())
+    }
+
+    /// Returns the names and lengths of all files.
+    pub(crate) fn files(&self) -> Result<BTreeMap<String, u64>, Error> {
+        self.store.list().map_err(Error::io("list", &self.path))
+    }
+
+    pub(crate) fn manifest(&self, id: &str) -> Result<Manifest, Error> {
+        let name = manifest_name(id);
+        let (path, mut bytes) = (self.path.join(&name), Vec::new());
+        let read = self
+            .reader(&name, 0)
+            .take(MANIFEST_BYTES_MAX)
+            .read_to_end(&mut bytes);
+        read.map_err(Error::io("read", &path))?;
+        let manifest = Manifest::decode(&bytes, &path, self.key.as_ref())?;
+        // The HMAC does not cover the name, by which a copy of an old backup would pass for the newest.
+        if manifest.key_id.is_some() && manifest.id != id {
+            return Err(Error::damaged(
+                &path,
+                0,
+                format!("it is the manifest of backup {}", manifest.id),
+            ));
+        }
+        if !self.is_local {
+            self.check_key_of(&manifest)?;
+        }
+        Ok(manifest)
+    }
+
+    /// Returns the frames of a file. They end with an error if it is not the file that is described.
+    pub(crate) fn frames(&self, stored: &StoredFile, holds: Holds) -> Result<FrameReader<Reader>, Error> {
+        let (mut frames, _) = self.begin(self.reader(&stored.file, 0), holds)?;
+        frames.expect_hash(&stored.hash);
+        Ok(frames)
+    }
+
+    /// Reads only the begin of a file, and also returns the length of the file.
+    pub(crate) fn head(&self, name: &str, holds: Holds) -> Result<(FrameReader<Reader>, Begin, u64), Error> {
+        let mut reader = self.reader(name, 0);
+        reader
+            .fetch(BEGIN_FRAME_BYTES_MAX)
+            .map_err(Error::io("read", &self.path.join(name)))?;
+        let bytes = reader.file_bytes;
+        self.begin(reader, holds)
+            .map(|(frames, begin)| (frames, begin, bytes))
+    }
+
+    fn begin(&self, reader: Reader, holds: Holds) -> Result<(FrameReader<Reader>, Begin), Error> {
+        let source = Source::File(self.path.join(&reader.name));
+        FrameReader::begin(reader, source, holds, self.key.as_ref())
+    }
+
+    pub(crate) fn reader(&self, name: &str, offset: u64) -> Reader {
+        Reader {
+            store: Arc::clone(&self.store),
+            name: name.to_owned(),
+            piece: Cursor::default(),
+            next: offset,
+            file_bytes: u64::MAX,
+        }
+    }
+
+    pub(crate) fn create(&self, name: String, begin: &Begin) -> Result<Writer, Error> {
+        let path = self.path.join(&name);
+        let upload = self.store.create(&name).map_err(Error::io("create", &path))?;
+        let frames =
+            FrameWriter::begin_with(upload, begin, self.key.as_ref()).map_err(Error::io("write", &path))?;
+        Ok(Writer { name, path, frames })
+    }
+}
+
+impl fmt::Display for Location {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.path.display())
+    }
+}
+
+pub(crate) fn manifest_name(id: &str) -> String {
+    format!("{id}.{EXTENSION}")
+}
+
+/// Reads a file range by range.
+#[derive(Debug)]
+pub(crate) struct Reader {
+    store: Arc<dyn Store>,
+    name: String,
+    piece: Cursor<Vec<u8>>,
+    /// The offset after the piece.
+    next: u64,
+    /// The greatest number until the first range has been read.
+    file_bytes: u64,
+}
+
+impl Reader {
+    fn fetch(&mut self, bytes: u64) -> io::Result<()> {
+        self.piece = Cursor::default();
+        let piece = self
+            .store
+            .read(&self.name, self.next..self.next.saturating_add(bytes))?;
+        self.next += piece.bytes.len() as u64;
+        (self.piece, self.file_bytes) = (Cursor::new(piece.bytes), piece.file_bytes);
+        Ok(())
+    }
+}
+
+impl Read for Reader {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if self.piece.position() == self.piece.get_ref().len() as u64 && self.next < self.file_bytes {
+            self.fetch(READ_BYTES)?;
+        }
+        self.piece.read(buffer)
+    }
+}
+
+/// A state or a pack that is being written.
+#[derive(Debug)]
+pub(crate) struct Writer {
+    name: String,
+    path: PathBuf,
+    frames: FrameWriter<Box<dyn Upload>>,
+}
+
+impl Writer {
+    pub(crate) fn put(&mut self, kind: Kind, payload: &[u8]) -> Result<(), Error> {
+        self.frames
+            .put(kind, payload)
+            .map_err(Error::io("write", &self.path))
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.frames.bytes()
+    }
+
+    /// Ends the file as [`FrameWriter::end`] does, and makes it appear.
+    pub(crate) fn finish(mut self, list_at: u64, through: u64) -> Result<StoredFile, Error> {
+        let hash = self
+            .frames
+            .put_end(list_at, through)
+            .map_err(Error::io("write", &self.path))?;
+        let bytes = self.bytes();
+        self.frames
+            .into_inner()
+            .finish()
+            .map_err(Error::io("write", &self.path))?;
+        Ok(StoredFile::new(self.name, bytes, hash))
+    }
+}

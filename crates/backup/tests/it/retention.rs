@@ -1,0 +1,57 @@
+//! Pruning deletes old backups, but never the last copy of a state.
+
+use std::fs;
+use std::path::Path;
+
+use backup::{Directory, Error, Location, Pruned};
+
+use crate::server::{Server, check};
+
+/// Starts a server empty, and takes a backup after each message.
+fn history(root: &Path, name: Option<&str>, entry: u64, ids: &[&str]) -> Server {
+    let mut server = Server {
+        history: name.map(str::to_owned),
+        entry,
+        ..Server::default()
+    };
+    for id in ids {
+        server.send([id.as_bytes().to_vec()]);
+        server.back_up(root, id).unwrap();
+    }
+    server
+}
+
+fn prune(root: &Path, before: &str) -> Pruned {
+    Directory::lock(&Location::local(root)).unwrap().prune(before)
+}
+
+#[test]
+fn o10_the_last_backup_of_each_history_stays() {
+    let root = tempfile::tempdir().unwrap();
+    let root = root.path();
+    let unnamed = history(root, None, 0, &["a", "b"]);
+    let lost = history(root, Some("1"), 10, &["c", "d"]);
+    let abandoned = history(root, Some("2"), 30, &["e", "f"]);
+    let restored = history(root, Some("2"), 20, &["g", "h", "i"]);
+    let pruned = prune(root, "h");
+    assert!(pruned.error.is_none(), "{pruned:?}");
+    assert_eq!(pruned.deleted, ["a", "c", "e", "g"]);
+    assert_eq!(pruned.spared, ["b", "d", "f"]);
+    assert_eq!(prune(root, "z").deleted, ["h"]);
+    assert!(!root.join("h.state").exists());
+    for (id, server) in [("b", unnamed), ("d", lost), ("f", abandoned), ("i", restored)] {
+        check(root, id, &server);
+    }
+}
+
+#[test]
+fn nothing_is_pruned_beside_a_damaged_manifest() {
+    let root = tempfile::tempdir().unwrap();
+    history(root.path(), Some("1"), 0, &["a", "b", "c"]);
+    fs::write(root.path().join("b.manifest"), "").unwrap();
+    let pruned = prune(root.path(), "z");
+    assert!(
+        pruned.deleted.is_empty() && matches!(pruned.error, Some(Error::Damaged(_))),
+        "{pruned:?}"
+    );
+}

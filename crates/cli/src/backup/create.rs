@@ -1,0 +1,191 @@
+//! `holdfast backup create`: takes a backup, reports it to the server, and prunes old ones.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use ::backup::{Directory, Finished, Location, Manifest, Moved, Pruned};
+use clap::{ArgMatches, Args};
+use client::Endpoint;
+use serde_json::{Value, json};
+use types::WallTime;
+
+use super::document::document;
+use super::failure::failure;
+use super::location::locate;
+use super::report::{check_access, report};
+use super::take::take;
+use crate::access::Target;
+use crate::dry_run;
+use crate::failure::{Failure, Kind};
+use crate::operator::Operator;
+use crate::output::{complain, print_line};
+use crate::quantity::size;
+
+#[derive(Debug, Args)]
+pub(super) struct Create {
+    /// URL of the server, the same as --endpoint.
+    #[arg(conflicts_with = "endpoint", value_parser = Endpoint::typed)]
+    url: Option<Endpoint>,
+    /// Directory for backups, created if missing; or s3://BUCKET/PREFIX.
+    #[arg(long, value_name = "DIR")]
+    to: PathBuf,
+    /// After a success, deletes backups older than this, such as 7d; never the last of a history.
+    #[arg(long, value_name = "AGE", value_parser = age)]
+    keep: Option<Duration>,
+    /// Allows a backup to S3 without a key.
+    #[arg(long)]
+    unencrypted: bool,
+    /// Leaves out partitions that are unavailable, instead of failing. Partition 0 is always needed.
+    #[arg(long)]
+    skip_unavailable: bool,
+    #[command(flatten)]
+    target: Target,
+}
+
+impl Create {
+    pub(super) fn run(
+        mut self,
+        matches: &ArgMatches,
+        token: Option<String>,
+        as_json: bool,
+    ) -> Result<ExitCode, Failure> {
+        self.target.endpoint = self.target.endpoint.or(self.url.take());
+        let of_directory = |error| failure(error, &self.to);
+        let location = self.location(matches)?;
+        let server = Operator::find(&self.target, token)?;
+        check_access(&server)?;
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let expiry = self.keep.map(|keep| utc(now.saturating_sub(keep)));
+        if dry_run::is_dry_run() {
+            rehearse(&server, &location, expiry.as_deref())?;
+        }
+        let directory = Directory::lock(&location).map_err(of_directory)?;
+        let id = directory.new_id(&utc(now)).map_err(of_directory)?;
+        let Finished {
+            manifest,
+            moved,
+            leftover,
+        } = take(&server, &directory, &self.to, &id, self.skip_unavailable)?;
+        report(&server, &manifest);
+        if let Some(left_out) = manifest.left_out_text() {
+            complain(format_args!(
+                "warning: backup {id} leaves out {left_out}: keep an earlier backup for the accounts there"
+            ));
+        }
+        if let Some(leftover) = leftover {
+            complain(format_args!(
+                "warning: cannot delete files that no backup needs: {leftover}"
+            ));
+        }
+        let (mut document, mut text) = (created(&manifest, moved), created_text(&manifest, moved));
+        if let Some(pruned) = expiry.map(|expiry| directory.prune(&expiry)) {
+            if let Some(error) = &pruned.error {
+                complain(format_args!("warning: cannot delete all old backups: {error}"));
+            }
+            document["pruned"] = json!({ "deleted": pruned.deleted, "kept": pruned.spared });
+            text += &pruned_text(&pruned);
+        }
+        Ok(if as_json {
+            print_line(document)
+        } else {
+            print_line(text)
+        })
+    }
+
+    fn location(&self, matches: &ArgMatches) -> Result<Location, Failure> {
+        let location = locate(&self.to, matches).map_err(|error| failure(error, &self.to))?;
+        let (cause, hint) = match (location.has_key(), self.unencrypted) {
+            (true, true) => (
+                "both a key and --unencrypted were given",
+                "remove --unencrypted, or --key and HOLDFAST_BACKUP_KEY",
+            ),
+            (false, false) if !location.is_local() => (
+                "a backup to S3 needs a key",
+                "save the output of `openssl rand -base64 32` and pass --key file:PATH, or add --unencrypted",
+            ),
+            _ => return Ok(location),
+        };
+        Err(Failure::new(Kind::Usage, "no backup was taken", cause, hint))
+    }
+}
+
+/// Parses `--keep`. Elsewhere a bare number means seconds; here it would delete the backups of someone who meant a count or days.
+fn age(text: &str) -> Result<Duration, String> {
+    match text.trim().ends_with(char::is_alphabetic) {
+        true => input::duration(text),
+        false => Err("expected an age with its unit, such as 7d".to_owned()),
+    }
+}
+
+fn utc(since_epoch: Duration) -> String {
+    WallTime::from_millis(u64::try_from(since_epoch.as_millis()).unwrap_or(u64::MAX)).to_utc()
+}
+
+/// Checks what can be checked without writing, and ends the dry run.
+fn rehearse(server: &Operator, location: &Location, expiry: Option<&str>) -> Result<(), Failure> {
+    let (url, to) = (&server.control, location.path());
+    if location.is_local() {
+        dry_run::check_writable(to)?;
+    }
+    let backups = match Directory::list(location) {
+        Err(error) if error.is_not_found() => Vec::new(),
+        backups => backups.map_err(|error| failure(error, to))?,
+    };
+    for manifest in backups.iter().flat_map(|(_, manifest)| manifest) {
+        location
+            .check_key_of(manifest)
+            .map_err(|error| failure(error, to))?;
+    }
+    dry_run::stop_before(|| {
+        let mut change = json!({ "action": "backup create", "server": url.to_string(), "directory": to });
+        let mut would = format!("write a backup of {url} to {location}");
+        if let Some(expiry) = expiry {
+            change["prune_before"] = expiry.into();
+            would += &format!(", and prune those from before {expiry}");
+        }
+        (would, change)
+    })
+}
+
+fn pruned_text(pruned: &Pruned) -> String {
+    let deleted = pruned.deleted.iter().map(|id| format!("\ndeleted backup {id}"));
+    let spared =
+        |id| format!("\nkept backup {id}: it is the last of its history, or of one of its partitions");
+    deleted.chain(pruned.spared.iter().map(spared)).collect()
+}
+
+fn created(manifest: &Manifest, moved: Moved) -> Value {
+    json!({
+        "schema": "holdfast.backup.create/v1",
+        "backup": document(manifest),
+        "sent": { "contents": moved.contents, "bytes": moved.bytes },
+    })
+}
+
+fn created_text(manifest: &Manifest, moved: Moved) -> String {
+    let of = match manifest.is_partitioned() {
+        true => format!(" of {}", partitions_text(manifest)),
+        false => String::new(),
+    };
+    // The bodies of an account that moves may be sent by both of its partitions.
+    format!(
+        "backup {}{of}: {} message bodies ({}), {} of them new ({})",
+        manifest.id,
+        manifest.contents(),
+        size(manifest.content_bytes()),
+        moved.contents.min(manifest.contents()),
+        size(moved.bytes.min(manifest.content_bytes()))
+    )
+}
+
+fn partitions_text(manifest: &Manifest) -> String {
+    let without = manifest
+        .left_out_text()
+        .map(|left_out| format!(", without {left_out}"));
+    format!(
+        "{} partitions{}",
+        manifest.parts().count(),
+        without.unwrap_or_default()
+    )
+}

@@ -1,0 +1,96 @@
+//! What an error about backups means to an operator: an exit code, and what to try.
+
+use std::path::Path;
+
+use ::backup::{Error, Fault};
+
+use crate::failure::{Failure, Kind};
+
+/// Returns the exit code for an error, and what to try.
+pub fn explain(error: &Error) -> (u8, &'static str) {
+    let (kind, hint) = advice(error);
+    (kind.exit_code(), hint)
+}
+
+/// Returns the failure of a verb that uses the backups in `directory`.
+pub(crate) fn failure(error: Error, directory: &Path) -> Failure {
+    let (kind, hint) = advice(&error);
+    let what = format!("cannot use {}", directory.display());
+    let what = match &error {
+        Error::Refused(_) | Error::Broken(_) | Error::Moving { .. } => "no backup was taken".to_owned(),
+        Error::Locked { .. }
+        | Error::Location {
+            fault: Fault::Leased, ..
+        } => format!("{} is in use", directory.display()),
+        Error::NoSuchBackup { .. } => "there is no such backup".to_owned(),
+        Error::Damaged(_) | Error::Unsupported { .. } | Error::Location { .. } | Error::Io { .. } => what,
+    };
+    Failure::new(kind, what, error.to_string(), hint)
+}
+
+fn advice(error: &Error) -> (Kind, &'static str) {
+    match error {
+        Error::Damaged(damage) if damage.file.is_none() => (Kind::Failed, "try again"),
+        Error::Damaged(_) => (
+            Kind::Damage,
+            "see what is affected: holdfast verify DIR; move the damaged file away, and the next backup will be complete",
+        ),
+        Error::Unsupported { .. } => (
+            Kind::Failed,
+            "use the version of holdfast that wrote it, or a later one",
+        ),
+        Error::NoSuchBackup { .. } => (Kind::NotFound, "list the backups: holdfast backup list DIR"),
+        Error::Locked { .. } => (Kind::Precondition, "wait until the other process is done"),
+        Error::Location { fault, .. } => advice_on(*fault),
+        Error::Refused(_) => (
+            Kind::Failed,
+            "take the backup from another node, or stop the server and run `holdfast repair`",
+        ),
+        Error::Moving { .. } => (
+            Kind::Precondition,
+            "wait until the moves have ended, and run it again",
+        ),
+        Error::Broken(_) => (Kind::Unavailable, "run it again to continue"),
+        Error::Io { .. } => (
+            Kind::Failed,
+            "check the directory, its permissions and the free disk space, and run it again",
+        ),
+    }
+}
+
+fn advice_on(fault: Fault) -> (Kind, &'static str) {
+    match fault {
+        Fault::Invalid => (
+            Kind::Usage,
+            "correct it; `holdfast backup --help` describes locations and keys",
+        ),
+        Fault::WrongKey => (
+            Kind::Auth,
+            "set --key or HOLDFAST_BACKUP_KEY as it was for these backups; a new key needs a new directory or prefix",
+        ),
+        Fault::NoBucket => (
+            Kind::NotFound,
+            "check the bucket's name and AWS_ENDPOINT_URL_S3, or create the bucket",
+        ),
+        Fault::Denied => (
+            Kind::Auth,
+            "check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY or the role, and the right to list, get, put and delete objects",
+        ),
+        Fault::Unavailable => (
+            Kind::Unavailable,
+            "check AWS_ENDPOINT_URL_S3 and the network, and run it again",
+        ),
+        Fault::Rejected => (
+            Kind::Failed,
+            "check AWS_REGION, AWS_ENDPOINT_URL_S3 and the bucket's settings",
+        ),
+        Fault::Unconditional => (
+            Kind::Precondition,
+            "use a store with conditional writes, or back up to a local directory and copy that",
+        ),
+        Fault::Leased => (
+            Kind::Precondition,
+            "run it again when the other process is done, or its lock has expired",
+        ),
+    }
+}

@@ -1,0 +1,110 @@
+//! Encrypted backups to S3 and restores from it: how time and memory grow with the data.
+
+use std::fs;
+use std::process::{Command, Stdio};
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use harness::{Scratch, SeaweedFs, Server, wait_for};
+use serde_json::Value;
+
+use crate::bar::Bar;
+use crate::report::{Report, grouped};
+use crate::{Bench, backlog};
+
+const BODY_BYTES: u32 = 4_096;
+const GROWTH: u32 = 10;
+const LIMIT: Duration = Duration::from_secs(1_800);
+const VERBS: [&str; 3] = ["backup to S3", "second backup, nothing new", "restore from S3"];
+
+/// What one command took.
+struct Cost {
+    seconds: f64,
+    peak_mebibytes: f64,
+}
+
+/// Measures 200 MB and 2 GB; with `--quick`, a tenth of each.
+pub(super) fn run(bench: &Bench, report: &mut Report) -> Result<()> {
+    let store = SeaweedFs::start_program(&xtask::clients::seaweedfs()?, &[])?;
+    let many = bench.effort.deep / 2;
+    let (small, large) = (
+        measure(bench, &store, many / GROWTH)?,
+        measure(bench, &store, many)?,
+    );
+    let megabytes = many / 1_000 * BODY_BYTES / 1_000;
+    let sizes = format!(
+        "{} and {} MB in bodies of 4 KiB",
+        megabytes / GROWTH,
+        grouped(megabytes)
+    );
+    for ((verb, small), large) in VERBS.iter().zip(small).zip(large) {
+        let ratio = large.seconds / small.seconds / f64::from(GROWTH);
+        report.bar(
+            &format!("{verb}, encrypted, SeaweedFS on loopback, {sizes}"),
+            format!(
+                "{:.2} and {:.2} s; {ratio:.2} times as long per byte",
+                small.seconds, large.seconds
+            ),
+            ratio,
+            &Bar::bound(1.5, "times"),
+        );
+        report.bar(
+            &format!("{verb}: peak memory of the command"),
+            format!("{:.0} and {:.0} MiB", small.peak_mebibytes, large.peak_mebibytes),
+            large.peak_mebibytes,
+            &Bar::bound(256.0, "MiB"),
+        );
+    }
+    Ok(())
+}
+
+fn measure(bench: &Bench, store: &SeaweedFs, messages: u32) -> Result<[Cost; 3]> {
+    let (server, scratch) = (Server::start(bench.dev())?, Scratch::new("restored")?);
+    backlog::fill(&server, "backup", messages, BODY_BYTES as usize)?;
+    let run = |line: &str, field: &str, expected: u32| {
+        let mut command = Command::new(std::path::absolute(&bench.binaries.holdfast)?);
+        store.configure(&mut command);
+        command
+            .args(line.split(' '))
+            .arg("--json")
+            .current_dir(scratch.path());
+        let (cost, document) = watch(command.env("HOLDFAST_BACKUP_KEY", "k".repeat(32)))?;
+        ensure!(
+            document.pointer(field) == Some(&expected.into()),
+            "{line}: {document}"
+        );
+        Ok(cost)
+    };
+    let create = format!(
+        "backup create {} --to s3://backups/{messages}",
+        server.control_url()
+    );
+    Ok([
+        run(&create, "/sent/contents", messages)?,
+        run(&create, "/sent/contents", 0)?,
+        run(
+            &format!("restore s3://backups/{messages} --data-dir new"),
+            "/messages",
+            messages,
+        )?,
+    ])
+}
+
+/// Runs a command, and returns its cost with the document that it prints.
+fn watch(command: &mut Command) -> Result<(Cost, Value)> {
+    let (started, mut peak_kibibytes) = (Instant::now(), 0.0);
+    let mut child = command.stdout(Stdio::piped()).spawn()?;
+    let status = wait_for("a backup or a restore", LIMIT, || {
+        let status = fs::read_to_string(format!("/proc/{}/status", child.id()))?;
+        if let Some(peak) = status.lines().find_map(|line| line.strip_prefix("VmHWM:")) {
+            peak_kibibytes = peak.trim_end_matches("kB").trim().parse()?;
+        }
+        Ok(child.try_wait()?)
+    })?;
+    ensure!(status.success(), "{command:?}: {status}");
+    let cost = Cost {
+        seconds: started.elapsed().as_secs_f64(),
+        peak_mebibytes: peak_kibibytes / 1_024.0,
+    };
+    Ok((cost, serde_json::from_slice(&child.wait_with_output()?.stdout)?))
+}

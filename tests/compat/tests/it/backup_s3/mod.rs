@@ -1,0 +1,7 @@
+//! Backups in S3, against a real SeaweedFS.
+
+mod faults;
+mod proxy;
+mod settings;
+mod site;
+mod verbs;

@@ -1,0 +1,162 @@
+//! A real server of S3: SeaweedFS on loopback, with telemetry off.
+
+use std::fs::{self, File};
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+
+use crate::http::Connection;
+use crate::needs::installed;
+use crate::port::Port;
+use crate::process::retry;
+use crate::scratch::Scratch;
+
+/// Each listens on one port for HTTP and one for gRPC.
+const SERVICES: [&str; 4] = ["s3", "filer", "master", "volume"];
+const ARGUMENTS: &str = "-logtostderr server -dir=. -ip=127.0.0.1 -master.telemetry=false -master.peers=none \
+    -master.volumeSizeLimitMB=1024 -volume.max=64 -volume.minFreeSpace=0 -filer.localSocket=filer.sock \
+    -s3 -s3.config=s3.json -s3.port.iceberg=0 -s3.localSocket=s3.sock";
+
+/// A running SeaweedFS with the bucket `backups`. Tests look at objects through its filer, which needs no signatures.
+#[derive(Debug)]
+pub struct SeaweedFs {
+    child: Child,
+    /// In the order of [`SERVICES`].
+    ports: Vec<[Port; 2]>,
+    scratch: Scratch,
+}
+
+impl SeaweedFs {
+    /// The id of its access key.
+    pub const KEY_ID: &str = "backups";
+    /// The secret of that key.
+    pub const SECRET: &str = "secret/of+the/bucket";
+
+    /// Starts the installed program with further arguments, and waits until it stores objects.
+    pub fn start(arguments: &[String]) -> Result<Self> {
+        Self::start_program(&installed("HOLDFAST_TEST_SEAWEEDFS")?, arguments)
+    }
+
+    /// Does the same with this program.
+    pub fn start_program(program: &Path, arguments: &[String]) -> Result<Self> {
+        let scratch = Scratch::new("seaweedfs")?;
+        let key = json!({ "accessKey": Self::KEY_ID, "secretKey": Self::SECRET });
+        let identity =
+            json!({ "name": "backups", "credentials": [key], "actions": ["Admin", "Read", "Write", "List"] });
+        fs::write(
+            scratch.path().join("s3.json"),
+            json!({ "identities": [identity] }).to_string(),
+        )?;
+        let (mut command, mut ports) = (Command::new(program), Vec::new());
+        command.args(ARGUMENTS.split(' ')).args(arguments);
+        for service in SERVICES {
+            let (http, grpc) = (Port::reserve()?, Port::reserve()?);
+            command.arg(format!("-{service}.port={}", http.number()));
+            command.arg(format!("-{service}.port.grpc={}", grpc.number()));
+            ports.push([http, grpc]);
+        }
+        let log = scratch.path().join("log");
+        command
+            .env_clear()
+            .current_dir(scratch.path())
+            .stdin(Stdio::null())
+            .stdout(Stdio::null());
+        let child = command
+            .stderr(File::create(&log)?)
+            .spawn()
+            .context("cannot start SeaweedFS")?;
+        let store = Self {
+            child,
+            ports,
+            scratch,
+        };
+        retry("SeaweedFS", || {
+            Connection::open(store.address())?.request("GET", "/", &[], b"")?;
+            store.put("probe", b"the first write creates the bucket and its volumes")
+        })
+        .with_context(|| fs::read_to_string(&log).unwrap_or_default())?;
+        Ok(store)
+    }
+
+    /// Returns the address of S3.
+    pub fn address(&self) -> SocketAddr {
+        self.ports[0][0].address()
+    }
+
+    /// Points a command at this store, and takes the user's own AWS settings away from it.
+    pub fn configure(&self, command: &mut Command) {
+        for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("AWS_")) {
+            command.env_remove(name);
+        }
+        let url = format!("http://{}", self.address());
+        // Even a command that looks for credentials by mistake then stays on this machine.
+        for name in [
+            "AWS_ENDPOINT_URL_S3",
+            "AWS_ENDPOINT_URL_STS",
+            "AWS_EC2_METADATA_SERVICE_ENDPOINT",
+        ] {
+            command.env(name, &url);
+        }
+        command.env("HOME", self.scratch.path());
+        command
+            .env("AWS_ACCESS_KEY_ID", Self::KEY_ID)
+            .env("AWS_SECRET_ACCESS_KEY", Self::SECRET);
+    }
+
+    /// Returns the keys of the objects below a prefix, in order.
+    pub fn keys(&self, prefix: &str) -> Result<Vec<String>> {
+        let listed: Value = serde_json::from_slice(&self.get(&format!("{prefix}/"))?)?;
+        let entries = listed["Entries"].as_array().into_iter().flatten();
+        let keys = entries.filter_map(|entry| entry["FullPath"].as_str()?.strip_prefix("/buckets/backups/"));
+        Ok(keys.map(str::to_owned).collect())
+    }
+
+    /// Reads an object.
+    pub fn get(&self, key: &str) -> Result<Vec<u8>> {
+        self.filer("GET", key, b"")
+    }
+
+    /// Creates or replaces an object.
+    pub fn put(&self, key: &str, bytes: &[u8]) -> Result<()> {
+        self.filer("PUT", key, bytes).map(drop)
+    }
+
+    /// Deletes an object.
+    pub fn delete(&self, key: &str) -> Result<()> {
+        self.filer("DELETE", key, b"").map(drop)
+    }
+
+    fn filer(&self, method: &str, key: &str, body: &[u8]) -> Result<Vec<u8>> {
+        let (path, headers) = (
+            format!("/buckets/backups/{key}"),
+            [("accept", "application/json")],
+        );
+        let reply = Connection::open(self.ports[1][0].address())?.request(method, &path, &headers, body)?;
+        ensure!(
+            reply.status < 300,
+            "{method} {path}: {} {}",
+            reply.status,
+            reply.text()
+        );
+        Ok(reply.body)
+    }
+
+    /// Ends it at once. Its ports stay reserved.
+    pub fn kill(&mut self) -> Result<()> {
+        self.child.kill()?;
+        Ok(self.child.wait().map(drop)?)
+    }
+}
+
+impl Drop for SeaweedFs {
+    fn drop(&mut self) {
+        let _ = self.kill();
+        // No flag moves these sockets.
+        for (service, [_, grpc]) in SERVICES.iter().zip(&self.ports) {
+            let _ = fs::remove_file(format!("/tmp/seaweedfs-{service}-grpc-{}.sock", grpc.number()));
+        }
+    }
+}
