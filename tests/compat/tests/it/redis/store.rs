@@ -13,8 +13,8 @@ use journal::{Journal, JournalError, Place, Replay};
 use journal_redis::StoreError::{Fenced, Length};
 use journal_redis::fake::FakeRedis;
 use journal_redis::{
-    Append, Connect, Connector, Endpoint, Fence, Head, Holder, Identity, Key, Options, OsMachine, RedisLog,
-    Store, StoreError,
+    Append, Connect, Connector, Endpoint, Fence, Head, Holder, Identity, Key, Links, Options, OsMachine,
+    RedisLog, Store, StoreError,
 };
 use types::{LogIndex, Term};
 
@@ -167,10 +167,29 @@ fn the_scripts_and_the_fake_agree() -> Result<()> {
     })
 }
 
+#[test]
+fn a_replica_that_has_come_and_gone_shows_in_the_links() -> Result<()> {
+    in_parallel(&[Flavor::Redis, Flavor::Valkey], |flavor| {
+        let redis = Redis::start_as(*flavor, &[])?;
+        let connector = connector(redis.address(), "ssq")?;
+        let shows = |connected, opened| {
+            let links = connector.connect()?.links()?;
+            ensure!(links == Some(Links { connected, opened }), "{links:?}");
+            Ok(())
+        };
+        shows(0, 0)?;
+        let mut replica = redis.replica(&[])?;
+        shows(1, 1)?;
+        replica.kill()?;
+        eventually(|| shows(0, 1))
+    })
+}
+
 fn check_fenced(pair: &mut Pair, fence: Fence, end: Place) -> Result<()> {
     ensure!(pair.append(fence, end, end.segment) == Err(Fenced));
     ensure!(pair.append(fence, end, end.segment + 1) == Err(Fenced));
     ensure!(pair.call(|store| store.renew(fence, end, TTL)) == Err(Fenced));
+    ensure!(pair.call(|store| store.truncate(fence, end)) == Err(Fenced));
     ensure!(pair.call(|store| store.release(fence)) == Err(Fenced));
     ensure!(pair.call(|store| store.put(fence, PIECES[0], b"late")) == Err(Fenced));
     ensure!(pair.call(|store| store.publish(fence, b"late", &[], end)) == Err(Fenced));
@@ -214,15 +233,26 @@ fn first_term(pair: &mut Pair) -> Result<()> {
     Ok(())
 }
 
-fn appends(pair: &mut Pair) -> Result<()> {
+fn fill(pair: &mut Pair) -> Result<()> {
     for (end, segment) in [(at(1, 0), 1), (at(1, 20), 1), (at(1, 40), 2)] {
         pair.append(FIRST, end, segment)?;
     }
+    Ok(())
+}
+
+fn appends(pair: &mut Pair) -> Result<()> {
+    fill(pair)?;
     for wrong in [at(1, 40), at(2, 0), at(2, 19), at(2, 21), at(3, 0)] {
         ensure!(pair.append(FIRST, wrong, wrong.segment) == Err(Length));
         ensure!(pair.append(FIRST, wrong, wrong.segment + 1) == Err(Length));
         ensure!(pair.call(|store| store.renew(FIRST, wrong, TTL)) == Err(Length));
     }
+    ensure!(pair.call(|store| store.truncate(FIRST, at(2, 21))) == Err(Length));
+    for end in [at(1, 40), at(1, 20), at(1, 0)] {
+        pair.call(|store| store.truncate(FIRST, end))?;
+        ensure!(pair.head()?.end.place == end);
+    }
+    fill(pair)?;
     check_fenced(pair, SAME_TERM, at(2, 20))?;
     let keys = [1, 2, 3].map(Key::Segment);
     ensure!(pair.call(|store| store.lengths(&keys))? == [40, 20, 0]);

@@ -259,3 +259,19 @@ fn nothing_is_lost_if_a_stale_replica_is_promoted_while_the_owner_is_cut_off() -
         site.check_messages()
     })
 }
+
+#[test]
+fn nothing_is_lost_if_the_deposed_primary_is_promoted_again_before_it_has_resynchronized() -> Result<()> {
+    let mut setup = Setup::start(Kind::Sentinel { replicas: 1 }, &[])?;
+    let site = setup.site(&setup.redis.url())?;
+    site.with_clients(|| {
+        site.wait_until_served(0, Instant::now())?;
+        // The primary keeps the first write that its replica does not get.
+        setup.zones.isolate(0)?;
+        setup.wait_for_failover()?;
+        site.wait_until_served(1, Instant::now())?;
+        setup.redis.server_mut(1).kill()?;
+        heal(&setup.zones, &site, || Ok(()))
+    })?;
+    site.check_messages()
+}
