@@ -16,7 +16,7 @@ pub(crate) struct SnsError {
     pub(crate) status: u16,
     pub(crate) code: &'static str,
     pub(crate) message: String,
-    /// What it was made from, if all services have its code.
+    /// What it was made from, if all services have its code and its message. A 503 is worded anew from it.
     pub(crate) source: Option<Box<ApiError>>,
 }
 

@@ -8,6 +8,7 @@ pub(crate) fn require(context: &Context<'_>, setting: &str) -> Result<(), SnsErr
     let level = queue_core::DELIVERY_LEVEL;
     context.broker().require_level(level).map_err(|error| SnsError {
         message: format!("{setting} needs feature level {level}. The level rises when every node of the cluster is upgraded."),
+        source: None,
         ..error.into()
     })
 }
