@@ -7,6 +7,8 @@ use journal_redis::{Caveat, Persistence, Server};
 use queue_core::ShardSpace;
 use serde::{Deserialize, Serialize};
 
+const UNKNOWN_GRADES: [u8; 4] = [u8::MAX; 4];
+
 /// A primary of Redis that stores partitions, as it was last inspected.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -113,9 +115,14 @@ impl Shard {
             version: "unknown".to_owned(),
             appendfsync: Persistence::Unknown.name().to_owned(),
             promise: "the settings of Redis are not known yet, so it may lose everything".to_owned(),
-            grades: [u8::MAX; 4],
+            grades: UNKNOWN_GRADES,
             ..Self::default()
         }
+    }
+
+    /// Whether an instance has told of it. Those of earlier versions do not.
+    pub fn is_described(&self) -> bool {
+        self.grades != UNKNOWN_GRADES
     }
 
     /// Returns what sentences call it.

@@ -116,9 +116,12 @@ fn memory_by_vitals(shard: &Shard, shards: &[Shard], nodes: &[Node]) -> Found {
         };
         shards.iter().min_by_key(gap) == Some(shard)
     };
+    // Vitals and rows differ in age, so just after a shard has filled up or got room, the nearest row can be that of another.
+    let is_left_to_row =
+        |node: &Node| shard.is_described() && (node.vitals.is_disk_short || node.vitals.refuses_account);
     nodes
         .iter()
-        .filter(is_meant)
+        .filter(|node| is_meant(node) && !is_left_to_row(node))
         .filter_map(|node| disk(&node.vitals))
         .min_by_key(|(kind, _)| *kind)
 }
@@ -154,5 +157,19 @@ mod tests {
         let found = of_shards(&shards, &nodes, WallTime::default());
         let found = Vec::from_iter(found.iter().map(|one| (one.code, &one.subject.shard)));
         assert_eq!(json!(found), json!([["disk_full", "b"], ["disk_low", "c"]]));
+    }
+
+    #[test]
+    fn vitals_call_only_a_shard_full_that_nobody_has_described() {
+        let full = json!({ "disk_free_bytes": 0, "is_disk_short": true, "refuses_sends": true });
+        let nodes = [Node {
+            vitals: from_value(full).unwrap(),
+            ..Node::default()
+        }];
+        for (grades, count) in [([0; 4], 0), ([u8::MAX; 4], 1)] {
+            let row = json!({ "is_up": true, "available_bytes": 900, "grades": grades });
+            let shard: Shard = from_value(row).unwrap();
+            assert_eq!(of_shards(&[shard], &nodes, WallTime::default()).len(), count);
+        }
     }
 }

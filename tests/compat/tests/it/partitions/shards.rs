@@ -5,6 +5,7 @@ use harness::{Redis, RedisCluster, Server};
 use serde_json::{Value, json};
 
 use super::account::QUEUE;
+use super::copies::wait_for_metric;
 use super::deployment::{Deployment, launch, metric, operator};
 use super::verbs::words;
 use crate::operators::done;
@@ -125,8 +126,13 @@ fn p12_a_full_shard_is_named_and_gets_no_account() -> Result<()> {
     deployment.instances.swap(0, relayer);
     let full = &cluster.nodes[cluster.position(&address)?];
     full.run("CONFIG SET maxmemory 1mb")?;
-    let found = finding(&deployment.instances[0], "disk_full")?;
-    ensure!(found["subject"] == json!({ "shard": address }), "{found}");
+    for instance in &deployment.instances {
+        let found = finding(instance, "disk_full")?;
+        ensure!(
+            found["subject"] == json!({ "shard": address }),
+            "{address}: {found}"
+        );
+    }
     says(
         &deployment.instances[0],
         "doctor",
@@ -165,8 +171,7 @@ fn findings_name_a_shard_whose_writes_may_lack_a_majority() -> Result<()> {
         let (found, address) = (finding(instance, code)?, redis.address().to_string());
         ensure!(found["subject"]["shard"] == address, "{found}");
         let series = format!(r#"holdfast_redis_shard_risk{{shard="{address}",risk="{code}"}}"#);
-        ensure!(metric(instance, &series)? == 1, "{series}");
-        Ok(())
+        wait_for_metric(instance, &series, 1)
     };
     check(&auto, "no_witnesses")?;
     check(&low, "replicas_below_majority")?;
