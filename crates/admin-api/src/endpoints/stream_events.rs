@@ -86,7 +86,9 @@ struct Topics {
 pub(super) struct EventsQuestion {
     tenant: Option<TenantId>,
     topics: Topics,
-    is_first: bool,
+    /// Whether the answer must have everything that was answered before the question.
+    #[serde(rename = "is_first")]
+    is_fresh: bool,
 }
 
 impl Endpoint for StreamEvents {
@@ -211,7 +213,15 @@ impl Watch {
         // Where something may be missing from this look, although it is still there.
         let mut unseen = Some(Vec::new());
         if queues.is_some() || !job_queues.is_empty() || !jobs.is_empty() {
-            unseen = self.look_at_queues(client).await;
+            // The first look has everything that was answered before the stream began.
+            unseen = self.look_at_queues(client, client.look == 0).await;
+            // After a handover, the shared sample can be older than the last look, and lack a new queue.
+            if unseen
+                .as_ref()
+                .is_some_and(|unseen| client.misses_a_queue(unseen))
+            {
+                unseen = self.look_at_queues(client, true).await;
+            }
         }
         let mut knows_operations = true;
         if self.topics.operations {
@@ -231,11 +241,11 @@ impl Watch {
     }
 
     /// Returns the partitions that were not seen completely; `None` if none was.
-    async fn look_at_queues(&mut self, client: &mut Client) -> Option<Vec<PartitionId>> {
+    async fn look_at_queues(&mut self, client: &mut Client, is_fresh: bool) -> Option<Vec<PartitionId>> {
         let question = EventsQuestion {
             tenant: self.tenant,
             topics: self.topics.clone(),
-            is_first: client.look == 0,
+            is_fresh,
         };
         let gathered = self.api.gather(&question, self.tenant).await.ok()?;
         let mut unseen = gathered.missing;
@@ -281,8 +291,7 @@ impl Question for EventsQuestion {
     type Part = Lines;
 
     async fn answer(&self, api: &AdminApi) -> Result<Lines, AdminAnswer> {
-        // The first look has everything that was answered before the stream began.
-        let max_age = if self.is_first {
+        let max_age = if self.is_fresh {
             Duration::ZERO
         } else {
             SAMPLE_AGE_MAX
@@ -385,6 +394,14 @@ impl Client {
             true => consume_budget().await,
             false => self.send(kind, text).await,
         }
+    }
+
+    /// Whether this look has not found a queue again, although it has seen its partition.
+    fn misses_a_queue(&self, unseen: &[PartitionId]) -> bool {
+        let missed = self.known.values().filter(|known| known.look != self.look);
+        missed
+            .filter_map(|known| known.partition)
+            .any(|partition| !unseen.contains(&partition))
     }
 
     /// Names what this look has not found again, in the places that it has seen.
