@@ -58,14 +58,10 @@ impl Call for ShowJob {
             let waiting = context.broker.await_job(key.clone(), id.clone(), wait);
             waited = Some(waiting.await.map_err(refused)?);
         }
-        let mut content = None;
-        if query.payload {
-            content = context.broker.job_content(key.clone(), id.clone()).await?;
-        }
-        // Read after its payload, so that a job without one has ended.
-        let job = match waited.filter(|_| !query.payload) {
-            Some(job) => job,
-            None => find(context, &key, &id).await?,
+        let (job, content) = match waited {
+            _ if query.payload => find_with_payload(context, &key, &id).await?,
+            Some(job) => (job, None),
+            None => (find(context, &key, &id).await?, None),
         };
         let mut output = None;
         if query.output && job.extras().output.is_some() {
@@ -91,6 +87,23 @@ async fn find(context: &Context<'_>, key: &QueueKey, id: &JobId) -> Result<Box<J
         .map_err(refused)?
         .job
         .ok_or(ApiError::Job(JobRefusal::Missing, None))
+}
+
+/// Reads the job after its payload, so that a job without one has ended, unless the payload is damaged.
+async fn find_with_payload(
+    context: &Context<'_>,
+    key: &QueueKey,
+    id: &JobId,
+) -> Result<(Box<Job>, Option<JobContent>), ApiError> {
+    let read = || async {
+        let content = context.broker.job_content(key.clone(), id.clone()).await?;
+        find(context, key, id).await.map(|job| (job, content))
+    };
+    match read().await? {
+        // It may have been submitted between the two reads.
+        (job, None) if !job.has_ended() => read().await,
+        found => Ok(found),
+    }
 }
 
 /// Returns the output of a job that had one a moment ago.

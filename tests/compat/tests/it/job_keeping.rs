@@ -1,10 +1,12 @@
 //! What a real server keeps of jobs: through any retention, and when the same JSON comes in another spelling.
 
+use std::thread;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use harness::cluster::LIMIT;
 use harness::rest::call_as;
-use harness::{ACCESS_KEY_ID, SECRET_ACCESS_KEY, Server, Signer};
+use harness::{ACCESS_KEY_ID, SECRET_ACCESS_KEY, Server, Signer, wait_for};
 use serde_json::{Value, json};
 
 use crate::job_api::{call, work};
@@ -17,6 +19,28 @@ fn sqs(server: &Server, action: &str, input: &Value) -> Result<(u16, Value)> {
 
 fn state(server: &Server, id: &str) -> Result<Value> {
     Ok(call(server, &format!("GET /jobs/exports/{id}"), &Value::Null)?["state"].take())
+}
+
+#[test]
+fn a_job_that_is_read_while_it_is_submitted_comes_with_its_payload() -> Result<()> {
+    let (server, key) = (Server::dev()?, Signer::new(ACCESS_KEY_ID, SECRET_ACCESS_KEY));
+    sqs(&server, "CreateQueue", &json!({ "QueueName": "exports" }))?;
+    for id in 0..200 {
+        let (put, get) = (
+            format!("PUT /jobs/exports/{id}"),
+            format!("GET /jobs/exports/{id}?payload=true"),
+        );
+        let job = thread::scope(|scope| {
+            let submitting = scope.spawn(|| call(&server, &put, &json!({ "payload": id })));
+            let found = wait_for("the job", LIMIT, || {
+                let (status, job) = call_as(&server, &key, &get, &Value::Null)?;
+                Ok((status != 404).then_some(job))
+            });
+            submitting.join().expect("it does not panic").and(found)
+        })?;
+        ensure!(job["payload"] == id, "{job}");
+    }
+    Ok(())
 }
 
 #[test]
