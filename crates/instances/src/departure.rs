@@ -12,13 +12,7 @@ use crate::seat::Seat;
 impl Instance {
     /// Call it after the journals have ended, and before the links do.
     pub(crate) async fn depart(&self) {
-        self.exchange_vouchers().await;
-        let open = |(_, tag)| {
-            let instance = self.clone();
-            spawn_blocking(move || instance.sync_archive(tag, None))
-        };
-        let opened = join_all(self.archives().into_iter().map(open)).await;
-        let mut archives = Vec::from_iter(opened.into_iter().flatten().flatten());
+        let mut archives = self.spread_vouchers().await;
         let mut stranded = self.seats();
         stranded.retain(|seat| self.is_stranded(seat));
         join_all(stranded.iter().map(|seat| self.pass_to_holders(seat))).await;

@@ -387,6 +387,8 @@ impl Instance {
             "the loss was accepted"
         );
         seat.note();
+        // A successor that finds only the former voucher would report the same loss again.
+        self.0.settings.runtime.block_on(self.spread_vouchers());
         Ok(accepted)
     }
 

@@ -34,6 +34,17 @@ impl Instance {
         join_all(exchanges).await;
     }
 
+    /// Exchanges vouchers with the instances and with all archives now. Returns the archives that have answered.
+    pub(crate) async fn spread_vouchers(&self) -> Vec<Archive> {
+        self.exchange_vouchers().await;
+        let open = |(_, tag)| {
+            let instance = self.clone();
+            spawn_blocking(move || instance.sync_archive(tag, None))
+        };
+        let opened = join_all(self.archives().into_iter().map(open)).await;
+        opened.into_iter().flatten().flatten().collect()
+    }
+
     pub(crate) fn answer_vouchers(&self, heard: &[u8]) -> Bytes {
         self.0.options.vouchers.merge(heard);
         self.0.options.vouchers.encode().into()
@@ -72,7 +83,7 @@ impl Instance {
     }
 
     /// Returns the partitions that have archives, with their tags.
-    pub(crate) fn archives(&self) -> Vec<(PartitionId, u32)> {
+    fn archives(&self) -> Vec<(PartitionId, u32)> {
         let has_any = self.is_partitioned() && self.0.settings.connector.has_archives();
         let Some(broker) = self.0.broker.get().filter(|_| has_any) else {
             return Vec::new();
@@ -87,7 +98,7 @@ impl Instance {
     }
 
     /// It blocks.
-    pub(crate) fn sync_archive(&self, tag: u32, open: Option<Archive>) -> Result<Archive, StoreError> {
+    fn sync_archive(&self, tag: u32, open: Option<Archive>) -> Result<Archive, StoreError> {
         let opened = open.map_or_else(|| Archive::open(&self.0.settings.connector, tag), Ok);
         let synced = opened.and_then(|mut archive| archive.sync(&self.0.options.vouchers).map(|()| archive));
         synced.inspect_err(|error| debug!(tag, %error, "cannot store vouchers beside a log"))

@@ -2,13 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use harness::{RedisCluster, Server};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::account::{Account, QUEUE};
 use super::deployment::{Deployment, launch, operator};
 use crate::redis::fleet::{eventually, get, in_parallel};
+
+/// Returns the id and the last entry of the only log in a shard.
+const END_OF_LOG: &str = "local head = redis.call('KEYS', '*:head')[1]
+    local log, last = unpack(redis.call('HMGET', head, 'log', 'last'))
+    local index = struct.unpack('<I8', redis.call('GETRANGE', head:sub(1, -5) .. 'log:' .. last, -16, -1))
+    return { log, index }";
+/// Returns the entry that an archive's voucher for a log names, which begins at its 60th byte.
+const VOUCHED: &str = "return (struct.unpack('<I8', redis.call('HGET', KEYS[1], ARGV[1]), 60))";
 
 /// A deployment in which the shard of partition 1 has lost its replica, and then its primary.
 struct Outage {
@@ -20,6 +28,8 @@ struct Outage {
     replicated: BTreeSet<String>,
     /// What was acknowledged, and not deleted.
     expected: BTreeSet<String>,
+    /// What the primary has answered to [`END_OF_LOG`].
+    end: Value,
 }
 
 impl Outage {
@@ -39,6 +49,7 @@ impl Outage {
         cluster.nodes[replica].kill()?;
         accounts[1].drain(instance)?;
         accounts[1].send(instance, late)?;
+        let end = cluster.nodes[primary].command(&["EVAL", END_OF_LOG, "0"])?;
         cluster.nodes[primary].kill()?;
         eventually(|| {
             let ready = get(instance, "/ready")?;
@@ -53,6 +64,7 @@ impl Outage {
             accounts,
             replicated,
             expected,
+            end,
         })
     }
 
@@ -65,6 +77,21 @@ impl Outage {
             eprintln!("replaced process {}: {}", old.pid(), old.log_tail());
         }
         Ok(())
+    }
+
+    /// Waits until the shard of partition 0 knows what was acknowledged. Before that, only the instances do.
+    fn wait_until_archived(&self) -> Result<()> {
+        let shard = &self.cluster.nodes[self.cluster.position(&self.deployment.shard(0)?)?];
+        let log = self.end[0].as_str().context("no log")?;
+        eventually(|| {
+            let vouched = shard.command(&["EVAL", VOUCHED, "1", "{ssq:leader}:vouchers", log])?;
+            ensure!(
+                vouched.as_u64() >= self.end[1].as_u64(),
+                "{vouched} of {}",
+                self.end
+            );
+            Ok(())
+        })
     }
 
     fn promote_replica(&mut self) -> Result<()> {
@@ -110,6 +137,7 @@ fn p4_the_log_is_reported_lost_if_its_holders_are_killed_instead() -> Result<()>
         };
         check_refused(&outage)?;
         if *is_at_once {
+            outage.wait_until_archived()?;
             outage.deployment.kill_all();
             outage.deployment.add_instances(2)?;
         } else {
@@ -135,10 +163,13 @@ fn p4_the_log_is_reported_lost_if_its_holders_are_killed_instead() -> Result<()>
 
         let accept = ["redis", "accept-loss", "--partition", "1", "--yes"];
         eventually(|| operator(&instances[0]).done(&accept))?;
-        outage.check_messages(&outage.replicated)?;
-        // The next instance must not report the same loss again.
+        if !is_at_once {
+            outage.check_messages(&outage.replicated)?;
+            outage.replicated.clear();
+        }
+        // The next instance must not report the same loss again, however soon the others end.
         outage.deployment.kill_all();
         outage.deployment.add_instances(1)?;
-        outage.check_messages(&BTreeSet::new())
+        outage.check_messages(&outage.replicated)
     })
 }
