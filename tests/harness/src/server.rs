@@ -192,10 +192,11 @@ impl Server {
     /// Adds partitions, and waits until they can be used.
     pub fn add_partitions(&self, count: usize) -> Result<()> {
         let mut refusal = Value::Null;
-        // Instances that have just started need a moment to agree on the feature level.
+        // Instances that have just started need a moment to write the first entry, and to agree on the feature level.
         let added = wait_for("partitions to be added", START_LIMIT, || {
             let (status, answer) = self.operate("POST", "/partitions", &json!({ "count": count }))?;
-            ensure!(status < 300 || status == 409, "{status} {answer}");
+            let is_early = status == 409 || (status == 503 && answer["error"]["retryable"] == true);
+            ensure!(status < 300 || is_early, "{status} {answer}");
             refusal = answer;
             Ok((status < 300).then_some(()))
         });

@@ -111,7 +111,7 @@ fn p6_intact_partitions_are_attached_after_the_loss_of_partition_0() -> Result<(
 
 #[test]
 fn p6_a_shard_that_is_away_is_attached_when_it_returns() -> Result<()> {
-    let mut cluster = RedisCluster::start(3, &["--appendonly", "yes"])?;
+    let mut cluster = RedisCluster::start(3, &["--appendonly", "yes", "--appendfsync", "always"])?;
     let mut deployment = Deployment::start(launch(&cluster.url()), 1, 3)?;
     let accounts: [Account; 3] = deployment.accounts()?;
     for account in &accounts {

@@ -99,10 +99,13 @@ fn p13_an_owner_with_a_wrong_clock_ticks_on_time_and_gets_a_finding() -> Result<
         right.server.restart()?;
         let found = finding(&right.server, "clock_skew")?;
         let node = found["subject"]["node"].as_str().unwrap_or_default();
-        ensure!(
-            node.ends_with(&format!("-{}", wrong.server.pid())) && found["ahead_seconds"] == *ahead,
-            "{found}"
-        );
+        ensure!(node.ends_with(&format!("-{}", wrong.server.pid())), "{found}");
+        // A reading of another clock is only as exact as its answer was fast.
+        eventually(|| {
+            let found = finding(&right.server, "clock_skew")?;
+            ensure!(found["ahead_seconds"] == *ahead, "{found}");
+            Ok(())
+        })?;
 
         set_clock(&wrong.home, -ahead)?;
         wrong.check_ticks()?;
