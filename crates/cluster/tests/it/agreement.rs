@@ -27,13 +27,18 @@ pub(crate) fn address(number: u64) -> String {
 }
 
 /// Prepares a node, 1 to 3, of a cluster of three.
-pub(crate) fn one_of_three(number: u64, network: &Arc<Memory>, runtime: &Handle) -> Cluster {
+pub(crate) fn one_of_three(
+    number: u64,
+    network: &Arc<Memory>,
+    runtime: &Handle,
+    election_silence: ElectionSilence,
+) -> Cluster {
     let settings = Settings {
         listen: address(number),
         advertise: address(number),
         seeds: (1..=3).map(address).collect(),
         security: Security::Insecure,
-        election_silence: ElectionSilence::default(),
+        election_silence,
         replicate_timeout: Duration::from_secs(5),
         entries_kept: cluster::ENTRIES_KEPT,
         name: String::new(),
@@ -61,7 +66,7 @@ impl Three {
         let runtime = memory::runtime();
         let network = Memory::new();
         let open = |number| {
-            let cluster = one_of_three(number, &network, runtime.handle());
+            let cluster = one_of_three(number, &network, runtime.handle(), ElectionSilence::default());
             let disk = Arc::new(SimDisk::new(number));
             let lock = disk.lock().unwrap();
             let (journal, _) = cluster

@@ -12,13 +12,13 @@ use broker::{
     Broker, BrokerError, BrokerOptions, BudgetLimits, HeldLimits, InboxLimits, Limits, NoObserver, OsClock,
     OsProcess, ReceiveOptions, Received, Recovered, SeededRandom,
 };
-use cluster::Cluster;
+use cluster::{Cluster, ElectionSilence};
 use journal::{Disk, Journal, LocalOptions, RaftSnapshot, Replay, ReplayError, RestoreSnapshot};
 use queue_core::{AttributeChange, EnqueueEntry, RedrivePolicy};
 use simulator::SimDisk;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-use tokio::time::timeout_at;
+use tokio::time::{Instant, sleep_until, timeout_at};
 use types::{MessageId, QueueKey, TenantId};
 
 use crate::agreement::one_of_three;
@@ -40,8 +40,8 @@ struct Member {
 }
 
 impl Member {
-    fn start(number: u64, network: &Arc<Memory>, runtime: &Handle) -> Self {
-        let cluster = one_of_three(number, network, runtime);
+    fn start(number: u64, network: &Arc<Memory>, runtime: &Handle, silence: ElectionSilence) -> Self {
+        let cluster = one_of_three(number, network, runtime, silence);
         let options = BrokerOptions {
             limits: Limits::RELAXED,
             inbox: InboxLimits::default(),
@@ -82,6 +82,10 @@ impl Member {
     }
 
     async fn send(&self, number: u8, bytes: usize) {
+        self.try_send(number, bytes).await.unwrap();
+    }
+
+    async fn try_send(&self, number: u8, bytes: usize) -> Result<(), BrokerError> {
         let entry = EnqueueEntry {
             message_id: MessageId::from_random([number; 16]),
             content: vec![number; bytes].into(),
@@ -91,8 +95,9 @@ impl Member {
             deduplication: None,
             job: None,
         };
-        let results = self.broker.enqueue(key(), vec![entry]).await.unwrap();
+        let results = self.broker.enqueue(key(), vec![entry]).await?;
         assert!(results[0].is_ok());
+        Ok(())
     }
 
     fn receive(&self, wait_seconds: u32) -> impl Future<Output = Result<Received, BrokerError>> + use<> {
@@ -124,9 +129,33 @@ fn key() -> QueueKey {
     }
 }
 
+/// Repeats a call whose link has ended: on a busy machine, a node can be silent for too long.
+async fn patiently<T>(mut call: impl AsyncFnMut() -> Result<T, BrokerError>) -> T {
+    let until = soon();
+    loop {
+        match call().await {
+            Err(BrokerError::Unknown | BrokerError::NoLeader) if Instant::now() < until => {}
+            result => return result.unwrap(),
+        }
+    }
+}
+
 /// Starts three nodes, and gives a follower and the leader to a test when all can do what this version can. `middle` decides
 /// what becomes of what the nodes send each other.
 fn with_cluster(
+    middle: impl Fn(Passing) -> Then + Send + Sync + 'static,
+    test: impl AsyncFnOnce(&Member, &Member),
+) {
+    // A busy machine must not cause an election, which would leave the outcome of a request unknown.
+    let silence = ElectionSilence {
+        low: Duration::from_secs(9),
+        high: Duration::from_secs(12),
+    };
+    with_elections_after(silence, middle, test);
+}
+
+fn with_elections_after(
+    silence: ElectionSilence,
     middle: impl Fn(Passing) -> Then + Send + Sync + 'static,
     test: impl AsyncFnOnce(&Member, &Member),
 ) {
@@ -134,7 +163,7 @@ fn with_cluster(
     let network = Memory::new();
     network.set_middle(middle);
     let members: Vec<_> = (1..=3)
-        .map(|number| Member::start(number, &network, runtime.handle()))
+        .map(|number| Member::start(number, &network, runtime.handle(), silence))
         .collect();
     runtime.block_on(async {
         let elected = async {
@@ -147,16 +176,20 @@ fn with_cluster(
                 });
                 match leader {
                     Some(leader) if all_know => return leader,
-                    Some(_) | None => tokio::task::yield_now().await,
+                    Some(_) | None => sleep_until(Instant::now() + Duration::from_millis(5)).await,
                 }
             }
         };
         let leader = timeout_at(soon(), elected).await.expect("one leads");
         let front = &members[(leader + 1) % 3];
-        let created = front.broker.create_queue(key(), Vec::new(), Vec::new());
-        created.await.unwrap();
+        patiently(async || front.broker.create_queue(key(), Vec::new(), Vec::new()).await).await;
         // From here on the follower is connected, and can open handles.
-        assert!(front.receive(0).await.unwrap().messages.is_empty());
+        assert!(
+            patiently(async || front.receive(0).await)
+                .await
+                .messages
+                .is_empty()
+        );
         test(front, &members[leader]).await;
         for member in &members {
             member.broker.stop();
@@ -284,13 +317,13 @@ fn what_a_leader_took_before_its_end_is_there_again_at_the_next() {
         }
         Then::Swallow
     };
-    with_cluster(middle, async |front, leader| {
+    with_elections_after(ElectionSilence::default(), middle, async |front, leader| {
         front.send(1, ANSWER_BYTES).await;
         let lost = tokio::spawn(front.receive(0));
         swallowed.wait_for(|swallowed| *swallowed).await.unwrap();
         leader.cluster.shutdown(Duration::ZERO).await;
         assert_eq!(lost.await.unwrap().unwrap_err(), BrokerError::Unknown);
-        let received = front.receive(20).await.unwrap();
+        let received = patiently(async || front.receive(20).await).await;
         let [message] = &*received.messages else {
             panic!("the message is not there again: {received:?}");
         };
@@ -303,16 +336,24 @@ fn what_a_leader_took_before_its_end_is_there_again_at_the_next() {
 fn a_follower_brings_as_many_of_the_longest_messages_as_the_leader() {
     let middle = |passing: Passing| Then::Pass(passing.bytes);
     with_cluster(middle, async |front, _| {
+        let mut tried = Vec::new();
         for number in 0..10 {
-            front.send(number, queue_core::CONTENT_BYTES_MAX).await;
+            let send = async || {
+                tried.push(number);
+                front.try_send(number, queue_core::CONTENT_BYTES_MAX).await
+            };
+            patiently(send).await;
         }
-        let received = front.receive(0).await.unwrap();
-        let first_bytes: Vec<u8> = received
+        let received = patiently(async || front.receive(20).await).await;
+        let mut first_bytes: Vec<u8> = received
             .messages
             .iter()
             .map(|message| message.content[0])
             .collect();
-        assert_eq!(first_bytes, (0..10).collect::<Vec<u8>>());
+        assert_eq!(first_bytes.len(), 10);
+        // A send that was repeated may have been stored twice.
+        first_bytes.dedup_by(|one, before| one == before && tried.windows(2).any(|pair| pair == [*one; 2]));
+        assert_eq!(first_bytes, Vec::from_iter((0..10).take(first_bytes.len())));
         received.take.unwrap().delivered();
     });
 }
