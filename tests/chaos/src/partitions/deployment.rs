@@ -209,6 +209,20 @@ impl Deployment {
             .try_for_each(|replica| servers[replica].catch_up(&servers[primary]))
     }
 
+    /// Waits until writes wait for every replica, and the other instances have heard so from the owners.
+    pub(super) fn wait_until_replicated(&self) -> Result<()> {
+        let replicas = self.redis.peers(0).len();
+        for node in self.answering() {
+            until("writes to wait for every replica", || {
+                let (_, answer) = self.nodes.server(node).operate("GET", "/redis", &Value::Null)?;
+                let shards = answer["shards"].as_array();
+                Ok(shards.is_some_and(|shards| shards.iter().all(|shard| shard["waits_for"] == replicas)))
+            })?;
+        }
+        // An owner sends its voucher before its next write.
+        self.wait_until_served()
+    }
+
     pub(super) fn zones(&self) -> Result<&Zones> {
         self.zones.as_ref().context("this run has no zones")
     }

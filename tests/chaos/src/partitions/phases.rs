@@ -241,6 +241,8 @@ pub(super) fn stop_owner(run: &mut Run<'_>) -> Result<()> {
 }
 
 pub(super) fn kill_owner_and_primary(run: &mut Run<'_>) -> Result<()> {
+    // Otherwise no survivor can know what was acknowledged, and the partition rightly waits for an operator.
+    run.deployment.wait_until_replicated()?;
     let partition = run.busy_partition()?;
     let (owner, primary) = (
         run.deployment.owner(partition)?,
