@@ -232,12 +232,31 @@ impl Quorum {
 
     /// Fails if a replica is missing and the witnesses do not confirm the primary: that replica may have been promoted.
     pub(crate) fn confirm(&self, store: &mut dyn Store, age: Duration) -> Result<(), String> {
-        if self.reach() == Reach::Any || store.is_confirmed(age) {
+        match self.reach() {
+            Reach::Any => Ok(()),
+            Reach::Term | Reach::Primary(_) => self.ask_witnesses(store, age),
+        }
+    }
+
+    /// Does the same for a successor. A Cluster may list no replica for a promoted server, while the former primary lives on.
+    pub(crate) fn confirm_successor(
+        &self,
+        store: &mut dyn Store,
+        former_primary: &str,
+    ) -> Result<(), String> {
+        match self.is_guarded && self.waits_for == 0 && self.group.primary != former_primary {
+            true => self.ask_witnesses(store, Duration::ZERO),
+            false => self.confirm(store, Duration::ZERO),
+        }
+    }
+
+    fn ask_witnesses(&self, store: &mut dyn Store, age: Duration) -> Result<(), String> {
+        if store.is_confirmed(age) {
             return Ok(());
         }
         Err(format!(
             "Redis at {} may have been replaced: {} of its {} replicas answer, and no majority of the Sentinels or of the Cluster's \
-             primaries confirms it. Check the network from this instance to them",
+             primaries confirms it. Check the network from this instance to them, or remove those that are gone for good",
             self.group.primary, self.waits_for, self.known
         ))
     }

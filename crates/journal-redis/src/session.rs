@@ -29,6 +29,7 @@ use crate::shared::{Handover, Lease, Problem, Shared};
 use crate::store::{Fence, Head, Identity, LogName, Store, StoreError};
 use crate::tail::Stored;
 use crate::term_starts::TermStarts;
+use crate::voucher::Reach;
 use crate::writer::Writer;
 
 use fork::Fork;
@@ -94,7 +95,7 @@ pub(crate) struct Session {
     /// As it has recorded them in its last term.
     starts: TermStarts,
     /// The term for which this instance has vouched, until it ends.
-    vouched: Option<Term>,
+    vouched: Option<(Term, Reach)>,
     /// The log that this instance has joined, and how it registers there.
     member: Option<(Identity, Registration)>,
     /// The highest term that it has seen.
@@ -356,8 +357,15 @@ impl Session {
     fn lead(&mut self, store: &mut dyn Store, fence: Fence, renewed: Duration) -> Result<Duration, Stop> {
         self.check_server()?;
         let due = renewed + self.shared.options.interval;
-        if self.shared.now() >= due {
+        let has_regained = self
+            .vouched
+            .is_some_and(|(_, reach)| reach != self.writer.quorum.reach());
+        if self.shared.now() >= due || has_regained {
             self.renew(store, fence)?;
+        }
+        if has_regained {
+            // Until the others hear that a replica counts again, its promotion would stop them.
+            self.shared.options.peers.exchange_vouchers();
         }
         // Read first: after that nothing more is proposed.
         let hands_over = self.shared.lock().handover == Handover::Agreed;

@@ -140,7 +140,7 @@ impl Topology {
     pub(crate) fn confirms(self: &Arc<Self>, site: &Site, age: Duration) -> bool {
         let mut is_confirmed = false;
         drop(self.consult(age, |view, since| {
-            is_confirmed = view.confirmations(site, since) >= view.quorum().0;
+            is_confirmed = view.confirms(site, since);
             is_confirmed
         }));
         is_confirmed

@@ -58,7 +58,7 @@ impl Session {
         // The witnesses come first. Once they name this primary, no owner can vouch for another one any more.
         self.writer
             .quorum
-            .confirm(store, Duration::ZERO)
+            .confirm_successor(store, &self.fenced_on)
             .map_err(Stop::Unconfirmed)?;
         self.shared.options.peers.exchange_vouchers();
         self.check_peers(store, head)?;
@@ -125,7 +125,7 @@ impl Session {
     ) -> Result<(), Stop> {
         let (options, reach) = (&self.shared.options, self.writer.quorum.reach());
         let (log, owner) = (self.log().ok_or(StoreError::Fenced)?, self.shared.instance);
-        self.vouched = Some(term);
+        self.vouched = Some((term, reach));
         let chain = self.shared.lock().tail.chain_at(index);
         let is_new = options.vouchers.issue(Voucher {
             log,
@@ -150,7 +150,7 @@ impl Session {
 
     /// Records where this instance's term has ended, so that no successor has to wait for it.
     pub(super) fn close_voucher(&mut self) {
-        if let (Some(term), Some(log)) = (self.vouched.take(), self.log()) {
+        if let (Some((term, _)), Some(log)) = (self.vouched.take(), self.log()) {
             let index = self.shared.lock().tail.cursor().end.index;
             let chain = self.shared.lock().tail.chain_at(index);
             self.shared

@@ -49,6 +49,9 @@ pub(super) struct View {
     nodes: BTreeMap<String, Node>,
     /// The newest map of a member. It decides who else is one.
     group: Option<Map>,
+    /// The addresses of a Cluster's primaries, as a majority of the earlier ones has last agreed on them. `CLUSTER FAILOVER TAKEOVER`
+    /// makes primaries without a vote, so it can give both sides of a split a majority of the present ones.
+    electors: BTreeSet<String>,
 }
 
 impl View {
@@ -59,6 +62,7 @@ impl View {
             is_sentinel,
             nodes,
             group: None,
+            electors: BTreeSet::new(),
         }
     }
 
@@ -105,6 +109,32 @@ impl View {
             (node.asked, node.answer) = (asked, answer);
         }
         self.choose_group();
+        self.elect();
+    }
+
+    fn elect(&mut self) {
+        let Some(group) = self.group.as_ref().filter(|_| !self.is_sentinel) else {
+            return;
+        };
+        let primaries = |map: &Map| BTreeSet::from_iter(map.serving().map(|shard| shard.primary.clone()));
+        let named = primaries(group);
+        self.electors.retain(|address| group.nodes.contains(address));
+        if self.electors_agree(Duration::ZERO, |map| primaries(map) == named) {
+            self.electors = named;
+        }
+    }
+
+    fn electors_agree(&self, since: Duration, test: impl Fn(&Map) -> bool) -> bool {
+        let agreeing = self
+            .members(since)
+            .filter(|(address, _, map)| self.electors.contains(*address) && test(map));
+        self.electors.is_empty() || 2 * agreeing.count() > self.electors.len()
+    }
+
+    /// Whether enough witnesses have named a server as the primary since a time.
+    pub(super) fn confirms(&self, site: &Site, since: Duration) -> bool {
+        self.confirmations(site, since) >= self.quorum().0
+            && self.electors_agree(since, |map| self.shard_at(map, site).is_some())
     }
 
     pub(super) fn admits(&self, map: &Map) -> bool {
@@ -263,7 +293,7 @@ impl View {
     }
 
     /// Counts the witnesses that have named a server as the primary since a time.
-    pub(super) fn confirmations(&self, site: &Site, since: Duration) -> usize {
+    fn confirmations(&self, site: &Site, since: Duration) -> usize {
         self.voters(since, |map| self.shard_at(map, site).is_some())
     }
 

@@ -275,3 +275,22 @@ fn nothing_is_lost_if_the_deposed_primary_is_promoted_again_before_it_has_resync
     })?;
     site.check_messages()
 }
+
+#[test]
+fn a_primary_that_took_over_without_a_vote_is_no_witness() -> Result<()> {
+    let setup = Setup::start(Kind::Cluster, &[])?;
+    let (site, cut) = (setup.site(&setup.redis.url())?, setup.primary);
+    let mut replicas = setup.redis.servers().iter().skip(ZONES);
+    let replica = replicas
+        .find(|server| server.zone().number() == cut)
+        .context("no replica")?;
+    // The zone that is cut off then has two of the three primaries.
+    let fail_over = || {
+        replica
+            .run("CLUSTER FAILOVER TAKEOVER")
+            .and_then(|()| setup.wait_for_failover())
+    };
+    check_split(&setup.zones, &site, cut, fail_over, || {
+        setup.redis.wait_until_whole()
+    })
+}
