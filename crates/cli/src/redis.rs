@@ -134,7 +134,7 @@ fn accepted_text(accepted: &Value) -> String {
         return text;
     }
     if accepted["kept"].is_null() {
-        return "Going on with the log as Redis has it, which may be empty: check with `holdfast status`.\n"
+        return "Going on with what Redis and this instance have of the log, which may be empty: check with `holdfast status`.\n"
             .to_owned();
     }
     let dropped = accepted["dropped"].as_object().into_iter().flatten();

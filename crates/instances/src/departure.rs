@@ -73,7 +73,7 @@ impl Instance {
                 info!(%partition, "Redis may lack the end of the log: deposited it for the next owner")
             }
             (true, true) => {
-                warn!(%partition, "Redis may lack the end of the log: keep this data directory, or another instance running")
+                warn!(%partition, "Redis may lack the end of the log: keep this data directory until Redis is back. Instances that have started since it went away do not have the log")
             }
             (true, false) => {
                 error!(%partition, "Redis may lack the end of the log, and only the other instances have it now")
