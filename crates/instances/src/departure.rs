@@ -12,13 +12,7 @@ use crate::seat::Seat;
 impl Instance {
     /// Call it after the journals have ended, and before the links do.
     pub(crate) async fn depart(&self) {
-        self.exchange_vouchers().await;
-        let open = |(_, tag)| {
-            let instance = self.clone();
-            spawn_blocking(move || instance.sync_archive(tag, None))
-        };
-        let opened = join_all(self.archives().into_iter().map(open)).await;
-        let mut archives = Vec::from_iter(opened.into_iter().flatten().flatten());
+        let mut archives = self.spread_vouchers().await;
         let mut stranded = self.seats();
         stranded.retain(|seat| self.is_stranded(seat));
         join_all(stranded.iter().map(|seat| self.pass_to_holders(seat))).await;
@@ -79,7 +73,7 @@ impl Instance {
                 info!(%partition, "Redis may lack the end of the log: deposited it for the next owner")
             }
             (true, true) => {
-                warn!(%partition, "Redis may lack the end of the log: keep this data directory, or another instance running")
+                warn!(%partition, "Redis may lack the end of the log: keep this data directory until Redis is back. Instances that have started since it went away do not have the log")
             }
             (true, false) => {
                 error!(%partition, "Redis may lack the end of the log, and only the other instances have it now")
