@@ -119,8 +119,12 @@ spec:
               valueFrom: { secretKeyRef: { name: "holdfast", key: cluster-secret-previous, optional: true } }
             - name: HOLDFAST_ADMIN_TOKEN
               valueFrom: { secretKeyRef: { name: "holdfast", key: admin-token } }
+            - name: HOLDFAST_ADMIN_TOKEN_PREVIOUS
+              valueFrom: { secretKeyRef: { name: "holdfast", key: admin-token-previous, optional: true } }
             - name: HOLDFAST_SEAL_KEY
               valueFrom: { secretKeyRef: { name: "holdfast", key: seal-key } }
+            - name: HOLDFAST_SEAL_KEY_PREVIOUS
+              valueFrom: { secretKeyRef: { name: "holdfast", key: seal-key-previous, optional: true } }
           ports:
             - { name: sqs, containerPort: 4100 }
             - { name: control, containerPort: 4101 }

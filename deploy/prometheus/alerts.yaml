@@ -144,6 +144,16 @@ groups:
           description: "{{ $value | humanize }} requests a second are refused because an account has reached its share, or the resource is used up. holdfast doctor names the option that raises it."
           runbook: docs/operations/runbooks.md#hot-tenant
 
+      - alert: HoldfastBackupOverdue
+        expr: max by (job) (holdfast_backup_overdue) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A backup of {{ $labels.job }} is overdue"
+          description: "No complete backup was reported within backup.expect_every."
+          runbook: docs/operations/runbooks.md#backup-overdue
+
       - alert: HoldfastKeysRejected
         expr: holdfast_access_keys_rejected > 0
         for: 1m
@@ -264,6 +274,16 @@ groups:
           runbook: docs/operations/runbooks.md#a-node-is-gone-or-behind
 
       # Compared with where the cluster was a minute ago, it does not matter how fast the log grows.
+      - alert: HoldfastNodeWithoutVote
+        expr: max by (job) (holdfast_cluster_nodes_without_vote) > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} has a node without a vote"
+          description: "Such a node does not count towards a majority, so the cluster survives fewer failures than its size suggests."
+          runbook: docs/operations/runbooks.md#a-node-has-no-vote
+
       - alert: HoldfastNodeBehind
         expr: |
           holdfast_cluster_applied_index
@@ -391,8 +411,20 @@ groups:
 
   - name: holdfast-tls
     rules:
+      - alert: HoldfastCertificateExpiring
+        expr: |
+          holdfast_certificate_not_after_seconds - time()
+          < clamp_max((holdfast_certificate_not_after_seconds - holdfast_certificate_not_before_seconds) / 6, 14 * 86400)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The certificate in {{ $labels.setting }} of {{ $labels.instance }} expires soon"
+          description: "It has {{ $value | humanizeDuration }} left. After that, new connections fail."
+          runbook: docs/operations/runbooks.md#certificate
+
       - alert: HoldfastCertificateStale
-        expr: holdfast_tls_certificate_stale == 1
+        expr: holdfast_tls_certificate_stale == 1 or holdfast_certificate_stale{setting!="server.tls_cert"} == 1
         for: 10m
         labels:
           severity: warning

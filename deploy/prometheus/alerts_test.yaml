@@ -268,3 +268,22 @@ tests:
           - {labels: '{alertname="HoldfastRedisOrphanLog"}', value: 1}
           - {labels: '{alertname="HoldfastClockWrong"}', value: 1}
           - {labels: '{alertname="HoldfastRedisNoOwner"}', value: 1}
+
+  - name: backups stop, a node gets no vote, and the certificates of links are not renewed
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_backup_overdue{job="holdfast", instance="a"}', values: '0x60 1x60'}
+      - {series: 'holdfast_cluster_nodes_without_vote{job="holdfast", instance="a"}', values: '0x50 2x70'}
+      - {series: 'holdfast_certificate_stale{job="holdfast", instance="a", setting="cluster.tls_ca"}', values: '0x60 1x60'}
+      - {series: 'holdfast_certificate_not_before_seconds{job="holdfast", instance="a", setting="cluster.tls_cert"}', values: '0x120'}
+      - {series: 'holdfast_certificate_not_after_seconds{job="holdfast", instance="a", setting="cluster.tls_cert"}', values: '7200x120'}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 60m
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 110m
+        exp_samples:
+          - {labels: '{alertname="HoldfastBackupOverdue"}', value: 1}
+          - {labels: '{alertname="HoldfastCertificateExpiring"}', value: 1}
+          - {labels: '{alertname="HoldfastCertificateStale"}', value: 1}
+          - {labels: '{alertname="HoldfastNodeWithoutVote"}', value: 1}

@@ -69,7 +69,7 @@ impl Caller {
             reads_bodies: operator.reads_bodies,
             accounts: match operator.role {
                 OperatorRole::Admin => Accounts::All,
-                OperatorRole::Viewer | OperatorRole::Operator => {
+                OperatorRole::Backup | OperatorRole::Viewer | OperatorRole::Operator => {
                     Accounts::Only(Arc::new(operator.accounts.clone()))
                 }
             },
@@ -97,9 +97,11 @@ impl Caller {
 
     /// Refuses a caller with a lesser role.
     pub fn require(&self, role: Role) -> Result<(), AdminAnswer> {
-        if self.role >= role {
+        if self.role.includes(role) {
             return Ok(());
         }
+        // Programs read the missing role, and an admin is what a viewer or an operator would have to become.
+        let role = if role == Role::Backup { Role::Admin } else { role };
         let error = AdminError {
             code: "forbidden",
             message: format!("this needs the role {role}"),

@@ -61,7 +61,9 @@ pub(crate) trait Endpoint: Sized + 'static {
 pub(crate) enum Access {
     /// Admins.
     Admin,
-    /// Also operators. The endpoint leaves out what [`Caller::sees`] denies; a `{tenant}` in its path is checked for it.
+    /// Admins, and the role `backup`.
+    Backup,
+    /// Admins and operators. The endpoint leaves out what [`Caller::sees`] denies; a `{tenant}` in its path is checked for it.
     Operator,
     /// Also viewers, in the same way.
     Viewer,
@@ -70,10 +72,10 @@ pub(crate) enum Access {
 }
 
 impl Access {
-    /// Returns the least role; `None` if no credentials are needed.
+    /// Returns the least of the roles viewer, operator and admin; `None` if no credentials are needed.
     pub(crate) fn role(self) -> Option<Role> {
         match self {
-            Self::Admin => Some(Role::Admin),
+            Self::Admin | Self::Backup => Some(Role::Admin),
             Self::Operator => Some(Role::Operator),
             Self::Viewer => Some(Role::Viewer),
             Self::Anyone => None,
@@ -177,7 +179,8 @@ async fn serve(entry: &'static Entry, mut api: AdminApi, request: Request) -> Re
     let (mut head, body) = request.into_parts();
     let region = head.headers.get(REGION);
     api.region = region.and_then(|region| region.to_str().ok()?.parse().ok());
-    if let Some(role) = entry.access.role()
+    let of_backups = (entry.access == Access::Backup).then_some(Role::Backup);
+    if let Some(role) = of_backups.or(entry.access.role())
         && let Err(refused) = admit(&mut api, &mut head, role).await
     {
         return answer(refused);

@@ -14,7 +14,7 @@ pub(crate) struct Operator {
     role: Role,
     /// Whether the operator may read bodies, attributes, and the inputs and results of jobs
     reads_bodies: bool,
-    /// Account numbers; null for an admin, who has all
+    /// Account numbers; null for the roles admin and backup, which cover all
     accounts: Option<Vec<String>>,
     created: String,
     /// The last request to this node since it started
@@ -29,7 +29,7 @@ impl AdminApi {
             name: name.to_owned(),
             role,
             reads_bodies: stored.reads_bodies,
-            accounts: (role != Role::Admin)
+            accounts: matches!(role, Role::Viewer | Role::Operator)
                 .then(|| stored.accounts.iter().map(ToString::to_string).collect()),
             created: stored.created.to_rfc3339(),
             last_seen: last_seen.map(WallTime::to_rfc3339),

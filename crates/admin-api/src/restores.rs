@@ -84,7 +84,7 @@ impl AdminApi {
             (
                 "conflict",
                 format!("account {account} has queues or topics, and a restore overwrites nothing"),
-                "if its messages are intact, add --record-only to restore only its name, limits and keys. Otherwise stop its clients, and delete its queues and topics, also those that accept-loss has left empty; then run this again",
+                "if its messages are intact, add --record-only to restore only its name, limits and keys. Otherwise stop its clients, export what its queues still hold, and delete its queues and topics, also those that accept-loss has left empty; then run this again",
             )
         } else if is(QueueError::LevelTooLow) {
             (

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use backup::{Content, Error, Stored};
+use backup::{Content, Error, Part, Stored};
 use broker::Incomplete;
 use journal::JournalError;
-use queue_core::{PayloadId, RegroupError, Sites};
-use types::{LogIndex, PartitionId};
+use queue_core::{Operations, Partition, PayloadId, RegroupError, Sites};
+use types::{LogIndex, PartitionId, TenantId};
+
+use crate::stopped::Failure;
 
 /// The states of a backup's parts.
 pub(crate) struct Parts(BTreeMap<PartitionId, Incomplete>);
@@ -29,7 +31,7 @@ impl Parts {
     ) -> Result<Self, E> {
         let mut parts = BTreeMap::new();
         for part in stored.manifest().parts() {
-            let state = Incomplete::read(LogIndex(part.entry), stored.state(part)?).map_err(&failed)?;
+            let state = read_state(stored, part, &failed)?;
             parts.insert(PartitionId(part.partition), state);
         }
         Ok(Self(parts))
@@ -101,6 +103,34 @@ impl Contents<'_> {
             .is_none_or(|named| named[part].binary_search(&id).is_ok())
             .then_some(id)
     }
+}
+
+/// Reads the state of one part.
+pub(crate) fn read_part(stored: &Stored, part: &Part) -> Result<Partition, Failure> {
+    let failed = |error| Failure::of_journal(&stored.path().display().to_string(), error);
+    Ok(read_state(stored, part, &failed)?.into_partition())
+}
+
+fn read_state<E: From<Error>>(
+    stored: &Stored,
+    part: &Part,
+    failed: &dyn Fn(JournalError) -> E,
+) -> Result<Incomplete, E> {
+    let mut reader = stored.state(part)?;
+    let state = Incomplete::read(LogIndex(part.entry), &mut reader);
+    // A store that fails half way must not look like a damaged state.
+    state.map_err(|error| reader.take_error().map_or_else(|| failed(error), E::from))
+}
+
+/// Returns the account with this number, or with this name in the first partition of a backup.
+pub(crate) fn account_named(operations: &Operations, named: &str) -> Option<TenantId> {
+    let by_name = || {
+        operations
+            .tenants
+            .iter()
+            .find(|(_, tenant)| &*tenant.name == named)
+    };
+    named.parse().ok().or_else(|| by_name().map(|(id, _)| *id))
 }
 
 /// Returns about how many bytes [`Contents::read`] reads.

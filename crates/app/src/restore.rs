@@ -6,15 +6,17 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use backup::{Checked, Damage, Error, Manifest, Stored};
+use backup::{Damage, Error, Manifest, Stored};
 use broker::{Incomplete, Restoration, StateInspection};
-use clap::{Arg, ArgMatches, Command, value_parser};
+use clap::{Arg, ArgAction, ArgMatches, Command, value_parser};
 use cli::Progress;
 use journal::{JournalError, LocalJournal, OsDisk};
 use queue_core::PARTITIONS_MAX;
 use serde_json::json;
 
+use crate::backup_choice::chosen;
 use crate::backup_states::{Contents, Parts, pack_bytes};
+use crate::restore_notices::Notices;
 use crate::stopped::{Failure, count};
 use crate::verify::json_argument;
 use crate::{restore_account, restore_redis};
@@ -33,10 +35,12 @@ pub(crate) fn command() -> Command {
              of any number of partitions can be restored into a data directory, or into any number of partitions in Redis.\n\n\
              With --account, one account that has no queues or topics is restored into a running server instead, while the others \
              are served.\n\n\
-             Exit codes: 0 restored; 1 failed; 4 no such backup or account; 5 the target is not empty or lacks space; 6 token not \
-             accepted; 7 the server is unavailable; 8 the backup is damaged, and nothing was written.",
+             Webhooks and schedules run again unless you add --paused. Access keys and operators that were revoked after the backup \
+             work again.\n\n\
+             Exit codes: 0 restored; 1 failed; 4 no such backup or account; 5 the target is not empty or lacks space, or --backup is \
+             required; 6 token or key not accepted; 7 the server is unavailable; 8 the backup is damaged, and nothing was written.",
         )
-        .arg(path("directory").value_name("DIR").help("Directory with the backups"))
+        .arg(path("directory").value_name("DIR").help("Directory with the backups, or s3://BUCKET/PREFIX"))
         .arg(
             Arg::new("backup")
                 .long("backup")
@@ -45,7 +49,7 @@ pub(crate) fn command() -> Command {
         )
         .arg(
             path("data-dir")
-                .long("data-dir")
+                .long("data-dir").value_parser(cli::backup::local_path)
                 .required(false)
                 .required_unless_present_any(["redis", "account"])
                 .value_name("NEW")
@@ -68,6 +72,13 @@ pub(crate) fn command() -> Command {
                 .conflicts_with("data-dir")
                 .help("Number of partitions to spread the accounts over, with --redis [default: as many as the backup has]"),
         )
+        .arg(
+            Arg::new("paused")
+                .long("paused")
+                .action(ArgAction::SetTrue)
+                .help("Pauses all webhooks and schedules, so that a trial restore calls nobody"),
+        )
+        .args(cli::backup::location_arguments())
         .arg(json_argument());
     // Said after the arguments were added: they would put their own description in its place.
     restore_account::arguments(command)
@@ -80,19 +91,19 @@ pub(crate) fn run(matches: &ArgMatches) -> ExitCode {
     let path = |name| matches.get_one::<PathBuf>(name).map(PathBuf::as_path);
     let (directory, new) = (path("directory").expect("clap requires it"), path("data-dir"));
     let target = new.map_or("Redis".to_owned(), |new| new.display().to_string());
-    let id = matches.get_one::<String>("backup").map(String::as_str);
+    let mut notices = Notices::new(matches.get_flag("paused"));
     let is_json = matches.get_flag("json");
     let url = matches.get_one::<String>("redis").map_or("", String::as_str);
     let asked = matches.get_one::<u32>("partitions").map(|count| *count as usize);
     let partitions = |stored: &Stored| {
         asked.unwrap_or_else(|| stored.manifest().parts().count() + stored.manifest().left_out.len())
     };
-    let stored = match checked(directory, id, new, is_json) {
+    let stored = match checked(directory, new, matches) {
         Ok(stored) => stored,
         Err(failure) => return failure.report(is_json),
     };
     if let Some(account) = matches.get_one::<String>("account") {
-        return restore_account::run(matches, directory, &stored, account);
+        return restore_account::run(matches, &stored, account, notices);
     }
     let id = &stored.manifest().id;
     if let Some(left_out) = stored.manifest().left_out_text() {
@@ -102,31 +113,34 @@ pub(crate) fn run(matches: &ArgMatches) -> ExitCode {
     }
     if cli::is_dry_run() {
         let rehearsed = match new {
-            Some(_) => state(&stored, &target).map(drop),
-            None => restore_redis::check(&stored, url, partitions(&stored)),
+            Some(_) => state(&stored, &target, &mut notices).map(drop),
+            None => restore_redis::check(&stored, url, partitions(&stored), &mut notices),
         };
         if let Err(failure) = rehearsed {
             return failure.report(is_json);
         }
         let change = json!({ "action": "restore", "backup": id, "directory": new });
         let would = format!("write backup {id} to {target}");
-        return cli::print_dry_run(&would, change, is_json);
+        let code = cli::print_dry_run(&would, change, is_json);
+        notices.report(is_json);
+        return code;
     }
     let (found, next) = match new {
         Some(new) => (
-            restored(&stored, new, is_json).map(|found| vec![found]),
+            restored(&stored, new, &mut notices, is_json).map(|found| vec![found]),
             format!("start it with `holdfast serve --data-dir {target}`"),
         ),
         None => (
-            restore_redis::restored(&stored, url, partitions(&stored), is_json),
+            restore_redis::restored(&stored, url, partitions(&stored), &mut notices, is_json),
             "start the instances with empty data directories".to_owned(),
         ),
     };
     match found {
-        Ok(found) if is_json => cli::say!("{}", document(stored.manifest(), new, &found)),
+        Ok(found) if is_json => cli::say!("{}", document(stored.manifest(), new, &found, &notices)),
         Ok(found) => cli::say!("{target} holds backup {id}: {}\n  next: {next}", summary(&found)),
         Err(failure) => return failure.report(is_json),
     }
+    notices.report(is_json);
     ExitCode::SUCCESS
 }
 
@@ -139,7 +153,12 @@ fn summary(partitions: &[StateInspection]) -> String {
     }
 }
 
-fn document(manifest: &Manifest, new: Option<&Path>, partitions: &[StateInspection]) -> serde_json::Value {
+fn document(
+    manifest: &Manifest,
+    new: Option<&Path>,
+    partitions: &[StateInspection],
+    notices: &Notices,
+) -> serde_json::Value {
     let sum = |of: fn(&StateInspection) -> u64| partitions.iter().map(of).sum::<u64>();
     let mut document = json!({
         "schema": "holdfast.restore/v1",
@@ -148,6 +167,7 @@ fn document(manifest: &Manifest, new: Option<&Path>, partitions: &[StateInspecti
         "queues": sum(|found| found.queues),
         "messages": sum(|found| found.messages),
         "content_bytes": sum(|found| found.content_bytes),
+        "activity": notices.document(),
     });
     if !manifest.left_out.is_empty() {
         document["missing_partitions"] = json!(manifest.left_out);
@@ -159,19 +179,8 @@ fn document(manifest: &Manifest, new: Option<&Path>, partitions: &[StateInspecti
 }
 
 /// Returns a backup that is whole, and that has a place to go to.
-fn checked(
-    directory: &Path,
-    id: Option<&str>,
-    new: Option<&Path>,
-    is_silent: bool,
-) -> Result<Stored, Failure> {
-    let stored = Stored::open(directory, id)?;
-    let bytes = stored.manifest().files().map(|file| file.bytes).sum();
-    let progress = Progress::bytes("verifying", bytes, is_silent).quiet_in_logs();
-    let damage = stored.damage_with_progress(&mut Checked::default(), &|bytes| progress.add(bytes))?;
-    if let Some(damage) = damage.into_iter().next() {
-        return Err(Error::Damaged(damage).into());
-    }
+fn checked(directory: &Path, new: Option<&Path>, matches: &ArgMatches) -> Result<Stored, Failure> {
+    let stored = chosen(directory, matches)?;
     if let Some(new) = new {
         check_is_empty(new)?;
         server::check_writable(new).map_err(|error| cannot_open(new, &error))?;
@@ -180,15 +189,21 @@ fn checked(
 }
 
 /// Returns the one state of a data directory, with all accounts of a backup.
-fn state<'a>(stored: &'a Stored, target: &str) -> Result<(Incomplete, Contents<'a>), Failure> {
+fn state<'a>(
+    stored: &'a Stored,
+    target: &str,
+    notices: &mut Notices,
+) -> Result<(Incomplete, Contents<'a>), Failure> {
     let parts = Parts::read(stored, |error| Failure::of_journal(target, error))?;
-    parts.merge(stored).map_err(|error| {
+    let (mut state, contents) = parts.merge(stored).map_err(|error| {
         Failure::from(Error::Damaged(Damage {
             file: Some(stored.path()),
             offset: 0,
             reason: error.to_string(),
         }))
-    })
+    })?;
+    notices.prepare(state.partition_mut())?;
+    Ok((state, contents))
 }
 
 fn cannot_open(new: &Path, error: &io::Error) -> Failure {
@@ -201,7 +216,12 @@ fn cannot_open(new: &Path, error: &io::Error) -> Failure {
     }
 }
 
-fn restored(stored: &Stored, new: &Path, is_silent: bool) -> Result<StateInspection, Failure> {
+fn restored(
+    stored: &Stored,
+    new: &Path,
+    notices: &mut Notices,
+    is_silent: bool,
+) -> Result<StateInspection, Failure> {
     let progress = Progress::bytes("restoring", pack_bytes(stored), is_silent).quiet_in_logs();
     let path = new.display().to_string();
     let of_journal = |error| {
@@ -212,7 +232,7 @@ fn restored(stored: &Stored, new: &Path, is_silent: bool) -> Result<StateInspect
         }
         failure
     };
-    let (state, contents) = state(stored, &path)?;
+    let (state, contents) = state(stored, &path, notices)?;
     let disk = OsDisk::open(new).map_err(|error| cannot_open(new, &error))?;
     let lock = LocalJournal::lock_to_restore(&disk).map_err(of_journal)?;
     let mut restoration = Restoration::begin(Arc::new(disk), lock, state, stored.manifest().content_bytes())
@@ -240,60 +260,7 @@ fn check_is_empty(new: &Path) -> Result<(), Failure> {
             found.to_string_lossy()
         ),
         place: new.display().to_string(),
-        hint: "use a new directory, or empty this one if an interrupted restore left it behind".to_owned(),
+        hint: "use a new directory, or move this one aside: it may hold newer data than the backup"
+            .to_owned(),
     })
-}
-
-impl From<Error> for Failure {
-    fn from(error: Error) -> Self {
-        let (code, what, hint) = match &error {
-            Error::Damaged(_) => (
-                Self::DAMAGED,
-                "the backup is damaged",
-                "see what is affected: holdfast verify DIR; choose another backup with --backup",
-            ),
-            Error::Unsupported { .. } => (
-                Self::FAILED,
-                "the backup cannot be read",
-                "use the version of holdfast that wrote it, or a later one",
-            ),
-            Error::NoSuchBackup { .. } => (
-                Self::NOT_FOUND,
-                "there is no such backup",
-                "list the backups: holdfast backup list DIR",
-            ),
-            Error::Locked { .. } => (
-                Self::CONFLICT,
-                "the backups are in use",
-                "wait until the other process is done",
-            ),
-            Error::Refused(_) | Error::Moving { .. } | Error::Broken(_) | Error::Io { .. } => (
-                Self::FAILED,
-                "the backup cannot be read",
-                "check the directory, its permissions and its disk",
-            ),
-        };
-        let place = match &error {
-            Error::Damaged(Damage {
-                file: Some(file),
-                offset,
-                ..
-            }) => format!("{} at byte {offset}", file.display()),
-            Error::Damaged(Damage { file: None, .. })
-            | Error::Unsupported { .. }
-            | Error::NoSuchBackup { .. }
-            | Error::Locked { .. }
-            | Error::Refused(_)
-            | Error::Moving { .. }
-            | Error::Broken(_)
-            | Error::Io { .. } => "the backup directory".to_owned(),
-        };
-        Self {
-            code,
-            what: what.to_owned(),
-            cause: error.to_string(),
-            place,
-            hint: hint.to_owned(),
-        }
-    }
 }

@@ -1,16 +1,15 @@
 //! `holdfast restore --account`: finds one account in a backup, for the command line to send to a running server.
 
-use std::path::Path;
 use std::process::ExitCode;
 
-use backup::{Directory, Part, Stored};
-use broker::Incomplete;
+use backup::{Directory, Stored};
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use cli::backup::{SavedAccount, SavedQueues, account_arguments, restore_account};
-use queue_core::Partition;
 use serde_json::json;
 use types::{LogIndex, TenantId};
 
+use crate::backup_states::{account_named, read_part};
+use crate::restore_notices::Notices;
 use crate::stopped::Failure;
 
 /// The options of a whole restore.
@@ -31,34 +30,28 @@ pub(crate) fn arguments(command: Command) -> Command {
 }
 
 /// Restores an account of a backup whose checksums are verified.
-pub(crate) fn run(matches: &ArgMatches, directory: &Path, stored: &Stored, named: &str) -> ExitCode {
+pub(crate) fn run(matches: &ArgMatches, stored: &Stored, named: &str, mut notices: Notices) -> ExitCode {
     let is_json = matches.get_flag("json");
-    match find(directory, stored, named, matches.get_flag("record-only")) {
+    let code = match find(stored, named, matches.get_flag("record-only"), &mut notices) {
         Ok(saved) => restore_account(matches, &saved, is_json),
         Err(failure) => failure.report(is_json),
+    };
+    if code == ExitCode::SUCCESS {
+        notices.report(is_json);
     }
+    code
 }
 
 fn find<'a>(
-    directory: &Path,
     stored: &'a Stored,
     named: &str,
     is_record_only: bool,
+    notices: &mut Notices,
 ) -> Result<SavedAccount<'a>, Failure> {
-    let first = read(stored, &stored.manifest().first)?;
+    let first = read_part(stored, &stored.manifest().first)?;
     let operations = first.operations().clone();
-    let by_name = || {
-        operations
-            .tenants
-            .iter()
-            .find(|(_, tenant)| &*tenant.name == named)
-    };
-    let account = named
-        .parse::<TenantId>()
-        .ok()
-        .or_else(|| by_name().map(|(id, _)| *id));
     let unknown = || absent(stored, format!("it has no account {named}"));
-    let account = account.ok_or_else(unknown)?;
+    let account = account_named(&operations, named).ok_or_else(unknown)?;
     let record = operations.tenants.get(&account).map(|record| json!(record));
     let mut saved = SavedAccount {
         stored,
@@ -73,16 +66,20 @@ fn find<'a>(
     let part = stored
         .manifest()
         .part(home)
-        .ok_or_else(|| left_out(directory, stored, account, home))?;
-    let state = (home == 0)
+        .ok_or_else(|| left_out(stored, account, home))?;
+    let mut state = (home == 0)
         .then_some(first)
-        .map_or_else(|| read(stored, part), Ok)?;
+        .map_or_else(|| read_part(stored, part), Ok)?;
     if !state.has_account(account) {
         return Err(match saved.record {
             Some(_) => absent(stored, format!("account {named} has no queues or topics in it")),
             None => unknown(),
         });
     }
+    notices.prepare_accounts(&mut state, &|owner| owner == account)?;
+    // The first partition has the newest seal of a data key, and the home may have a key that was added during the backup.
+    let mut data_keys = state.operations().sealing.data_keys.clone();
+    data_keys.extend(operations.sealing.data_keys.clone());
     let exported = state.export_account(account, LogIndex(part.entry));
     let contents = exported.contents.into_iter();
     saved.queues = Some(SavedQueues {
@@ -95,14 +92,10 @@ fn find<'a>(
         queues: exported.queues,
         topics: exported.topics,
         messages: exported.messages,
+        data_keys: data_keys.values().map(|key| json!(key)).collect(),
+        activity: notices.document(),
     });
     Ok(saved)
-}
-
-fn read(stored: &Stored, part: &Part) -> Result<Partition, Failure> {
-    let state = Incomplete::read(LogIndex(part.entry), stored.state(part)?);
-    let failed = |error| Failure::of_journal(&stored.path().display().to_string(), error);
-    Ok(state.map_err(failed)?.into_partition())
 }
 
 fn absent(stored: &Stored, cause: String) -> Failure {
@@ -118,10 +111,11 @@ fn absent(stored: &Stored, cause: String) -> Failure {
     }
 }
 
-fn left_out(directory: &Path, stored: &Stored, account: TenantId, home: u32) -> Failure {
+/// Refuses an account whose partition is not in the backup.
+pub(crate) fn left_out(stored: &Stored, account: TenantId, home: u32) -> Failure {
     let cause = format!("it leaves out partition {home}, in which account {account} lived");
     let mut failure = absent(stored, cause);
-    let backups = Directory::list(directory).unwrap_or_default().into_iter();
+    let backups = Directory::list(stored.location()).unwrap_or_default().into_iter();
     let earlier = backups.take_while(|(id, _)| *id != stored.manifest().id);
     let having = earlier.filter_map(|(id, manifest)| manifest.ok()?.part(home).map(|_| id));
     if let Some(id) = having.last() {

@@ -11,6 +11,7 @@ use journal_redis::{Connector, Restore, RestoredPartition};
 use queue_core::PayloadId;
 
 use crate::backup_states::{Contents, Parts, pack_bytes};
+use crate::restore_notices::Notices;
 use crate::stopped::Failure;
 
 /// Most partitions beside the first that are written during one pass over the packs. Each takes a connection and a segment of memory.
@@ -36,6 +37,7 @@ pub(crate) fn restored(
     stored: &Stored,
     url: &str,
     partitions: usize,
+    notices: &mut Notices,
     is_silent: bool,
 ) -> Result<Vec<StateInspection>, Failure> {
     let ((connector, reserve), parts) = (connector(url)?, Parts::read(stored, failed)?);
@@ -44,7 +46,7 @@ pub(crate) fn restored(
         others,
         states,
         contents,
-    } = plan(stored, parts, &connector, reserve, partitions)?;
+    } = plan(stored, parts, &connector, reserve, partitions, notices)?;
     let passes = others.len().div_ceil(OTHERS_AT_ONCE).max(1);
     let progress =
         Progress::bytes("restoring", pack_bytes(stored) * passes as u64, is_silent).quiet_in_logs();
@@ -76,9 +78,14 @@ pub(crate) fn restored(
 }
 
 /// Refuses what [`restored`] would refuse before it writes, and writes nothing.
-pub(crate) fn check(stored: &Stored, url: &str, partitions: usize) -> Result<(), Failure> {
+pub(crate) fn check(
+    stored: &Stored,
+    url: &str,
+    partitions: usize,
+    notices: &mut Notices,
+) -> Result<(), Failure> {
     let ((connector, reserve), parts) = (connector(url)?, Parts::read(stored, failed)?);
-    plan(stored, parts, &connector, reserve, partitions).map(drop)
+    plan(stored, parts, &connector, reserve, partitions, notices).map(drop)
 }
 
 /// Gives each account a partition, and checks that Redis can take them.
@@ -88,12 +95,16 @@ fn plan<'a>(
     connector: &Arc<Connector>,
     reserve_bytes: Option<u64>,
     partitions: usize,
+    notices: &mut Notices,
 ) -> Result<Plan<'a>, Failure> {
     let others = RestoredPartition::choose(connector, partitions - 1).map_err(failed)?;
     let layout = Vec::from_iter(others.iter().map(|other| (other.tag, other.log)));
     let tags = Vec::from_iter(std::iter::once(0).chain(others.iter().map(|other| other.tag)));
     let sites = server::sites_for_restore(connector, &tags, reserve_bytes).map_err(failed)?;
-    let (states, contents) = parts.arrange(stored, &layout, Some(sites)).map_err(failed)?;
+    let (mut states, contents) = parts.arrange(stored, &layout, Some(sites)).map_err(failed)?;
+    for state in &mut states {
+        notices.prepare(state.partition_mut())?;
+    }
     // The size of a state goes with the number of its messages.
     let state_bytes: u64 = stored.manifest().parts().map(|part| part.state.bytes).sum();
     let bytes_each = state_bytes / stored.manifest().contents().max(1);
@@ -158,7 +169,7 @@ fn connector(url: &str) -> Result<(Arc<Connector>, Option<u64>), Failure> {
 fn conflict() -> Failure {
     Failure {
         code: Failure::CONFLICT,
-        hint: "use another redis.prefix, or stop its instances and delete its keys".to_owned(),
+        hint: "use another redis.prefix: this log may be newer than the backup".to_owned(),
         ..failed("it already has a log, and restore overwrites nothing")
     }
 }

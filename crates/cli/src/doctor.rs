@@ -1,5 +1,6 @@
 //! `holdfast doctor`: what is wrong between this shell and its server, in the order in which one thing needs the other.
 
+mod measured;
 mod reported;
 mod version;
 
@@ -22,7 +23,7 @@ use serde_json::{Value, json};
 use crate::access::Access;
 use crate::failure::{Failure, Kind};
 use crate::operator::{Operator, items, text};
-use crate::output::{counted, print};
+use crate::output::print;
 use crate::probe::{self, Page};
 use crate::session::{Common, Session};
 use crate::shell::quote;
@@ -63,6 +64,7 @@ struct Arguments {
 #[serde(rename_all = "snake_case")]
 enum Level {
     Ok,
+    Note,
     Warning,
     Failure,
 }
@@ -175,12 +177,7 @@ fn server(access: &Access, common: &Common, feature_level: u32, findings: &mut V
             let level = serves.then(|| version::supported_level(common)).flatten();
             findings.push(version::compare(number, level, feature_level));
         }
-        findings.extend(unsealed(metrics.metric("holdfast_access_keys_unsealed")));
-        findings.extend(rejected(metrics.metric("holdfast_access_keys_rejected")));
-        findings.extend(blocked(
-            metrics.metric(r#"holdfast_webhook_requests_total{result="blocked"}"#),
-        ));
-        findings.extend(remembered(metrics.metric("holdfast_jobs_remembered_seconds")));
+        findings.extend(measured::measured(&metrics));
     }
     findings.extend(credentials(access, &called));
     // The calls for queues and topics would wait for a leader too.
@@ -279,7 +276,10 @@ fn ready(page: &Page, called: &Result<(), Failure>) -> Finding {
         "stalled" => "look for a disk that hangs or is overloaded: dmesg, iostat -x 1",
         "recovering" if !is_redis => "wait until it has read its log",
         _ if is_redis => "do not restart it; see `holdfast redis status` and `holdfast docs runbooks redis`",
-        _ => "wait, or check its log and `holdfast cluster status URL`",
+        _ => {
+            "wait, or check its log and `holdfast cluster status URL`; if a majority is lost for good, keep this \
+             node's directory and use `holdfast cluster recover`: holdfast docs disaster-recovery"
+        }
     };
     match called {
         Err(failure) if is_outage(failure) && is_partial => Finding {
@@ -380,59 +380,6 @@ fn redis_durability(ready: &Value) -> Finding {
         (false, false) => Finding::warning("durability", stored, warnings),
         (false, true) => Finding::ok("durability", stored),
     }
-}
-
-/// Secrets of access keys that whoever reads the data directory can read.
-fn unsealed(keys: Option<f64>) -> Option<Finding> {
-    let keys = keys.filter(|keys| *keys > 0.0)?;
-    Some(Finding::warning(
-        "secrets",
-        format!(
-            "{} stored unencrypted, in files that only the server's user can read",
-            counted(keys, "access key")
-        ),
-        "start the server with HOLDFAST_SEAL_KEY, the same on all nodes; then rotate and revoke the keys that \
-         `holdfast key list --tenant NAME --json` shows as not encrypted",
-    ))
-}
-
-/// Access keys that the server cannot read, so that their clients are locked out.
-fn rejected(keys: Option<f64>) -> Option<Finding> {
-    let keys = keys.filter(|keys| *keys > 0.0)?;
-    let failure = Failure::new(
-        Kind::Failed,
-        format!("the server rejects {}", counted(keys, "access key")),
-        "it cannot read them, and its log says why",
-        "start the server with the HOLDFAST_SEAL_KEY that the keys were created with",
-    );
-    Some(Finding::failure("keys", &failure))
-}
-
-/// Webhook requests to addresses that are not allowed.
-fn blocked(requests: Option<f64>) -> Option<Finding> {
-    let requests = requests.filter(|requests| *requests > 0.0)?;
-    Some(Finding::warning(
-        "webhooks",
-        format!(
-            "{} blocked since this node started: the address is not public",
-            counted(requests, "webhook request")
-        ),
-        "find the webhook in the log; delete it, or add its network to topics.webhook_allow",
-    ))
-}
-
-/// Jobs that are forgotten within a day of their end.
-fn remembered(seconds: Option<f64>) -> Option<Finding> {
-    let hours = seconds
-        .map(|seconds| seconds / 3_600.0)
-        .filter(|hours| *hours < 24.0)?;
-    Some(Finding::warning(
-        "jobs",
-        format!(
-            "ended jobs are forgotten after {hours:.1} hours: a job that is submitted again later runs again"
-        ),
-        "raise jobs.memory_bytes",
-    ))
 }
 
 /// Whether the server takes the key; none if it takes no call at all.
@@ -690,6 +637,7 @@ fn written(findings: &[Finding], as_json: bool) -> String {
     let line = |finding: &Finding| {
         let sign = match finding.level {
             Level::Ok => "ok     ",
+            Level::Note => "note   ",
             Level::Warning => "warning",
             Level::Failure => "FAILED ",
         };

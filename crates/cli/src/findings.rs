@@ -175,15 +175,29 @@ fn of_node(finding: &Value) -> Option<String> {
         "node_down" if level == "held" => "is drained, and serves no requests".to_owned(),
         "node_down" => "serves no requests".to_owned(),
         "node_behind" => "is catching up".to_owned(),
+        "no_vote" if finding["subject"]["node"].is_null() => {
+            "only one node has a vote: the other seeds have not joined".to_owned()
+        }
+        "no_vote" => {
+            "has no vote, so it does not protect the cluster from the loss of another node".to_owned()
+        }
+        "backup_overdue" => match number("backup_age_seconds") {
+            Some(seconds) => format!("a backup is overdue: the last one was {} ago", duration(seconds)),
+            None => "a backup is overdue: none has been reported".to_owned(),
+        },
         "partition_unavailable" => "is unavailable, and requests of its accounts are refused".to_owned(),
         "redis_down" => "cannot use Redis; do not restart it".to_owned(),
-        "certificate" => match left {
-            Some(0) => "the certificate has expired".to_owned(),
-            Some(seconds) => format!("the certificate expires in {}", duration(seconds)),
-            None => {
-                "the certificate files are unusable, and the previous certificate is still served".to_owned()
-            }
-        },
+        "seal_key" => "lacks a seal key that is in use: see `holdfast seal status`".to_owned(),
+        "certificate" => {
+            let setting = finding["option"].as_str().map(|option| format!(" ({option})"));
+            let trouble = match left {
+                Some(0) => "the certificate has expired".to_owned(),
+                Some(seconds) => format!("the certificate expires in {}", duration(seconds)),
+                None => "the certificate files are unusable, and the previous certificate is still served"
+                    .to_owned(),
+            };
+            trouble + &setting.unwrap_or_default()
+        }
         _ => return None,
     })
 }

@@ -13,7 +13,7 @@ use crate::table::Table;
 
 const AFTER_HELP: &str = "\
 Roles: a viewer sees its accounts; an operator also sends, pauses, moves, replays, purges, deletes and changes queues; an admin
-also manages accounts, keys, operators, the cluster and definitions.
+also manages accounts, keys, operators, the cluster and definitions. The role backup can only run `holdfast backup create`.
 
 Exit codes: 0 done, 2 invalid argument, 4 no such operator or account, 5 not possible in the current state or not confirmed,
 6 token not accepted, 7 the server is unavailable or throttling.";
@@ -25,7 +25,7 @@ enum Verb {
         /// Name of the operator, for the audit log.
         name: String,
         /// What the operator may do.
-        #[arg(long, value_parser = ["viewer", "operator", "admin"])]
+        #[arg(long, value_parser = ["viewer", "operator", "admin", "backup"])]
         role: String,
         /// Account that the operator sees, by number or name; can be repeated. An admin sees all, and takes none.
         #[arg(long = "tenant", value_delimiter = ',', value_name = "ACCOUNT")]
@@ -86,7 +86,11 @@ fn carry_out(api: &Operator, verb: Verb, as_json: bool) -> Result<String, Failur
             let made = api.post("/operators", body)?;
             let shown = format!(
                 "operator  {name}\nrole      {role}{}\naccounts  {}\ntoken     {}    (shown this once)\n",
-                if reads_bodies { ", reads bodies" } else { "" },
+                if made["reads_bodies"] == true {
+                    ", reads bodies"
+                } else {
+                    ""
+                },
                 accounts(&made),
                 text(&made, "token"),
             );

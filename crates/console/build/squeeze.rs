@@ -1,7 +1,9 @@
-//! Drops the blanks between the tokens of a script or a style sheet that has no comments. Line ends stay.
+//! Drops the blanks between the tokens of a script or a style sheet that has no comments, and some punctuation that a script
+//! does not need. Line ends stay.
 //!
 //! It knows strings, templates and regular expressions, and no grammar. So a regular expression must follow an operator, an opening
-//! bracket or `return`, or begin a line, and a division must not begin one.
+//! bracket or `return`, or begin a line, and a division must not begin one. The head of a `for` must be on one line, and no statement may be
+//! empty.
 
 use std::iter::Peekable;
 use std::str::Chars;
@@ -31,7 +33,6 @@ pub(crate) fn squeeze_script(source: &str) -> String {
 
 /// Copies code up to the brace that closes it, or to its end.
 fn copy_code(source: &mut Source<'_>, out: &mut String) {
-    let is_word = |it: char| it.is_alphanumeric() || matches!(it, '_' | '$');
     let can_join = |it: char| matches!(it, '+' | '-' | '/' | '*');
     while let Some(next) = source.next() {
         let (before, after) = (out.chars().next_back(), source.peek().copied());
@@ -40,6 +41,11 @@ fn copy_code(source: &mut Source<'_>, out: &mut String) {
             ' ' if !are_both(&is_word) && !are_both(&can_join) => {}
             '"' | '\'' | '`' => copy_literal(next, source, out),
             '/' if expects_value(out) => copy_literal(next, source, out),
+            '=' if after == Some('>') => {
+                unwrap_parameter(out);
+                out.push(next);
+            }
+            ';' if after == Some('\n') && cannot_continue(source.clone()) => {}
             '{' => {
                 out.push(next);
                 copy_code(source, out);
@@ -48,6 +54,27 @@ fn copy_code(source: &mut Source<'_>, out: &mut String) {
             _ => out.push(next),
         }
     }
+}
+
+fn is_word(it: char) -> bool {
+    it.is_alphanumeric() || matches!(it, '_' | '$')
+}
+
+/// Turns `(name)` at the end of the code into `name`, unless that would join it to a word such as `async`.
+fn unwrap_parameter(code: &mut String) {
+    if let Some((before, name)) = code.strip_suffix(')').and_then(|code| code.rsplit_once('('))
+        && !name.is_empty()
+        && name.chars().all(is_word)
+        && !before.ends_with(is_word)
+    {
+        *code = format!("{before}{name}");
+    }
+}
+
+/// Whether the next token cannot continue a statement, so that a line end serves as the semicolon before it.
+fn cannot_continue(mut rest: Source<'_>) -> bool {
+    rest.find(|it| !it.is_whitespace())
+        .is_none_or(|it| is_word(it) || it == '}')
 }
 
 fn expects_value(code: &str) -> bool {

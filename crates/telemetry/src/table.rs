@@ -159,6 +159,12 @@ metrics! {
         "Which build this is.";
     durability: Info as Gauge, "holdfast_durability_info", "1", ["fsync", "promise"],
         "Whether requests are answered after the disk has stored them (always) or before (off). With Redis (redis), `promise` says what can be lost on the weakest shard.";
+    encryption: Info as Gauge, "holdfast_encryption_info", "1", ["mode"],
+        "The setting `store.encryption`. Absent if it is off on a development server.";
+    backup_last_success: Reading as Gauge, "holdfast_backup_last_success_seconds", "seconds", [],
+        "When `holdfast backup create` last reported a complete backup, in Unix time; 0 if it never has. Absent below feature level 17.";
+    backup_overdue: Reading as Gauge, "holdfast_backup_overdue", "", [],
+        "1 if `backup.expect_every` has passed since the last backup or, without one, since this node started, else 0. Absent without that setting.";
     connections_open: Gauge as Gauge, "holdfast_connections_open", "connections", [],
         "Open client connections.";
     tls_stale: Reading as Gauge, "holdfast_tls_certificate_stale", "", [],
@@ -167,6 +173,12 @@ metrics! {
         "When the certificate that is served became valid, in Unix time. Absent without TLS.";
     tls_not_after: Reading as Gauge, "holdfast_tls_certificate_not_after_seconds", "seconds", [],
         "When the certificate that is served expires, in Unix time. Absent without TLS.";
+    certificate_stale: Info as Gauge, "holdfast_certificate_stale", "", ["setting"],
+        "1 while the certificate files of a setting are unusable and the previous ones are still in use, else 0.";
+    certificate_not_before: Info as Gauge, "holdfast_certificate_not_before_seconds", "seconds", ["setting"],
+        "When the certificate of a setting became valid, in Unix time.";
+    certificate_not_after: Info as Gauge, "holdfast_certificate_not_after_seconds", "seconds", ["setting"],
+        "When the certificate of a setting expires, in Unix time: the first expiry in a chain, and the last in a file of authorities.";
     access_keys_unsealed: Gauge as Gauge, "holdfast_access_keys_unsealed", "keys", [],
         "Access keys whose secrets are stored unencrypted, because `auth.seal_key` was not set when they were created.";
     access_keys_rejected: Gauge as Gauge, "holdfast_access_keys_rejected", "keys", [],
@@ -258,6 +270,8 @@ metrics! {
         "The last log entry that this node has applied. The difference to the leader's is its lag.";
     cluster_peers_reachable: Reading as Gauge, "holdfast_cluster_peers_reachable", "nodes", [],
         "Other nodes, voting or not, that this node has heard from within two seconds.";
+    cluster_nodes_without_vote: Reading as Gauge, "holdfast_cluster_nodes_without_vote", "nodes", [],
+        "Members of the cluster that have no vote, as this node knows them. At least 1 while this node is the only voter among several seeds.";
     cluster_insecure: Reading as Gauge, "holdfast_cluster_insecure", "", [],
         "1 if links between nodes are neither encrypted nor authenticated, else 0.";
     cluster_feature_level: Reading as Gauge, "holdfast_cluster_feature_level", "levels", [],

@@ -6,7 +6,7 @@ use std::time::Duration;
 use broker::BrokerError;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
-use topics::{CONFIRMATION_ROUND, Layout, SigningKey};
+use topics::{CONFIRMATION_ROUND, Layout, SILENT_ROUND, SigningKey};
 use types::MessageId;
 
 use crate::hook::{Hook, Settings, sns_headers};
@@ -27,7 +27,8 @@ pub(crate) async fn wait_for_confirmation(hook: &Hook, changed: &Notify) {
     let pending = || hook.settings().filter(|now| now.subscription.is_pending);
     let round = || pending().map(|now| now.subscription.attributes.get(CONFIRMATION_ROUND).cloned());
     while let asked @ Some(_) = round() {
-        let (id, mut attempts, mut due) = (hook.options().broker.new_message_id(), 0, Some(Instant::now()));
+        let (id, mut attempts) = (hook.options().broker.new_message_id(), 0);
+        let mut due = (asked != Some(Some(SILENT_ROUND.into()))).then(Instant::now);
         while round() == asked {
             match due {
                 None => changed.notified().await,
@@ -66,14 +67,13 @@ pub(crate) async fn attempt(
 }
 
 async fn signing_key(hook: &Hook) -> Result<Arc<SigningKey>, BrokerError> {
-    if let Some(key) = hook.context.signing_key.get() {
-        return Ok(key.clone());
+    if let Some(key) = hook.options().publisher.signer().known() {
+        return Ok(key);
     }
     // In a task of its own: the tasks of an account may be paused, and must not hold the signer's lock then.
     let (publisher, topic) = (hook.options().publisher.clone(), hook.topic.clone());
     let key = tokio::spawn(async move { publisher.signer().key(&topic).await });
-    let key = key.await.map_err(|_| BrokerError::Stopping)??;
-    Ok(hook.context.signing_key.get_or_init(|| key).clone())
+    key.await.map_err(|_| BrokerError::Stopping)?
 }
 
 fn request(hook: &Hook, settings: &Settings, notice: Notice, id: MessageId, key: &SigningKey) -> Post {

@@ -70,6 +70,23 @@ service:
   type: ClusterIP
   annotations: {}
 
+# With `schedule`, a CronJob takes backups. Set config.backup.expect_every too, for an alert when they stop.
+backup:
+  # In cron's form, such as "7 * * * *".
+  schedule: ""
+  # s3://BUCKET/PREFIX
+  to: ""
+  # A Secret of yours whose keys become the job's variables: HOLDFAST_ADMIN_TOKEN (of an operator with the role backup),
+  # HOLDFAST_BACKUP_KEY, and AWS_* for the bucket.
+  existingSecret: ""
+  # Older backups are deleted after each success. "" keeps all.
+  keep: 7d
+  # More arguments of `holdfast backup create`, such as --instance-role.
+  extraArgs: []
+  serviceAccountName: ""
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+
 # Both need the Prometheus Operator. `labels` are those by which your Prometheus selects such objects.
 serviceMonitor:
   enabled: false

@@ -16,9 +16,17 @@ use crate::tools::{capture, root};
 const DOC: &str = "usr/share/doc/holdfast";
 const SETTINGS: &str = "etc/holdfast/holdfast.toml";
 /// Files of the repository, and their places in the package.
-const FILES: [(&str, &str); 5] = [
+const FILES: [(&str, &str); 7] = [
     ("deploy/holdfast.toml", SETTINGS),
     ("deploy/holdfast.service", "lib/systemd/system/holdfast.service"),
+    (
+        "deploy/holdfast-backup.service",
+        "lib/systemd/system/holdfast-backup.service",
+    ),
+    (
+        "deploy/holdfast-backup.timer",
+        "lib/systemd/system/holdfast-backup.timer",
+    ),
     ("deploy/debian/copyright", "usr/share/doc/holdfast/copyright"),
     (
         "deploy/debian/lintian-overrides",

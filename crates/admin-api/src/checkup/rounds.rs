@@ -10,8 +10,8 @@ use turns::aside;
 
 use crate::api::AdminApi;
 use crate::findings::{
-    NodeStatus, QueueFindings, Survey, of_instances, of_nodes, of_orphans, of_partition, of_shards,
-    of_traffic,
+    NodeStatus, QueueFindings, Survey, of_instances, of_nodes, of_orphans, of_overdue_backup, of_partition,
+    of_shards, of_single_voter, of_traffic,
 };
 
 /// How often a node renews the vitals that others ask it for.
@@ -81,6 +81,12 @@ impl AdminApi {
             findings.extend(of_shards(instance.shards().all(), &nodes, now));
             findings.extend(of_instances(&nodes, &tenants, now));
             findings.extend(of_orphans(&instance.orphan_logs(), now));
+        }
+        if nodes.len() == 1 && self.cluster.as_ref().is_some_and(cluster::Cluster::lacks_voters) {
+            findings.push(of_single_voter(now));
+        }
+        if self.is_backup_overdue() {
+            findings.push(of_overdue_backup(self.backup_age_seconds(), now));
         }
         self.note_availability();
         findings.extend(

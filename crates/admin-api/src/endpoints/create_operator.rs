@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use broker::BrokerError;
-use queue_core::{CONSOLE_LEVEL, OPERATORS_MAX, OperatorChange, QueueError};
+use queue_core::{CONSOLE_LEVEL, KEYS_LEVEL, OPERATORS_MAX, OperatorChange, QueueError};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use types::TenantId;
@@ -28,7 +28,7 @@ pub(crate) struct OperatorRequest {
     /// Letters, digits and `.`, `_`, `-`, `@`, at most 64; the first is a letter or digit
     name: String,
     role: Role,
-    /// Account numbers or names: 1 to 100, but none for an admin
+    /// Account numbers or names: 1 to 100, but none for the roles admin and backup
     #[serde(default)]
     tenants: Vec<String>,
     /// Whether the operator may read bodies, attributes, and the inputs and results of jobs
@@ -62,10 +62,11 @@ impl Endpoint for CreateOperator {
             reads_bodies,
         } = call.body;
         check_name(&name)?;
+        let reads_bodies = reads_bodies || role == Role::Backup;
         let accounts = accounts(api, role, &tenants)?;
         // A dry run ends before the write that would find this out.
         if api.directory.said().operators.contains_key(&*name) {
-            return Err(refusal(&name, &QueueError::KeyExists.into()));
+            return Err(refusal(&name, role, &QueueError::KeyExists.into()));
         }
         let token = format!("{TOKEN_PREFIX}{}", random_text(SECRET_CHARACTERS));
         let stored = queue_core::Operator {
@@ -83,7 +84,7 @@ impl Endpoint for CreateOperator {
             token_hash: stored.token_hash,
         };
         let added = api.broker.operate(change.clone()).await;
-        added.map_err(|error| refusal(&name, &error))?;
+        added.map_err(|error| refusal(&name, role, &error))?;
         api.directory.heard(&change).await;
         let mut detail = vec![role.to_string()];
         detail.extend(reads_bodies.then(|| "reads-bodies".to_owned()));
@@ -122,9 +123,14 @@ fn check_name(name: &str) -> Result<(), AdminAnswer> {
 
 fn accounts(api: &AdminApi, role: Role, tenants: &[String]) -> Result<BTreeSet<TenantId>, AdminAnswer> {
     match (role, tenants.len()) {
-        (Role::Admin, 0) | (Role::Viewer | Role::Operator, 1..=ACCOUNTS_MAX) => {
+        (Role::Admin | Role::Backup, 0) | (Role::Viewer | Role::Operator, 1..=ACCOUNTS_MAX) => {
             tenants.iter().map(|named| api.own_account(named)).collect()
         }
+        (Role::Backup, _) => Err(invalid(
+            "the role backup cannot be limited to accounts",
+            "a backup contains all accounts",
+            "name no account",
+        )),
         (Role::Admin, _) => Err(invalid(
             "an admin cannot be limited to accounts",
             "the role admin manages all accounts",
@@ -138,7 +144,7 @@ fn accounts(api: &AdminApi, role: Role, tenants: &[String]) -> Result<BTreeSet<T
     }
 }
 
-fn refusal(name: &str, error: &BrokerError) -> AdminAnswer {
+fn refusal(name: &str, role: Role, error: &BrokerError) -> AdminAnswer {
     let (cause, hint) = if *error == QueueError::KeyExists.into() {
         (
             "an operator with this name exists".to_owned(),
@@ -150,9 +156,13 @@ fn refusal(name: &str, error: &BrokerError) -> AdminAnswer {
             "remove unused operators",
         )
     } else if *error == QueueError::LevelTooLow.into() {
+        let (which, level) = match role == Role::Backup {
+            true => ("operators with the role backup", KEYS_LEVEL),
+            false => ("operators", CONSOLE_LEVEL),
+        };
         (
             format!(
-                "operators need feature level {CONSOLE_LEVEL}, and not every node of the cluster has this version yet"
+                "{which} need feature level {level}, and not every node of the cluster has this version yet"
             ),
             "upgrade all nodes; the feature level of the cluster rises a moment later",
         )

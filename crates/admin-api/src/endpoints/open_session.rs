@@ -29,6 +29,7 @@ impl Endpoint for OpenSession {
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<Self::Reply, AdminAnswer> {
         api.check_site(&call.browser)?;
         let (caller, cookie) = api.gate.open_session(&call.body.token, &call.browser).await?;
+        caller.require(crate::role::Role::Viewer)?;
         let header = cookie.map(|cookie| call.browser.set_cookie(Some(&cookie)));
         Ok(WithCookie(api.session(&caller), header))
     }

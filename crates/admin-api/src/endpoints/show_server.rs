@@ -34,7 +34,7 @@ pub(crate) struct ServerInfo {
     durability: Durability,
     /// On how many disks, or servers of Redis, a write is when it is answered
     copies: usize,
-    /// The last backup that a node has sent completely since its start
+    /// The last backup that was reported; without any report, the last that a node has sent completely since its start
     last_backup: Option<String>,
     last_backup_age_seconds: Option<u64>,
     /// The address for SDKs
@@ -145,9 +145,10 @@ impl Endpoint for ShowServer {
             (None, None) => (ServerMode::Single, on_disk, 1),
         };
         let nodes = || survey.nodes.iter();
-        let backup_age = nodes()
+        let sent_age = nodes()
             .filter_map(|node| node.vitals.last_backup_age_seconds)
             .min();
+        let backup_age = api.backup_age_seconds().or(sent_age);
         let now = api.broker.wall_now().as_seconds();
         let name = api.cluster.as_ref().map(|cluster| cluster.name().to_owned());
         Ok(ServerInfo {

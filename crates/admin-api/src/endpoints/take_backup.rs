@@ -25,8 +25,9 @@ use tokio::time::timeout;
 use tracing::{info, warn};
 use types::PartitionId;
 
+use crate::caller::{Caller, Role};
 use crate::endpoint::{
-    AdminAnswer, AdminApi, AdminError, Call, Endpoint, Method, Nothing, Reply, Runs, Said, StatusCode,
+    Access, AdminAnswer, AdminApi, AdminError, Call, Endpoint, Method, Nothing, Reply, Runs, Said, StatusCode,
 };
 use crate::findings::Watch;
 use crate::refusals::{invalid, refused};
@@ -62,12 +63,16 @@ pub(crate) struct BackupQuery {
 }
 
 /// A backup that is written while it is read.
-pub(crate) struct BackupStream(Body);
+pub(crate) struct BackupStream {
+    body: Body,
+    history: String,
+}
 
 impl Endpoint for TakeBackup {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/backup";
     const SUMMARY: &'static str = "Sends a backup: the current state with its message bodies";
+    const ACCESS: Access = Access::Backup;
     const SHOWS_STATE: bool = false;
     const RUNS: Runs = Runs::AtPartition;
     type Path = Nothing;
@@ -77,14 +82,7 @@ impl Endpoint for TakeBackup {
 
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<BackupStream, AdminAnswer> {
         call.caller.require_bodies()?;
-        if call.caller.is_person {
-            let said = Said {
-                action: "backup.take",
-                target: "",
-                detail: "",
-            };
-            api.note_once_a_minute(said).await?;
-        }
+        note_caller(api, &call.caller).await?;
         let wanted = Wanted::parse(call.query.after, &call.query.adopted).ok_or_else(|| {
             let cause = format!("adopted is {:?}", call.query.adopted);
             invalid(
@@ -116,6 +114,7 @@ impl Endpoint for TakeBackup {
             let placement = api.broker.placement();
             placement.partitions.get(&id).map_or(0, |entry| entry.id_space)
         });
+        let history = history(api)?;
         let (to, mut from) = mpsc::channel(PIECES);
         let outlet = Outlet {
             to,
@@ -133,9 +132,10 @@ impl Endpoint for TakeBackup {
             let accounts = space.map(|space| accounts(&frozen, space)).unwrap_or_default();
             run(&frozen, &accounts, &wanted, outlet, turn, &watch);
         });
-        Ok(BackupStream(Body::from_stream(poll_fn(move |context| {
+        let body = Body::from_stream(poll_fn(move |context| {
             from.poll_recv(context).map(|piece| piece.map(Ok::<_, io::Error>))
-        }))))
+        }));
+        Ok(BackupStream { body, history })
     }
 }
 
@@ -147,8 +147,36 @@ impl Reply for BackupStream {
     }
 
     fn respond(self, _: StatusCode) -> Response {
-        ([(header::CONTENT_TYPE, Self::CONTENT_TYPE)], self.0).into_response()
+        let history = [(backup::HISTORY_HEADER, self.history)];
+        ([(header::CONTENT_TYPE, Self::CONTENT_TYPE)], history, self.body).into_response()
     }
+}
+
+/// Records who reads all bodies. Scheduled backups get a log line only: their notes would push all others out of the audit log.
+async fn note_caller(api: &AdminApi, caller: &Caller) -> Result<(), AdminAnswer> {
+    if caller.role == Role::Backup {
+        info!(actor = caller.actor, "a backup was requested");
+    } else if caller.is_person {
+        let said = Said {
+            action: "backup.take",
+            target: "",
+            detail: "",
+        };
+        api.note_once_a_minute(said).await?;
+    }
+    Ok(())
+}
+
+/// Returns the id of this server's history. It comes from the key of receipt handles, which is drawn when a server starts empty.
+fn history(api: &AdminApi) -> Result<String, AdminAnswer> {
+    let key = api
+        .broker
+        .derived_key(b"backup history")
+        .map_err(|error| refused(&error))?;
+    Ok(format!(
+        "{:016x}",
+        u64::from_be_bytes(*key.first_chunk().expect("a key has 32 bytes"))
+    ))
 }
 
 /// Refuses a backup that would lack accounts without saying so.

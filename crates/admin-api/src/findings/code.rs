@@ -43,8 +43,11 @@ codes! {
     DiskLow: Some("HoldfastDiskFullSoon"), "disk-full", "The disk is full within 12 hours, or an account is refused for lack of space";
     SlowDisk: Some("HoldfastSyncSlow"), "slow-disk", "Syncs take more than 100 ms, or a write hangs";
     MemoryLow: None, "memory-low", "The process takes three quarters of its memory";
+    SealKey: Some("HoldfastKeysRejected"), "keys-rejected", "The node lacks a seal key that is in use";
     NodeDown: Some("HoldfastNodeGone"), "a-node-is-gone-or-behind", "The node is unreachable, cut off, halted or drained";
     NodeBehind: Some("HoldfastNodeBehind"), "a-node-is-gone-or-behind", "The node is starting or catching up";
+    NoVote: Some("HoldfastNodeWithoutVote"), "a-node-has-no-vote", "The node is a member without a vote, so it does not protect the cluster";
+    BackupOverdue: Some("HoldfastBackupOverdue"), "backup-overdue", "No backup was reported within backup.expect_every";
     Certificate: Some("HoldfastCertificateStale"), "certificate", "The certificate expires soon, or its files are unusable";
     AccountLimit: Some("HoldfastThrottled"), "hot-tenant", "The account uses 95 % of a limit";
     Throttled: Some("HoldfastThrottled"), "hot-tenant", "Requests are refused at a limit of the account, or by a shared resource of the node";
@@ -69,6 +72,7 @@ mod tests {
 
     /// Alerts whose trouble shows as the finding of another alert.
     const COVERED: &[(&str, FindingCode)] = &[
+        ("HoldfastCertificateExpiring", FindingCode::Certificate),
         ("HoldfastDiskRefusesAccount", FindingCode::DiskLow),
         ("HoldfastMajorityLost", FindingCode::NoLeader),
         ("HoldfastRedisLogLost", FindingCode::RedisDown),
@@ -83,7 +87,6 @@ mod tests {
         "HoldfastElections",
         "HoldfastErrors",
         "HoldfastJobsDropped",
-        "HoldfastKeysRejected",
         "HoldfastLinksInsecure",
         "HoldfastMessagesExpired",
         "HoldfastQueuesUnwatched",

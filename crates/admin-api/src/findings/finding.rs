@@ -103,7 +103,7 @@ pub(crate) struct Numbers {
     /// A shared resource, as in docs/reference/resources.md
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) resource: Option<String>,
-    /// The option that raises its capacity
+    /// The option that raises its capacity, or that names the certificate
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) option: Option<String>,
     /// The option that raises the limit of one account or address
@@ -121,6 +121,9 @@ pub(crate) struct Numbers {
     /// The numbers in the hash tags of logs
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) tags: Option<Vec<u32>>,
+    /// Since the last backup was reported; absent if none was
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) backup_age_seconds: Option<u64>,
 }
 
 /// A limit on what an account holds

@@ -16,7 +16,7 @@ pub(crate) use code::FindingCode;
 pub(crate) use finding::{Finding, FirstSeen, SentFinding, WebhookCause, lines};
 pub(crate) use meters::Reading;
 pub(crate) use nodes::{Node, NodeRole};
-pub(crate) use of_nodes::{of_nodes, of_partition, of_traffic};
+pub(crate) use of_nodes::{of_nodes, of_overdue_backup, of_partition, of_single_voter, of_traffic};
 pub(crate) use of_queues::QueueFindings;
 pub(crate) use of_redis::{of_instances, of_orphans, of_shards};
 pub(crate) use vitals::{FailingTopic, Vitals, account};

@@ -9,17 +9,15 @@ use types::{PartitionId, WallTime};
 use super::code::FindingCode;
 use super::finding::FindingLevel::{Critical, Held, Warning};
 use super::finding::{Finding, FindingLevel, FindingSubject, Numbers};
-use super::nodes::Node;
+use super::nodes::{Node, NodeRole};
 use super::vitals::{NodeStatus, Vitals, account};
+use crate::certificate_status::due_seconds;
 
 /// A disk that lasts less is low: it may not get through a night.
 const DISK_SECONDS_MIN: u64 = 12 * 3_600;
 /// Syncs that take longer on average are slow, if there were enough of them to tell.
 const SYNC_MILLIS_MAX: f64 = 100.0;
 const SYNCS_MIN: u64 = 10;
-/// A certificate is due within its last 14 days, or the last sixth of its life if that is shorter: tools renew at the last third.
-const CERTIFICATE_SECONDS_MIN: u64 = 14 * 86_400;
-const CERTIFICATE_PARTS: u64 = 6;
 
 pub(super) type Found = Option<((FindingCode, FindingLevel), Numbers)>;
 
@@ -42,6 +40,7 @@ pub(crate) fn of_nodes(nodes: &[Node], is_redis: bool, now: WallTime) -> Vec<Fin
             syncs(vitals),
             memory(vitals),
             certificate(vitals),
+            seal_key(vitals, nodes),
         ];
         findings.extend(
             found
@@ -64,6 +63,30 @@ pub(crate) fn of_partition(partition: PartitionId, now: WallTime) -> Finding {
         subject,
         now,
         Numbers::default(),
+    )
+}
+
+/// Returns the finding for a cluster whose other seeds have not joined its one node.
+pub(crate) fn of_single_voter(now: WallTime) -> Finding {
+    Finding::new(
+        (FindingCode::NoVote, Warning),
+        FindingSubject::default(),
+        now,
+        Numbers::default(),
+    )
+}
+
+/// Returns the finding for a backup that is overdue.
+pub(crate) fn of_overdue_backup(backup_age_seconds: Option<u64>, now: WallTime) -> Finding {
+    let numbers = Numbers {
+        backup_age_seconds,
+        ..Numbers::default()
+    };
+    Finding::new(
+        (FindingCode::BackupOverdue, Warning),
+        FindingSubject::default(),
+        now,
+        numbers,
     )
 }
 
@@ -123,6 +146,7 @@ fn status(node: &Node, nodes: &[Node]) -> Found {
             .any(|node| node.is_self && node.vitals.status == status)
     };
     let kind = match node.vitals.status {
+        NodeStatus::Serving if node.role == Some(NodeRole::Learner) => (FindingCode::NoVote, Warning),
         NodeStatus::Serving => return None,
         NodeStatus::NoLeader if node.is_self => (FindingCode::NoLeader, Critical),
         // One cause is reported once.
@@ -179,7 +203,7 @@ fn memory(vitals: &Vitals) -> Found {
 }
 
 fn certificate(vitals: &Vitals) -> Found {
-    let due = CERTIFICATE_SECONDS_MIN.min(vitals.certificate_lifetime_seconds / CERTIFICATE_PARTS);
+    let due = due_seconds(vitals.certificate_lifetime_seconds);
     let seconds_left = vitals.certificate_seconds_left.filter(|left| *left <= due);
     let level = if seconds_left == Some(0) {
         Critical
@@ -188,10 +212,22 @@ fn certificate(vitals: &Vitals) -> Found {
     };
     let numbers = Numbers {
         seconds_left,
+        option: vitals.certificate_option.clone(),
         ..Numbers::default()
     };
     (seconds_left.is_some() || vitals.is_certificate_stale)
         .then_some(((FindingCode::Certificate, level), numbers))
+}
+
+fn seal_key(vitals: &Vitals, nodes: &[Node]) -> Found {
+    let own = vitals.seal.as_ref()?;
+    let mut all = nodes.iter().filter_map(|node| node.vitals.seal.as_ref());
+    let level = match own.is_locked_out || own.rejected > 0 {
+        true => Critical,
+        false if all.any(|other| !other.is_locked_out && !own.can_open_for(other)) => Warning,
+        false => return None,
+    };
+    Some(((FindingCode::SealKey, level), Numbers::default()))
 }
 
 fn resource(name: &str, refusals: u64) -> Found {
@@ -285,6 +321,20 @@ mod tests {
                 "{vitals}"
             );
         }
+    }
+
+    #[test]
+    fn o3_a_learner_that_has_caught_up_is_reported() {
+        let node = |role| Node {
+            role: Some(role),
+            ..Node::default()
+        };
+        let nodes = [NodeRole::Leader, NodeRole::Follower, NodeRole::Learner].map(node);
+        let findings = of_nodes(&nodes, false, WallTime::default());
+        assert_eq!(
+            Vec::from_iter(findings.iter().map(|one| one.code)),
+            [FindingCode::NoVote]
+        );
     }
 
     #[test]

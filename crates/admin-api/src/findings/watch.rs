@@ -14,6 +14,8 @@ use super::vitals::{Host, NodeStatus};
 #[derive(Debug)]
 pub struct Watch {
     pub(crate) host: Box<dyn Host>,
+    /// The setting `backup.expect_every`.
+    pub(crate) backup_interval: Option<Duration>,
     started: Instant,
     meters: Mutex<Meters>,
     last_backup: Mutex<Option<Instant>>,
@@ -34,11 +36,21 @@ impl Watch {
     pub fn new(host: impl Host + 'static) -> Self {
         Self {
             host: Box::new(host),
+            backup_interval: None,
             started: Instant::now(),
             meters: Mutex::default(),
             last_backup: Mutex::default(),
             second_copies: Mutex::default(),
             survey: tokio::sync::Mutex::default(),
+        }
+    }
+
+    /// Sets the time after which a missing backup is a finding.
+    #[must_use]
+    pub fn expecting_backups(self, backup_interval: Option<Duration>) -> Self {
+        Self {
+            backup_interval,
+            ..self
         }
     }
 

@@ -80,6 +80,11 @@ impl Incomplete {
         self.recovered.partition
     }
 
+    /// Returns the state, to change its settings. Its messages must stay as they are.
+    pub fn partition_mut(&mut self) -> &mut Partition {
+        &mut self.recovered.partition
+    }
+
     fn of(recovered: Recovered) -> Self {
         let message = |slot| {
             let payload = recovered.partition.payload(slot)?;

@@ -12,7 +12,7 @@ use client::Method;
 use serde_json::{Value, json};
 use types::TenantId;
 
-use super::take::failure;
+use super::failure::failure;
 use crate::access::Target;
 use crate::dry_run;
 use crate::failure::{Failure, Kind, finish};
@@ -60,6 +60,10 @@ pub struct SavedQueues<'a> {
     pub topics: u64,
     /// How many messages.
     pub messages: u64,
+    /// The sealed keys of its encrypted bodies.
+    pub data_keys: Vec<Value>,
+    /// What the JSON output says of its webhooks and schedules.
+    pub activity: Value,
 }
 
 #[derive(Debug, Args)]
@@ -104,7 +108,12 @@ fn restore(options: Options, saved: &SavedAccount<'_>, is_silent: bool) -> Resul
         json!({ "backup": backup, "record": record })
     });
     let begin = saved.queues.as_ref().map(|queues| {
-        json!({ "backup": backup, "contents": queues.contents.len(), "bytes": queues.bytes(), "after": queues.after })
+        let mut begin = json!({ "backup": backup, "contents": queues.contents.len(), "bytes": queues.bytes(), "after": queues.after });
+        // Servers of earlier versions refuse the field.
+        if !queues.data_keys.is_empty() {
+            begin["data_keys"] = json!(queues.data_keys);
+        }
+        begin
     });
     let interrupt = Interrupt::listen();
     let upload = Upload {
@@ -247,6 +256,7 @@ impl Upload<'_> {
             "queues": queues.queues,
             "topics": queues.topics,
             "messages": queues.messages,
+            "activity": queues.activity,
             "record": record,
         }))
     }

@@ -24,6 +24,8 @@ pub(super) fn reported(common: &Common, said: &[Finding]) -> Vec<Finding> {
             "quarantine" => "jobs",
             "partition_unavailable" | "second_copy" | "orphan_log" => "partitions",
             "entries_dropped" => "durability",
+            "backup_overdue" => "backups",
+            "seal_key" => "keys",
             "clock_skew" => "clock",
             "certificate" => "certificate",
             _ if finding["subject"]["shard"].is_string() => "shards",
@@ -69,6 +71,8 @@ fn is_said(finding: &Value, own_node: &Value, said: &[Finding]) -> bool {
         }
         "disk_full" | "disk_low" => is_own && (says("ready", "refused") || says("ready", "disk is full")),
         "partition_unavailable" => says("partitions", "unavailable"),
+        "no_vote" => says("nodes", "without a vote"),
+        "seal_key" => is_own && says("keys", "rejects"),
         "slow_disk" => is_own && says("ready", "stalled"),
         "no_leader" | "redis_down" | "node_behind" | "node_down" if is_own => said
             .iter()

@@ -140,7 +140,7 @@ fn export(
     Ok(())
 }
 
-fn unopened(path: &Path, error: &io::Error) -> Failure {
+pub(super) fn unopened(path: &Path, error: &io::Error) -> Failure {
     let (kind, hint) = if error.kind() == ErrorKind::AlreadyExists {
         (
             Kind::Precondition,
@@ -159,7 +159,7 @@ fn unopened(path: &Path, error: &io::Error) -> Failure {
     )
 }
 
-fn shown(path: &Path) -> String {
+pub(super) fn shown(path: &Path) -> String {
     match archive::is_stdout(path) {
         true => "standard output".to_owned(),
         false => path.display().to_string(),

@@ -13,6 +13,7 @@ mod outgoing;
 mod pace;
 mod records;
 mod route;
+mod saved;
 mod sender;
 mod source;
 
@@ -23,6 +24,7 @@ use clap::{ArgMatches, Args, Command, FromArgMatches, Parser};
 use serde_json::Value;
 
 pub(crate) use pace::rate;
+pub use saved::{SavedQueue, export_saved};
 
 use crate::failure::Failure;
 use crate::output::{complain, print, text_or_json};
@@ -53,7 +55,11 @@ Each line of the file is one message, as ReceiveMessage returns it. Without --de
 queue. Consumers cannot get them meanwhile, and their receive counts grow, which can move them to a dead-letter queue. A queue can
 have at most 120,000 messages in flight. After an export was killed, the messages it held are visible again within a minute.
 
+With --from-backup no server is needed. All messages of the queue in the backup are written in order, also those in flight or delayed.
+Encrypted bodies need HOLDFAST_SEAL_KEY. Exit code 8 means that the backup is damaged.
+
 Examples:
+  holdfast export orders --from-backup /backups/prod --tenant shop --to orders.jsonl
   holdfast export orders --to orders.jsonl --delete
   holdfast export orders --to orders.jsonl --delete --append   # continues after Ctrl-C";
 
@@ -103,7 +109,7 @@ struct Export {
     /// The queue.
     queue: String,
     /// Output file, one message per line; - for standard output.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", value_parser = crate::backup::local_path)]
     to: PathBuf,
     /// Deletes each message once it is safely on disk; required for FIFO queues.
     #[arg(long)]
@@ -111,6 +117,12 @@ struct Export {
     /// Appends to an existing file, and skips messages that it already has.
     #[arg(long)]
     append: bool,
+    /// Reads the queue from the backups in this directory or at s3://BUCKET/PREFIX, instead of from a server.
+    #[arg(long, value_name = "DIR", conflicts_with = "delete")]
+    from_backup: Option<PathBuf>,
+    /// Id of the backup, as shown by `holdfast backup list` [default: the newest].
+    #[arg(long, value_name = "ID", requires = "from_backup", conflicts_with = "delete")]
+    backup: Option<String>,
     /// Maximum number of messages [default: all that can be received at the start].
     #[arg(long, value_name = "N")]
     limit: Option<u64>,
@@ -150,7 +162,7 @@ pub fn commands() -> [Command; 3] {
             AFTER_MOVE,
         ),
         with(
-            Export::augment_args(Command::new("export")),
+            Export::augment_args(Command::new("export")).args(crate::backup::location_arguments()),
             "Writes the messages of a queue to a file",
             AFTER_EXPORT,
         ),
@@ -181,6 +193,11 @@ pub fn run(name: &str, matches: &ArgMatches) -> ExitCode {
             (arguments.common.json, import::run(&arguments))
         }
     };
+    finish(ended, as_json, has_taken_stdout)
+}
+
+/// Prints what was done, and returns the exit code.
+fn finish(ended: Result<Ended, Failure>, as_json: bool, has_taken_stdout: bool) -> ExitCode {
     match ended {
         Ok(Ended {
             document,

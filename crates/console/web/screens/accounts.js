@@ -56,7 +56,7 @@ const keyTable = (keys) => table(w.accessKeys, keys, [
 const newOperator = () => ask({
   title: w.newOperator,
   body: ({ role }) => html`${field(w.name, "name", { required: true })}${select(w.role, "role", Object.entries(w.roles))}
-    ${role == "admin" ? "" : accountField()}${check(w.readsBodies, "reads")}`,
+    ${role == "admin" || role == "backup" ? "" : accountField()}${check(w.readsBodies, "reads")}`,
   submit: w.create,
   run: ({ name, role, account, reads }) => post("/operators", { name, role, tenants: account ? [account] : [], reads_bodies: !!reads }).then(({ token }) => showOnce(w.token, token)),
 });

@@ -68,11 +68,14 @@ export default {
     second_copy: "It has a second copy of {tenant}.",
     orphan_log: "Logs without a partition: {count}.",
     clock_skew: "Its clock is wrong.",
+    no_vote: "A node has no vote.",
+    backup_overdue: "A backup is overdue.",
+    seal_key: "It lacks a seal key.",
     redis_down: "It cannot use Redis. Do not restart it.",
-    certificate: "The certificate expires in {seconds}.",
+    certificate: "[{option}: ]The certificate expires in {seconds}.",
   },
   shortResource: "The resource {resource} refused {refusals} {refusals|request|requests} within a minute.[ {option} raises the limit.][ For one client: {client_option}.]",
-  badCertificate: "The certificate has expired, or the new one cannot be used.",
+  badCertificate: "[{option}: ]The certificate has expired, or the new one cannot be used.",
 
   // Queue
   stories: {
@@ -179,7 +182,7 @@ export default {
   scopesHint: "Such as send:orders* recv:orders. Empty allows everything.", validDays: "Valid for, days", expires: "Expires", expired: "expired",
   replace: "Replace", revoke: "Revoke", graceHours: "The old key stays valid for, hours", shownOnce: "Copy it now. It is shown only once.",
   operators: "Operators", newOperator: "New operator", role: "Role", readsBodies: "Reads bodies", lastSeen: "Last seen",
-  roles: { viewer: "viewer", operator: "operator", admin: "admin" },
+  roles: { viewer: "viewer", operator: "operator", admin: "admin", backup: "backup" },
 
   // Server
   modes: { single: "one node", cluster: "{nodes_serving} of {total} nodes agree", redis: "over Redis, {nodes_serving} of {total} instances serve" },

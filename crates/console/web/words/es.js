@@ -69,11 +69,14 @@ export default {
     second_copy: "Tiene una segunda copia de {tenant}.",
     orphan_log: "Registros sin partición: {count}.",
     clock_skew: "Su hora es incorrecta.",
+    no_vote: "Un nodo no tiene voto.",
+    backup_overdue: "Falta una copia de seguridad.",
+    seal_key: "Le falta una clave de sellado.",
     redis_down: "No puede usar Redis. No lo reinicie.",
-    certificate: "El certificado caduca en {seconds}.",
+    certificate: "[{option}: ]El certificado caduca en {seconds}.",
   },
   shortResource: "Peticiones rechazadas por el recurso {resource} en un minuto: {refusals}.[ {option} aumenta el límite.][ Por cliente: {client_option}.]",
-  badCertificate: "El certificado ha caducado, o el nuevo no es válido.",
+  badCertificate: "[{option}: ]El certificado ha caducado, o el nuevo no es válido.",
 
   // Queue
   stories: {
@@ -180,7 +183,7 @@ export default {
   scopesHint: "Como send:orders* recv:orders. Vacío permite todo.", validDays: "Validez, días", expires: "Caduca", expired: "caducada",
   replace: "Sustituir", revoke: "Revocar", graceHours: "Validez de la clave antigua, horas", shownOnce: "Cópielo ahora. Solo se muestra una vez.",
   operators: "Operadores", newOperator: "Nuevo operador", role: "Rol", readsBodies: "Lee cuerpos", lastSeen: "Última visita",
-  roles: { viewer: "viewer", operator: "operator", admin: "admin" },
+  roles: { viewer: "viewer", operator: "operator", admin: "admin", backup: "backup" },
 
   // Server
   modes: { single: "un nodo", cluster: "{nodes_serving} de {total} nodos coinciden", redis: "sobre Redis, {nodes_serving} de {total} instancias activas" },

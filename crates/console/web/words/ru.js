@@ -69,11 +69,14 @@ export default {
     second_copy: "Вторая копия {tenant}.",
     orphan_log: "Журналов без раздела: {count}.",
     clock_skew: "Неверное время.",
+    no_vote: "У узла нет голоса.",
+    backup_overdue: "Резервная копия просрочена.",
+    seal_key: "Нет ключа шифрования.",
     redis_down: "Redis недоступен. Не перезапускайте узел.",
-    certificate: "Сертификат истекает через {seconds}.",
+    certificate: "[{option}: ]Сертификат истекает через {seconds}.",
   },
   shortResource: "Отказов из-за ресурса {resource} за минуту: {refusals}.[ Лимит задаёт {option}.][ Для клиента: {client_option}.]",
-  badCertificate: "Сертификат истёк, или новый не подходит.",
+  badCertificate: "[{option}: ]Сертификат истёк, или новый не подходит.",
 
   // Queue
   stories: {
@@ -181,7 +184,7 @@ export default {
   scopesHint: "Например, send:orders* recv:orders. Пусто: все права.", validDays: "Срок, дней", expires: "Истекает", expired: "истёк",
   replace: "Заменить", revoke: "Отозвать", graceHours: "Срок старого ключа, часов", shownOnce: "Скопируйте сейчас: показывается один раз.",
   operators: "Операторы", newOperator: "Новый оператор", role: "Роль", readsBodies: "Читает тела", lastSeen: "Последний вход",
-  roles: { viewer: "viewer", operator: "operator", admin: "admin" },
+  roles: { viewer: "viewer", operator: "operator", admin: "admin", backup: "backup" },
 
   // Server
   modes: { single: "один узел", cluster: "узлов в работе: {nodes_serving} из {total}", redis: "Redis, узлов в работе: {nodes_serving} из {total}" },

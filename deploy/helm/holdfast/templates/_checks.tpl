@@ -45,7 +45,7 @@ It counts seeds, because `kubectl scale` changes the replicas but not the cluste
     "To keep the cluster as it is, set nodes=%[1]s. "
     "To grow it, set resizeFrom=%[1]s, and then run `holdfast cluster add` for each new node. "
     "To shrink it, first run `holdfast cluster remove` for each of the last nodes, and then set resizeFrom=%[1]s. "
-    "To start empty, uninstall and delete the volume claims. See docs/operations/kubernetes.md."
+    "To start empty, install another release. See docs/operations/kubernetes.md."
   ) $installed (int .Values.nodes)) -}}
 {{- end -}}
 {{- end -}}

@@ -10,7 +10,7 @@
 {{- else if and (not $data) (not (has (include "holdfast.installedNodes" .) (list "0" "dev"))) }}
 {{- fail (printf (print
   "the nodes have data, but the Secret %[1]s is missing, and a new seal key could not read their access keys. "
-  "Restore the Secret, or name yours in `existingSecret`. To start empty, uninstall and delete the volume claims data-%[1]s-N."
+  "Restore the Secret, or name yours in `existingSecret`. To start empty, install another release."
 ) $name) }}
 {{- end }}
 {{- range list "admin-token" "cluster-secret" "seal-key" }}

@@ -114,8 +114,12 @@ spec:
               valueFrom: { secretKeyRef: { name: {{ $secret }}, key: cluster-secret-previous, optional: true } }
             - name: HOLDFAST_ADMIN_TOKEN
               valueFrom: { secretKeyRef: { name: {{ $secret }}, key: admin-token } }
+            - name: HOLDFAST_ADMIN_TOKEN_PREVIOUS
+              valueFrom: { secretKeyRef: { name: {{ $secret }}, key: admin-token-previous, optional: true } }
             - name: HOLDFAST_SEAL_KEY
               valueFrom: { secretKeyRef: { name: {{ $secret }}, key: seal-key } }
+            - name: HOLDFAST_SEAL_KEY_PREVIOUS
+              valueFrom: { secretKeyRef: { name: {{ $secret }}, key: seal-key-previous, optional: true } }
             {{- end }}
             {{- if .Values.tlsSecret }}
             - { name: HOLDFAST_TLS_CERT, value: /etc/holdfast-tls/tls.crt }

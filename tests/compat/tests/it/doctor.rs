@@ -201,3 +201,20 @@ fn a_check_answers_with_its_exit_code() -> Result<()> {
     check(&shell, &["disk"], 3, "does not answer")?;
     Ok(())
 }
+
+#[test]
+fn o11_doctor_notes_unencrypted_bodies_outside_development() -> Result<()> {
+    let external = Server::start(crate::operators::launch().variable("HOLDFAST_ENCRYPTION", "external"))?;
+    for (server, expected) in [
+        (crate::operators::managed()?, true),
+        (external, false),
+        (Server::dev()?, false),
+    ] {
+        let (said, _) = crate::restore_surprises::Admin::of(&server)?.exits(0, "doctor")?;
+        ensure!(
+            said.contains("note     store.encryption is off") == expected,
+            "{said}"
+        );
+    }
+    Ok(())
+}

@@ -83,6 +83,7 @@ fn least_role(method: &str, path: &str) -> Option<&'static str> {
             "/operators",
             "/partitions/rebalance",
             "/redis",
+            "/seal",
         ]) =>
         {
             "admin"
@@ -93,6 +94,27 @@ fn least_role(method: &str, path: &str) -> Option<&'static str> {
         _ if path.ends_with("{action}") || path.ends_with("/match") => "viewer",
         _ => "operator",
     })
+}
+
+#[test]
+fn the_role_backup_has_two_routes_and_no_session() -> Result<()> {
+    let server = two_accounts()?;
+    let token = token_of(&server, "cron", "backup", &[], false)?;
+    let description: Value = serde_json::from_slice(&server.get("/api/v1/openapi.json")?.body)?;
+    let paths = description["paths"].as_object().context("no paths")?.iter();
+    for (path, operations) in paths.filter(|(path, _)| !path.starts_with("/api/v1/backup")) {
+        for method in operations.as_object().context("no operations")?.keys() {
+            let route = (&*method.to_uppercase(), path.as_str());
+            if least_role(route.0, path).is_some() {
+                let (status, answer) = call_route(&server, Some(&token), route, SHOP)?;
+                ensure!(status == 403, "{route:?}: {status} {answer}");
+            }
+        }
+    }
+    let (status, answer) = call_as(&server, None, "POST", "/session", &json!({ "token": token }))?;
+    ensure!(status == 403 && answer["error"]["role"] == "viewer", "{answer}");
+    ensure!(token_of(&server, "narrow", "backup", &["shop"], false).is_err());
+    Ok(())
 }
 
 #[test]

@@ -134,7 +134,12 @@ fn systemd_accepts_the_installed_unit() -> Result<()> {
     system.install()?;
     let mut verify = analyze();
     verify.args(["verify", "--recursive-errors=no", "--man=no", "--root"]);
-    let output = run_to_end(verify.arg(system.path("")).arg("holdfast.service"), LIMIT)?;
+    let units = [
+        "holdfast.service",
+        "holdfast-backup.service",
+        "holdfast-backup.timer",
+    ];
+    let output = run_to_end(verify.arg(system.path("")).args(units), LIMIT)?;
     ensure!(output.status.success() && output.stderr.is_empty(), "{output:?}");
     Ok(())
 }

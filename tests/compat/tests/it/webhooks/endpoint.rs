@@ -59,7 +59,7 @@ impl Endpoint {
         wait_for("a webhook request", LIMIT, || self.try_next())
     }
 
-    pub(super) fn try_next(&self) -> Result<Option<Request>> {
+    pub(crate) fn try_next(&self) -> Result<Option<Request>> {
         let socket = match self.listener.accept() {
             Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(None),
             accepted => accepted?.0,

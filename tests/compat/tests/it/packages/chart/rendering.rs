@@ -7,7 +7,7 @@ use anyhow::{Context, Result};
 use harness::{ACCESS_KEY_ID, ACCOUNT, Launch, Server, Signer, skip};
 use serde_json::{Value, json};
 
-use super::helm::{CHART, Helm, NEEDS, items, of_kind, secret_value};
+use super::helm::{CHART, Helm, NEEDS, blocks, items, of_kind, secret_value};
 use crate::documents::repository;
 
 const MANIFEST_HEADER: &str = r#"# Three nodes of one cluster. Make the secrets first, only once, and save the seal key elsewhere too:
@@ -135,6 +135,8 @@ fn bad_values_are_refused_by_name() -> Result<()> {
             "config.server.port cannot be set",
         ),
         ("config: { server: { tls_cert: a.pem } }", "use `tlsSecret`"),
+        ("backup: { schedule: \"@daily\" }", "backups need all of"),
+        ("backup: { to: /backups }", "/backup/to"),
         ("redis: { url: redis }", "/redis/url"),
         (
             "redis: { url: \"redis://:secret@redis\" }",
@@ -187,6 +189,28 @@ fn prometheus_gets_the_alerts_of_the_one_file_and_a_job_that_they_match() -> Res
     let scraped: Vec<_> = objects.iter().filter(is_scraped).collect();
     assert_eq!(scraped.len(), 1, "each node is scraped once");
     assert_eq!(scraped[0]["spec"]["publishNotReadyAddresses"], true);
+    Ok(())
+}
+
+#[test]
+fn the_backup_job_reaches_ready_servers_and_is_not_taken_for_one() -> Result<()> {
+    let Some(helm) = Helm::new()? else {
+        return skip(NEEDS);
+    };
+    helm.write("backup.yaml", &blocks("Backups", "yaml")?.concat())?;
+    let objects = helm.render("-f backup.yaml")?;
+    let pod = &of_kind(&objects, "CronJob")?["spec"]["jobTemplate"]["spec"]["template"];
+    let container = &pod["spec"]["containers"][0];
+    let expected = "backup create http://holdfast-control:4101 --to s3://example-backups/prod --keep 7d";
+    assert_eq!(container["args"], Value::from_iter(expected.split(' ')));
+    assert_eq!(container["envFrom"][0]["secretRef"]["name"], "holdfast-backup");
+    let service = objects
+        .iter()
+        .find(|object| object["metadata"]["name"] == "holdfast-control");
+    let selected = &service.context("no Service")?["spec"]["selector"]["app"];
+    let server = &of_kind(&objects, "StatefulSet")?["spec"]["template"];
+    assert_eq!(&server["metadata"]["labels"]["app"], selected);
+    assert_ne!(&pod["metadata"]["labels"]["app"], selected);
     Ok(())
 }
 

@@ -1,0 +1,47 @@
+//! Judges the age of the last backup that a client has reported.
+
+use queue_core::KEYS_LEVEL;
+
+use crate::api::AdminApi;
+
+impl AdminApi {
+    /// Brings the metrics of backups up to date.
+    pub fn measure_backups(&self) {
+        if self.knows_backups() {
+            let last = self.directory.said().last_backup;
+            self.metrics
+                .backup_last_success
+                .set(last.map_or(0, |last| last.at.as_seconds()));
+        }
+        if self.watch.backup_interval.is_some() {
+            self.metrics.backup_overdue.set(self.is_backup_overdue().into());
+        }
+    }
+
+    /// Returns the seconds since the last report; none if there has been none.
+    pub(crate) fn backup_age_seconds(&self) -> Option<u64> {
+        let last = self.directory.said().last_backup?;
+        Some(
+            self.broker
+                .wall_now()
+                .as_seconds()
+                .saturating_sub(last.at.as_seconds()),
+        )
+    }
+
+    /// Whether `backup.expect_every` has passed since the last report or, without one, since this node started.
+    pub(crate) fn is_backup_overdue(&self) -> bool {
+        let age = self
+            .backup_age_seconds()
+            .unwrap_or_else(|| self.watch.uptime().as_secs());
+        self.knows_backups()
+            && self
+                .watch
+                .backup_interval
+                .is_some_and(|interval| age > interval.as_secs())
+    }
+
+    fn knows_backups(&self) -> bool {
+        self.broker.knows_keys().is_ok() && self.broker.feature_level() >= KEYS_LEVEL
+    }
+}

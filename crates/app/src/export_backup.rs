@@ -1,0 +1,280 @@
+//! `holdfast export --from-backup`: reads one queue out of a backup, without a server. The command line writes the file.
+//!
+//! Packs hold contents in the order of their entries, which is not the order of a queue that has taken dead letters. So the contents pass
+//! through a temporary file, and memory holds only the state.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt;
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use backup::{Part, Stored};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use broker::{Encryption, Keyring, Unopened};
+use clap::ArgMatches;
+use cli::Progress;
+use cli::transfer::{SavedQueue, export_saved};
+use queue_core::content::{Attribute, AttributeValue};
+use queue_core::{Content, MessageView, Operations, Partition, PayloadId, PeekOptions, Queue};
+use serde_json::{Value, json};
+use topics::{Recipient, TopicOptions};
+use types::{LogIndex, QueueKey, Sequence};
+
+use crate::backup_choice::chosen;
+use crate::backup_states::{account_named, read_part};
+use crate::restore_account::left_out;
+use crate::stopped::Failure;
+
+/// The exit code for a key that is not accepted.
+const WRONG_KEY: u8 = 6;
+/// The server in the URLs of an SNS envelope. A backup does not know at which address clients reached it.
+const ENVELOPE_BASE: &str = "http://localhost:4100";
+
+/// A queue in a backup.
+struct Found<'a> {
+    part: &'a Part,
+    key: QueueKey,
+    messages: Vec<MessageView>,
+    /// Those of the first partition and of the queue's own. Either may have data keys.
+    operations: [Operations; 2],
+}
+
+/// The contents of a queue as the backup stores them, in a temporary file.
+struct Spool {
+    file: File,
+    /// By id and length; none until the content is found.
+    offsets: BTreeMap<(PayloadId, u32), Option<u64>>,
+    keyring: Keyring,
+}
+
+/// Runs `move`, `export` or `import`.
+pub(crate) fn run_transfer(name: &str, matches: &ArgMatches) -> ExitCode {
+    if name != "export" || !matches.contains_id("from_backup") {
+        return cli::transfer::run(name, matches);
+    }
+    export_saved(matches, |asked| {
+        messages(asked, matches).map_err(|failure| failure.report(matches.get_flag("json")))
+    })
+}
+
+fn messages(
+    asked: &SavedQueue<'_>,
+    matches: &ArgMatches,
+) -> Result<impl ExactSizeIterator<Item = io::Result<Value>> + use<>, Failure> {
+    let stored = chosen(asked.directory, matches)?;
+    let found = find(&stored, asked)?;
+    let spool = Spool::fill(&stored, &found, asked, matches.get_flag("json"))?;
+    let (name, topics) = (found.key.name, TopicOptions::default());
+    Ok(found.messages.into_iter().map(move |message| {
+        let recipient = Recipient {
+            queue: &name,
+            base: ENVELOPE_BASE,
+            is_raw: false,
+        };
+        let shown = topics.shown(&spool.read(&message)?, message.via, message.payload, recipient);
+        Ok(document(
+            &message,
+            &Content::decode(&shown).map_err(io::Error::other)?,
+        ))
+    }))
+}
+
+/// Finds the queue in its account or, if none is named, in the only account that has one of this name.
+fn find<'a>(stored: &'a Stored, asked: &SavedQueue<'_>) -> Result<Found<'a>, Failure> {
+    let refuse = |code, cause: String, hint: &str| Failure {
+        code,
+        what: format!(
+            "cannot export {} from backup {}",
+            asked.name,
+            stored.manifest().id
+        ),
+        cause,
+        place: stored.path().display().to_string(),
+        hint: hint.to_owned(),
+    };
+    let absent = |what: String| {
+        let hint = "check the names, or choose a backup from before the loss with --backup";
+        refuse(Failure::NOT_FOUND, format!("it has no {what}"), hint)
+    };
+    let first = read_part(stored, &stored.manifest().first)?;
+    let operations = first.operations().clone();
+    let account = |named| account_named(&operations, named).ok_or_else(|| absent(format!("account {named}")));
+    let account = asked.account.map(account).transpose()?;
+    let home = |account| operations.placement.home(account).0;
+    if let Some(account) = account.filter(|account| stored.manifest().left_out.contains(&home(*account))) {
+        return Err(left_out(stored, account, home(account)));
+    }
+    let (mut first, mut found) = (Some(first), None::<Found<'a>>);
+    let parts = stored.manifest().parts();
+    for part in parts.filter(|part| account.is_none_or(|account| home(account) == part.partition)) {
+        let read = first.take().filter(|_| part.partition == 0);
+        let state = read.map_or_else(|| read_part(stored, part), Ok)?;
+        let is_asked = |key: &QueueKey| {
+            key.name.as_str() == asked.name
+                && account.is_none_or(|account| account == key.tenant)
+                && home(key.tenant) == part.partition
+        };
+        for queue in state.queues().filter(|queue| is_asked(queue.key())) {
+            if let Some(other) = &found {
+                let (one, other) = (other.key.tenant, queue.key().tenant);
+                let cause = format!("accounts {one} and {other} both have a queue of this name");
+                return Err(refuse(Failure::USAGE, cause, "choose one with --tenant"));
+            }
+            found = Some(Found {
+                part,
+                key: queue.key().clone(),
+                messages: in_order(&state, queue, asked.limit),
+                operations: [operations.clone(), state.operations().clone()],
+            });
+        }
+    }
+    let of_account = asked.account.map(|named| format!(" in account {named}"));
+    found.ok_or_else(|| absent(format!("queue {}{}", asked.name, of_account.unwrap_or_default())))
+}
+
+fn in_order(state: &Partition, queue: &Queue, limit: Option<u64>) -> Vec<MessageView> {
+    let max = queue.counters().total().min(limit.unwrap_or(u64::MAX));
+    state
+        .snapshot()
+        .messages(queue.id(), PeekOptions::after(Sequence(0), max as usize))
+}
+
+impl Spool {
+    /// Copies the contents out of the packs. It checks that each one opens, so that a wrong key leaves no partial export.
+    fn fill(
+        stored: &Stored,
+        found: &Found<'_>,
+        asked: &SavedQueue<'_>,
+        is_silent: bool,
+    ) -> Result<Self, Failure> {
+        let unwritten = |error: io::Error| Failure {
+            code: Failure::FAILED,
+            what: "cannot write a temporary file".to_owned(),
+            cause: error.to_string(),
+            place: asked.scratch.display().to_string(),
+            hint: "free some disk space there, or export to another directory".to_owned(),
+        };
+        let file = tempfile::tempfile_in(&asked.scratch).map_err(unwritten)?;
+        let keyring = keyring(&found.operations)?;
+        let wanted = found
+            .messages
+            .iter()
+            .map(|message| ((message.payload, message.content_bytes), None));
+        let (mut offsets, mut end) = (BTreeMap::from_iter(wanted), 0);
+        let pack_bytes = found.part.packs.iter().map(|pack| pack.bytes).sum();
+        let progress = Progress::bytes("reading", pack_bytes, is_silent).quiet_in_logs();
+        stored.contents(found.part, &mut |content, bytes| -> Result<(), Failure> {
+            progress.add(bytes.len() as u64);
+            let id = PayloadId {
+                index: LogIndex(content.entry),
+                ordinal: content.ordinal,
+            };
+            if let Some(offset @ None) = offsets.get_mut(&(id, content.bytes)) {
+                keyring.open(&Arc::from(bytes)).map_err(|error| match error {
+                    Unopened::NoKey => {
+                        wrong_seal_key("the seal key is missing, or is not the one of this backup")
+                    }
+                    Unopened::Damaged => damaged(stored, "an encrypted body fails its authentication"),
+                })?;
+                file.write_all_at(bytes, end).map_err(unwritten)?;
+                *offset = Some(end);
+                end += bytes.len() as u64;
+            }
+            Ok(())
+        })?;
+        match offsets.values().all(Option::is_some) {
+            true => Ok(Self {
+                file,
+                offsets,
+                keyring,
+            }),
+            false => Err(damaged(stored, "no pack has the body of a message")),
+        }
+    }
+
+    /// Returns the plain content of a message.
+    fn read(&self, message: &MessageView) -> io::Result<Arc<[u8]>> {
+        let offset =
+            self.offsets[&(message.payload, message.content_bytes)].expect("all contents were found");
+        let mut bytes = vec![0; message.content_bytes as usize];
+        self.file.read_exact_at(&mut bytes, offset)?;
+        self.keyring
+            .open(&Arc::from(bytes))
+            .map_err(|_| io::Error::other("the temporary file has changed"))
+    }
+}
+
+/// Opens the data keys of a backup with the seal keys that a server would use here.
+fn keyring(operations: &[Operations]) -> Result<Keyring, Failure> {
+    if operations.iter().all(|one| one.sealing.data_keys.is_empty()) {
+        return Ok(Keyring::new(Encryption::default()));
+    }
+    let options = server::load_options(&config::Flags::default());
+    let wrap = server::key_wrap(&options.map_err(|error| wrong_seal_key(&error.to_string()))?);
+    let keyring = Keyring::new(Encryption {
+        is_on: false,
+        wrap: Some(wrap),
+    });
+    for one in operations {
+        // A key that stays shut matters only if this queue needs it.
+        keyring.learn(&one.sealing);
+    }
+    Ok(keyring)
+}
+
+/// Returns a message as ReceiveMessage does.
+fn document(message: &MessageView, content: &Content<'_>) -> Value {
+    let mut document = json!({
+        "MessageId": message.message_id.unwrap_or(content.message_id).to_string(),
+        "Body": content.body,
+        "Attributes": {
+            "SenderId": content.sender,
+            "SentTimestamp": message.sent.as_millis().to_string(),
+            "ApproximateReceiveCount": message.receive_count.to_string(),
+        },
+    });
+    for (name, value) in [
+        ("MessageGroupId", content.group),
+        ("MessageDeduplicationId", content.deduplication_id),
+        ("AWSTraceHeader", content.trace_header),
+    ] {
+        if let Some(value) = value {
+            document["Attributes"][name] = value.into();
+        }
+    }
+    for &Attribute {
+        name,
+        data_type,
+        value,
+    } in &content.attributes
+    {
+        document["MessageAttributes"][name] = match value {
+            AttributeValue::Text(text) => json!({ "DataType": data_type, "StringValue": text }),
+            AttributeValue::Binary(bytes) => {
+                json!({ "DataType": data_type, "BinaryValue": BASE64_STANDARD.encode(bytes) })
+            }
+        };
+    }
+    document
+}
+
+fn wrong_seal_key(cause: &str) -> Failure {
+    Failure {
+        code: WRONG_KEY,
+        what: "cannot decrypt the message bodies".to_owned(),
+        cause: cause.to_owned(),
+        place: "auth.seal_key".to_owned(),
+        hint: "set HOLDFAST_SEAL_KEY to the key that the server had at the time of the backup".to_owned(),
+    }
+}
+
+fn damaged(stored: &Stored, reason: &str) -> Failure {
+    let damage = backup::Damage {
+        file: Some(stored.path()),
+        offset: 0,
+        reason: reason.to_owned(),
+    };
+    backup::Error::Damaged(damage).into()
+}

@@ -1,0 +1,226 @@
+//! What a restored server would do unasked: call webhooks, run schedules, and accept credentials that were revoked after the backup.
+//!
+//! Every kind of restore passes its states through [`Notices`], which also carries out `--paused`.
+
+use std::collections::BTreeMap;
+
+use queue_core::{
+    Command, OperatorChange, Partition, ScheduleChange, ScheduleStep, Subscription, Topic, TopicChange,
+    TopicStep,
+};
+use serde_json::{Value, json};
+use topics::{CONFIRMATION_ROUND, Cancellation, SILENT_ROUND};
+use types::{QueueKey, TenantId};
+
+use crate::stopped::{Failure, count};
+
+/// What the operator is told about the states of one restore.
+#[derive(Default)]
+pub(crate) struct Notices {
+    pauses: bool,
+    /// The queues of the webhooks that were not paused in the backup.
+    webhooks: Vec<QueueKey>,
+    /// The messages in those queues.
+    deliveries: u64,
+    /// The queue and the name of each schedule that was not paused in the backup.
+    schedules: Vec<(QueueKey, String)>,
+    access_keys: u64,
+    operators: u64,
+    has_data_keys: bool,
+}
+
+impl Notices {
+    pub(crate) fn new(pauses: bool) -> Self {
+        Self {
+            pauses,
+            ..Self::default()
+        }
+    }
+
+    /// Prepares a state that is restored whole.
+    pub(crate) fn prepare(&mut self, state: &mut Partition) -> Result<(), Failure> {
+        let operations = state.operations();
+        self.access_keys += operations
+            .tenants
+            .values()
+            .map(|tenant| tenant.keys.len() as u64)
+            .sum::<u64>();
+        self.operators += operations.operators.len() as u64;
+        self.has_data_keys |= !operations.sealing.data_keys.is_empty();
+        self.prepare_accounts(state, &|_| true)
+    }
+
+    /// Counts the webhooks and schedules of some accounts, and pauses them if that was asked for.
+    pub(crate) fn prepare_accounts(
+        &mut self,
+        state: &mut Partition,
+        is_restored: &dyn Fn(TenantId) -> bool,
+    ) -> Result<(), Failure> {
+        let mut pauses = self.add_webhooks(state, is_restored);
+        pauses.extend(self.add_schedules(state, is_restored));
+        if !self.pauses {
+            return Ok(());
+        }
+        pauses
+            .iter()
+            .try_for_each(|pause| state.amend(pause))
+            .map_err(|error| Failure {
+                code: Failure::FAILED,
+                what: "cannot pause the webhooks and schedules".to_owned(),
+                cause: error.to_string(),
+                place: "--paused".to_owned(),
+                hint: "restore without --paused, on a machine that cannot reach the webhooks".to_owned(),
+            })
+    }
+
+    /// Counts the active webhooks, and returns the commands that pause them.
+    fn add_webhooks(
+        &mut self,
+        state: &mut Partition,
+        is_restored: &dyn Fn(TenantId) -> bool,
+    ) -> Vec<Command> {
+        let active = state.queue_views().into_iter().filter(|queue| !queue.is_paused);
+        let waiting = BTreeMap::from_iter(active.map(|queue| (queue.key().clone(), queue.counters.total())));
+        let mut pauses = Vec::new();
+        for topic in state.topics().filter(|topic| is_restored(topic.key.tenant)) {
+            let webhooks = topic.subscriptions.values().filter(|one| one.owns_queue);
+            for key in webhooks.filter_map(|one| Some(topic.key.queue(one.queue.as_ref()?))) {
+                let Some(deliveries) = waiting.get(&key) else {
+                    continue;
+                };
+                self.deliveries += deliveries;
+                self.webhooks.push(key.clone());
+                pauses.push(Command::Operate(Box::new(OperatorChange::PauseQueue {
+                    key,
+                    is_paused: true,
+                })));
+            }
+            let command = |step| {
+                Command::Topic(Box::new(TopicChange {
+                    key: topic.key.clone(),
+                    step,
+                }))
+            };
+            pauses.extend(silence_confirmations(topic).map(command));
+        }
+        pauses
+    }
+
+    /// Counts the active schedules, and returns the commands that pause them.
+    fn add_schedules(&mut self, state: &Partition, is_restored: &dyn Fn(TenantId) -> bool) -> Vec<Command> {
+        let mut pauses = Vec::new();
+        for schedule in state.schedules_after(None).filter(|schedule| !schedule.is_paused) {
+            if let Some(queue) = state
+                .queue(schedule.queue)
+                .filter(|queue| is_restored(queue.key().tenant))
+            {
+                self.schedules
+                    .push((queue.key().clone(), schedule.name.to_string()));
+                let change = Box::new(ScheduleChange {
+                    name: schedule.name.clone(),
+                    step: ScheduleStep::Pause,
+                });
+                pauses.push(Command::Schedule {
+                    queue: schedule.queue,
+                    change,
+                });
+            }
+        }
+        pauses
+    }
+
+    /// Returns the field `activity` of the JSON output.
+    pub(crate) fn document(&self) -> Value {
+        json!({
+            "paused": self.pauses,
+            "webhooks": self.webhooks.len(),
+            "webhook_deliveries": self.deliveries,
+            "schedules": self.schedules.len(),
+            "resume": Vec::from_iter(self.resume_commands()),
+        })
+    }
+
+    /// Prints the warnings and, unless the output is JSON, what was paused.
+    pub(crate) fn report(&self, is_json: bool) {
+        if !self.webhooks.is_empty() || !self.schedules.is_empty() {
+            let active = format!(
+                "{} with {} to deliver, and {}",
+                count(self.webhooks.len() as u64, "webhook"),
+                count(self.deliveries, "message"),
+                count(self.schedules.len() as u64, "schedule"),
+            );
+            if !self.pauses {
+                cli::complain(format_args!(
+                    "warning: {active} will run on the restored server. For a trial, restore with --paused"
+                ));
+            } else if !is_json {
+                let verb = if cli::is_dry_run() {
+                    "would pause"
+                } else {
+                    "paused"
+                };
+                cli::say!("  {verb} {active}. To resume them:");
+                for command in self.resume_commands() {
+                    cli::say!("    {command}");
+                }
+            }
+        }
+        if self.access_keys + self.operators > 0 {
+            cli::complain(format_args!(
+                "warning: the backup has {} and {}. Any that were revoked or removed after it work again, and later suspensions and \
+                 policies are undone. Check `holdfast key list` and `holdfast operator list` before clients connect",
+                count(self.access_keys, "access key"),
+                count(self.operators, "operator"),
+            ));
+        }
+        if self.has_data_keys {
+            cli::complain(
+                "warning: message bodies are encrypted: the server needs the seal key of the time of the backup, as auth.seal_key or \
+                 auth.seal_key_previous",
+            );
+        }
+    }
+
+    fn resume_commands(&self) -> impl Iterator<Item = String> {
+        let webhook = |key: &QueueKey| format!("holdfast queue resume {} --tenant {}", key.name, key.tenant);
+        let schedule = |(key, name): &(QueueKey, String)| {
+            format!(
+                "holdfast schedule resume {}/{name} --tenant {}",
+                key.name, key.tenant
+            )
+        };
+        let all = self
+            .webhooks
+            .iter()
+            .map(webhook)
+            .chain(self.schedules.iter().map(schedule));
+        all.filter(|_| self.pauses)
+    }
+}
+
+/// Returns the steps that stop a topic's outstanding confirmations. They pass through no queue, and each new leader sends them again.
+fn silence_confirmations(topic: &Topic) -> impl Iterator<Item = TopicStep> {
+    let pending = topic
+        .subscriptions
+        .iter()
+        .filter(|(_, one)| one.owns_queue && one.is_pending);
+    let subscribed = pending.map(|(number, pending)| {
+        let mut subscription = Subscription::clone(pending);
+        subscription
+            .attributes
+            .insert(CONFIRMATION_ROUND.into(), SILENT_ROUND.into());
+        TopicStep::Update {
+            number: *number,
+            subscription,
+        }
+    });
+    let cancelled = Cancellation::names(topic).filter_map(|name| Cancellation::named(topic, name));
+    let unannounced = cancelled.filter(|cancelled| !cancelled.is_announced);
+    subscribed.chain(unannounced.map(|cancelled| {
+        Cancellation {
+            is_announced: true,
+            ..cancelled
+        }
+        .store(None)
+    }))
+}

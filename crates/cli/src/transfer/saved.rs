@@ -1,0 +1,106 @@
+//! `holdfast export --from-backup`: writes the messages that the binary has read out of a backup.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use clap::{ArgMatches, FromArgMatches};
+use serde_json::{Value, json};
+
+use super::archive::{self, Archive};
+use super::export::{shown, unopened};
+use super::{Ended, Export, finish};
+use crate::dry_run;
+use crate::failure::{Failure, Kind};
+use crate::output::counted;
+use crate::progress::Progress;
+use crate::queue_arg::QueueArg;
+
+/// A queue that is to be read out of a backup.
+#[derive(Debug)]
+pub struct SavedQueue<'a> {
+    /// Where the backups are.
+    pub directory: &'a Path,
+    /// The name of the queue.
+    pub name: &'a str,
+    /// The number or name of its account, if one was given.
+    pub account: Option<&'a str>,
+    /// Most messages.
+    pub limit: Option<u64>,
+    /// A directory for temporary files.
+    pub scratch: PathBuf,
+}
+
+/// Checks the arguments, writes the messages that `read` gives, and returns the exit code. `read` reports its own failure.
+pub fn export_saved<I: ExactSizeIterator<Item = io::Result<Value>>>(
+    matches: &ArgMatches,
+    read: impl FnOnce(&SavedQueue<'_>) -> Result<I, ExitCode>,
+) -> ExitCode {
+    let arguments = Export::from_arg_matches(matches).expect("the matches are those of this command");
+    let as_json = arguments.common.json;
+    let queue = match asked(&arguments) {
+        Ok(queue) => queue,
+        Err(failure) => return failure.report(as_json),
+    };
+    match read(&queue) {
+        Ok(messages) => finish(
+            write(&arguments, queue.name, messages),
+            as_json,
+            archive::is_stdout(&arguments.to),
+        ),
+        Err(code) => code,
+    }
+}
+
+fn asked(arguments: &Export) -> Result<SavedQueue<'_>, Failure> {
+    let (queue, to) = (QueueArg::parse(&arguments.queue)?, &arguments.to);
+    archive::check(to, arguments.append, false).map_err(|error| unopened(to, &error))?;
+    Ok(SavedQueue {
+        directory: arguments
+            .from_backup
+            .as_deref()
+            .expect("the caller has seen the option"),
+        name: queue.name,
+        account: arguments.common.account.tenant.as_deref().or(queue.account),
+        limit: arguments.limit,
+        scratch: match archive::is_stdout(to) {
+            true => std::env::temp_dir(),
+            false => archive::folder(to).to_owned(),
+        },
+    })
+}
+
+fn write(
+    arguments: &Export,
+    queue: &str,
+    mut messages: impl ExactSizeIterator<Item = io::Result<Value>>,
+) -> Result<Ended, Failure> {
+    let (to, total) = (&arguments.to, messages.len() as u64);
+    let what =
+        |done: &str, count: u64| format!("{done} {} of {queue} to {}", counted(count, "message"), shown(to));
+    dry_run::stop_before(|| {
+        let change =
+            json!({ "action": "export", "queue": queue, "file": to, "messages": total, "delete": false });
+        (what("write", total), change)
+    })?;
+    let mut archive = Archive::open(to, arguments.append).map_err(|error| unopened(to, &error))?;
+    let progress = Progress::new("exporting", total, arguments.common.json);
+    let written = messages.try_for_each(|message| archive.add(&[message?], false).map(|_| progress.add(1)));
+    let synced = written.and_then(|()| archive.add(&[], !archive::is_stdout(to)));
+    Ok(Ended {
+        document: json!({
+            "schema": "holdfast.export/v1", "queue": queue, "file": to, "written": archive.written, "of": total, "deleted": false,
+            "left_visible": null, "left_hidden": null,
+        }),
+        text: what("wrote", archive.written) + "\n",
+        failure: synced.err().map(|error| {
+            let what = format!("cannot write the messages of {queue}");
+            Failure::new(
+                Kind::Failed,
+                what,
+                error.to_string(),
+                "fix that, and continue the file with --append",
+            )
+        }),
+    })
+}
