@@ -1,7 +1,7 @@
 //! Checked options of a cluster.
 
 mod addresses;
-mod security;
+pub(crate) mod security;
 
 use std::time::Duration;
 

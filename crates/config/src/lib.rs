@@ -38,6 +38,7 @@ mod redis_url;
 mod reference;
 mod secret;
 mod sources;
+mod stopped_node;
 mod table;
 mod tls;
 
@@ -56,8 +57,8 @@ pub use networks::PRIORITY_NETWORKS_MAX;
 pub use node_address::NodeAddress;
 pub use node_file::{NODE_FILE, NodeFile};
 pub use options::{
-    AdminOptions, AuthOptions, BrokerOptions, Fsync, Limits, LogFormat, LogOptions, Options, ServerOptions,
-    StoreOptions, TracesOptions, load, load_from_process,
+    AdminOptions, AuthOptions, BackupOptions, BrokerOptions, Encryption, Fsync, Limits, LogFormat,
+    LogOptions, Options, ServerOptions, StoreOptions, TracesOptions, load, load_from_process,
 };
 pub use origin::{Origin, Setting};
 pub use queues::QueueOptions;
@@ -66,5 +67,6 @@ pub use redis_url::{PasswordFile, RedisUrl};
 pub use reference::render_reference;
 pub use secret::{AdminToken, ClusterSecret, SealKey};
 pub use sources::{Environment, HasJournal, ReadFile};
+pub use stopped_node::StoppedNode;
 pub use table::OPTIONS;
 pub use tls::TlsOptions;

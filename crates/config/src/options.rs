@@ -34,7 +34,7 @@ use crate::raw::Raw;
 use crate::redis::{self, RedisOptions};
 use crate::secret::{self, AdminToken, SealKey};
 use crate::sources::{self, Environment, HasJournal, ReadFile};
-use crate::table;
+use crate::table::{self, secrets};
 use crate::tls::{self, TlsOptions};
 
 /// Everything that a server is started with.
@@ -46,6 +46,8 @@ pub struct Options {
     pub compat: CompatOptions,
     /// Where and how state is kept.
     pub store: StoreOptions,
+    /// What is expected of backups.
+    pub backup: BackupOptions,
     /// Limits of the partition owners.
     pub broker: BrokerOptions,
     /// How topics deliver their messages.
@@ -131,6 +133,28 @@ pub struct StoreOptions {
     pub reserve_bytes: Option<u64>,
     /// How much memory contents take that also lie on the disk.
     pub cache_bytes: u64,
+    /// Whether contents are encrypted.
+    pub encryption: Encryption,
+    /// The longest time for which a deleted content stays in the journal.
+    pub erase_after: Duration,
+}
+
+/// Whether contents are encrypted at rest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Encryption {
+    /// They are not.
+    Off,
+    /// The operator states that the disks are encrypted.
+    External,
+    /// The server encrypts them. There is a seal key.
+    Seal,
+}
+
+/// What is expected of backups.
+#[derive(Debug, Clone)]
+pub struct BackupOptions {
+    /// The age at which the last backup is overdue; `None` if none is expected.
+    pub expect_every: Option<Duration>,
 }
 
 /// Limits of the partition owners.
@@ -163,6 +187,10 @@ pub struct AuthOptions {
     pub keys: Vec<Key>,
     /// What the secrets of further keys are sealed with.
     pub seal_key: Option<SealKey>,
+    /// The seal key that is being replaced.
+    pub seal_key_previous: Option<SealKey>,
+    /// The bearer token that is being replaced. The current one is among `keys`.
+    pub api_key_previous: Option<auth::Secret>,
 }
 
 /// Who may change how the server runs.
@@ -170,6 +198,8 @@ pub struct AuthOptions {
 pub struct AdminOptions {
     /// What operators prove themselves with; `None` if nobody can, but for everybody under `--dev`.
     pub token: Option<AdminToken>,
+    /// The token that is being replaced, which is accepted too.
+    pub token_previous: Option<AdminToken>,
 }
 
 /// What is logged.
@@ -271,19 +301,9 @@ fn load_beside(
     let memory_bytes = memory::fit(&mut raw, read_file)?;
     let auth = auth_options(&raw, &file, environment, read_file)?;
     let server = server_options(&raw, auth.dev, memory_bytes)?;
-    let admin = AdminOptions {
-        token: secret_of(&table::ADMIN_TOKEN, &raw, environment, read_file)?
-            .map(|text| AdminToken::new(text.trimmed)),
-    };
+    let admin = admin_options(&raw, environment, read_file)?;
     check_exposure(&raw, server.bind, &auth, &admin)?;
-    let store = StoreOptions {
-        data_dir,
-        fsync: raw.choice(&table::FSYNC, [Fsync::Always, Fsync::Off])?,
-        segment_bytes: raw.number(&table::SEGMENT_BYTES)?,
-        snapshot_log_bytes: raw.number(&table::SNAPSHOT_LOG_BYTES)?,
-        reserve_bytes: raw.optional_number(&table::RESERVE_BYTES)?,
-        cache_bytes: raw.number(&table::CACHE_BYTES)?,
-    };
+    let store = store_options(&raw, data_dir, &auth)?;
     let broker = broker_options(&raw)?;
     let faults = raw.text(&table::FAULTS).map(PathBuf::from);
     if faults.is_some() && !auth.dev {
@@ -308,6 +328,7 @@ fn load_beside(
         compat: layer.compat,
         server,
         store,
+        backup: backup_options(&raw)?,
         broker,
         cluster,
         redis,
@@ -336,7 +357,7 @@ pub fn load_from_process(flags: &Flags, has_journal: HasJournal<'_>) -> Result<O
 }
 
 /// Returns what the configuration file, a preset and the data directory say, the rest of the preset, and that directory.
-fn read_files(
+pub(crate) fn read_files(
     preset: Option<Preset>,
     flags: &Flags,
     environment: Environment<'_>,
@@ -387,6 +408,37 @@ fn find_file(raw: &Raw, is_dev: bool, read_file: ReadFile<'_>) -> Result<File, C
         }
     }
     Ok(File::default())
+}
+
+fn store_options(raw: &Raw, data_dir: PathBuf, auth: &AuthOptions) -> Result<StoreOptions, ConfigError> {
+    let encryption = raw.choice(
+        &table::ENCRYPTION,
+        [Encryption::Off, Encryption::External, Encryption::Seal],
+    )?;
+    if encryption == Encryption::Seal && auth.seal_key.is_none() {
+        let error = ConfigError::new(
+            "store.encryption is seal, and auth.seal_key is not set",
+            "the seal key protects the keys that encrypt bodies",
+            "set HOLDFAST_SEAL_KEY, the same on all nodes, for example to the output of `openssl rand -hex 32`, and keep a copy",
+        );
+        return Err(error.at(raw.origin(&table::ENCRYPTION)));
+    }
+    Ok(StoreOptions {
+        data_dir,
+        fsync: raw.choice(&table::FSYNC, [Fsync::Always, Fsync::Off])?,
+        segment_bytes: raw.number(&table::SEGMENT_BYTES)?,
+        snapshot_log_bytes: raw.number(&table::SNAPSHOT_LOG_BYTES)?,
+        reserve_bytes: raw.optional_number(&table::RESERVE_BYTES)?,
+        cache_bytes: raw.number(&table::CACHE_BYTES)?,
+        encryption,
+        erase_after: raw.duration(&table::ERASE_AFTER)?,
+    })
+}
+
+fn backup_options(raw: &Raw) -> Result<BackupOptions, ConfigError> {
+    let option = &table::BACKUP_EXPECT_EVERY;
+    let expect_every = raw.text(option).map(|_| raw.duration(option)).transpose()?;
+    Ok(BackupOptions { expect_every })
 }
 
 fn broker_options(raw: &Raw) -> Result<BrokerOptions, ConfigError> {
@@ -470,14 +522,40 @@ fn most(raw: &Raw, option: &Declared, otherwise: u32) -> Result<Option<u32>, Con
     Ok(Some(most).filter(|most| *most > 0))
 }
 
-fn secret_of(
-    option: &'static Declared,
+/// Reads a secret, and the one that it replaces.
+fn secret_pair(
+    [current, previous]: [&'static Declared; 2],
     raw: &Raw,
     environment: Environment<'_>,
     read_file: ReadFile<'_>,
-) -> Result<Option<secret::Text>, ConfigError> {
-    let read = |text| secret::read_text(option.name, text, &raw.origin(option), environment, read_file);
-    raw.given(option).map(read).transpose()
+) -> Result<[Option<secret::Text>; 2], ConfigError> {
+    if raw.given(previous).is_some() && raw.given(current).is_none() {
+        let error = ConfigError::new(
+            format!("{} is set and {} is not", previous.name, current.name),
+            "the previous secret only works together with a new one",
+            format!("set {} to the new secret", current.name),
+        );
+        return Err(error.at(raw.origin(previous)));
+    }
+    let read = |option: &'static Declared| {
+        let read = |text| secret::read_text(option.name, text, &raw.origin(option), environment, read_file);
+        raw.given(option).map(read).transpose()
+    };
+    Ok([read(current)?, read(previous)?])
+}
+
+fn admin_options(
+    raw: &Raw,
+    environment: Environment<'_>,
+    read_file: ReadFile<'_>,
+) -> Result<AdminOptions, ConfigError> {
+    let options = [&secrets::ADMIN_TOKEN, &secrets::ADMIN_TOKEN_PREVIOUS];
+    let texts = secret_pair(options, raw, environment, read_file)?;
+    let [token, token_previous] = texts.map(|text| Some(AdminToken::new(text?.trimmed)));
+    Ok(AdminOptions {
+        token,
+        token_previous,
+    })
 }
 
 /// Refuses a server that anybody on the network could use.
@@ -496,7 +574,7 @@ fn check_exposure(
     }
     // A variable is easily inherited or left over, so it alone does not switch off the keys of a server that others can reach.
     // A seal key stands for the keys in the data directory.
-    let has_keys = !auth.keys.is_empty() || auth.seal_key.is_some() || raw.given(&table::API_KEY).is_some();
+    let has_keys = !auth.keys.is_empty() || auth.seal_key.is_some() || raw.given(&secrets::API_KEY).is_some();
     if is_meant && auth.dev && has_keys && matches!(raw.origin(&table::DEV), Origin::Environment(_)) {
         let error = ConfigError::new(
             format!("listening on {bind} would open a server that has access keys or a seal key"),
@@ -538,7 +616,9 @@ fn auth_options(
 ) -> Result<AuthOptions, ConfigError> {
     let dev = raw.is_set(&table::DEV);
     let mut keys = keys::check(&file.keys, environment, read_file)?;
-    let api_key = secret_of(&table::API_KEY, raw, environment, read_file)?;
+    let read = |options| secret_pair(options, raw, environment, read_file);
+    let [api_key, api_key_previous] = read([&secrets::API_KEY, &secrets::API_KEY_PREVIOUS])?;
+    let [seal_key, seal_key_previous] = read([&secrets::SEAL_KEY, &secrets::SEAL_KEY_PREVIOUS])?;
     keys.extend(api_key.filter(|_| !dev).map(|token| Key {
         tenant: types::TenantId::DEV,
         access_key_id: auth::BEARER_KEY_ID.to_owned(),
@@ -547,7 +627,9 @@ fn auth_options(
     Ok(AuthOptions {
         dev,
         keys,
-        seal_key: secret_of(&table::SEAL_KEY, raw, environment, read_file)?.map(SealKey::of),
+        seal_key: seal_key.map(SealKey::of),
+        seal_key_previous: seal_key_previous.map(SealKey::of),
+        api_key_previous: api_key_previous.map(|token| auth::Secret::new(token.trimmed.as_str())),
     })
 }
 
@@ -578,6 +660,17 @@ fn warnings(
              leave out --dev to check them"
                 .to_owned(),
         );
+    }
+    for (option, is_set) in [
+        (&secrets::ADMIN_TOKEN_PREVIOUS, admin.token_previous.is_some()),
+        (&secrets::API_KEY_PREVIOUS, auth.api_key_previous.is_some()),
+    ] {
+        warnings.extend(is_set.then(|| {
+            format!(
+                "{} is still accepted: leave it out once all its users have the new secret",
+                option.name
+            )
+        }));
     }
     if store.fsync == Fsync::Off && !layer.compat.is_temporary {
         warnings.push(

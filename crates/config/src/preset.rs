@@ -177,7 +177,7 @@ pub(crate) fn apply(
     }
     let is_guarded = !preset.is_emulator() && !raw.is_set(&table::DEV);
     let is_reachable = match is_guarded {
-        true => raw.given(&table::ADMIN_TOKEN).is_some(),
+        true => raw.given(&table::secrets::ADMIN_TOKEN).is_some(),
         false => is_open,
     };
     if is_reachable {
@@ -199,7 +199,11 @@ fn require_dev(layer: &mut Layer, raw: &Raw, file: &File) -> Result<(), ConfigEr
     if raw.is_set(&table::DEV) {
         return Ok(());
     }
-    let secrets = [&table::ADMIN_TOKEN, &table::API_KEY, &table::SEAL_KEY];
+    let secrets = [
+        &table::secrets::ADMIN_TOKEN,
+        &table::secrets::API_KEY,
+        &table::secrets::SEAL_KEY,
+    ];
     let secret = secrets.into_iter().find(|option| raw.given(option).is_some());
     let credentials = secret.map(|option| raw.origin(option));
     let credentials = credentials.or_else(|| Some(file.keys.first()?.origin.clone()));

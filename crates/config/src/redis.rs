@@ -4,14 +4,14 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::cluster::{self, LinkOptions};
+use crate::cluster::{self, ClusterSecurity, LinkOptions};
 use crate::declared::Declared;
 use crate::error::ConfigError;
 use crate::raw::Raw;
 use crate::redis_url::{PasswordFile, RedisUrl};
 use crate::secret;
 use crate::sources::{Environment, ReadFile};
-use crate::table::{DATA_DIR, DEV, FSYNC, SEAL_KEY, redis as table};
+use crate::table::{DATA_DIR, DEV, FSYNC, redis as table, secrets::SEAL_KEY};
 
 const PREFIX_BYTES_MAX: usize = 64;
 
@@ -48,6 +48,8 @@ pub struct RedisOptions {
     pub spill_bytes_max: u64,
     /// How instances reach each other.
     pub links: LinkOptions,
+    /// Whether the secret in Redis counts as the previous one of the links.
+    pub accepts_stored_secret: bool,
     /// Whether `store.kind` says `redis`, so that a journal in the data directory is no mistake.
     pub is_explicit: bool,
     /// Whether a data directory was named, so that the instance must not run without it.
@@ -111,6 +113,7 @@ pub(crate) fn check(
         );
     }
     let url = url(raw, environment, read_file)?;
+    let links = cluster::check_links(raw, environment, read_file, warnings)?;
     Ok(Some(RedisOptions {
         tls_ca: raw.text(&table::TLS_CA).map(str::to_owned),
         tls_identity: tls_identity(raw, &url)?,
@@ -133,10 +136,25 @@ pub(crate) fn check(
         leader_interval,
         timeout: raw.duration(&table::TIMEOUT)?,
         spill_bytes_max: raw.number(&table::SPILL_BYTES_MAX)?,
-        links: cluster::check_links(raw, environment, read_file, warnings)?,
+        accepts_stored_secret: accepts_stored_secret(raw, &links)?,
+        links,
         is_explicit: chosen.is_some(),
         needs_data_dir: raw.given(&DATA_DIR).is_some(),
     }))
+}
+
+fn accepts_stored_secret(raw: &Raw, links: &LinkOptions) -> Result<bool, ConfigError> {
+    let accepts = raw.boolean(&table::ACCEPT_STORED_SECRET)?;
+    let has_secret = matches!(links.security, Some(ClusterSecurity::Secret { .. }));
+    if accepts && (!has_secret || raw.given(&crate::table::cluster::SECRET_PREVIOUS).is_some()) {
+        let error = ConfigError::new(
+            "redis.accept_stored_secret cannot be used",
+            "it takes the place of cluster.secret_previous",
+            "set cluster.secret, and neither cluster.secret_previous nor cluster.tls_cert",
+        );
+        return Err(error.at(raw.origin(&table::ACCEPT_STORED_SECRET)));
+    }
+    Ok(accepts)
 }
 
 /// Returns how long the lease lasts, and how often it is renewed.

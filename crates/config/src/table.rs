@@ -5,6 +5,7 @@ pub(crate) mod foreign;
 pub(crate) mod queue;
 pub(crate) mod redis;
 pub(crate) mod schedule;
+pub(crate) mod secrets;
 pub(crate) mod topic;
 
 use std::time::Duration;
@@ -395,6 +396,27 @@ pub(crate) static CACHE_BYTES: Declared = Declared {
     ..Declared::BLANK
 };
 
+pub(crate) static ENCRYPTION: Declared = Declared {
+    name: "store.encryption",
+    kind: Kind::Choice(&["off", "external", "seal"]),
+    default: Some("off"),
+    variable: Some("HOLDFAST_ENCRYPTION"),
+    doc: "Whether message bodies are encrypted at rest. `seal` encrypts new bodies with data keys that `auth.seal_key` \
+          protects; they are lost if that key is. `external` states that the disks are encrypted, and otherwise acts \
+          like `off`. Give all nodes the same value.",
+    ..Declared::BLANK
+};
+
+pub(crate) static ERASE_AFTER: Declared = Declared {
+    name: "store.erase_after",
+    kind: Kind::Duration(Duration::from_secs(1)..=Duration::from_hours(3_650 * 24)),
+    default: Some("24h"),
+    variable: Some("HOLDFAST_ERASE_AFTER"),
+    doc: "The longest time for which the body of a deleted message stays in the journal. A shorter time makes the server \
+          copy the remaining messages and take snapshots more often. Backups are not affected.",
+    ..Declared::BLANK
+};
+
 pub(crate) static INBOX_COMMANDS_MAX: Declared = Declared {
     name: "broker.inbox_commands_max",
     kind: Kind::Number {
@@ -497,45 +519,12 @@ pub(crate) static TENANT_BYTES_IN_FLIGHT_MAX: Declared = Declared {
     ..Declared::BLANK
 };
 
-pub(crate) static ADMIN_TOKEN: Declared = Declared {
-    name: "admin.token",
-    kind: Kind::Secret,
-    variable: Some("HOLDFAST_ADMIN_TOKEN"),
-    aliases: &[
-        Alias {
-            variable: "SHARED_SQS_ADMIN_TOKEN",
-            words: &[],
-        },
-        Alias {
-            variable: "TINYMQ_API_KEY",
-            words: &[],
-        },
-    ],
-    doc: "The token that operators send as `Authorization: Bearer`, for example to drain the server or change its \
-          cluster. It also opens the console. Without it, only personal tokens work. `--dev` needs no token.",
-    ..Declared::BLANK
-};
-
-pub(crate) static API_KEY: Declared = Declared {
-    name: "auth.api_key",
-    kind: Kind::Secret,
-    variable: Some("HOLDFAST_API_KEY"),
-    aliases: &[Alias {
-        variable: "TINYMQ_API_KEY",
-        words: &[],
-    }],
-    doc: "The token that clients of the REST calls can send as `Authorization: Bearer`. It gives full access to account \
-          000000000000, and is accepted over TLS, from this machine, or behind an https `server.public_url`. \
-          TINYMQ_API_KEY sets both this and `admin.token`.",
-    ..Declared::BLANK
-};
-
-pub(crate) static SEAL_KEY: Declared = Declared {
-    name: "auth.seal_key",
-    kind: Kind::Secret,
-    variable: Some("HOLDFAST_SEAL_KEY"),
-    doc: "The key that encrypts the secrets of access keys that operators create: any long text, the same on all \
-          nodes. Without it, the secrets are stored unencrypted, in files that only the server's user can read.",
+pub(crate) static BACKUP_EXPECT_EVERY: Declared = Declared {
+    name: "backup.expect_every",
+    kind: Kind::Duration(Duration::from_secs(1)..=Duration::from_hours(366 * 24)),
+    variable: Some("HOLDFAST_BACKUP_EXPECT_EVERY"),
+    doc: "The longest expected time between two successful [backups](../operations/backup.md), such as `25h` for a daily \
+          one. After that, the server reports a finding and an alert fires. The server takes no backups itself.",
     ..Declared::BLANK
 };
 
@@ -648,6 +637,9 @@ pub static OPTIONS: &[&Declared] = &[
     &SNAPSHOT_LOG_BYTES,
     &RESERVE_BYTES,
     &CACHE_BYTES,
+    &ENCRYPTION,
+    &ERASE_AFTER,
+    &BACKUP_EXPECT_EVERY,
     &INBOX_COMMANDS_MAX,
     &IN_FLIGHT_MAX,
     &QUEUES_MAX,
@@ -690,9 +682,13 @@ pub static OPTIONS: &[&Declared] = &[
     &redis::LEADER_INTERVAL,
     &redis::SPILL_BYTES_MAX,
     &redis::TIMEOUT,
-    &ADMIN_TOKEN,
-    &API_KEY,
-    &SEAL_KEY,
+    &redis::ACCEPT_STORED_SECRET,
+    &secrets::ADMIN_TOKEN,
+    &secrets::ADMIN_TOKEN_PREVIOUS,
+    &secrets::API_KEY,
+    &secrets::API_KEY_PREVIOUS,
+    &secrets::SEAL_KEY,
+    &secrets::SEAL_KEY_PREVIOUS,
     &LOG_LEVEL,
     &LOG_FORMAT,
     &TRACES_COLLECTOR,
@@ -714,7 +710,7 @@ mod tests {
             let aliases = option.aliases.iter().map(|alias| alias.variable);
             for variable in option.variable.into_iter().chain(aliases) {
                 // TinyMQ has one key for clients and operators.
-                let is_shared = (option.name, variable) == (API_KEY.name, "TINYMQ_API_KEY");
+                let is_shared = (option.name, variable) == (secrets::API_KEY.name, "TINYMQ_API_KEY");
                 assert!(is_shared || variables.insert(variable), "{variable}");
             }
             assert!(

@@ -114,7 +114,8 @@ pub(crate) static TLS_CERT: Declared = Declared {
     kind: Kind::Text("a path"),
     variable: Some("HOLDFAST_CLUSTER_TLS_CERT"),
     flag: Some("cluster-tls-cert"),
-    doc: "The certificate of this node, in PEM.",
+    doc: "The certificate of this node, in PEM. The node [reloads it](../operations/secrets.md#certificates), its key and \
+          the CA when their files change.",
     ..Declared::BLANK
 };
 

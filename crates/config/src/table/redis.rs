@@ -206,3 +206,13 @@ pub(crate) static SPILL_BYTES_MAX: Declared = Declared {
           no message is written to the local disk.",
     ..Declared::BLANK
 };
+
+pub(crate) static ACCEPT_STORED_SECRET: Declared = Declared {
+    name: "redis.accept_stored_secret",
+    kind: Kind::Boolean,
+    default: Some("false"),
+    variable: Some("HOLDFAST_REDIS_ACCEPT_STORED_SECRET"),
+    doc: "Whether an instance with `cluster.secret` also accepts the generated secret in Redis, which instances without \
+          that option use. Set it while you [introduce `cluster.secret`](../operations/secrets.md#the-cluster-secret).",
+    ..Declared::BLANK
+};

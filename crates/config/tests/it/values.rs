@@ -79,6 +79,10 @@ fn every_option_of_the_file_is_read() {
         snapshot_log_bytes = '1MiB'
         reserve_bytes = '1GiB'
         cache_bytes = 0
+        encryption = 'seal'
+        erase_after = '2h'
+        [backup]
+        expect_every = '25h'
         [broker]
         inbox_commands_max = 16
         in_flight_max = 5
@@ -91,7 +95,10 @@ fn every_option_of_the_file_is_read() {
         memory_bytes = '1GiB'
         [admin]
         token = 'open sesame'
+        token_previous = 'open barley'
         [auth]
+        api_key_previous = 'an old token'
+        seal_key_previous = 'an old text'
         api_key = 'a token'
         seal_key = 'a long text'
         [log]
@@ -135,6 +142,9 @@ fn every_option_of_the_file_is_read() {
     assert_eq!(options.store.snapshot_log_bytes, 1 << 20);
     assert_eq!(options.store.reserve_bytes, Some(1 << 30));
     assert_eq!(options.store.cache_bytes, 0);
+    assert_eq!(options.store.encryption, config::Encryption::Seal);
+    assert_eq!(options.store.erase_after.as_secs(), 7_200);
+    assert_eq!(options.backup.expect_every.unwrap().as_secs(), 90_000);
     assert_eq!(options.broker.inbox_commands_max, 16);
     assert_eq!(options.broker.in_flight_max, 5);
     assert_eq!(options.broker.queues_max, 9);
@@ -154,7 +164,7 @@ fn every_option_of_the_file_is_read() {
     assert_eq!(options.traces.collector.as_deref(), Some("http://c:4318"));
     assert!(options.auth.dev);
     assert!(
-        options.warnings[0].contains("power cut"),
+        options.warnings.concat().contains("power cut"),
         "{:?}",
         options.warnings
     );
@@ -195,6 +205,7 @@ fn every_variable_and_flag_is_read() {
             "leader_election" => "true",
             "store.data_dir" => "/d",
             "store.fsync" => "off",
+            "store.encryption" => "external",
             "store.segment_bytes"
             | "store.snapshot_log_bytes"
             | "store.reserve_bytes"
@@ -253,6 +264,25 @@ fn proxies_and_the_url_of_the_signing_certificate_are_read() {
             format!("{:?}", options.server.trusted_proxies),
             "[10.3.0.0/16, ::1/128, 10.4.0.1/32]"
         );
+    }
+}
+
+#[test]
+fn an_option_that_needs_a_secret_names_it() {
+    for (variable, value, needed) in [
+        ("HOLDFAST_SEAL_KEY_PREVIOUS", "hunter2", "auth.seal_key is not"),
+        ("HOLDFAST_ADMIN_TOKEN_PREVIOUS", "hunter2", "admin.token is not"),
+        ("HOLDFAST_API_KEY_PREVIOUS", "hunter2", "auth.api_key is not"),
+        ("HOLDFAST_ENCRYPTION", "seal", "auth.seal_key is not"),
+        (
+            "HOLDFAST_REDIS_ACCEPT_STORED_SECRET",
+            "true",
+            "set cluster.secret",
+        ),
+    ] {
+        let process = Process::default().flag("redis", "redis://localhost");
+        let error = process.variable(variable, value).load().unwrap_err().to_string();
+        assert!(error.contains(needed) && !error.contains("hunter2"), "{error}");
     }
 }
 
