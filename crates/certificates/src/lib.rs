@@ -11,11 +11,13 @@ mod host;
 mod pem;
 mod provider;
 mod pruned;
+mod renewable;
 mod trust;
 
 pub use advice::{Settings, explain};
 pub use host::name_of;
-pub use pem::{CertificateError, chain, identity, private_key, roots, unusable, validity};
+pub use pem::{CertificateError, chain, identity, private_key, roots, unusable, validities};
 pub use provider::provider;
 pub use pruned::{client_verifier, server_verifier};
+pub use renewable::Renewable;
 pub use trust::{Verify, trusting};

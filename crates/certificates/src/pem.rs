@@ -57,12 +57,17 @@ pub fn chain(what: &'static str, text: &[u8]) -> Result<Vec<CertificateDer<'stat
     Ok(found)
 }
 
-/// Returns from when and until when the first certificate of a text is valid, in seconds of Unix time.
-pub fn validity(text: &[u8]) -> Option<[u64; 2]> {
-    let chain = chain("certificate", text).ok()?;
-    let parsed = x509_cert::Certificate::from_der(chain.first()?).ok()?;
-    let validity = parsed.tbs_certificate.validity;
-    Some([validity.not_before, validity.not_after].map(|time| time.to_unix_duration().as_secs()))
+/// Returns from when and until when each certificate of a text is valid, in seconds of Unix time.
+pub fn validities(text: &[u8]) -> Vec<[u64; 2]> {
+    let validity = |der: &CertificateDer<'_>| {
+        let validity = x509_cert::Certificate::from_der(der)
+            .ok()?
+            .tbs_certificate
+            .validity;
+        Some([validity.not_before, validity.not_after].map(|time| time.to_unix_duration().as_secs()))
+    };
+    let chain = chain("certificate", text).unwrap_or_default();
+    chain.iter().filter_map(validity).collect()
 }
 
 /// Reads a private key that is not encrypted.

@@ -25,5 +25,5 @@ pub use connection::Connection;
 pub use credentials::{Credentials, SessionToken};
 pub use endpoint::Endpoint;
 pub use stream::Stream;
-pub use tls::{ClientTls, named_authorities};
+pub use tls::{ClientTls, named_authorities, system_authorities};
 pub use xml::Element;

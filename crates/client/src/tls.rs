@@ -135,7 +135,7 @@ fn variable(name: &str) -> Option<String> {
 }
 
 /// Returns the file of the public authorities. Systems that keep it elsewhere, such as Nix, name it in OpenSSL's variable.
-fn system_authorities() -> Option<String> {
+pub fn system_authorities() -> Option<String> {
     let found = CA_FILES.into_iter().find(|path| Path::new(path).exists());
     found.map(str::to_owned).or_else(|| variable("SSL_CERT_FILE"))
 }

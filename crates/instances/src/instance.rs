@@ -41,6 +41,8 @@ pub struct Settings {
     pub advertise: Option<String>,
     /// How instances authenticate; none for the secret in Redis.
     pub security: Option<Security>,
+    /// Whether the secret in Redis counts as the previous one of `security`.
+    pub accepts_stored_secret: bool,
     /// Whether it is for development: it accepts a loss by itself, and its clock can be moved.
     pub is_dev: bool,
     /// The clocks.
@@ -196,7 +198,8 @@ impl Instance {
     }
 
     pub(crate) fn is_leaving(&self) -> bool {
-        self.0.is_leaving.load(Ordering::Relaxed) || self.halted().is_some()
+        let is_locked = self.0.broker.get().is_some_and(Broker::lacks_data_keys);
+        self.0.is_leaving.load(Ordering::Relaxed) || self.halted().is_some() || is_locked
     }
 
     pub(crate) fn is_partitioned(&self) -> bool {

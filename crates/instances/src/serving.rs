@@ -235,7 +235,12 @@ impl Instance {
                 previous: None,
             })
         };
-        let security = settings.security.clone().or_else(shared);
+        let mut security = settings.security.clone().or_else(shared);
+        if let Some(Security::Secret { previous, .. }) = &mut security
+            && settings.accepts_stored_secret
+        {
+            *previous = Secret::new(&**identity.link_secret);
+        }
         let mut options = link::Options::new(
             listen,
             security.ok_or_else(|| std::io::Error::other("link_secret is empty in Redis"))?,

@@ -249,13 +249,13 @@ impl Hub {
     }
 
     /// Becomes a member: what was connected before is connected anew.
-    pub(crate) fn set_cluster(&self, cluster: ClusterId) {
+    pub(crate) fn set_cluster(&self, cluster: Option<ClusterId>) {
         use crate::frame::Goodbye::Renew;
         let mut state = self.state();
-        if state.identity.cluster == Some(cluster) {
+        if state.identity.cluster == cluster {
             return;
         }
-        state.identity.cluster = Some(cluster);
+        state.identity.cluster = cluster;
         for served in state
             .accepted
             .values()

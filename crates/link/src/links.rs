@@ -269,7 +269,12 @@ impl Links {
 
     /// Says that this node, fresh so far, belongs to a cluster. Connections made before are made anew.
     pub fn set_cluster(&self, cluster: ClusterId) {
-        self.hub.set_cluster(cluster);
+        self.hub.set_cluster(Some(cluster));
+    }
+
+    /// Says that this node is fresh again, so that nodes of any cluster answer its discovery.
+    pub fn clear_cluster(&self) {
+        self.hub.set_cluster(None);
     }
 
     /// Refuses nodes that know less than this feature level from now on.

@@ -4,10 +4,10 @@ use std::fmt;
 use std::io;
 use std::sync::Arc;
 
-use certificates::{CertificateError, name_of, unusable};
-use tokio_rustls::rustls::pki_types::ServerName;
+use certificates::{CertificateError, Renewable, name_of, unusable};
+use tokio_rustls::rustls::pki_types::{ServerName, UnixTime};
 use tokio_rustls::rustls::server::NoServerSessionStorage;
-use tokio_rustls::rustls::{ClientConfig, ServerConfig, client, version};
+use tokio_rustls::rustls::{ClientConfig, Error, ServerConfig, client, version};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
 use crate::handshakes::Handshakes;
@@ -16,11 +16,10 @@ use crate::network::BoxStream;
 /// Nothing else that trusts the same CA speaks this, so a stream cannot be led to another service.
 const ALPN: &[u8] = b"holdfast-link";
 
-/// The certificates of a node.
+/// The certificates of a node. Clones share them.
 #[derive(Clone)]
 pub struct Tls {
-    acceptor: TlsAcceptor,
-    connector: TlsConnector,
+    ends: Renewable<Ends>,
     server_name: Option<ServerName<'static>>,
     handshakes: Arc<Handshakes>,
 }
@@ -40,11 +39,70 @@ impl Tls {
         key: &[u8],
         server_name: Option<&str>,
     ) -> Result<Self, CertificateError> {
+        let server_name = server_name.map(name_of).transpose()?;
+        Ok(Self {
+            ends: Renewable::new(Ends::new(ca, certificate, key)?),
+            server_name,
+            handshakes: Arc::new(Handshakes::new().map_err(unusable)?),
+        })
+    }
+
+    /// Uses other certificates for new links. Open links continue.
+    ///
+    /// # Errors
+    ///
+    /// As [`Tls::from_pem`], and if the CA does not accept the new certificate although it accepted the old one: the other nodes
+    /// would refuse the next link, which may be weeks later. The old certificates then stay in use.
+    pub fn renew(&self, ca: &[u8], certificate: &[u8], key: &[u8]) -> Result<(), CertificateError> {
+        let ends = Ends::new(ca, certificate, key)?;
+        if let (Some(error), None) = (&ends.distrust, self.ends.current().distrust) {
+            return Err(unusable(format!(
+                "the CA does not accept this node's certificate: {error}"
+            )));
+        }
+        self.ends.renew(ends);
+        Ok(())
+    }
+
+    /// Begins a session with whoever dialled from this address.
+    pub(crate) async fn accept(&self, from: &str, stream: BoxStream) -> io::Result<BoxStream> {
+        let accepting = self.ends.current().acceptor.accept(stream);
+        let stream = self.handshakes.begin(from, accepting).await?;
+        check_alpn(stream.get_ref().1.alpn_protocol())?;
+        Ok(Box::new(stream))
+    }
+
+    pub(crate) async fn dial(&self, address: &str, stream: BoxStream) -> io::Result<BoxStream> {
+        let name = match &self.server_name {
+            Some(name) => name.clone(),
+            None => name_of(host_of(address)).map_err(io::Error::other)?,
+        };
+        let connector = self.ends.current().connector;
+        let stream = connector.connect(name, stream).await?;
+        check_alpn(stream.get_ref().1.alpn_protocol())?;
+        Ok(Box::new(stream))
+    }
+}
+
+/// Both ends of a link, made from one set of certificates.
+#[derive(Clone)]
+struct Ends {
+    acceptor: TlsAcceptor,
+    connector: TlsConnector,
+    /// Why a node with the same CA would have refused the certificate when it was read.
+    distrust: Option<Error>,
+}
+
+impl Ends {
+    fn new(ca: &[u8], certificate: &[u8], key: &[u8]) -> Result<Self, CertificateError> {
         let provider = certificates::provider();
         let roots = Arc::new(certificates::roots(ca)?);
         let chain = certificates::chain("certificate", certificate)?;
         let key = certificates::private_key(key)?;
         let verifier = certificates::client_verifier(roots.clone(), provider.clone())?;
+        let distrust = verifier
+            .verify_client_cert(&chain[0], &chain[1..], UnixTime::now())
+            .err();
         let mut accepting = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&[&version::TLS13])
             .map_err(unusable)?
@@ -63,31 +121,11 @@ impl Tls {
             .map_err(unusable)?;
         dialling.alpn_protocols = vec![ALPN.to_vec()];
         dialling.resumption = client::Resumption::disabled();
-        let server_name = server_name.map(name_of).transpose()?;
         Ok(Self {
             acceptor: TlsAcceptor::from(Arc::new(accepting)),
             connector: TlsConnector::from(Arc::new(dialling)),
-            server_name,
-            handshakes: Arc::new(Handshakes::new().map_err(unusable)?),
+            distrust,
         })
-    }
-
-    /// Begins a session with whoever dialled from this address.
-    pub(crate) async fn accept(&self, from: &str, stream: BoxStream) -> io::Result<BoxStream> {
-        let accepting = self.acceptor.accept(stream);
-        let stream = self.handshakes.begin(from, accepting).await?;
-        check_alpn(stream.get_ref().1.alpn_protocol())?;
-        Ok(Box::new(stream))
-    }
-
-    pub(crate) async fn dial(&self, address: &str, stream: BoxStream) -> io::Result<BoxStream> {
-        let name = match &self.server_name {
-            Some(name) => name.clone(),
-            None => name_of(host_of(address)).map_err(io::Error::other)?,
-        };
-        let stream = self.connector.connect(name, stream).await?;
-        check_alpn(stream.get_ref().1.alpn_protocol())?;
-        Ok(Box::new(stream))
     }
 }
 

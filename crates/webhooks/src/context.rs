@@ -1,13 +1,13 @@
 //! What all webhooks of a server share.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use admission::Pool;
 use auth::Verifier;
 use broker::Broker;
 use telemetry::Metrics;
-use topics::{Publisher, SigningKey, Vault};
+use topics::{Publisher, Vault};
 use types::Region;
 
 use crate::transport::Transport;
@@ -40,6 +40,4 @@ pub(crate) struct Context {
     pub(crate) options: SenderOptions,
     /// Requests in flight. The pool exists before the first webhook, so that the metrics show its capacity.
     pub(crate) slots: Pool,
-    /// Kept here so that confirmations do not compete with publishes for the signer's lock.
-    pub(crate) signing_key: OnceLock<Arc<SigningKey>>,
 }

@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 mod account;
+mod authorities;
 mod confirmation;
 mod consumer;
 mod context;
@@ -18,6 +19,7 @@ mod sender;
 mod transport;
 
 pub use account::{Account, SLOTS_MAX, Slot, slots};
+pub use authorities::Authorities;
 pub use context::SenderOptions;
 pub use delivery_policy::DeliveryPolicy;
 pub use guard::Guard;

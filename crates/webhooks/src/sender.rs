@@ -1,7 +1,7 @@
 //! Keeps one task running for each webhook of the partitions that this node leads. They share one thread, which starts with the first webhook.
 
 use std::collections::HashMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{io, thread};
 
@@ -35,7 +35,6 @@ pub async fn run(options: SenderOptions, mut stop: watch::Receiver<bool>) {
         Arc::new(Context {
             slots: slots(options.requests_max.into(), &options.metrics.resources),
             options,
-            signing_key: OnceLock::new(),
         }),
         stop.clone(),
     );

@@ -2,15 +2,13 @@
 
 use std::net::{IpAddr, ToSocketAddrs};
 use std::pin::{Pin, pin};
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use std::{fmt, io};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use bytes::Bytes;
-use certificates::{Settings, Verify};
-use client::ClientTls;
 use http::{Request, StatusCode, Uri};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1;
@@ -21,9 +19,9 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout, timeout_at};
-use tokio_rustls::TlsConnector;
 
 use crate::account::Slot;
+use crate::authorities::{Authorities, TLS_SETTINGS};
 use crate::guard::Guard;
 
 /// The time for a whole request, including the name lookup.
@@ -38,13 +36,6 @@ const CLOSE_WAIT: Duration = Duration::from_millis(20);
 const ADDRESSES_MAX: usize = 8;
 /// Most bytes that are read from a connection, including the TLS handshake.
 const READ_BYTES_MAX: u64 = 128 << 10;
-
-/// The settings that errors of TLS refer to.
-const TLS_SETTINGS: Settings = Settings {
-    ca: "HOLDFAST_CA_FILE",
-    client_cert: "",
-    server_name: "",
-};
 
 /// Looks up the addresses of a name. It may block.
 pub type Resolver = Arc<dyn Fn(&str) -> io::Result<Vec<IpAddr>> + Send + Sync>;
@@ -84,7 +75,7 @@ pub enum Failure {
 pub struct Transport {
     guard: Guard,
     resolver: Resolver,
-    tls: OnceLock<TlsConnector>,
+    authorities: Authorities,
 }
 
 impl fmt::Debug for Transport {
@@ -101,8 +92,13 @@ impl Transport {
         Self {
             guard,
             resolver,
-            tls: OnceLock::new(),
+            authorities: Authorities::default(),
         }
+    }
+
+    /// Returns the certificate authorities that it trusts.
+    pub fn authorities(&self) -> Authorities {
+        self.authorities.clone()
     }
 
     /// Sends a request, and succeeds if the endpoint answers 2xx.
@@ -136,7 +132,12 @@ impl Transport {
             let name = certificates::name_of(host).map_err(io::Error::other)?;
             let explained =
                 |error| certificates::explain(&error, &TLS_SETTINGS).map_or(error, io::Error::other);
-            let stream = self.tls()?.connect(name, stream).await.map_err(explained)?;
+            let stream = self
+                .authorities
+                .connector()?
+                .connect(name, stream)
+                .await
+                .map_err(explained)?;
             exchange(stream, request).await
         } else {
             exchange(stream, request).await
@@ -167,21 +168,6 @@ impl Transport {
             Some(first) if allowed.is_empty() => Err(Failure::Blocked(*first)),
             _ => Ok(allowed),
         }
-    }
-
-    fn tls(&self) -> io::Result<&TlsConnector> {
-        if let Some(connector) = self.tls.get() {
-            return Ok(connector);
-        }
-        let tls = ClientTls {
-            ca_file: client::named_authorities(),
-            also_system: true,
-            verify: Verify::Host,
-            identity: None,
-            settings: TLS_SETTINGS,
-        };
-        let config = tls.config().map_err(io::Error::other)?;
-        Ok(self.tls.get_or_init(|| config.into()))
     }
 }
 

@@ -1,0 +1,24 @@
+//! A TLS configuration that is replaced when its certificates are renewed.
+
+use std::sync::{Arc, PoisonError, RwLock};
+
+/// A value that each new connection reads. Clones share it.
+#[derive(Debug, Clone, Default)]
+pub struct Renewable<T>(Arc<RwLock<T>>);
+
+impl<T: Clone> Renewable<T> {
+    /// Takes the first value.
+    pub fn new(first: T) -> Self {
+        Self(Arc::new(RwLock::new(first)))
+    }
+
+    /// Returns the latest value.
+    pub fn current(&self) -> T {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Replaces the value. Open connections keep the one that they began with.
+    pub fn renew(&self, next: T) {
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = next;
+    }
+}
