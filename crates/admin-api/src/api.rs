@@ -11,7 +11,7 @@ use instances::Instance;
 use queue_core::{Note, Operations, OperatorChange};
 use serde_json::{Map, Value};
 use telemetry::Metrics;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use types::{QueueKey, QueueName, Region, TenantId, WallTime};
 
 use crate::answer::AdminAnswer;
@@ -60,6 +60,8 @@ pub struct AdminApi {
     pub lookups: Arc<crate::lookups::Lookups>,
     /// What this node remembers for its findings.
     pub watch: Arc<crate::Watch>,
+    /// The certificate files of this node.
+    pub certificates: watch::Receiver<Vec<crate::CertificateStatus>>,
     /// Held by the backup that is under way.
     pub backup_turn: Arc<Semaphore>,
     /// What `sampler`, `recent` and `lookups` are to the first partition, for the others.

@@ -1,20 +1,20 @@
 //! What operators have said of accounts and keys, as both ports know it: heard from the commit thread, told to whoever
 //! verifies requests.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use auth::{AccountRules, Key, ManagedKey, Secret, Verifier};
-use queue_core::{AccessKey, Operations, OperatorChange};
+use queue_core::{AccessKey, Operations, OperatorChange, SealChange};
 use tokio::sync::{Mutex, watch};
 use tokio::time::timeout;
-use tracing::{error, warn};
+use tracing::warn;
 use types::TenantId;
 
 use crate::caller::Caller;
-use crate::secret_box::SecretBox;
+use crate::secret_box::{KeyId, Protection, SecretBox};
 use crate::tokens::LastSeen;
 
 /// How long this node may take to hear of a change that another one has committed.
@@ -24,7 +24,11 @@ const HEARD_WITHIN: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub struct Directory {
     verifier: Arc<Verifier>,
-    pub(crate) secrets: SecretBox,
+    /// The seal keys of this node.
+    pub secrets: Arc<SecretBox>,
+    census: watch::Sender<Arc<KeyCensus>>,
+    /// Whether another node opens access keys that this one cannot. That is assumed until the nodes have been compared.
+    pub(crate) yields: AtomicBool,
     /// When this node last noted each actor, action and target that is noted once a minute.
     pub(crate) readings: Mutex<HashMap<[String; 3], u64>>,
     pub(crate) last_seen: LastSeen,
@@ -33,13 +37,23 @@ pub struct Directory {
     owes_warning: AtomicBool,
 }
 
+/// What this node's seal keys make of the stored access keys.
+#[derive(Debug, Default)]
+pub(crate) struct KeyCensus {
+    /// How many access keys each seal key opens.
+    pub(crate) opened: BTreeMap<KeyId, u64>,
+    pub(crate) unreadable: BTreeSet<(TenantId, Box<str>)>,
+}
+
 impl Directory {
     /// Knows of nothing yet, and tells the verifier what it hears.
     #[must_use]
     pub fn new(verifier: Arc<Verifier>, secrets: SecretBox, is_dev: bool) -> Self {
         Self {
             verifier,
-            secrets,
+            secrets: Arc::new(secrets),
+            census: watch::Sender::default(),
+            yields: AtomicBool::new(true),
             readings: Mutex::default(),
             last_seen: LastSeen::default(),
             said: watch::Sender::default(),
@@ -52,10 +66,20 @@ impl Directory {
         self.said.borrow().clone()
     }
 
+    pub(crate) fn census(&self) -> Arc<KeyCensus> {
+        Arc::clone(&self.census.borrow())
+    }
+
+    /// Whether this node rejects access keys that another node opens, or may open.
+    pub fn is_locked_out(&self) -> bool {
+        self.yields.load(Relaxed) && !self.census.borrow().unreadable.is_empty()
+    }
+
     /// Takes over what operators have said from now on. If accounts have changed, returns how many of their keys this node
     /// has to reject.
     pub fn hear(&self, operations: &Operations) -> Option<usize> {
         let is_same = Arc::ptr_eq(&self.said.borrow().tenants, &operations.tenants);
+        self.secrets.follow(operations.sealing.seal_key.map(KeyId));
         let mut rejected = 0;
         if !is_same {
             let accounts = operations.tenants.iter().map(|(tenant, managed)| AccountRules {
@@ -65,12 +89,15 @@ impl Directory {
             });
             let keys = operations.tenants.iter().flat_map(|(tenant, managed)| {
                 let keys = managed.keys.iter();
-                keys.map(|(id, key)| self.key(*tenant, id, key))
+                keys.map(|(id, key)| (*tenant, id, key))
             });
+            let mut census = KeyCensus::default();
             let keys = keys
+                .map(|(tenant, id, key)| self.key(tenant, id, key, &mut census))
                 .inspect(|key| rejected += usize::from(key.is_none()))
                 .flatten();
             self.verifier.direct(accounts, keys);
+            self.census.send_replace(Arc::new(census));
             let has_keys = operations
                 .tenants
                 .iter()
@@ -88,16 +115,15 @@ impl Directory {
         (!is_same).then_some(rejected)
     }
 
-    fn key(&self, tenant: TenantId, id: &str, key: &AccessKey) -> Option<ManagedKey> {
-        let Some(secret) = self.secrets.open(id, &key.secret) else {
-            error!(
-                key = id,
-                account = %tenant,
-                "cannot decrypt the secret of an access key, so the key is rejected: check that auth.seal_key is the one it \
-                 was created with"
-            );
+    fn key(&self, tenant: TenantId, id: &str, key: &AccessKey, census: &mut KeyCensus) -> Option<ManagedKey> {
+        let Some((protection, secret)) = self.secrets.unseal(id, &key.secret) else {
+            census.unreadable.insert((tenant, id.into()));
             return None;
         };
+        if let Protection::Key(seal_key) = protection {
+            *census.opened.entry(seal_key).or_default() += 1;
+        }
+        let secret = String::from_utf8(secret).ok()?;
         let mut scopes = Vec::new();
         for scope in &key.scopes {
             match scope.parse() {
@@ -162,6 +188,8 @@ fn is_said(said: &Operations, change: &OperatorChange) -> bool {
         OperatorChange::RemoveKey { tenant, id } => key(tenant, id).is_none(),
         OperatorChange::AddOperator { name, .. } => said.operators.contains_key(name),
         OperatorChange::RemoveOperator { name } => !said.operators.contains_key(name),
-        OperatorChange::PauseQueue { .. } | OperatorChange::Note(_) => true,
+        OperatorChange::ReportBackup { id } => said.last_backup.as_ref().is_some_and(|last| last.id == *id),
+        OperatorChange::Seal(SealChange::UseSealKey { id }) => said.sealing.seal_key == Some(*id),
+        OperatorChange::Seal(_) | OperatorChange::PauseQueue { .. } | OperatorChange::Note(_) => true,
     }
 }

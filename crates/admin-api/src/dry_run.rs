@@ -13,7 +13,7 @@ use crate::api::AdminApi;
 use crate::endpoint::Entry;
 
 /// The endpoints that change things by writes alone, which is where a dry run stops.
-const SUPPORTED: [&str; 19] = [
+const SUPPORTED: [&str; 20] = [
     "AddPartitions",
     "BeginRestore",
     "CancelMove",
@@ -32,6 +32,7 @@ const SUPPORTED: [&str; 19] = [
     "ResumeQueue",
     "RevokeKey",
     "RotateKey",
+    "RotateSeal",
     "StartMove",
 ];
 

@@ -37,6 +37,7 @@ const CLOSED_MAX: usize = 10_000;
 #[derive(Debug, Clone)]
 pub struct Gate {
     token: Option<AdminToken>,
+    previous: Option<AdminToken>,
     /// Whether everybody may pass.
     pub is_dev: bool,
     /// Wrong tokens since `admin.token` was last sent.
@@ -53,11 +54,19 @@ impl Gate {
     pub fn new(token: Option<AdminToken>, is_dev: bool) -> Self {
         Self {
             token,
+            previous: None,
             is_dev,
             refused: Arc::default(),
             state: None,
             closed: Arc::default(),
         }
+    }
+
+    /// Also accepts the token that is being replaced, and the sessions from its time.
+    #[must_use]
+    pub fn with_previous(mut self, previous: Option<AdminToken>) -> Self {
+        self.previous = previous;
+        self
     }
 
     /// Also lets personal tokens and sessions pass.
@@ -118,7 +127,7 @@ impl Gate {
             return Ok((caller, None));
         };
         let expires = WallTime::from_millis(broker.wall_now().as_millis() + 1_000 * LIFE_SECONDS);
-        let key = self.session_key(broker, &caller)?;
+        let key = session_key(broker, self.token.as_ref(), &caller)?;
         let cookie = key.sign(&caller.name, expires, browser.proof.as_deref());
         caller.expires = Some(expires);
         Ok((caller, Some(cookie)))
@@ -155,10 +164,15 @@ impl Gate {
         if self.is_dev {
             return Ok(Caller::admin(DEV, DEV));
         }
-        if let (Some(token), Some(given)) = (&self.token, given)
-            && token.is(given.as_bytes())
-        {
-            return Ok(Caller::admin(ADMIN, "admin token"));
+        for (token, actor) in [
+            (&self.token, "admin token"),
+            (&self.previous, "previous admin token"),
+        ] {
+            if let (Some(token), Some(given)) = (token, given)
+                && token.is(given.as_bytes())
+            {
+                return Ok(Caller::admin(ADMIN, actor));
+            }
         }
         let personal = given.filter(|given| given.starts_with(TOKEN_PREFIX));
         if let (Some(given), Some((directory, broker))) = (personal, &self.state) {
@@ -195,8 +209,10 @@ impl Gate {
             Some(operator) => Some(Caller::operator(cookie.name, operator)),
             None => (cookie.name == ADMIN && self.token.is_some()).then(|| Caller::admin(ADMIN, ADMIN)),
         };
-        let key = claimed.as_ref().map(|caller| self.session_key(broker, caller));
-        let key = key.transpose()?.filter(|key| key.has_signed(&cookie));
+        let key = claimed
+            .as_ref()
+            .map(|caller| self.signer_of(&cookie, broker, caller));
+        let key = key.transpose()?.flatten();
         let (Some(mut caller), Some(key)) = (claimed, key) else {
             return Err(knows_all.map_or_else(|error| refused(&error), |()| ended()));
         };
@@ -216,13 +232,18 @@ impl Gate {
         Ok(caller)
     }
 
-    /// `admin.token` is part of every key: changing it ends all sessions, and a backup is not enough to make a cookie.
-    fn session_key(&self, broker: &Broker, caller: &Caller) -> Result<SessionKey, AdminAnswer> {
-        let token = self.token.as_ref().map_or(&[][..], AdminToken::expose);
-        let server_key = broker.derived_key(&[b"sessions ", token].concat());
-        let server_key = server_key.map_err(|error| refused(&error))?;
-        let token_hash = caller.token_hash.as_ref().map_or(&[][..], |hash| hash);
-        Ok(SessionKey::new(&server_key, token_hash))
+    /// Returns the key that has signed a cookie, if it is one of this caller's.
+    fn signer_of(
+        &self,
+        cookie: &Cookie<'_>,
+        broker: &Broker,
+        caller: &Caller,
+    ) -> Result<Option<SessionKey>, AdminAnswer> {
+        let mut key = session_key(broker, self.token.as_ref(), caller)?;
+        if self.previous.is_some() && !key.has_signed(cookie) {
+            key = session_key(broker, self.previous.as_ref(), caller)?;
+        }
+        Ok(key.has_signed(cookie).then_some(key))
     }
 
     fn operators(&self) -> Arc<Operators> {
@@ -256,6 +277,19 @@ impl Gate {
         };
         AdminAnswer::refused(StatusCode::UNAUTHORIZED, &error).with("www-authenticate", "Bearer")
     }
+}
+
+/// `admin.token` is part of every key: changing it ends all sessions, and a backup is not enough to make a cookie.
+fn session_key(
+    broker: &Broker,
+    token: Option<&AdminToken>,
+    caller: &Caller,
+) -> Result<SessionKey, AdminAnswer> {
+    let token = token.map_or(&[][..], AdminToken::expose);
+    let server_key = broker.derived_key(&[b"sessions ", token].concat());
+    let server_key = server_key.map_err(|error| refused(&error))?;
+    let token_hash = caller.token_hash.as_ref().map_or(&[][..], |hash| hash);
+    Ok(SessionKey::new(&server_key, token_hash))
 }
 
 /// Other partitions go on while the first is away, and so would a personal token that was removed there.

@@ -66,6 +66,7 @@ impl AdminApi {
         scopes: Vec<Box<str>>,
         expires: Option<WallTime>,
     ) -> Result<NewKey, AdminAnswer> {
+        Box::pin(self.require_shared_seal_key()).await?;
         let id = format!("{PREFIX}{}", random_text(ID_CHARACTERS));
         let secret = random_text(SECRET_CHARACTERS);
         let said = Said {

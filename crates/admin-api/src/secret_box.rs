@@ -1,52 +1,88 @@
-//! How the secrets of access keys are kept: sealed with a key that operators give to every node, or as they are.
+//! How stored secrets are kept: sealed with a key that operators give to every node, or as they are.
 //!
 //! ```text
 //! u8 0 | secret                                     without a key
-//! u8 1 | nonce (12) | AES-256-GCM of the secret     bound to the id of its access key
+//! u8 1 | nonce (12) | AES-256-GCM of the secret     bound to its name, such as the id of its access key
 //! ```
 
-use broker::{OsRandom, Random};
+use std::fmt;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use broker::{KeyWrap, OsRandom, Random};
 use config::SealKey;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::digest::{SHA256, digest};
+use ring::hmac;
+use serde::{Deserialize, Serialize};
 
 const PLAIN: u8 = 0;
 const SEALED: u8 = 1;
 
-/// Seals secrets with its first key, and opens them with any.
-pub struct SecretBox(Vec<LessSafeKey>);
+/// Opens secrets with any of its keys. It seals with the previous key, which all nodes have, until the journal names the current one.
+pub struct SecretBox {
+    keys: Vec<(KeyId, LessSafeKey)>,
+    pub(crate) current: Option<KeyId>,
+    pub(crate) previous: Option<KeyId>,
+    is_rotated: AtomicBool,
+}
 
-impl std::fmt::Debug for SecretBox {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+/// Names a seal key without revealing it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct KeyId(pub(crate) [u8; 8]);
+
+/// What protects a stored secret.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Protection {
+    Plain,
+    Key(KeyId),
+}
+
+impl fmt::Debug for SecretBox {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("SecretBox(redacted)")
     }
 }
 
+impl fmt::Display for KeyId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", u64::from_be_bytes(self.0))
+    }
+}
+
 impl SecretBox {
-    /// Seals with the key of this server, if it has one.
+    /// Takes the seal key of this server, and the one that it replaces.
     #[must_use]
-    pub fn new(key: Option<&SealKey>) -> Self {
-        let texts = [key.map(SealKey::expose), key.and_then(SealKey::expose_untrimmed)];
-        let keys = texts.into_iter().flatten().map(|text| {
-            let hash = digest(&SHA256, text);
-            let key = UnboundKey::new(&AES_256_GCM, hash.as_ref()).expect("a hash has the length of a key");
-            LessSafeKey::new(key)
-        });
-        Self(keys.collect())
+    pub fn new(current: Option<&SealKey>, previous: Option<&SealKey>) -> Self {
+        let given = current.into_iter().chain(previous);
+        let texts = given.flat_map(|key| [Some(key.expose()), key.expose_untrimmed()]);
+        let id = |key: &SealKey| derive(key.expose()).0;
+        Self {
+            keys: texts.flatten().map(derive).collect(),
+            current: current.map(id),
+            previous: previous.map(id),
+            is_rotated: AtomicBool::new(false),
+        }
     }
 
-    /// Returns what is stored of the secret of an access key.
-    pub(crate) fn seal(&self, access_key_id: &str, secret: &str) -> Box<[u8]> {
-        let Some(key) = self.0.first() else {
-            return [&[PLAIN], secret.as_bytes()].concat().into();
-        };
-        let mut nonce = [0; NONCE_LEN];
-        OsRandom.fill(&mut nonce);
-        let mut sealed = secret.as_bytes().to_vec();
-        let bound_to = Aad::from(access_key_id.as_bytes());
-        key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), bound_to, &mut sealed)
-            .expect("a secret is far shorter than the cipher allows");
-        [&[SEALED][..], &nonce, &sealed].concat().into()
+    /// Takes note of the key that the last rotation has chosen.
+    pub(crate) fn follow(&self, chosen: Option<KeyId>) {
+        self.is_rotated.store(chosen == self.current, Ordering::SeqCst);
+    }
+
+    /// Returns the key that seals new secrets.
+    pub(crate) fn sealing(&self) -> Option<KeyId> {
+        let is_rotated = self.is_rotated.load(Ordering::SeqCst);
+        self.previous.filter(|_| !is_rotated).or(self.current)
+    }
+
+    pub(crate) fn ids(&self) -> impl Iterator<Item = KeyId> {
+        self.keys.iter().map(|(id, _)| *id)
+    }
+
+    /// Returns what is stored of a secret.
+    pub(crate) fn seal(&self, name: &str, secret: &str) -> Box<[u8]> {
+        let plain = || [&[PLAIN], secret.as_bytes()].concat().into();
+        self.wrap(name, secret.as_bytes()).unwrap_or_else(plain)
     }
 
     /// Whether what is stored of a secret can be read without a key.
@@ -54,23 +90,62 @@ impl SecretBox {
         stored.first() == Some(&PLAIN)
     }
 
-    /// Returns the secret of an access key; `None` if it was sealed with another key.
-    pub(crate) fn open(&self, access_key_id: &str, stored: &[u8]) -> Option<String> {
+    /// Returns a secret; `None` if it was sealed with another key.
+    pub(crate) fn open(&self, name: &str, stored: &[u8]) -> Option<String> {
+        String::from_utf8(self.unseal(name, stored)?.1).ok()
+    }
+
+    /// Returns a secret under the current key; `None` if it already is, or cannot be opened.
+    pub(crate) fn reseal(&self, name: &str, stored: &[u8]) -> Option<Box<[u8]>> {
+        let (current, (protection, secret)) = (self.current?, self.unseal(name, stored)?);
+        (protection != Protection::Key(current)).then(|| self.seal_with(current, name, &secret))?
+    }
+
+    /// Returns what protects a secret, and its bytes; `None` if it was sealed with another key.
+    pub(crate) fn unseal(&self, name: &str, stored: &[u8]) -> Option<(Protection, Vec<u8>)> {
         let (kind, rest) = stored.split_first()?;
-        let secret = match *kind {
-            PLAIN => rest.to_vec(),
+        match *kind {
+            PLAIN => Some((Protection::Plain, rest.to_vec())),
             SEALED => {
                 let (nonce, sealed) = rest.split_first_chunk::<NONCE_LEN>()?;
-                self.0.iter().find_map(|key| {
+                self.keys.iter().find_map(|(id, key)| {
                     let mut sealed = sealed.to_vec();
                     let nonce = Nonce::assume_unique_for_key(*nonce);
-                    let bound_to = Aad::from(access_key_id.as_bytes());
-                    Some(key.open_in_place(nonce, bound_to, &mut sealed).ok()?.to_vec())
-                })?
+                    let secret = key.open_in_place(nonce, Aad::from(name), &mut sealed).ok()?;
+                    Some((Protection::Key(*id), secret.to_vec()))
+                })
             }
-            _ => return None,
-        };
-        String::from_utf8(secret).ok()
+            _ => None,
+        }
+    }
+
+    fn seal_with(&self, id: KeyId, name: &str, secret: &[u8]) -> Option<Box<[u8]>> {
+        let (_, key) = self.keys.iter().find(|(known, _)| *known == id)?;
+        let mut nonce = [0; NONCE_LEN];
+        OsRandom.fill(&mut nonce);
+        let mut sealed = secret.to_vec();
+        key.seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::from(name), &mut sealed)
+            .expect("a secret is far shorter than the cipher allows");
+        Some([&[SEALED][..], &nonce, &sealed].concat().into())
+    }
+}
+
+fn derive(text: &[u8]) -> (KeyId, LessSafeKey) {
+    let hash = digest(&SHA256, text);
+    let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, hash.as_ref()), b"seal key id");
+    let id = tag.as_ref().first_chunk().expect("a tag is longer than an id");
+    let key = UnboundKey::new(&AES_256_GCM, hash.as_ref()).expect("a hash has the length of a key");
+    (KeyId(*id), LessSafeKey::new(key))
+}
+
+impl KeyWrap for SecretBox {
+    fn wrap(&self, name: &str, key: &[u8]) -> Option<Box<[u8]>> {
+        self.seal_with(self.sealing()?, name, key)
+    }
+
+    fn unwrap(&self, name: &str, stored: &[u8]) -> Option<Vec<u8>> {
+        let (protection, key) = self.unseal(name, stored)?;
+        (protection != Protection::Plain).then_some(key)
     }
 }
 
@@ -88,10 +163,32 @@ impl topics::Vault for SecretBox {
 mod tests {
     use super::*;
 
+    fn key(text: &str) -> SealKey {
+        SealKey::new(text.to_owned().into())
+    }
+
+    #[test]
+    fn the_previous_key_seals_until_the_journal_names_the_current_one() {
+        let [old, new] = ["old", "new"].map(|text| SecretBox::new(Some(&key(text)), None));
+        let both = SecretBox::new(Some(&key("new")), Some(&key("old")));
+        // The id is journaled, so it must never change.
+        assert_eq!(both.current.unwrap().to_string(), "305ce3542d275f84");
+        for (chosen, opener) in [(None, &old), (old.current, &old), (new.current, &new)] {
+            both.follow(chosen);
+            assert!(opener.open("a", &both.seal("a", "hunter2")).is_some());
+        }
+        let resealed = both.reseal("a", &old.seal("a", "hunter2")).unwrap();
+        assert_eq!(new.open("a", &resealed).as_deref(), Some("hunter2"));
+        assert_eq!(
+            (both.reseal("a", &resealed), old.reseal("a", &resealed)),
+            (None, None)
+        );
+    }
+
     #[test]
     fn a_secret_opens_with_its_key_and_for_its_access_key_alone() {
-        let sealed_by = |text: &str| SecretBox::new(Some(&SealKey::new(text.to_owned().into())));
-        let (ours, theirs, none) = (sealed_by("one"), sealed_by("two"), SecretBox::new(None));
+        let sealed_by = |text: &str| SecretBox::new(Some(&key(text)), None);
+        let (ours, theirs, none) = (sealed_by("one"), sealed_by("two"), SecretBox::new(None, None));
         let stored = ours.seal("HFAK1", "hunter2");
         assert!(!stored.windows(7).any(|bytes| bytes == b"hunter2"));
         assert_eq!(ours.open("HFAK1", &stored).as_deref(), Some("hunter2"));

@@ -18,5 +18,7 @@ mod node;
 pub use instances::sites_for_restore;
 pub use lifecycle::{check_declared, check_start, check_writable, load_options, serve};
 pub use net::TlsError;
+pub use node::cluster::link_security;
 pub use node::redis::connector;
+pub use node::secrets::key_wrap;
 pub use node::{ServeError, resident_bytes};

@@ -20,7 +20,8 @@ mod signer;
 
 pub use attributes::{
     CONFIRMATION_ROUND, LARGE_MESSAGE_PROTOCOLS, LARGE_MESSAGE_SUBSCRIPTIONS_MAX, MAXIMUM_MESSAGE_SIZE,
-    SUBSCRIBER_REGION, check_message_size, message_bytes_max, public_attributes, subscriber_region,
+    SILENT_ROUND, SUBSCRIBER_REGION, check_message_size, message_bytes_max, public_attributes,
+    subscriber_region,
 };
 pub use cancellation::Cancellation;
 pub use envelope::{Recipient, sequence_number, timestamp};
@@ -30,7 +31,7 @@ pub use message::Message;
 pub use options::{CertificateBase, TopicOptions};
 pub use publisher::{PublishError, Publisher};
 pub use regions::{Arns, Regions, Resource};
-pub use signer::{Signer, SigningKey, Vault, signature_version};
+pub use signer::{Signer, SigningKey, Vault, sealed_private_key, signature_version};
 
 /// The tag of a topic whose default queue REST calls create and subscribe if it is missing.
 pub const DEFAULT_QUEUE_TAG: &str = "holdfast:default-queue";

@@ -6,12 +6,12 @@
 
 use std::error::Error;
 use std::fmt::{self, Debug};
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use broker::{Broker, BrokerError};
 use getrandom::SysRng;
-use queue_core::{Topic, TopicStep};
+use queue_core::{OperatorChange, Resealed, SealChange, SealedSecret, Topic, TopicStep};
 use rcgen::{CertificateParams, DnType, KeyPair};
 use rsa::pkcs8::{DecodePrivateKey, EncodePrivateKey};
 use rsa::{Pkcs1v15Sign, PrivateKey};
@@ -21,6 +21,8 @@ use tokio::sync::Mutex;
 use types::TopicKey;
 
 const KEY_BITS: usize = 2_048;
+
+type StoredKeys = Arc<[Box<[u8]>]>;
 
 /// Seals secrets before they are journaled.
 pub trait Vault: Debug + Send + Sync {
@@ -35,9 +37,10 @@ pub trait Vault: Debug + Send + Sync {
 pub struct Signer {
     broker: Broker,
     vault: Arc<dyn Vault>,
-    key: Mutex<Option<Arc<SigningKey>>>,
+    /// The key in use, and the stored keys among which it was found.
+    opened: RwLock<Option<(StoredKeys, Arc<SigningKey>)>>,
     /// A key that was made and may not be stored: a caller that hangs up must not cost another one.
-    unstored: std::sync::OnceLock<Box<[u8]>>,
+    unstored: Mutex<Option<Box<[u8]>>>,
 }
 
 /// A key that can sign.
@@ -75,34 +78,59 @@ impl Signer {
         Self {
             broker: broker.for_operators(),
             vault,
-            key: Mutex::default(),
-            unstored: std::sync::OnceLock::new(),
+            opened: RwLock::default(),
+            unstored: Mutex::default(),
         }
+    }
+
+    /// Returns the key without waiting, if it was opened before and the stored keys have not changed since.
+    pub fn known(&self) -> Option<Arc<SigningKey>> {
+        let (stored, key) = self
+            .opened
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()?;
+        Arc::ptr_eq(&stored, &self.broker.topics().signing_keys()).then_some(key)
     }
 
     /// Returns the key, for a topic that exists. A new one is stored if this node can open none.
     pub async fn key(&self, topic: &TopicKey) -> Result<Arc<SigningKey>, BrokerError> {
-        let mut known = self.key.lock().await;
-        if known.is_none() && self.broker.is_partitioned() {
-            // The keys are in the first partition, and the others must not need it to be available.
-            *known = self.newest(&self.broker.topics().signing_keys());
+        let mut unstored = self.unstored.lock().await;
+        if let Some(key) = self.known() {
+            return Ok(key);
         }
+        // The keys are in the first partition, and the others must not need it to be available.
+        let mut stored = match self.broker.is_partitioned() {
+            true => self.broker.topics().signing_keys(),
+            false => self.broker.current_topics().await?.signing_keys(),
+        };
+        let mut is_current = !self.broker.is_partitioned();
         loop {
-            if let Some(key) = &*known {
-                return Ok(key.clone());
+            if let Some(key) = self.newest(&stored) {
+                *self.opened.write().unwrap_or_else(PoisonError::into_inner) = Some((stored, key.clone()));
+                *unstored = None;
+                return Ok(key);
             }
-            let stored = self.broker.current_topics().await?.signing_keys();
-            *known = self.newest(&stored);
-            if known.is_none() {
-                let generate =
-                    || turns::aside(|| self.generate()).expect("a new RSA key can sign its own certificate");
-                let key = self.unstored.get_or_init(generate).clone();
+            if is_current {
+                let key = unstored.get_or_insert_with(|| self.new_key()).clone();
                 let known = u32::try_from(stored.len()).unwrap_or(u32::MAX);
                 self.broker
                     .change_topic(topic, TopicStep::AddSigningKey { known, key })
                     .await?;
             }
+            (stored, is_current) = (self.broker.current_topics().await?.signing_keys(), true);
         }
+    }
+
+    /// Replaces every stored key. Their certificates are no longer served, so what they have signed cannot be verified.
+    pub async fn replace_keys(&self) -> Result<(), BrokerError> {
+        let stored = self.broker.current_topics().await?.signing_keys();
+        for old in &*stored {
+            let (secret, old, new) = (SealedSecret::SigningKey, old.clone(), self.new_key());
+            let change = SealChange::Reseal(vec![Resealed { secret, old, new }]);
+            self.broker.operate(OperatorChange::Seal(change)).await?;
+        }
+        Ok(())
     }
 
     /// Returns the certificate of this id as PEM.
@@ -129,8 +157,7 @@ impl Signer {
     }
 
     fn open(&self, stored: &[u8]) -> Option<SigningKey> {
-        let (pem, sealed) = split(stored)?;
-        let certificate = id_of(pem);
+        let (certificate, sealed) = sealed_private_key(stored)?;
         let der = BASE64_STANDARD
             .decode(self.vault.open(&certificate, sealed)?)
             .ok()?;
@@ -138,6 +165,10 @@ impl Signer {
             certificate,
             key: PrivateKey::from_pkcs8_der(&der).ok()?,
         })
+    }
+
+    fn new_key(&self) -> Box<[u8]> {
+        turns::aside(|| self.generate()).expect("a new RSA key can sign its own certificate")
     }
 
     fn generate(&self) -> Result<Box<[u8]>, Box<dyn Error>> {
@@ -162,6 +193,11 @@ pub fn signature_version(topic: &Topic) -> u8 {
             .get("SignatureVersion")
             .is_some_and(|version| &**version == "2"),
     )
+}
+
+/// Returns the name under which a stored signing key is sealed, and the sealed bytes, which are its end.
+pub fn sealed_private_key(stored: &[u8]) -> Option<(String, &[u8])> {
+    split(stored).map(|(pem, sealed)| (id_of(pem), sealed))
 }
 
 fn split(stored: &[u8]) -> Option<(&[u8], &[u8])> {

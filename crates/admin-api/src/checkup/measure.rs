@@ -8,6 +8,7 @@ use broker::{Broker, Writable};
 use instances::Instance;
 
 use crate::api::AdminApi;
+use crate::certificate_status::CertificateStatus;
 use crate::findings::{FailingTopic, Reading, Vitals, WebhookCause, account};
 
 /// A webhook is failing after so many failed requests in a row.
@@ -45,7 +46,8 @@ impl AdminApi {
             (seconds_left, meters.syncs(reading), meters.refusals(reading))
         };
         let (memory_bytes, memory_max_bytes) = host.memory_bytes();
-        let (not_before, not_after) = (metrics.tls_not_before.get(), metrics.tls_not_after.get());
+        let now = self.broker.wall_now().as_seconds();
+        let certificate = CertificateStatus::most_urgent(&self.certificates.borrow(), now);
         let writable = self.least_writable();
         Vitals {
             status: host.status(),
@@ -60,10 +62,11 @@ impl AdminApi {
             memory_max_bytes: Some(memory_max_bytes),
             syncs,
             sync_millis,
-            is_certificate_stale: metrics.tls_stale.get() == Some(1),
-            certificate_seconds_left: not_after
-                .map(|end| end.saturating_sub(self.broker.wall_now().as_seconds())),
-            certificate_lifetime_seconds: not_after.unwrap_or(0).saturating_sub(not_before.unwrap_or(0)),
+            certificate_option: certificate.map(|status| status.setting.to_owned()),
+            is_certificate_stale: certificate.is_some_and(|status| status.is_stale),
+            certificate_seconds_left: certificate.and_then(|status| status.seconds_left(now)),
+            certificate_lifetime_seconds: certificate.map_or(0, CertificateStatus::lifetime_seconds),
+            seal: self.seal_report(),
             last_backup_age_seconds: self.watch.backup_age().map(|age| age.as_secs()),
             throttled: self.throttled(),
             refusals,

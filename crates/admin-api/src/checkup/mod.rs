@@ -2,6 +2,8 @@
 //! `findings`. Start reading at `rounds.rs`.
 
 mod ask_nodes;
+mod backups;
 mod measure;
 mod rounds;
+mod seal_keys;
 mod second_copies;

@@ -49,10 +49,12 @@ mod peek_messages;
 mod propose_moves;
 mod remove_node;
 mod remove_operator;
+mod report_backup;
 mod restore_record;
 mod resume_queue;
 mod revoke_key;
 mod rotate_key;
+mod rotate_seal;
 mod show_config;
 mod show_history;
 mod show_job;
@@ -62,6 +64,7 @@ mod show_operation;
 mod show_queue;
 mod show_queue_history;
 mod show_redis;
+mod show_seal;
 mod show_server;
 mod show_session;
 mod show_tenant;
@@ -145,10 +148,12 @@ endpoints! {
     propose_moves::ProposeMoves,
     remove_node::RemoveNode,
     remove_operator::RemoveOperator,
+    report_backup::ReportBackup,
     restore_record::RestoreRecord,
     resume_queue::ResumeQueue,
     revoke_key::RevokeKey,
     rotate_key::RotateKey,
+    rotate_seal::RotateSeal,
     show_config::ShowConfig,
     show_history::ShowHistory,
     show_job::ShowJob,
@@ -158,6 +163,7 @@ endpoints! {
     show_queue::ShowQueue,
     show_queue_history::ShowQueueHistory,
     show_redis::ShowRedis,
+    show_seal::ShowSeal,
     show_server::ShowServer,
     show_session::ShowSession,
     show_tenant::ShowTenant,
@@ -191,6 +197,7 @@ static QUESTIONS: &[(&str, Answerer)] = &[
     question::<crate::operations::TaskQuestion>(),
     question::<crate::operations::TasksQuestion>(),
     question::<crate::queue_metrics::MetricsQuestion>(),
+    question::<crate::sealed_secrets::WebhookSecretsQuestion>(),
 ];
 
 /// Answers the question with this name, if there is one.

@@ -18,11 +18,12 @@ struct OwnNode {
 
 /// Returns the watch over this process.
 pub(crate) fn watch(options: &Options, health: &Health) -> Arc<Watch> {
-    Arc::new(Watch::new(OwnNode {
+    let watch = Watch::new(OwnNode {
         health: health.clone(),
         memory_max_bytes: options.server.memory_bytes,
         public_url: options.server.public_url.clone(),
-    }))
+    });
+    Arc::new(watch.expecting_backups(options.backup.expect_every))
 }
 
 impl OwnNode {

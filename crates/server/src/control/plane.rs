@@ -234,6 +234,7 @@ async fn metrics_page(plane: &ControlPlane, queues: usize) -> String {
     let connections = plane.metrics.resources.read(Resource::Connections).used;
     plane.metrics.connections_open.set(connections.cast_signed());
     plane.health.deployment.measure(&plane.metrics);
+    plane.admin_api.measure_backups();
     let admin_api = plane.admin_api.clone();
     let queues = queue_page(plane, move |samples| {
         let topics = Vec::from_iter(admin_api.held_topics().iter().map(|topic| topic_sample(topic)));

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use admin_api::Gate;
 use api_core::ApiOptions;
 use api_router::Api;
 use auth::{Mode, Verifier};
@@ -21,7 +20,7 @@ use types::WallTime;
 
 use super::{DataPlane, Recorder, ServerPages};
 use crate::net::{Addresses, ConnectionTable, OpenFiles};
-use crate::node::{Drain, Endpoints, Health, Leadership};
+use crate::node::{Deployment, Endpoints, Health, secrets};
 
 /// More looks than any limit of time has.
 const MANY_LOOKS: u32 = 100;
@@ -45,6 +44,7 @@ fn broker() -> (Broker, JoinHandle<()>) {
         in_flight_max: types::limits::IN_FLIGHT_MAX,
         kick_on_push: true,
         inline: false,
+        erase_after: None,
         snapshot_log_bytes: 64 << 20,
         cache_bytes: 1 << 20,
         reserve_bytes: None,
@@ -55,6 +55,7 @@ fn broker() -> (Broker, JoinHandle<()>) {
         meters: Default::default(),
         forwarder: None,
         peers: None,
+        encryption: Default::default(),
     };
     let (opened, is_open) = std::sync::mpsc::channel();
     let started = Broker::start(
@@ -85,20 +86,15 @@ fn plane(broker: &Broker) -> DataPlane {
     };
     let verifier = Verifier::new(Mode::Dev, options.region.clone(), []);
     let api = Api::new(broker.clone(), Arc::new(verifier), options, &metrics.resources);
-    let pages = ServerPages::without_extras(Health {
-        broker: broker.clone(),
-        endpoints: Endpoints::new(address, address, false),
-        durability: "always",
-        deployment: crate::node::Deployment::Alone,
-        leadership: Leadership::default(),
-        drain: Drain::default(),
-        gate: Gate::new(None, true),
-        queues: crate::node::AreTried::new(&[], &[]),
-        scripts: Default::default(),
-    });
     let mut flags = config::Flags::default();
     flags.set("dev", "true");
     let defaults = config::load(&flags, &|_| None, &|_| Err(std::io::ErrorKind::NotFound.into())).unwrap();
+    let (endpoints, (_, directory)) = (
+        Endpoints::new(address, address, false),
+        secrets::directory(&defaults),
+    );
+    let health = Health::new(&defaults, broker, endpoints, &Deployment::Alone, &directory, None);
+    let pages = ServerPages::without_extras(health);
     let (recorder, open_files) = (Recorder::new(metrics, &[], None), OpenFiles::raise(0, 0));
     DataPlane::new(
         &defaults.server,

@@ -13,7 +13,7 @@ use journal_redis::Marker;
 use socket2::{Domain, Socket, Type};
 
 use super::writable::{check_files, check_writable};
-use crate::net::Tls;
+use crate::net::{CertificateWatch, Tls};
 use crate::node::declared_schedules::check_schedules;
 use crate::node::declared_topics::check_filters;
 use crate::node::{ServeError, cluster, redis};
@@ -29,14 +29,21 @@ pub fn load_options(flags: &Flags) -> Result<Options, ConfigError> {
 
 /// Returns the error with which [`serve`](crate::serve) would refuse the certificates, the addresses or the data directory.
 pub fn check_start(options: &Options) -> Result<(), ServeError> {
-    options.server.tls.as_ref().map(Tls::open).transpose()?;
+    let watch = &mut CertificateWatch::default();
+    if let Some(files) = &options.server.tls {
+        Tls::open(files, watch)?;
+    }
     let of_node = options.cluster.as_ref().map(|node| &node.security);
     let of_instance = options
         .redis
         .as_ref()
         .and_then(|redis| redis.links.security.as_ref());
-    of_node.or(of_instance).map(cluster::security).transpose()?;
-    options.redis.as_ref().map(redis::endpoint).transpose()?;
+    if let Some(security) = of_node.or(of_instance) {
+        cluster::security(security, watch)?;
+    }
+    if let Some(redis) = &options.redis {
+        redis::endpoint(redis, watch)?;
+    }
     check_addresses(options)?;
     check_data_dir(options)
 }

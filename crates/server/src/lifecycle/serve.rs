@@ -7,10 +7,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use ::cluster::Cluster;
-use admin_api::{AdminApi, Directory, Gate, Sampler, SecretBox};
+use admin_api::{AdminApi, Directory, Sampler};
 use api_core::ApiOptions;
 use api_router::Api;
-use auth::{Mode, Verifier};
 use broker::{Broker, BudgetLimits, Clock, InboxLimits, JournalOpener, OsRandom};
 use config::Options;
 use journal::{Disk, Fsync, Journal, JournalError, LocalJournal, LocalOptions, Lock, TornTail};
@@ -29,11 +28,13 @@ use super::webhook_sender;
 use crate::control::{ControlPlane, ControlPort, Kinds};
 use crate::data::{DataPlane, DataPort, Recorder, ServerPages};
 use crate::net::{
-    Addresses, BoundPort, CONTROL_RECEIVE_BUFFER_BYTES, OpenFiles, Proxies, RECEIVE_BUFFER_BYTES, Tls,
+    Addresses, BoundPort, CONTROL_RECEIVE_BUFFER_BYTES, CertificateWatch, OpenFiles, Proxies,
+    RECEIVE_BUFFER_BYTES, Tls,
 };
+use crate::node::health::durability;
 use crate::node::{
-    AreTried, Deployment, Drain, Endpoints, Health, InitScripts, Leadership, MeasuredProcess, Reset,
-    ServeError, Visitor, cluster, declared_queues, emulation, redis,
+    Deployment, Endpoints, Health, MeasuredProcess, Reset, ServeError, Visitor, cluster, declared_queues,
+    emulation, secrets,
 };
 
 /// Longest that accepted work may take to be answered once the server stops.
@@ -71,7 +72,8 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
     let networks = options.server.priority_networks.len();
     let open_files = OpenFiles::raise(options.server.connections_max, networks);
     use_small_pages();
-    let tls = options.server.tls.as_ref().map(Tls::open).transpose()?;
+    let (files, mut certificates) = (options.server.tls.as_ref(), CertificateWatch::default());
+    let tls = files.map(|pem| Tls::open(pem, &mut certificates)).transpose()?;
     let machine = Machine::new(options);
     let mut data_dir = open_data_dir(options, &machine)?;
     let disk = data_dir.as_ref().map(|(disk, _)| disk.clone());
@@ -80,47 +82,44 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
     let endpoints = Endpoints::new(sqs.address, control.address, tls.is_some());
     announce(options, &endpoints, data_dir.is_some())?;
 
-    let (metrics, durability) = metrics(options, actions);
+    let metrics = metrics(options, actions);
     let data_runtime = data_runtime(options)?;
-    let (deployment, node_runtime) = Deployment::prepare(options, &machine.clock, disk, &data_runtime)?;
-    let link_runtime = node_runtime
-        .as_ref()
-        .or(deployment.redis().map(|_| &data_runtime));
-    let (verifier, directory) = directory(options);
-    let (opened, is_open) = oneshot::channel();
+    let (deployment, node_runtime) =
+        Deployment::prepare(options, &machine.clock, disk, &data_runtime, &mut certificates)?;
+    let links = node_runtime.as_ref();
+    let links = links.or(deployment.redis().map(|_| &data_runtime));
+    let (verifier, directory) = secrets::directory(options);
     let observer = Arc::new(MetricsObserver::new(options, &metrics, &directory));
     let clock = deployment.clock(machine.clock);
-    let first = broker_options(options, clock, observer.clone(), &metrics, &deployment);
-    let (broker, commit_thread) = Broker::start(
-        first.clone(),
-        opener(options, &deployment, &mut data_dir),
-        move |result| {
-            // The receiver is gone only if the server could not start, and then it says so itself.
-            let _ = opened.send(result);
-        },
-    )?;
+    let first = broker_options(
+        options,
+        clock,
+        observer.clone(),
+        &metrics,
+        &deployment,
+        &directory,
+    );
+    let open = opener(options, &deployment, &mut data_dir);
+    // The receiver is gone only if the server could not start, and then it says so itself.
+    let (opened, is_open) = oneshot::channel();
+    let (broker, commit_thread) = Broker::start(first.clone(), open, |result| drop(opened.send(result)))?;
     deployment.serve(&broker, move || further_options(&first, &observer));
-    let health = Health {
-        broker: broker.clone(),
-        scripts: InitScripts::find(options, &endpoints),
-        endpoints,
-        durability,
-        deployment: deployment.clone(),
-        leadership: Leadership::followed(link_runtime, &broker),
-        drain: Drain::default(),
-        gate: Gate::new(options.admin.token.clone(), options.auth.dev).with_operators(&directory, &broker),
-        queues: AreTried::new(&options.queues, &options.declared_topics),
-    };
-    let api_options = api_options(options, open_files, sqs.address.port());
+    let health = Health::new(options, &broker, endpoints, &deployment, &directory, links);
+    let api_options = api_options(options, &directory, open_files, sqs.address.port());
     let api = Api::new(broker.clone(), verifier.clone(), api_options, &metrics.resources);
     let host = sqs.address.to_string();
-    let plane = control_plane(options, &api, directory, host, health.clone(), metrics.clone());
+    let plane = control_plane(options, &api, &certificates, host, &health, &metrics);
     let pages = ServerPages::new(options, &plane);
     let [addresses, operators] = addresses(options);
     let control_runtime = control_runtime(options, control, plane, tls.clone(), open_files, operators)?;
     data_runtime.spawn(broker.clone().drive());
     let traces = traces(options, &control_runtime).map(Arc::new);
-    let webhooks = webhook_sender::task(options, &api, &health.drain, &metrics, verifier, open_files);
+    // Without TLS, SIGHUP keeps its default effect, so that a server ends with its terminal.
+    let handles_hangup = !certificates.is_empty();
+    let transport = webhook_sender::transport(options, &mut certificates);
+    certificates.start(&control_runtime, metrics.clone(), handles_hangup)?;
+    let drain = &health.drain;
+    let webhooks = webhook_sender::task(options, &api, drain, &metrics, verifier, open_files, transport);
     control_runtime.spawn(webhooks);
     let recorder = Recorder::new(metrics, actions, traces.clone());
     let limits = &options.server;
@@ -128,7 +127,7 @@ pub fn serve(options: &Options, actions: &'static [&'static str]) -> Result<(), 
     let port = DataPort::new(plane, tls, open_files, limits.idle_timeout);
     let served = data_runtime.block_on(run(port, sqs, &api, &health, options, is_open));
     traces.inspect(|traces| traces.end());
-    stop(&broker, commit_thread, &deployment, link_runtime)?;
+    stop(&broker, commit_thread, &deployment, links)?;
     node_runtime.into_iter().for_each(Runtime::shutdown_background);
     data_runtime.shutdown_background();
     control_runtime.shutdown_background();
@@ -200,26 +199,27 @@ fn unusable(options: &Options) -> impl Fn(io::Error) -> ServeError {
     }
 }
 
-/// Makes the metrics, and returns the name of the durability mode, which they carry.
-fn metrics(options: &Options, actions: &'static [&'static str]) -> (Arc<Metrics>, &'static str) {
+fn metrics(options: &Options, actions: &'static [&'static str]) -> Arc<Metrics> {
     let metrics = Arc::new(Metrics::new(actions));
-    let durability = match options.store.fsync {
-        _ if options.redis.is_some() => redis::DURABILITY,
-        config::Fsync::Always => "always",
-        config::Fsync::Off => "off",
-    };
     metrics.build.set(env!("CARGO_PKG_VERSION"));
-    metrics.durability.set(durability);
-    (metrics, durability)
+    metrics.durability.set(durability(options));
+    match options.store.encryption {
+        // `doctor` notes that encryption is off, which is of no interest in development.
+        config::Encryption::Off if options.auth.dev => {}
+        config::Encryption::Off => metrics.encryption.set("off"),
+        config::Encryption::External => metrics.encryption.set("external"),
+        config::Encryption::Seal => metrics.encryption.set("seal"),
+    }
+    metrics
 }
 
 fn control_plane(
     options: &Options,
     api: &Api,
-    directory: Arc<Directory>,
+    certificates: &CertificateWatch,
     host: String,
-    health: Health,
-    metrics: Arc<Metrics>,
+    health: &Health,
+    metrics: &Arc<Metrics>,
 ) -> ControlPlane {
     let admin_api = AdminApi {
         broker: health.broker.for_operators(),
@@ -228,8 +228,9 @@ fn control_plane(
         caller: admin_api::Caller::default(),
         configured_accounts: options.auth.keys.iter().map(|key| key.tenant).collect(),
         following: Arc::new(health.clone()),
-        directory,
-        metrics: Arc::clone(&metrics),
+        directory: Arc::clone(&health.directory),
+        certificates: certificates.statuses(),
+        metrics: Arc::clone(metrics),
         sampler: Sampler::new(health.broker.for_operators(), options.server.history_bytes),
         cluster: health.deployment.cluster().cloned(),
         instance: health.deployment.instance().cloned(),
@@ -239,20 +240,20 @@ fn control_plane(
         recent: Arc::default(),
         lookups: Arc::default(),
         views: Arc::default(),
-        watch: crate::control::watch(options, &health),
+        watch: crate::control::watch(options, health),
         backup_turn: Arc::new(Semaphore::new(1)),
     };
     let reset = Reset::new(options, api, health.deployment.instance());
     ControlPlane {
         admin_api,
         region: options.server.region.to_string(),
-        health,
+        health: health.clone(),
         is_dev: options.auth.dev,
         reset,
         samples: Arc::default(),
         open_pages: Kinds::new(options.server.memory_bytes, &metrics.resources),
         operator_pages: Kinds::new(options.server.memory_bytes, &metrics.resources),
-        metrics,
+        metrics: Arc::clone(metrics),
     }
 }
 
@@ -438,6 +439,7 @@ fn broker_options(
     observer: Arc<MetricsObserver>,
     metrics: &Metrics,
     deployment: &Deployment,
+    directory: &Directory,
 ) -> broker::BrokerOptions {
     broker::BrokerOptions {
         limits: match options.server.limits {
@@ -463,6 +465,7 @@ fn broker_options(
         },
         kick_on_push: false,
         inline: reactors(options) == 1,
+        erase_after: Some(options.store.erase_after),
         snapshot_log_bytes: options.store.snapshot_log_bytes,
         cache_bytes: usize::try_from(options.store.cache_bytes).unwrap_or(usize::MAX),
         reserve_bytes: options.store.reserve_bytes,
@@ -473,20 +476,11 @@ fn broker_options(
         observer,
         forwarder: deployment.forwarder(),
         peers: deployment.peers(),
+        encryption: secrets::encryption(options, directory),
     }
 }
 
-/// Makes what verifies requests, and what tells it of accounts and keys.
-fn directory(options: &Options) -> (Arc<Verifier>, Arc<Directory>) {
-    let mode = if options.auth.dev { Mode::Dev } else { Mode::Keys };
-    let region = options.server.region.clone();
-    let verifier = Arc::new(Verifier::new(mode, region, options.auth.keys.iter().cloned()));
-    let secrets = SecretBox::new(options.auth.seal_key.as_ref());
-    let directory = Directory::new(Arc::clone(&verifier), secrets, options.auth.dev);
-    (verifier, Arc::new(directory))
-}
-
-fn api_options(options: &Options, open_files: OpenFiles, port: u16) -> ApiOptions {
+fn api_options(options: &Options, directory: &Directory, open_files: OpenFiles, port: u16) -> ApiOptions {
     ApiOptions {
         region: options.server.region.clone(),
         public_url: options.server.public_url.clone(),
@@ -498,10 +492,7 @@ fn api_options(options: &Options, open_files: OpenFiles, port: u16) -> ApiOption
             .map(|max| open_files.for_connections(max)),
         is_dev: options.auth.dev,
         emulation: emulation::of_api(options, port),
-        topics: webhook_sender::topic_options(
-            options,
-            Arc::new(SecretBox::new(options.auth.seal_key.as_ref())),
-        ),
+        topics: webhook_sender::topic_options(options, directory.secrets.clone()),
     }
 }
 
@@ -551,14 +542,8 @@ fn control_runtime(
         let _context = runtime.enter();
         port.listen("control")?
     };
-    if let Some(tls) = tls.clone() {
-        let metrics = plane.metrics.clone();
-        runtime.spawn(async move {
-            if let Err(error) = tls.follow_files(metrics).await {
-                warn!(%error, "the server no longer checks for new certificates: restart it to use them");
-            }
-        });
-    }
+    runtime.spawn(plane.admin_api.clone().compare_seal_keys());
+    runtime.spawn(plane.health.broker.for_operators().keep_data_keys());
     runtime.spawn(Arc::clone(&plane.admin_api.sampler).run());
     runtime.spawn(plane.admin_api.clone().keep_watch());
     runtime.spawn(partitions::drop_abandoned_restores(

@@ -1,5 +1,6 @@
 //! What the sender of webhooks, and the publisher that it shares with the APIs, get from the server.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use telemetry::Metrics;
 use topics::{CertificateBase, TopicOptions, Vault};
 use webhooks::{Guard, SenderOptions, Transport};
 
-use crate::net::OpenFiles;
+use crate::net::{CertificateWatch, OpenFiles, Pem};
 use crate::node::{Drain, emulation};
 
 /// Returns how topics are treated.
@@ -28,6 +29,23 @@ pub(crate) fn topic_options(options: &Options, vault: Arc<dyn Vault>) -> TopicOp
     }
 }
 
+/// Returns the way to endpoints, and has its certificate authorities read again when they change.
+pub(crate) fn transport(options: &Options, watch: &mut CertificateWatch) -> Transport {
+    let guard = Guard {
+        allowed: options.delivery.webhook_allow.clone(),
+        allows_private: options.auth.dev,
+    };
+    let transport = Transport::new(guard, webhooks::system_resolver());
+    let named =
+        client::named_authorities().map(|path| (Pem::Authorities("HOLDFAST_CA_FILE"), PathBuf::from(path)));
+    let system = client::system_authorities().map(|path| (Pem::SystemAuthorities, PathBuf::from(path)));
+    let authorities = transport.authorities();
+    watch.add(named.into_iter().chain(system).collect(), move || {
+        authorities.reload()
+    });
+    transport
+}
+
 /// Returns the task that starts the sender when there is a webhook. The sender stops with the drain.
 pub(crate) fn task(
     options: &Options,
@@ -36,11 +54,8 @@ pub(crate) fn task(
     metrics: &Arc<Metrics>,
     verifier: Arc<Verifier>,
     open_files: OpenFiles,
+    transport: Transport,
 ) -> impl Future<Output = ()> + use<> {
-    let guard = Guard {
-        allowed: options.delivery.webhook_allow.clone(),
-        allows_private: options.auth.dev,
-    };
     let options = SenderOptions {
         broker: api.core.broker().for_operators(),
         publisher: api.core.publisher().for_operators(),
@@ -48,7 +63,7 @@ pub(crate) fn task(
         verifier,
         metrics: metrics.clone(),
         region: options.server.region.clone(),
-        transport: Transport::new(guard, webhooks::system_resolver()),
+        transport,
         requests_max: open_files.for_webhooks(),
         retry_delay: match options.server.limits {
             Limits::Strict => Duration::from_secs(20),

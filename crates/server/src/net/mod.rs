@@ -1,6 +1,7 @@
 //! What both ports need below the meaning of a request: listeners, TLS, HTTP/1.1, the connection table, and the ranks of addresses.
 
 mod addresses;
+mod certificate_watch;
 mod connection;
 mod connection_table;
 mod cpu_share;
@@ -16,6 +17,7 @@ pub(crate) mod tls;
 mod tries;
 
 pub(crate) use addresses::{Addresses, ByRank};
+pub(crate) use certificate_watch::{CertificateWatch, Pem};
 pub(crate) use connection::{Connection, Order};
 pub(crate) use connection_table::{ConnectionTable, WATCHDOG, watch_interval};
 pub(crate) use cpu_share::{CpuShares, Meter, note_idle, wait_for_idle};

@@ -7,28 +7,25 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use admission::{Rank, counted_as};
-use certificates::{CertificateError, unusable};
+use certificates::{CertificateError, Renewable, unusable};
 use config::TlsOptions;
 use http::StatusCode;
-use telemetry::Metrics;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::signal::unix::{SignalKind, signal};
-use tokio::time::{MissedTickBehavior, interval, timeout};
+use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::sign::SingleCertAndKey;
 use tokio_rustls::rustls::{ServerConfig, version};
 use tokio_rustls::server::TlsStream;
-use tracing::{info, warn};
 use turns::{Turns, aside};
 
 use super::addresses::{Addresses, ByRank};
+use super::certificate_watch::{CertificateWatch, Pem, SERVED};
 use super::http1::{Asked, Next, encode};
 use super::record_pace::{HANDSHAKE, RecordPace};
 
@@ -40,8 +37,6 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 const HANDSHAKE_BYTES_MAX: usize = 8 << 10;
 /// A handshake that has waited so long for a turn makes way for newer ones.
 const OVERDUE_AFTER: Duration = Duration::from_millis(500);
-/// How often the files are looked at.
-const LOOK: Duration = Duration::from_secs(2);
 /// The first bytes of whoever speaks TLS: a record of a handshake, and a version that begins with 3.
 const HANDSHAKE_RECORD: [u8; 2] = [HANDSHAKE, 3];
 /// The only protocol on top of TLS. A client that wants HTTP/2 and nothing else is told so before it asks anything.
@@ -77,24 +72,30 @@ pub(crate) struct Tls {
 #[derive(Debug)]
 struct State {
     files: TlsOptions,
-    serving: RwLock<Arc<ServerConfig>>,
-    /// The [fingerprint](Texts::fingerprint) of what the files held when they were last looked at.
-    seen: AtomicU64,
-    /// The validity of the certificate that was served at the start.
-    first_validity: Option<[u64; 2]>,
+    serving: Renewable<Arc<ServerConfig>>,
 }
 
 impl Tls {
-    /// Reads the certificates.
-    pub(crate) fn open(files: &TlsOptions) -> Result<Self, TlsError> {
-        let texts = Texts::read(files)?;
-        let state = State {
-            serving: RwLock::new(Arc::new(texts.config(files)?)),
-            seen: AtomicU64::new(texts.fingerprint()),
+    /// Reads the certificates, and has them read again when they change.
+    pub(crate) fn open(files: &TlsOptions, watch: &mut CertificateWatch) -> Result<Self, TlsError> {
+        let load = |files: &TlsOptions| Texts::read(files)?.config(files).map(Arc::new);
+        let state = Arc::new(State {
+            serving: Renewable::new(load(files)?),
             files: files.clone(),
-            first_validity: certificates::validity(&texts.cert),
-        };
-        Ok(Self::for_port(Arc::new(state)))
+        });
+        let tls = Self::for_port(Arc::clone(&state));
+        let mut watched = vec![
+            (Pem::Chain(SERVED), files.cert.clone()),
+            (Pem::Key, files.key.clone()),
+        ];
+        let client_ca = files.client_ca.clone();
+        watched.extend(client_ca.map(|path| (Pem::Authorities("server.tls_client_ca"), path)));
+        watch.add(watched, move || {
+            let config = load(&state.files).map_err(|error| error.to_string())?;
+            state.serving.renew(config);
+            Ok(())
+        });
+        Ok(tls)
     }
 
     /// Returns the same certificates for another port, whose clients do not wait for those of this one.
@@ -120,12 +121,7 @@ impl Tls {
                 turn_away(tcp).await?;
                 return Err(io::Error::other("it uses plain HTTP or an unknown protocol"));
             }
-            let serving = self
-                .state
-                .serving
-                .read()
-                .unwrap_or_else(PoisonError::into_inner)
-                .clone();
+            let serving = self.state.serving.current();
             let client = addresses.presume(tcp.peer_addr()?.ip());
             let (address, account) = (counted_as(client.address), client.account);
             let rank = client.rank.max(account.map_or(Rank::Flooding, |_| Rank::Proved));
@@ -144,52 +140,6 @@ impl Tls {
         let begun = timeout(HANDSHAKE_TIMEOUT, begin).await;
         begun.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
     }
-
-    /// Looks at the files now and then, and when the process gets a SIGHUP, and serves what is new in them.
-    pub(crate) async fn follow_files(self, metrics: Arc<Metrics>) -> io::Result<()> {
-        report_served(&metrics, self.state.first_validity);
-        let mut asked = signal(SignalKind::hangup())?;
-        let mut looks = interval(LOOK);
-        looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        loop {
-            let is_asked = tokio::select! {
-                _ = asked.recv() => true,
-                _ = looks.tick() => false,
-            };
-            let (tls, metrics) = (self.clone(), metrics.clone());
-            tokio::task::spawn_blocking(move || tls.look(is_asked, &metrics)).await?;
-        }
-    }
-
-    /// Serves what the files hold, if that is new or somebody asked for it. What cannot be used changes nothing.
-    fn look(&self, is_asked: bool, metrics: &Metrics) {
-        let state = &*self.state;
-        let texts = Texts::read(&state.files);
-        let found = texts.as_ref().map_or(0, Texts::fingerprint);
-        if state.seen.swap(found, Ordering::Relaxed) == found && !is_asked {
-            return;
-        }
-        match texts.and_then(|texts| Ok((texts.config(&state.files)?, texts))) {
-            Ok((config, texts)) => {
-                *state.serving.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(config);
-                report_served(metrics, certificates::validity(&texts.cert));
-                info!(certificate = %state.files.cert.display(), "new connections use the certificate from the files");
-            }
-            Err(error) => {
-                metrics.tls_stale.set(1);
-                warn!(%error, "cannot use the certificate files; still serving the old certificate");
-            }
-        }
-    }
-}
-
-/// Sets the metrics of a certificate that has just begun to be served.
-fn report_served(metrics: &Metrics, validity: Option<[u64; 2]>) {
-    if let Some([not_before, not_after]) = validity {
-        metrics.tls_not_before.set(not_before);
-        metrics.tls_not_after.set(not_after);
-    }
-    metrics.tls_stale.set(0);
 }
 
 /// What the files hold. The key is among it, so it has no `Debug`.
@@ -212,11 +162,6 @@ impl Texts {
             key: read(&files.key)?,
             client_ca: files.client_ca.as_deref().map(read).transpose()?,
         })
-    }
-
-    /// Returns a number that is another one when the texts are others, and never 0.
-    fn fingerprint(&self) -> u64 {
-        hash(&(&self.cert, &self.key, &self.client_ca)).max(1)
     }
 
     fn config(&self, files: &TlsOptions) -> Result<ServerConfig, TlsError> {

@@ -3,7 +3,7 @@
 mod metrics;
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,6 +18,7 @@ use serde::Serialize;
 use tokio::runtime::{Builder, Runtime};
 
 use super::error::ServeError;
+use crate::net::{CertificateWatch, Pem};
 
 pub(crate) use metrics::measure;
 
@@ -39,13 +40,14 @@ pub(crate) fn prepare(
     is_dev: bool,
     clock: Arc<dyn Clock>,
     runtime: &Runtime,
+    watch: &mut CertificateWatch,
 ) -> Result<Cluster, ServeError> {
     let settings = Settings {
         name: options.name.clone(),
         listen: options.listen.to_string(),
         advertise: options.advertise.to_string(),
         seeds: options.seeds.iter().map(ToString::to_string).collect(),
-        security: security(&options.security)?,
+        security: security(&options.security, watch)?,
         election_silence: ElectionSilence {
             low: options.election_silence.low,
             high: options.election_silence.high,
@@ -65,15 +67,23 @@ pub(crate) fn prepare(
     Ok(Cluster::new(settings, world))
 }
 
-pub(crate) fn security(options: &ClusterSecurity) -> Result<Security, ServeError> {
+/// Returns how a node proves itself to others, for a command that reads the certificates only once.
+pub fn link_security(options: &ClusterSecurity) -> Result<Security, ServeError> {
+    security(options, &mut CertificateWatch::default())
+}
+
+pub(crate) fn security(
+    options: &ClusterSecurity,
+    watch: &mut CertificateWatch,
+) -> Result<Security, ServeError> {
     let secret = |secret: &config::ClusterSecret| {
         let made = Secret::new(secret.expose());
         made.ok_or_else(|| ServeError::Cluster("the shared secret is empty".to_owned()))
     };
     Ok(match options {
         ClusterSecurity::Tls { ca, cert, key } => {
-            let tls = Tls::from_pem(&read(ca)?, &read(cert)?, &read(key)?, None);
-            Security::Tls(tls.map_err(|error| ServeError::Cluster(error.to_string()))?)
+            let paths = [ca, cert, key].map(PathBuf::clone);
+            Security::Tls(tls(paths, watch).map_err(ServeError::Cluster)?)
         }
         ClusterSecurity::Secret { current, previous } => Security::Secret {
             current: secret(current)?,
@@ -83,9 +93,26 @@ pub(crate) fn security(options: &ClusterSecurity) -> Result<Security, ServeError
     })
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, ServeError> {
+/// Reads the certificates of the links, and has them read again when they change.
+fn tls([ca, cert, key]: [PathBuf; 3], watch: &mut CertificateWatch) -> Result<Tls, String> {
+    let tls =
+        Tls::from_pem(&read(&ca)?, &read(&cert)?, &read(&key)?, None).map_err(|error| error.to_string())?;
+    let files = vec![
+        (Pem::Chain("cluster.tls_cert"), cert.clone()),
+        (Pem::Key, key.clone()),
+        (Pem::Authorities("cluster.tls_ca"), ca.clone()),
+    ];
+    let shared = tls.clone();
+    watch.add(files, move || {
+        let renewed = shared.renew(&read(&ca)?, &read(&cert)?, &read(&key)?);
+        renewed.map_err(|error| error.to_string())
+    });
+    Ok(tls)
+}
+
+fn read(path: &Path) -> Result<Vec<u8>, String> {
     input::read_bytes(path, crate::net::tls::PEM_BYTES_MAX)
-        .map_err(|error| ServeError::Cluster(format!("cannot read {}: {error}", path.display())))
+        .map_err(|error| format!("cannot read {}: {error}", path.display()))
 }
 
 /// Opens the journal of a node: reads what it has, starts Raft, and looks for the cluster.

@@ -13,6 +13,7 @@ use tokio::runtime::Runtime;
 use super::cluster;
 use super::error::ServeError;
 use super::redis::OverRedis;
+use crate::net::CertificateWatch;
 
 #[derive(Debug, Clone)]
 pub(crate) enum Deployment {
@@ -29,16 +30,17 @@ impl Deployment {
         clock: &Arc<dyn Clock>,
         disk: Option<Arc<dyn Disk>>,
         reactors: &Runtime,
+        watch: &mut CertificateWatch,
     ) -> Result<(Self, Option<Runtime>), ServeError> {
         if let Some(redis) = &options.redis {
-            let instance = OverRedis::prepare(options, redis, (clock.clone(), disk), reactors)?;
+            let instance = OverRedis::prepare(options, redis, (clock.clone(), disk), reactors, watch)?;
             return Ok((Self::Redis(instance), None));
         }
         let Some(cluster) = &options.cluster else {
             return Ok((Self::Alone, None));
         };
         let runtime = cluster::runtime()?;
-        let node = cluster::prepare(cluster, options.auth.dev, clock.clone(), &runtime)?;
+        let node = cluster::prepare(cluster, options.auth.dev, clock.clone(), &runtime, watch)?;
         Ok((Self::Cluster(node), Some(runtime)))
     }
 

@@ -1,14 +1,16 @@
 //! Health and readiness, the same on both ports.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
-use admin_api::{AdminAnswer, Following, Gate, NodeFreshness, Role, answer, encode};
+use admin_api::{AdminAnswer, Directory, Following, Gate, NodeFreshness, Role, answer, encode};
 use axum::extract::State;
 use axum::response::Response;
 use broker::{Broker, OsRandom, Random, Status, Writable};
+use config::{Fsync, Options};
 use http::StatusCode;
 use http::request::Parts;
 use serde::Serialize;
+use tokio::runtime::Runtime;
 
 use super::declared_queues::AreTried;
 use super::deployment::Deployment;
@@ -16,7 +18,8 @@ use super::drain::Drain;
 use super::endpoints::{Endpoints, Port};
 use super::init_scripts::InitScripts;
 use super::leadership::Leadership;
-use super::redis::Readiness;
+use super::redis::{DURABILITY, Readiness};
+use super::secrets;
 use crate::net::Origin;
 
 /// What both ports say about the process.
@@ -30,6 +33,7 @@ pub(crate) struct Health {
     pub(crate) leadership: Leadership,
     pub(crate) drain: Drain,
     pub(crate) gate: Gate,
+    pub(crate) directory: Arc<Directory>,
     /// Whether the queues of the configuration file were tried.
     pub(crate) queues: AreTried,
     pub(crate) scripts: InitScripts,
@@ -89,7 +93,39 @@ impl Following for Health {
     }
 }
 
+/// Returns the name of the durability mode.
+pub(crate) fn durability(options: &Options) -> &'static str {
+    match options.store.fsync {
+        _ if options.redis.is_some() => DURABILITY,
+        Fsync::Always => "always",
+        Fsync::Off => "off",
+    }
+}
+
 impl Health {
+    /// Begins to follow the leader on the runtime of the links, if there is one.
+    pub(crate) fn new(
+        options: &Options,
+        broker: &Broker,
+        endpoints: Endpoints,
+        deployment: &Deployment,
+        directory: &Arc<Directory>,
+        link_runtime: Option<&Runtime>,
+    ) -> Self {
+        Self {
+            broker: broker.clone(),
+            scripts: InitScripts::find(options, &endpoints),
+            endpoints,
+            durability: durability(options),
+            deployment: deployment.clone(),
+            leadership: Leadership::followed(link_runtime, broker),
+            drain: Drain::default(),
+            gate: secrets::gate(options, directory, broker),
+            directory: Arc::clone(directory),
+            queues: AreTried::new(&options.queues, &options.declared_topics),
+        }
+    }
+
     /// `GET /health`: the process lives. `host` is where the client reached the port that it asked.
     pub(crate) fn health(&self, port: Port, host: &str, origin: Option<&Origin>) -> (StatusCode, String) {
         let Endpoints { sqs, control, .. } = &match origin {
@@ -111,6 +147,22 @@ impl Health {
             process_id: &PROCESS_ID,
         };
         (StatusCode::OK, encode(&alive))
+    }
+
+    /// Returns why the node's seal keys keep it from serving.
+    fn seal_trouble(&self) -> Option<&'static str> {
+        if self.broker.lacks_data_keys() {
+            return Some(
+                "this node cannot decrypt the data keys, which encrypt message bodies: start it with the auth.seal_key that they \
+                 were sealed with, or with that key in auth.seal_key_previous",
+            );
+        }
+        // The snapshot of a node that is still catching up may be from before a rotation.
+        let is_compared = !matches!(self.deployment, Deployment::Alone) && self.broker.knows_keys().is_ok();
+        (is_compared && self.directory.is_locked_out()).then_some(
+            "this node cannot decrypt stored access keys: start it with the auth.seal_key of the other nodes, or with that key in \
+             auth.seal_key_previous",
+        )
     }
 
     fn storage_trouble(&self) -> Option<&'static str> {
@@ -208,11 +260,13 @@ impl Health {
             self.deployment.halted(),
             redis.as_ref().and_then(|redis| redis.refusal.as_ref()),
         );
+        let seal_trouble = self.seal_trouble();
         let (code, status) = match self.broker.status() {
             Status::Serving if halted.is_some() => (StatusCode::SERVICE_UNAVAILABLE, "halted"),
             Status::Serving | Status::Stopping if self.drain.is_begun() => {
                 (StatusCode::SERVICE_UNAVAILABLE, "draining")
             }
+            Status::Serving if seal_trouble.is_some() => (StatusCode::SERVICE_UNAVAILABLE, "wrong seal key"),
             Status::Recovering | Status::Serving if let Some((status, _)) = refusal => {
                 (StatusCode::SERVICE_UNAVAILABLE, *status)
             }
@@ -246,6 +300,7 @@ impl Health {
                 recovery,
                 redis: redis.as_ref(),
                 reason: halted
+                    .or(seal_trouble)
                     .or(refusal.map(|(_, reason)| &**reason))
                     .or(redis.as_ref().and_then(|redis| redis.trouble.as_deref()))
                     .or_else(|| self.storage_trouble()),

@@ -15,17 +15,15 @@ mod leadership;
 mod process;
 pub(crate) mod redis;
 pub(crate) mod reset;
+pub(crate) mod secrets;
 mod visitor;
 pub(crate) mod web_pages;
 
-pub(crate) use declared_queues::AreTried;
 pub(crate) use deployment::Deployment;
 pub(crate) use drain::Drain;
 pub(crate) use endpoints::{Endpoints, Port};
 pub use error::ServeError;
 pub(crate) use health::{Health, METHODS, PROCESS_ID};
-pub(crate) use init_scripts::InitScripts;
-pub(crate) use leadership::Leadership;
 pub(crate) use process::MeasuredProcess;
 pub use process::resident_bytes;
 pub(crate) use reset::Reset;

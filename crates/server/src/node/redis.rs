@@ -1,10 +1,11 @@
 //! A server as an instance over Redis: what its options say, and what it says of itself.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use broker::{Broker, Clock};
-use certificates::Verify;
+use certificates::{Renewable, Verify};
 use client::ClientTls;
 use config::{Options, PasswordFile, RedisOptions};
 use http::StatusCode;
@@ -16,9 +17,11 @@ use serde_json::json;
 use telemetry::{Info, Metrics};
 use tokio::runtime::Runtime;
 use tokio::time::interval;
+use tokio_rustls::rustls::ClientConfig;
 
 use super::cluster;
 use super::error::ServeError;
+use crate::net::{CertificateWatch, Pem};
 
 /// The durability mode in `/ready` and in the metrics.
 pub(crate) const DURABILITY: &str = "redis";
@@ -78,12 +81,13 @@ impl OverRedis {
         redis: &RedisOptions,
         (clock, disk): (Arc<dyn Clock>, Option<Arc<dyn Disk>>),
         runtime: &Runtime,
+        watch: &mut CertificateWatch,
     ) -> Result<Self, ServeError> {
         let host = rustix::system::uname()
             .nodename()
             .to_string_lossy()
             .replace(' ', "-");
-        let connector = connector(redis)?;
+        let connector = Connector::start(endpoint(redis, watch)?)?;
         let usual = journal_redis::Options::new(connector.clone(), &format!("{host}-{}", std::process::id()));
         let marker = disk.as_deref().map(Marker::read).transpose();
         let log = journal_redis::Options {
@@ -103,13 +107,17 @@ impl OverRedis {
             disk,
             ..usual
         };
+        let security = redis.links.security.as_ref();
         let settings = Settings {
             connector,
             standbys: redis.standbys,
             reserve_bytes: options.store.reserve_bytes,
             listen: redis.links.listen.as_ref().map(ToString::to_string),
             advertise: redis.links.advertise.as_ref().map(ToString::to_string),
-            security: redis.links.security.as_ref().map(cluster::security).transpose()?,
+            security: security
+                .map(|named| cluster::security(named, watch))
+                .transpose()?,
+            accepts_stored_secret: redis.accepts_stored_secret,
             is_dev: options.auth.dev,
             clock,
             runtime: runtime.handle().clone(),
@@ -317,19 +325,15 @@ fn measure_partitions(partitions: &[PartitionStatus], metrics: &Metrics) {
 
 /// Returns the way to the Redis that the options name.
 pub fn connector(redis: &RedisOptions) -> Result<Arc<Connector>, ServeError> {
-    Ok(Connector::start(endpoint(redis)?)?)
+    Ok(Connector::start(endpoint(
+        redis,
+        &mut CertificateWatch::default(),
+    )?)?)
 }
 
-pub(crate) fn endpoint(redis: &RedisOptions) -> Result<Endpoint, ServeError> {
+pub(crate) fn endpoint(redis: &RedisOptions, watch: &mut CertificateWatch) -> Result<Endpoint, ServeError> {
     let url = redis.url.clone();
-    let tls = ClientTls {
-        ca_file: redis.tls_ca.clone(),
-        also_system: false,
-        verify: Verify::Host,
-        identity: redis.tls_identity.clone(),
-        settings: TLS_SETTINGS,
-    };
-    let tls = url.is_tls.then(|| tls.config());
+    let tls = url.is_tls.then(|| tls(redis, watch));
     let reread = |file: Option<PasswordFile>| move || file.as_ref()?.read();
     Ok(Endpoint {
         hosts: url.hosts.iter().map(ToString::to_string).collect(),
@@ -350,4 +354,30 @@ pub(crate) fn endpoint(redis: &RedisOptions) -> Result<Endpoint, ServeError> {
         tag: 0,
         timeout: redis.timeout,
     })
+}
+
+/// Reads the certificates for Redis, and has them read again when they change.
+fn tls(redis: &RedisOptions, watch: &mut CertificateWatch) -> Result<Renewable<Arc<ClientConfig>>, String> {
+    let tls = ClientTls {
+        ca_file: redis.tls_ca.clone(),
+        also_system: false,
+        verify: Verify::Host,
+        identity: redis.tls_identity.clone(),
+        settings: TLS_SETTINGS,
+    };
+    let mut files: Vec<(Pem, PathBuf)> = Vec::new();
+    if let Some((cert, key)) = &redis.tls_identity {
+        files.extend([
+            (Pem::Chain("redis.tls_cert"), cert.into()),
+            (Pem::Key, key.into()),
+        ]);
+    }
+    files.extend(match &redis.tls_ca {
+        Some(path) => Some((Pem::Authorities("redis.tls_ca"), path.into())),
+        None => client::system_authorities().map(|path| (Pem::SystemAuthorities, path.into())),
+    });
+    let config = Renewable::new(tls.config()?);
+    let shared = config.clone();
+    watch.add(files, move || tls.config().map(|next| shared.renew(next)));
+    Ok(config)
 }

@@ -21,6 +21,9 @@ pub(crate) fn measure(cluster: &Cluster, metrics: &Metrics) {
     let reachable = others.filter(|id| cluster.reaches(**id)).count();
     metrics.cluster_is_leader.set(u64::from(is_leader));
     metrics.cluster_term.set(view.term);
+    let learners = view.members.values().filter(|(_, has_vote)| !has_vote);
+    let without_vote = (learners.count() as u64).max(cluster.lacks_voters().into());
+    metrics.cluster_nodes_without_vote.set(without_vote);
     metrics.cluster_applied_index.set(view.applied);
     metrics.cluster_peers_reachable.set(reachable as u64);
     metrics

@@ -1,0 +1,112 @@
+//! Compares this node's seal keys with those of the others, so that a node with a wrong one gets no clients and creates no keys.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
+use tokio::time::{MissedTickBehavior, interval};
+use tracing::error;
+
+use crate::answer::AdminAnswer;
+use crate::api::AdminApi;
+use crate::directory::KeyCensus;
+use crate::findings::Node;
+use crate::messages::conflict;
+use crate::seal_report::SealReport;
+
+const COMPARE_EVERY: Duration = Duration::from_millis(500);
+/// For so many comparisons, a starting node that rejects keys waits for nodes that do not report. They may be down, or older.
+const WAITS_MAX: u32 = 10;
+/// How old a survey may be that allows a new access key.
+const SURVEY_AGE_SECONDS: u32 = 5;
+
+impl AdminApi {
+    /// Returns none until this node has caught up: its snapshot may be from before a rotation.
+    pub(crate) fn seal_report(&self) -> Option<SealReport> {
+        self.broker.knows_keys().ok()?;
+        let (secrets, census) = (&self.directory.secrets, self.directory.census());
+        Some(SealReport {
+            current: secrets.current,
+            previous: secrets.previous,
+            sealing: secrets.sealing(),
+            held: secrets.ids().collect(),
+            used: census.opened.keys().copied().collect(),
+            opened: census.opened.values().sum(),
+            rejected: census.unreadable.len() as u64,
+            is_locked_out: self.broker.lacks_data_keys()
+                || (self.has_peers() && self.directory.is_locked_out()),
+        })
+    }
+
+    /// Logs the access keys that this node cannot open, and finds out whether another node can, for ever.
+    pub async fn compare_seal_keys(self) {
+        let mut ticks = interval(COMPARE_EVERY);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let (mut logged, mut verdict, mut waits) = (Arc::<KeyCensus>::default(), None, 0..WAITS_MAX);
+        loop {
+            ticks.tick().await;
+            let Some(own) = self.seal_report() else { continue };
+            let census = self.directory.census();
+            for (account, key) in census.unreadable.difference(&logged.unreadable) {
+                error!(
+                    %key,
+                    %account,
+                    "cannot decrypt the secret of an access key, so the key is rejected: check that auth.seal_key or \
+                     auth.seal_key_previous is the key that it was sealed with"
+                );
+            }
+            logged = census;
+            let found = self.must_yield(&own).await;
+            verdict = found
+                .or(verdict)
+                .or_else(|| waits.next().is_none().then_some(false));
+            self.directory.yields.store(verdict != Some(false), Relaxed);
+        }
+    }
+
+    /// Returns none if that depends on a node that does not report.
+    async fn must_yield(&self, own: &SealReport) -> Option<bool> {
+        if own.rejected == 0 || !self.has_peers() {
+            return Some(false);
+        }
+        let nodes = self.ask_nodes().await;
+        let reports = || nodes.iter().map(|node| node.vitals.seal.as_ref());
+        let yields = reports().flatten().any(|other| own.yields_to(other));
+        (yields || reports().all(|report| report.is_some())).then_some(yields)
+    }
+
+    /// Refuses to seal a secret that a node in service could not open.
+    pub(crate) async fn require_shared_seal_key(&self) -> Result<(), AdminAnswer> {
+        let Some(key) = self.directory.secrets.sealing().filter(|_| self.has_peers()) else {
+            return Ok(());
+        };
+        let lacks_it = |node: &Node| {
+            let report = node.vitals.seal.as_ref();
+            report.is_some_and(|report| !report.is_locked_out && !report.held.contains(&key))
+        };
+        let mut survey = self.survey(Some(SURVEY_AGE_SECONDS)).await;
+        if survey
+            .nodes
+            .iter()
+            .any(|node| node.vitals.seal.is_none() || lacks_it(node))
+        {
+            survey = self.survey(None).await;
+        }
+        match survey.nodes.iter().find(|node| lacks_it(node)) {
+            None => Ok(()),
+            Some(node) => Err(conflict(
+                "precondition",
+                "the nodes have different seal keys".to_owned(),
+                format!(
+                    "node {} lacks the seal key {key}, so it would reject the new access key",
+                    node.address
+                ),
+                "give all nodes the same auth.seal_key; `holdfast seal status` shows which each has",
+            )),
+        }
+    }
+
+    fn has_peers(&self) -> bool {
+        self.cluster.is_some() || self.instance.is_some()
+    }
+}
