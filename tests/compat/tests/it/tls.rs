@@ -4,6 +4,7 @@ use std::fs;
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use harness::cluster::LIMIT;
@@ -40,12 +41,22 @@ impl Authority {
 
     /// Returns one that ends with the beginning of a year.
     fn issue_until(&self, year: i32) -> Result<(String, String)> {
+        self.issue_for(&[], date_time_ymd(year, 1, 1).unix_timestamp().try_into()?)
+    }
+
+    /// Returns one that is also for these hosts, and ends at a Unix time.
+    pub(crate) fn issue_for(&self, hosts: &[&str], not_after: u64) -> Result<(String, String)> {
         let key = KeyPair::generate()?;
-        let mut params = CertificateParams::new(["localhost".to_owned(), "127.0.0.1".to_owned()])?;
+        let names = ["localhost", "127.0.0.1"].iter().chain(hosts);
+        let mut params = CertificateParams::new(Vec::from_iter(names.map(ToString::to_string)))?;
         params.use_authority_key_identifier_extension = true;
-        params.not_after = date_time_ymd(year, 1, 1);
+        params.not_after = date_time_ymd(1_970, 1, 1) + Duration::from_secs(not_after);
         params.distinguished_name.push(DnType::CommonName, "localhost");
         Ok((params.signed_by(&key, &self.0)?.pem(), key.serialize_pem()))
+    }
+
+    pub(crate) fn pem(&self) -> String {
+        self.0.pem()
     }
 
     fn trust(&self) -> Result<Trust> {
@@ -74,13 +85,13 @@ impl Files {
     }
 
     /// Writes a file whole.
-    fn write(&self, name: &str, text: &str) -> Result<()> {
+    pub(crate) fn write(&self, name: &str, text: &str) -> Result<()> {
         fs::write(self.path("new"), text)?;
         Ok(fs::rename(self.path("new"), self.path(name))?)
     }
 
     /// Puts a new pair in the place of the one before.
-    fn put(&self, authority: &Authority) -> Result<()> {
+    pub(crate) fn put(&self, authority: &Authority) -> Result<()> {
         let (certificate, key) = authority.issue()?;
         self.write("cert.pem", &certificate)?;
         self.write("key.pem", &key)

@@ -312,7 +312,7 @@ fn an_endpoint_gets_ten_requests_at_once_or_the_rate_of_its_policy() -> Result<(
 }
 
 #[test]
-fn https_needs_a_trusted_certificate() -> Result<()> {
+fn https_needs_a_trusted_certificate_and_authorities_are_reloaded() -> Result<()> {
     let (trusted, unknown) = (Files::new(&Authority::new()?)?, Files::new(&Authority::new()?)?);
     let server = Server::start(Launch::dev().variable("HOLDFAST_CA_FILE", &trusted.text("ca.pem")?))?;
     let (endpoint, impostor, longest) = (
@@ -326,7 +326,10 @@ fn https_needs_a_trusted_certificate() -> Result<()> {
     counted(&server, "requests", "delivered", 2)?;
     Subscription::pending(&server, &impostor)?;
     ensure!(impostor.next().is_err());
-    logged(&server, "name the file of its authority in HOLDFAST_CA_FILE")
+    logged(&server, "name the file of its authority in HOLDFAST_CA_FILE")?;
+    trusted.write("ca.pem", &std::fs::read_to_string(unknown.text("ca.pem")?)?)?;
+    logged(&server, "new connections use the certificate")?;
+    Subscription::raw(&server, &Endpoint::with_tls(&unknown)?).map(drop)
 }
 
 /// Turns the clock until a request with this body comes, and accepts it.
