@@ -33,7 +33,7 @@ pub const QUEUE_ACTIONS: &[&str] = &[
 /// Who may call an action for a queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
-    /// The owner alone and always: managing a queue never crosses accounts, and no policy can lock its owner out.
+    /// The owner alone, unless the policy denies the action by its name: managing a queue never crosses accounts.
     Owner,
     /// The owner always, and others whom the policy allows the action of this name.
     OwnerOrAllowed(&'static str),

@@ -7,7 +7,7 @@ use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use admission::RateLimit;
-use auth::{Circumstances, Decision, Policy, PolicyError, Principal, Scope};
+use auth::{Circumstances, Decision, Policy, PolicyError, Principal, Requester, Scope};
 use broker::{BrokerError, ReceiveOptions, Received, ReceivedMessage, Right};
 use queue_core::{AttributeChange, Via};
 use topics::Recipient;
@@ -15,6 +15,10 @@ use types::{QueueAddress, QueueKey, TenantId, TopicKey};
 use wire::{LongPoll, Protocol, Text};
 
 use crate::{Access, ApiError, Context, QUEUE_ACTIONS};
+
+const EXPLICIT_DENY: &str = "with an explicit deny in a resource-based policy";
+/// The actions by which an owner lifts a denial. SetQueueAttributes asks for itself when it sets more than the policy.
+const POLICY_CHANGES: [&str; 3] = ["AddPermission", "RemovePermission", "SetQueueAttributes"];
 
 impl Context<'_> {
     /// Returns the queue of the request, if the caller may do to it what the request asks for: the one that its
@@ -250,14 +254,14 @@ impl Context<'_> {
         let is_owner = key.tenant == principal.tenant;
         let decision = self.policy_decision(principal, key);
         match (is_owner, decision) {
-            (true, Decision::Denied) => {
-                let why = "with an explicit deny in a resource-based policy";
-                Err(denied(
-                    principal.tenant,
-                    action.unwrap_or(self.action),
-                    &queue(),
-                    why,
-                ))
+            (true, Decision::Denied) => Err(denied(
+                principal.tenant,
+                action.unwrap_or(self.action),
+                &queue(),
+                EXPLICIT_DENY,
+            )),
+            (true, _) if self.access == Access::Owner && !POLICY_CHANGES.contains(&self.action) => {
+                self.check_denial(self.action, key)
             }
             (true, Decision::Allowed | Decision::Silent) | (false, Decision::Allowed) => Ok(()),
             (false, Decision::Denied | Decision::Silent) => Err(ApiError::QueueDoesNotExist),
@@ -278,12 +282,35 @@ impl Context<'_> {
             return Decision::Silent;
         };
         let read = |text: &str| self.read_policy(text, key).unwrap_or_default();
-        let circumstances = Circumstances {
+        policy
+            .read(read)
+            .decide(principal.tenant, action, &self.circumstances())
+    }
+
+    /// Refuses an action that the queue's policy denies to its owner by name. Operators are bound only by the queue's protection.
+    pub fn check_denial(&self, action: &str, key: &QueueKey) -> Result<(), ApiError> {
+        self.broker.require_held(key.tenant)?;
+        let Some(policy) = self.broker.policy(key) else {
+            return Ok(());
+        };
+        let policy = policy.read(|text: &str| self.read_policy(text, key).unwrap_or_default());
+        let account = self.principal.tenant;
+        let is_denied = match self.entrance {
+            Some(_) => policy.denies_by_name(Requester::Account(account), action, &self.circumstances()),
+            None => policy.protects_from(action),
+        };
+        match is_denied {
+            true => Err(denied(account, action, &self.arns().queue(key), EXPLICIT_DENY)),
+            false => Ok(()),
+        }
+    }
+
+    fn circumstances(&self) -> Circumstances {
+        Circumstances {
             is_secure: self.options.is_secure(self.is_https),
             client: self.client,
             now: self.broker.wall_now(),
-        };
-        policy.read(read).decide(principal.tenant, action, &circumstances)
+        }
     }
 
     /// What this returns is kept for all callers, so it does not depend on the region of this one.

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::pin::Pin;
 
 use auth::Principal;
-use broker::Broker;
+use broker::{Actor, Broker};
 use http::StatusCode;
 use serde::Serialize;
 use topics::{Arns, Publisher, Resource};
@@ -104,6 +104,20 @@ impl<'a> Context<'a> {
             trace_header: None,
             client: None,
             is_https: None,
+        }
+    }
+
+    /// Returns the caller as the log names it.
+    #[inline]
+    pub fn actor(&self) -> Actor {
+        Actor {
+            action: self.action,
+            key_id: match self.entrance {
+                Some(_) => self.principal.access_key_id.clone(),
+                None => "operator".into(),
+            },
+            account: Some(self.principal.tenant),
+            address: self.client,
         }
     }
 

@@ -12,6 +12,9 @@ use crate::condition::{Circumstances, Conditions, Written};
 use crate::pattern::is_like;
 use crate::requester::{Requester, TOPIC_SERVICE};
 
+/// The name of the statement that `holdfast queue set --protect` writes.
+const PROTECTION_SID: &str = "HoldfastProtect";
+
 /// What a policy says about one request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Decision {
@@ -40,6 +43,10 @@ struct Rule {
     effect: Effect,
     /// One bit for each action.
     actions: u32,
+    /// Those among them that it selects by their name or a part of it, and not just as one of all actions.
+    named_actions: u32,
+    /// Whether it is the statement that `holdfast queue set --protect` writes.
+    is_protection: bool,
     /// Whether it is about everybody but those that are named.
     is_excluding: bool,
     /// Whether it names the service that delivers from topics.
@@ -71,6 +78,8 @@ struct Document {
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Statement {
+    /// Of any type, so that a malformed one does not make a stored policy unreadable.
+    sid: Option<serde_json::Value>,
     effect: Effect,
     principal: Option<Principals>,
     not_principal: Option<Principals>,
@@ -210,10 +219,7 @@ impl Policy {
         action: &str,
         circumstances: &Circumstances,
     ) -> Decision {
-        let place = self.actions.iter().position(|known| *known == action);
-        let Some(bit) = place.map(|place| 1 << place) else {
-            return Decision::Silent;
-        };
+        let bit = self.bit_of(action);
         let mut decision = Decision::Silent;
         for rule in self.rules.iter().filter(|rule| rule.actions & bit != 0) {
             match (rule.effect, rule.is_about(requester, circumstances)) {
@@ -223,6 +229,38 @@ impl Policy {
             }
         }
         decision
+    }
+
+    /// Whether a statement denies an action by its name. Only such a statement keeps an owner from managing its resource: `sqs:*` and
+    /// `NotAction` would lock it out by accident.
+    pub fn denies_by_name(
+        &self,
+        requester: Requester<'_>,
+        action: &str,
+        circumstances: &Circumstances,
+    ) -> bool {
+        self.denials_of(action)
+            .any(|rule| rule.is_about(requester, circumstances) != Match::No)
+    }
+
+    /// Whether the queue is protected from an action, so that not even operators may use it.
+    pub fn protects_from(&self, action: &str) -> bool {
+        self.denials_of(action).any(|rule| rule.is_protection)
+    }
+
+    fn denials_of(&self, action: &str) -> impl Iterator<Item = &Rule> {
+        let bit = self.bit_of(action);
+        self.rules
+            .iter()
+            .filter(move |rule| rule.effect == Effect::Deny && rule.named_actions & bit != 0)
+    }
+
+    /// Returns 0 for an action that the policy was not read with.
+    fn bit_of(&self, action: &str) -> u32 {
+        self.actions
+            .iter()
+            .position(|known| *known == action)
+            .map_or(0, |place| 1 << place)
     }
 }
 
@@ -256,14 +294,22 @@ impl Statement {
             (None, Some(principals)) => (principals, true),
             (None, None) => return None,
         };
-        let bits = actions
-            .iter()
-            .enumerate()
-            .filter(|(_, action)| is_about_action(action))
-            .fold(0, |bits, (place, _)| bits | 1 << place);
+        let names_action = |action: &String| {
+            let mut patterns = self.action.iter().flat_map(OneOrMany::as_slice);
+            self.effect == Effect::Deny
+                && patterns
+                    .any(|pattern| has_a_name(pattern) && is_like(&pattern.to_ascii_lowercase(), action))
+        };
+        let bits_of = |is_meant: &dyn Fn(&String) -> bool| {
+            let meant = actions.iter().enumerate().filter(|(_, action)| is_meant(action));
+            meant.fold(0_u32, |bits, (place, _)| bits | 1 << place)
+        };
+        let bits = bits_of(&is_about_action);
         (bits != 0).then(|| Rule {
             effect: self.effect,
             actions: bits,
+            named_actions: bits_of(&names_action),
+            is_protection: self.sid.as_ref().is_some_and(|sid| sid == PROTECTION_SID),
             is_excluding,
             names_topics: principals.services().any(is_topic_service),
             conditions: self
@@ -335,6 +381,13 @@ impl Principals {
         accounts.dedup_by_key(|(account, _)| *account);
         Named::Accounts(accounts.into())
     }
+}
+
+/// Whether a pattern has at least a part of an action's name, as `sqs:Delete*` does.
+fn has_a_name(pattern: &str) -> bool {
+    pattern
+        .split_once(':')
+        .is_some_and(|(_, name)| name.contains(char::is_alphabetic))
 }
 
 /// Whether a name is that of SNS. In some regions it has the region in the middle, and in China `.cn` at its end.
@@ -480,6 +533,33 @@ mod tests {
         }
         let service = r#"{"Effect":"Allow","Principal":{"Service":"sns.amazonaws.com"},"Action":"sqs:*","Resource":"*"}"#;
         check(service, "222222222222", "SendMessage", Decision::Silent);
+    }
+
+    #[test]
+    fn only_a_name_or_a_part_of_one_denies_by_name() {
+        for (rest, expected) in [
+            (r#""Action":"SQS:deletemessage""#, true),
+            (r#""Action":["sqs:*","sqs:Delete*"],"Sid":7"#, true),
+            (r#""Action":["*","sqs:*","sqs*","sqs:SendMessage"]"#, false),
+            (r#""NotAction":"sqs:SendMessage""#, false),
+            (r#""Action":"sqs:DeleteMessage","Resource":"other""#, false),
+            (
+                r#""Action":"sqs:DeleteMessage","Condition":{"Bool":{"aws:SecureTransport":"false"}}"#,
+                false,
+            ),
+        ] {
+            let text = format!(r#"{{"Statement":{{"Effect":"Deny","Principal":"*",{rest}}}}}"#);
+            let (policy, owner) = (
+                Policy::read(&text, ARN, ACTIONS).unwrap(),
+                Requester::Account(TenantId::DEV),
+            );
+            assert_eq!(
+                policy.denies_by_name(owner, "DeleteMessage", &HERE),
+                expected,
+                "{rest}"
+            );
+            assert!(!policy.protects_from("DeleteMessage"), "{rest}");
+        }
     }
 
     #[test]

@@ -89,6 +89,8 @@ pub struct Verifier {
     region: Region,
     /// Those of the configuration file.
     keys: HashMap<Arc<str>, KnownKey>,
+    /// The bearer token that is being replaced.
+    previous_bearer: Option<crate::secret::Secret>,
     dev_principal: Principal,
     /// What operators say. Read by every request, and replaced whole.
     directory: RwLock<Arc<Directory>>,
@@ -126,6 +128,7 @@ impl Verifier {
             mode,
             region,
             keys: known,
+            previous_bearer: None,
             dev_principal: Principal {
                 tenant: TenantId::DEV,
                 access_key_id: TenantId::DEV.to_string().into(),
@@ -134,6 +137,13 @@ impl Verifier {
             },
             directory: RwLock::default(),
         }
+    }
+
+    /// Also accepts this bearer token, as the same principal as the current one.
+    #[must_use]
+    pub fn with_previous_bearer(mut self, token: Option<crate::secret::Secret>) -> Self {
+        self.previous_bearer = token;
+        self
     }
 
     /// Replaces what operators have said before. A key of the configuration file goes before one of theirs with its id.
@@ -199,7 +209,10 @@ impl Verifier {
     fn check_password(&self, id: &str, secret: &str, now: WallTime) -> Result<Principal, AuthError> {
         let directory = self.directory();
         let key = self.key(&directory, id, now)?;
-        if !bool::from(key.secret.expose().as_bytes().ct_eq(secret.as_bytes())) {
+        let previous = self.previous_bearer.iter();
+        let previous = previous.filter(|_| id == presented::BEARER_KEY_ID);
+        let mut accepted = previous.chain([&key.secret]);
+        if !accepted.any(|known| known.expose().as_bytes().ct_eq(secret.as_bytes()).into()) {
             let text = "The password is not the secret of this access key.";
             return Err(AuthError::SignatureDoesNotMatch(text.to_owned()));
         }

@@ -1,6 +1,7 @@
 //! `holdfast queue`: makes, shows, changes, empties and deletes queues.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
 use client::Action;
@@ -12,6 +13,7 @@ use crate::failure::{Failure, Kind};
 use crate::operator::age;
 use crate::operator::{Operator, part, text, with_schema};
 use crate::output::{counted, print, text_or_json};
+use crate::protection;
 use crate::queue_arg::{QueueArg, queue_name};
 use crate::session::{Common, Session, account_of, confirm, name_of};
 use crate::table::{Table, table};
@@ -21,6 +23,7 @@ const AFTER_HELP: &str = "\
 Examples:
   holdfast queue create orders --visibility 2m --dlq orders-dlq --max-receives 5
   holdfast queue list --json
+  holdfast queue set orders --protect
   holdfast queue purge orders --dry-run
 
 Exit codes: 0 done, 1 failed, 2 invalid argument, 4 no such queue, 5 not possible in the current state or not confirmed,
@@ -51,6 +54,12 @@ enum Verb {
         name: String,
         #[command(flatten)]
         settings: Settings,
+        /// Denies purging and deleting the queue to everybody, by a statement in its policy.
+        #[arg(long)]
+        protect: bool,
+        /// Removes that statement.
+        #[arg(long, conflicts_with = "protect")]
+        unprotect: bool,
         /// Skips the confirmation when a shorter retention deletes messages.
         #[arg(long)]
         yes: bool,
@@ -187,7 +196,16 @@ fn perform(mut session: Session, verb: Verb, as_json: bool) -> Result<String, Fa
         Verb::Show { name } => show(&mut session, &name, as_json),
         Verb::Pause { name } => deliver(&mut session, &name, "pause", as_json),
         Verb::Resume { name } => deliver(&mut session, &name, "resume", as_json),
-        Verb::Set { name, settings, yes } => set(&mut session, &name, &settings, yes, as_json),
+        Verb::Set {
+            name,
+            settings,
+            protect,
+            unprotect,
+            yes,
+        } => {
+            let protect = (protect || unprotect).then_some(protect);
+            set(&mut session, &name, &settings, protect, yes, as_json)
+        }
         Verb::Tag { name, tags } => {
             let tags: Map<String, Value> = tags.into_iter().map(|(key, value)| (key, value.into())).collect();
             let input = json!({ "QueueUrl": session.queue_url(&name)?, "Tags": tags });
@@ -241,11 +259,21 @@ fn set(
     session: &mut Session,
     given: &str,
     settings: &Settings,
+    protect: Option<bool>,
     yes: bool,
     as_json: bool,
 ) -> Result<String, Failure> {
     let name = queue_name(given);
     let mut attributes = settings.plain();
+    if let Some(protect) = protect {
+        let (_, stored) = attributes_of(session, given)?;
+        let policy = attributes.get("Policy").unwrap_or(&stored["Policy"]);
+        let policy = protection::set(policy.as_str().unwrap_or_default(), protect).map_err(|error| {
+            let what = format!("cannot read the policy of queue {name}");
+            Failure::new(Kind::Usage, what, error.to_string(), "a policy is a JSON object")
+        })?;
+        attributes.insert("Policy".to_owned(), policy.into());
+    }
     if attributes.is_empty() && settings.dlq.is_none() {
         let what = format!("nothing to change for queue {name}");
         let hint = "add a setting, such as --visibility 2m: holdfast queue set --help";
@@ -264,6 +292,9 @@ fn set(
         let what = format!("cannot change queue {name}");
         session.call(&what, Action::SetQueueAttributes, &input)?;
     }
+    if protect == Some(true) && !is_dry_run() {
+        check_protection(session, &url)?;
+    }
     let mut document = json!({ "schema": "holdfast.queue.set/v1", "name": name, "attributes": attributes });
     let mut count = attributes.len();
     let mut more = String::new();
@@ -276,6 +307,26 @@ fn set(
     let settings = if count == 1 { "setting" } else { "settings" };
     let text = format!("changed {count} {settings} of {name}\n{more}");
     Ok(text_or_json(as_json, &document, text))
+}
+
+/// Fails if the server would delete the queue in spite of its protection.
+fn check_protection(session: &mut Session, url: &str) -> Result<(), Failure> {
+    // Behind a load balancer, the next node may not have applied the policy yet.
+    for _ in 0..10 {
+        if session
+            .rehearse("", Action::DeleteQueue, &json!({ "QueueUrl": url }))
+            .is_err()
+        {
+            return Ok(());
+        }
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    Err(Failure::new(
+        Kind::Precondition,
+        format!("queue {} can still be deleted", name_of(url)),
+        "the server stored the policy, but ignores it: the server is older, or another statement is malformed",
+        "upgrade the server, or correct the policy that holdfast queue show prints",
+    ))
 }
 
 /// Asks before a shorter retention deletes messages.

@@ -156,6 +156,9 @@ pub(crate) fn hint_of(code: &str, message: &str, input: &Value) -> String {
         _ if code == "OverLimit" || code == "TopicLimitExceeded" => {
             "delete queues, or ask an operator to raise the limit: holdfast tenant set-quota --max-queues, or the server's broker.queues_max"
         }
+        _ if message.contains("explicit deny in a resource-based policy") => {
+            "change the policy of the queue or topic; for a protected queue: holdfast queue set QUEUE --unprotect"
+        }
         _ if is_denied(code) => {
             "use a key that may do this; operators can see the scopes with `holdfast key list --tenant ACCOUNT`"
         }

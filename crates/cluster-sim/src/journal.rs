@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use cluster::{Cluster, ClusterJournal};
 use journal::{
-    ClockFile, Counters, Event, File, Journal, JournalError, Kept, Place, Preparation, Prepared,
+    ClockFile, Counters, Eraser, Event, File, Journal, JournalError, Kept, Place, Preparation, Prepared,
     ProposeError, Replay, SnapshotReceipt, SnapshotSink, Source, Space, Ticket, Waker,
 };
 use queue_core::{Command, Entry, EntryEncoder};
@@ -321,6 +321,10 @@ impl Journal for Watched {
 
     fn segment(&self, segment: u32) -> Option<Arc<dyn File>> {
         self.inner.segment(segment)
+    }
+
+    fn eraser(&mut self) -> Option<&mut dyn Eraser> {
+        self.inner.eraser()
     }
 
     fn kept(&self) -> Vec<Kept> {

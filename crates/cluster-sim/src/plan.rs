@@ -108,6 +108,8 @@ pub(crate) const FIRST_WITH_JOBS: u64 = 1_000_000;
 pub(crate) const FIRST_WITH_TOPIC: u64 = 2_000_000;
 /// Likewise, jobs with limits, timeouts, outputs and follow-ups, and a schedule.
 pub(crate) const FIRST_WITH_JOB_FEATURES: u64 = 3_000_000;
+/// From this seed on, nodes also erase deleted contents every few seconds.
+const FIRST_WITH_ERASURE: u64 = 4_000_000;
 /// How far the clocks of two machines may run apart, in thousandths.
 pub(crate) const DRIFT_PERMILLE_MAX: u64 = 20;
 
@@ -123,6 +125,7 @@ pub(crate) struct Plan {
     pub(crate) speed: Speed,
     pub(crate) segment_bytes: u64,
     pub(crate) snapshot_log_bytes: u64,
+    pub(crate) erase_after: Option<Duration>,
     pub(crate) entries_kept: u64,
     pub(crate) cache_bytes: usize,
     /// How long things go wrong.
@@ -147,6 +150,7 @@ impl Plan {
         }
         // Jobs replace some of the messages, so that a run takes about as long.
         plan.producers -= u32::from(seed >= FIRST_WITH_JOBS);
+        plan.erase_after = (seed >= FIRST_WITH_ERASURE).then(|| Duration::from_secs(1 + random.below(6)));
         plan
     }
 
@@ -187,6 +191,7 @@ impl Plan {
             segment_bytes: [32 << 10, 64 << 10, 256 << 10][random.below(3) as usize],
             // An entry has some 300 bytes.
             snapshot_log_bytes: 6_000 + random.below(54_000),
+            erase_after: None,
             entries_kept: [0, 10, 100][random.below(3) as usize],
             cache_bytes: [0, 4 << 10, 1 << 20][random.below(3) as usize],
             faults_for: Duration::from_millis(12_000 + random.below(10_000)),

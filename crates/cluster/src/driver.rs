@@ -14,7 +14,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use bytes::Bytes;
 use futures_util::FutureExt;
 use journal::{
-    ClockFile, Counters, Event, File, Journal, JournalError, Kept, Place, Preparation, Prepared,
+    ClockFile, Counters, Eraser, Event, File, Journal, JournalError, Kept, Place, Preparation, Prepared,
     ProposeError, Replay, SnapshotReceipt, SnapshotSink, Source, Space, StoredCopies, Ticket, Waker,
 };
 use openraft::errors::ClientWriteError;
@@ -24,6 +24,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use types::{LogIndex, Term};
 
+use crate::eraser::ClusterEraser;
 use crate::raft::log_store;
 use crate::raft::types::{Batch, LeaderId, Raft};
 
@@ -297,6 +298,7 @@ pub struct ClusterJournal {
     /// Copies of before the start that the owner has not heard of.
     copies: VecDeque<StoredCopies>,
     entries: u64,
+    eraser: ClusterEraser,
 }
 
 impl fmt::Debug for ClusterJournal {
@@ -326,6 +328,11 @@ impl ClusterJournal {
         let found = store.log().last_id().index;
         Self {
             node: *raft.node_id(),
+            eraser: ClusterEraser {
+                raft: raft.clone(),
+                runtime: runtime.clone(),
+                store: store.clone(),
+            },
             raft,
             runtime,
             found,
@@ -565,6 +572,10 @@ impl Journal for ClusterJournal {
 
     fn segment(&self, segment: u32) -> Option<Arc<dyn File>> {
         self.store.reader().file(segment)
+    }
+
+    fn eraser(&mut self) -> Option<&mut dyn Eraser> {
+        Some(&mut self.eraser)
     }
 
     fn kept(&self) -> Vec<Kept> {

@@ -78,9 +78,7 @@ impl Connector {
         };
         let choose = |_| {
             let tag = shards.choose(is_vacant).map_err(|error| error.to_string())?;
-            tag.ok_or_else(|| {
-                "Redis serves too few unused hash slots: check it with CLUSTER INFO, or remove the keys of earlier partitions".to_owned()
-            })
+            tag.ok_or_else(|| "Redis serves too few unused hash slots: check it with CLUSTER INFO".to_owned())
         };
         (0..count).map(choose).collect()
     }

@@ -7,13 +7,14 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use journal::{
-    ClockFile, Counters, Event, File, Journal, JournalError, Kept, Lag, Place, ProposeError, Replay,
+    ClockFile, Counters, Eraser, Event, File, Journal, JournalError, Kept, Lag, Place, ProposeError, Replay,
     SnapshotReceipt, SnapshotSink, Space, Ticket, Waker,
 };
 use tracing::error;
 use types::{LogIndex, Term};
 
 use crate::caveat::Caveat;
+use crate::eraser::RedisEraser;
 use crate::key::Key;
 use crate::record::{Cursor, Kind, Record};
 use crate::segment::{Segment, away};
@@ -33,11 +34,13 @@ pub struct RedisJournal {
     told: Option<Fence>,
     /// The position after the last entry that it was given.
     handed: Cursor,
+    eraser: RedisEraser,
 }
 
 impl RedisJournal {
     pub(crate) fn new(shared: Arc<Shared>, session: Arc<Mutex<Session>>) -> Self {
         Self {
+            eraser: RedisEraser(shared.clone()),
             shared,
             session,
             thread: None,
@@ -74,6 +77,8 @@ impl RedisJournal {
     fn queue(&self, state: &mut State, kind: (Kind, Term), payload: &[u8], ticket: Option<Ticket>) -> Place {
         let segment_bytes = if state.keeps_segment {
             u32::MAX
+        } else if state.tip().end.place.segment <= state.closed_segment {
+            0
         } else {
             self.shared.segment_bytes(state)
         };
@@ -254,6 +259,10 @@ impl Journal for RedisJournal {
         });
         state.files.insert(number, Arc::downgrade(&file));
         Some(file)
+    }
+
+    fn eraser(&mut self) -> Option<&mut dyn Eraser> {
+        Some(&mut self.eraser)
     }
 
     fn kept(&self) -> Vec<Kept> {

@@ -12,7 +12,7 @@ use crate::store::{Fence, Head, Store, StoreError};
 
 /// How long they stay, as other instances may still read them.
 const KEPT_FOR: Duration = Duration::from_secs(60);
-/// The same once a quarter of the memory is used. An instance that misses them reads the snapshot.
+/// The same once a quarter of the memory is used, or erasure is late. An instance that misses them reads the snapshot.
 const KEPT_WHEN_SHORT: Duration = Duration::from_millis(300);
 /// How often the needed keys are checked.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
@@ -46,6 +46,8 @@ impl Garbage {
         shared: &Shared,
         fence: Fence,
     ) -> Result<u64, StoreError> {
+        // Before the manifest is read, which must be at least as new.
+        let asked = shared.lock().sweep;
         let head = store
             .look()?
             .filter(|head| head.fence == fence)
@@ -70,6 +72,16 @@ impl Garbage {
         let garbage_bytes = store.lengths(&waiting)?.into_iter().map(u64::from).sum();
         due.chunks(REMOVED_MAX)
             .try_for_each(|keys| store.remove(fence, &head.manifest, keys))?;
+        if let Some(sweep) = shared
+            .lock()
+            .sweep
+            .as_mut()
+            .filter(|sweep| Some(**sweep) == asked)
+        {
+            // Only a later listing shows that a removal has worked: the script does nothing if the manifest has changed.
+            let mut segments = self.unneeded.keys().filter_map(|key| key.segment());
+            sweep.is_done = segments.all(|number| number > sweep.segment);
+        }
         Ok(garbage_bytes)
     }
 
@@ -123,7 +135,12 @@ impl Garbage {
         state.files.retain(|_, file| file.strong_count() > 0);
         let space = state.status.server.as_ref().and_then(|server| server.space);
         let is_short = space.is_some_and(|space| space.available < space.total / 4 * 3);
-        let kept_for = if is_short { KEPT_WHEN_SHORT } else { KEPT_FOR };
+        let is_urgent = state.sweep.is_some_and(|sweep| sweep.is_urgent);
+        let kept_for = if is_short || is_urgent {
+            KEPT_WHEN_SHORT
+        } else {
+            KEPT_FOR
+        };
         let is_free = |key: &Key| match key {
             Key::Segment(number) => !state.files.contains_key(number),
             Key::Piece(name, _) => !state.uploads.contains(name),

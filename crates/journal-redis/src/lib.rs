@@ -16,6 +16,7 @@ mod connector;
 mod deference;
 mod dialer;
 mod driver;
+mod eraser;
 mod excerpt;
 pub mod fake;
 mod garbage;

@@ -26,7 +26,7 @@ impl Marker {
         };
         let mut bytes = [0; 64];
         let length = file.read_at(&mut bytes, 0)?;
-        let damaged = || io::Error::other(format!("{} is damaged: remove it", disk.describe(NAME)));
+        let damaged = || io::Error::other(format!("{} is damaged: move it aside", disk.describe(NAME)));
         Self::parse(&bytes[..length]).map(Some).ok_or_else(damaged)
     }
 

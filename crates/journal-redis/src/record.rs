@@ -180,6 +180,19 @@ impl Record {
     }
 }
 
+/// Takes a record off the front of some bytes without checking its chain, which needs the segment before. Returns its kind, index and
+/// payload.
+pub(crate) fn split_unchecked<'a>(from: &mut &'a [u8]) -> Option<(Kind, LogIndex, &'a [u8])> {
+    let (mut header, rest) = from.split_at_checked(HEADER_BYTES)?;
+    let (payload, rest) = rest.split_at_checked(header.get_u32_le() as usize)?;
+    let (mut trailer, rest) = rest.split_at_checked(TRAILER_BYTES)?;
+    let kind = [Kind::Entry, Kind::Copies]
+        .into_iter()
+        .find(|kind| *kind as u8 == header[0])?;
+    *from = rest;
+    Some((kind, LogIndex(trailer.get_u64_le()), payload))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -529,7 +529,7 @@ impl Session {
         if let Some(known) = self.marker().filter(|known| known.log != head.identity.log) {
             return Err(Stop::Lost(format!(
                 "Redis has the log {:032x}, but this instance knows the log {:032x}, up to entry {}. Check redis.url and \
-                 redis.prefix. To keep what this instance has, stop the instances of the other log and delete its keys; to forget it \
+                 redis.prefix. To keep what this instance has, back up the other log, stop its instances and delete its keys; to forget it \
                  and join that log, run `{}`",
                 head.identity.log,
                 known.log,

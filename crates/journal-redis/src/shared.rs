@@ -122,6 +122,14 @@ pub(crate) enum Candidacy {
     Never,
 }
 
+/// A round of erasure that waits for the garbage up to a segment to be deleted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Sweep {
+    pub(crate) segment: u32,
+    pub(crate) is_urgent: bool,
+    pub(crate) is_done: bool,
+}
+
 pub(crate) struct State {
     pub(crate) tail: Tail,
     pub(crate) pending: VecDeque<Pending>,
@@ -143,6 +151,9 @@ pub(crate) struct State {
     pub(crate) settled: Place,
     /// Whether the newest segment has to grow, because Redis creates no keys.
     pub(crate) keeps_segment: bool,
+    /// The last segment that is being erased, and so takes no more records; 0 for none.
+    pub(crate) closed_segment: u32,
+    pub(crate) sweep: Option<Sweep>,
     pub(crate) lease: Option<Lease>,
     pub(crate) handover: Handover,
     pub(crate) candidacy: Candidacy,
@@ -311,6 +322,8 @@ impl Shared {
             settled: Cursor::START.end.place,
             is_stored: true,
             keeps_segment: false,
+            closed_segment: 0,
+            sweep: None,
             lease: None,
             handover: Handover::None,
             candidacy: Candidacy::AtOnce,

@@ -11,6 +11,7 @@ use std::time::Duration;
 use types::Timestamp;
 
 use crate::disk::Disk;
+use crate::erasure_file::ErasureFile;
 
 const NAME: &str = "clock";
 const MAGIC: &[u8; 7] = b"HFclock";
@@ -35,6 +36,11 @@ impl ClockFile {
     /// Keeps the reading on this disk.
     pub fn new(disk: Arc<dyn Disk>) -> Self {
         Self(disk)
+    }
+
+    /// Returns the file in the same directory that says when contents were last erased.
+    pub fn erasure_file(&self) -> ErasureFile {
+        ErasureFile(self.0.clone())
     }
 
     /// Returns the reading that was written last; none if there is none, or it is not whole, or of another directory.

@@ -12,6 +12,7 @@ use types::{LogIndex, Term};
 
 use crate::clock_file::ClockFile;
 use crate::disk::{File, Space};
+use crate::eraser::Eraser;
 use crate::error::JournalError;
 use crate::log_id::RaftSnapshot;
 use crate::place::Place;
@@ -239,6 +240,11 @@ pub trait Journal: Debug + Send {
     /// Returns the segments that are kept only for the contents in them.
     fn kept(&self) -> Vec<Kept> {
         Vec::new()
+    }
+
+    /// Returns the driver's part of erasure; none if it has no segments. Allowed when [`Journal::copy_forward`] is.
+    fn eraser(&mut self) -> Option<&mut dyn Eraser> {
+        None
     }
 
     /// Returns the length of the next segment; 0 if the driver has none.

@@ -48,7 +48,8 @@ pub enum JournalError {
     /// The stored data of a node of a cluster is damaged where it was known to be durable.
     #[error(
         "{} is damaged at byte {}: {}. Nothing was changed. The node must not go on without what it promised to the \
-         others, and not with an older copy of it: check the disk, remove {}, and let the node join its cluster again",
+         others, and not with an older copy of it: check the disk. If the other nodes have a leader, move {} aside, and let \
+         the node join its cluster again. If not, keep it, and see `holdfast docs disaster-recovery`",
         .0.file, .0.offset, .0.reason, .0.directory()
     )]
     NodeCorruption(Corruption),
@@ -101,7 +102,7 @@ pub enum JournalError {
     /// The directory holds the log of a node of a cluster, which is never repaired: it would forget what it promised.
     #[error(
         "{directory} is that of a node of a cluster and is not repaired: a node that forgets what it promised to the \
-         others can lose acknowledged messages. Remove the directory and let the node join its cluster again"
+         others can lose acknowledged messages"
     )]
     NotRepaired {
         /// The data directory.

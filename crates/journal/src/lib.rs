@@ -13,6 +13,8 @@ pub mod conformance;
 mod contract;
 mod directory;
 mod disk;
+mod eraser;
+mod erasure_file;
 mod error;
 mod io;
 mod layout;
@@ -44,6 +46,8 @@ pub use contract::{
     Source, Ticket, Waker,
 };
 pub use disk::{Disk, File, Lock, LockError, Space};
+pub use eraser::{Eraser, Release, Scanned, SegmentScan};
+pub use erasure_file::ErasureFile;
 pub use error::{Corruption, JournalError};
 pub use layout::Layout;
 pub use local::LocalJournal;

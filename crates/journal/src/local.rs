@@ -14,6 +14,7 @@ use crate::contract::{
     Counters, Event, Journal, Kept, ProposeError, Replay, SnapshotReceipt, SnapshotSink, Source, Ticket,
 };
 use crate::disk::{Disk, File, Lock, Space};
+use crate::eraser::Eraser;
 use crate::error::JournalError;
 use crate::layout::Layout;
 use crate::log_id::LogId;
@@ -231,6 +232,10 @@ impl Journal for LocalJournal {
 
     fn segment(&self, segment: u32) -> Option<Arc<dyn File>> {
         self.log.segment(segment)
+    }
+
+    fn eraser(&mut self) -> Option<&mut dyn Eraser> {
+        Some(&mut self.log)
     }
 
     fn kept(&self) -> Vec<Kept> {

@@ -4,6 +4,7 @@
 //! [`crate::ReplicatedLog`] are thin layers over it. Byte layout and the rules of recovery are in
 //! `docs/formats/segment.md`. Nothing here starts a thread: preparing segments and writing snapshots are handed out.
 
+mod erasure;
 mod restart;
 mod segments;
 mod snapshots;
@@ -80,6 +81,10 @@ pub(crate) struct SegmentLog {
     segment_bytes: u64,
     spares: VecDeque<String>,
     garbage: Vec<String>,
+    /// No segment with a higher id has the file of an earlier one, whose bytes would lie after its records.
+    last_reused: u64,
+    /// Whether a round of erasure is under way, so that no file may be reused.
+    is_erasing: bool,
     next_id: u64,
     snapshot_index: u64,
     snapshot_bytes: u64,
@@ -222,6 +227,8 @@ impl SegmentLog {
             segment_bytes,
             spares,
             garbage: Vec::new(),
+            last_reused: next_id - 1,
+            is_erasing: false,
             next_id,
             snapshot_index: recovered.snapshot_index,
             snapshot_bytes: recovered.snapshot_bytes,

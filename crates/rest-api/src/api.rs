@@ -99,7 +99,7 @@ impl RestApi {
         let called = async {
             let (route, place) = find(method, path, query, &self.resources)?;
             let context = Context::of_operator(&self.core, tenant, "", Protocol::Rest, route.name);
-            (route.run)(&context, place, body).await
+            context.actor().audit((route.run)(&context, place, body)).await
         };
         match called.await {
             Ok(reply) => {
@@ -128,9 +128,8 @@ impl RestApi {
         // Every call here is about the caller's account, and some would turn this refusal into results for their items.
         core.broker().require_held(context.principal.tenant)?;
         let call = (route.run)(&context, place, body);
-        core.long_work()
-            .begin(context.principal.tenant, body.len(), call)
-            .await
+        let call = core.long_work().begin(context.principal.tenant, body.len(), call);
+        context.actor().audit(call).await
     }
 }
 

@@ -354,7 +354,7 @@ impl<'a> JobView<'a> {
             backoff: extras.backoff.map(Into::into),
             unique_key: extras.unique_key.as_ref().map(|key| &*key.0),
             progress: extras.progress.clone().map(Into::into),
-            output_bytes: extras.output.map(|output| output.bytes),
+            output_bytes: extras.output.map(|output| output.text_bytes()),
         }
     }
 }

@@ -31,6 +31,29 @@ impl Context<'_> {
         Ok(())
     }
 
+    /// Refuses an action of the owner that the topic's policy denies by its name. The policy itself can always be changed.
+    pub(crate) async fn check_denial(&self) -> Result<(), SnsError> {
+        let (Caller::Key(principal), Some(action)) = (&self.caller, topic_policy::owner_action(self.action))
+        else {
+            return Ok(());
+        };
+        if self.action == "SetTopicAttributes"
+            && self.parameters.get("AttributeName") == Some(topic_policy::POLICY)
+        {
+            return Ok(());
+        }
+        for parameter in ["TopicArn", "ResourceArn"] {
+            // The action reports a wrong parameter in its own words.
+            if let Ok(key) = self.topic_key(parameter)
+                && let Some(topic) = self.find(&key).await?
+                && self.decide(&topic, principal.tenant, action, None) == Decision::Denied
+            {
+                return Err(self.not_allowed(&key));
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the topic that a parameter names. If the action is open to policies, [`Self::is_allowed`] must be asked too.
     pub(crate) fn topic_key(&self, parameter: &str) -> Result<TopicKey, SnsError> {
         let key = arn::topic(self.required(parameter)?, parameter, self.api.options())?;

@@ -62,7 +62,7 @@ impl SnsApi {
                 claimed_region: None,
                 aliased_arns: Vec::new(),
             };
-            (entry.call)(&context).await
+            context.actor().audit((entry.call)(&context)).await
         };
         result.await.map_err(
             |SnsError {
@@ -166,7 +166,8 @@ impl SnsApi {
             context.check_caller()?;
         }
         arn::resolve_aliases(&mut context).await?;
-        (entry.call)(&context).await
+        context.check_denial().await?;
+        context.actor().audit((entry.call)(&context)).await
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use api_core::{ApiCore, ApiError, RegionalNames};
 use auth::{AuthError, ClaimedRegion, Principal};
-use broker::{Broker, KnownTopic};
+use broker::{Actor, Broker, KnownTopic};
 use bytes::Bytes;
 use queue_core::{TopicError, TopicStep};
 use serde::{Deserialize, Serialize};
@@ -49,7 +49,7 @@ pub(crate) enum Caller {
 /// Who may call an action.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Access {
-    /// The owner, with a key without scopes. No policy changes that.
+    /// The owner, with a key without scopes, unless the policy denies the action by its name.
     Owner,
     /// The owner, and other accounts that the policy allows this action.
     OwnerOrAllowed(&'static str),
@@ -81,6 +81,19 @@ impl Context<'_> {
             Caller::Key(principal) => &principal.access_key_id,
             Caller::Operator(_) => "operator",
             Caller::Anonymous => "anonymous",
+        }
+    }
+
+    /// Returns the caller as the log names it.
+    pub(crate) fn actor(&self) -> Actor {
+        Actor {
+            action: self.action,
+            key_id: match &self.caller {
+                Caller::Key(principal) => principal.access_key_id.clone(),
+                Caller::Operator(_) | Caller::Anonymous => self.user().into(),
+            },
+            account: self.account().ok(),
+            address: self.request.and_then(|request| request.client),
         }
     }
 

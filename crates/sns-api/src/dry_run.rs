@@ -61,6 +61,7 @@ async fn run<'a>(context: &'a Context<'a>) -> Reply {
         inner.check_caller()?;
     }
     crate::arn::resolve_aliases(&mut inner).await?;
+    inner.check_denial().await?;
     broker::dry_run((action.call)(&inner)).await.transpose()?;
     context.reply(&())
 }

@@ -28,6 +28,7 @@ const TAIL: &str = "
   queue if there is one. It cannot subscribe other endpoints.
 - A topic's policy can allow `sns:Publish` and `sns:GetTopicAttributes` to other accounts, and deny `sns:Publish` and `sns:Subscribe`
   to the owner. It is evaluated like a [queue's policy](actions.md#access). It can never stop the owner from changing it.
+  A `Deny` stops the other actions on a topic, such as `sns:DeleteTopic`, only if it names them; `sns:*` does not.
   Its conditions can test `sns:Protocol` and `sns:Endpoint` of a Subscribe.
 - **The ARN of a subscription is enough to delete it.** Only the owner's keys without scopes can list subscriptions. But every
   envelope has the ARN in its `UnsubscribeURL`: use raw delivery for queues whose receivers must not be able to unsubscribe. An HTTP

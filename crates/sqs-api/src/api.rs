@@ -58,7 +58,9 @@ impl SqsApi {
         let entry = entry.ok_or_else(|| refuse(&ApiError::InvalidAction(action.to_owned())))?;
         let context = Context::of_operator(&self.core, tenant, host, Protocol::Json, entry.name);
         let input = Input::Json(input);
-        let reply = (entry.call)(&context, &input, &*self.rest)
+        let reply = context
+            .actor()
+            .audit((entry.call)(&context, &input, &*self.rest))
             .await
             .map_err(|error| refuse(&error))?;
         reply.take.into_iter().for_each(Take::delivered);
@@ -106,9 +108,8 @@ impl SqsApi {
         check_body_size(body, action.body_bytes_max)?;
         let context = Context::of_client(core, exchange, request, caller, (action.name, action.access))?;
         let call = (action.call)(&context, &input, &*self.rest);
-        core.long_work()
-            .begin(context.principal.tenant, body.len(), call)
-            .await
+        let call = core.long_work().begin(context.principal.tenant, body.len(), call);
+        context.actor().audit(call).await
     }
 }
 

@@ -148,6 +148,7 @@ fn failed(error: BrokerError) -> DeclareError {
         | BrokerError::NotHeld(_)
         | BrokerError::Unavailable(_)
         | BrokerError::Moving
+        | BrokerError::Locked
         | BrokerError::NoLeader => true,
         BrokerError::Stopping => false,
     };

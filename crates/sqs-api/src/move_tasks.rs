@@ -71,7 +71,7 @@ pub(crate) async fn source_queue(
     arn: Option<&Text<'_>>,
 ) -> Result<QueueKey, ApiError> {
     match arn.filter(|arn| !arn.is_empty()) {
-        Some(arn) => arn_queue(context, arn, SOURCE_ARN).await,
+        Some(arn) => context.authorise(arn_queue(context, arn, SOURCE_ARN).await?),
         None => Err(ApiError::missing(SOURCE_ARN)),
     }
 }

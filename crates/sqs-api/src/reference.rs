@@ -62,8 +62,9 @@ single user or role, never allows and always denies, and the log says so when th
 - An action is asked for under the name in its own section; batch actions under that of the single one.
 - An account that a policy does not allow gets the answer of a missing queue, so that nobody learns which queues others
   have. An owner whom the policy denies an action gets AccessDenied.
-- All other actions are the owner's alone. No policy can give them away, and none can lock the owner out of them:
-  whoever denies everything to everybody can still change the policy or delete the queue.
+- All other actions are the owner's alone. No policy can give them away. A `Deny` stops one only if it names it, as
+  `sqs:DeleteQueue` or `sqs:Delete*` do; `sqs:*`, `*` and `NotAction` do not. The owner can always read and change the policy.
+  See [Protecting a queue](../operations/deletion.md#protecting-a-queue).
 - A receipt handle is good for every account that may use it on the queue it is from.
 
 ## Names under `--dev`
@@ -93,7 +94,7 @@ const DIFFERENCES: [&str; 13] = [
     "Users and roles in policies, and conditions about them, never allow and always deny, since there is no IAM to ask.",
     "A message of 2 MiB is refused with the reason; AWS answers 413 without one.",
     "`KmsMasterKeyId`, `KmsDataKeyReusePeriodSeconds` and `SqsManagedSseEnabled` are stored and shown; they encrypt \
-     nothing, so a key that does not exist refuses nothing. Encrypt the disk.",
+     nothing, so a key that does not exist refuses nothing. [`store.encryption`](../operations/encryption.md) encrypts the bodies of all queues.",
     "`FifoThroughputLimit` is shown and limits nothing; what an account may use is what operators say (`RequestThrottled`).",
     "`SenderId` is the id of the access key; AWS has the id of an IAM user or role there.",
     "A message move task without a rate moves as fast as it can; AWS chooses a rate.",

@@ -33,6 +33,8 @@ pub(crate) struct Cleaning {
     limit: Option<RateLimit>,
     /// Segments with contents that cannot be read: they stay.
     unreadable: BTreeSet<u32>,
+    /// Whether the last segment was cleaned for erasure.
+    was_forced: bool,
     /// The stored form of copies.
     copies: Vec<u8>,
 }
@@ -41,6 +43,10 @@ impl Cleaning {
     /// Returns how many contents were copied forward.
     pub(crate) fn copied(&self) -> u64 {
         self.copied
+    }
+
+    pub(crate) fn unreadable(&self) -> &BTreeSet<u32> {
+        &self.unreadable
     }
 
     pub(crate) fn begin_anew(&mut self) {
@@ -59,8 +65,14 @@ impl Cleaning {
         }
     }
 
-    /// Begins to clean the segment of which least is needed, if that is little enough.
-    pub(crate) fn begin(&mut self, site: &Site<'_>, is_short: bool, threads: &mut Threads) {
+    /// Begins to clean the segment of which least is needed, if that is little enough, or else the one that erasure has `forced`.
+    pub(crate) fn begin(
+        &mut self,
+        site: &Site<'_>,
+        is_short: bool,
+        forced: Option<u32>,
+        threads: &mut Threads,
+    ) {
         if self.is_running || site.now() < self.paused_until {
             return;
         }
@@ -73,7 +85,14 @@ impl Cleaning {
                 && !backup.holds(kept.segment);
             is_candidate.then_some((copied_bytes(live), kept.segment))
         });
-        let Some((bytes, segment)) = candidates.min() else {
+        let forced = forced.filter(|segment| !backup.holds(*segment));
+        let forced = forced.map(|segment| (copied_bytes(site.owner.contents().live(segment)), segment));
+        // The two kinds take turns, so that neither starves the other.
+        let chosen = match self.was_forced || self.limit.is_some() {
+            true => candidates.min().or(forced),
+            false => forced.or_else(|| candidates.min()),
+        };
+        let Some((bytes, segment)) = chosen else {
             return;
         };
         let Some(file) = site.journal.segment(segment) else {
@@ -87,7 +106,7 @@ impl Cleaning {
             // Charged from the end of the last work, so that the time since then counts as saved.
             limit.charge(limit.paused_until(), cost);
         }
-        self.of_segment = 0;
+        (self.of_segment, self.was_forced) = (0, chosen == forced);
         let (state, contents) = site.owner.snapshot();
         let read = move || Finished::Read(Segment::begin(segment, file, &state, &contents).read());
         self.is_running = threads.spawn("journal-copy", read);

@@ -1,7 +1,10 @@
-//! What the commit thread does between turns: snapshots, cleaning, defragmentation.
+//! What the commit thread does between turns: snapshots, cleaning, erasure, defragmentation.
 
+mod census;
 mod cleaning;
 mod defragment;
+mod erasure;
+mod erasure_round;
 mod peers;
 mod process;
 mod runner;

@@ -1,4 +1,4 @@
-//! Maintenance of the log and the disk: segments, snapshots, cleaning, room, the seal of an idle log, the kept clock.
+//! Maintenance of the log and the disk: segments, snapshots, cleaning, erasure, room, the seal of an idle log, the kept clock.
 //!
 //! The commit thread does it between turns. Whatever takes long runs on a thread of its own, which hands its result back.
 
@@ -13,6 +13,8 @@ use types::LogIndex;
 use crate::capacity::{DiskSample, Fullness, LOOK_EVERY, REPORT_EVERY, Refused, Room, snapshot_bytes};
 use crate::maintenance::cleaning::Cleaning;
 use crate::maintenance::defragment::{Defragmenter, Relocated};
+use crate::maintenance::erasure::Erasure;
+use crate::maintenance::erasure_round::Need;
 use crate::maintenance::site::Site;
 use crate::maintenance::snapshots::Snapshots;
 use crate::maintenance::threads::{Finished, Threads};
@@ -32,6 +34,7 @@ pub(crate) struct Maintenance {
     threads: Threads,
     snapshots: Snapshots,
     cleaning: Cleaning,
+    erasure: Option<Erasure>,
     room: Room,
     /// In monotonic time; until then nothing is begun.
     paused_until: Duration,
@@ -49,11 +52,17 @@ pub(crate) struct Maintenance {
 }
 
 impl Maintenance {
-    pub(crate) fn new(threads: Threads, reserve_bytes: Option<u64>, snapshot_log_bytes: u64) -> Self {
+    pub(crate) fn new(
+        threads: Threads,
+        reserve_bytes: Option<u64>,
+        snapshot_log_bytes: u64,
+        erase_after: Option<Duration>,
+    ) -> Self {
         Self {
             threads,
             snapshots: Snapshots::new(snapshot_log_bytes),
             cleaning: Cleaning::default(),
+            erasure: erase_after.map(Erasure::new),
             room: Room::new(reserve_bytes),
             paused_until: Duration::ZERO,
             unsealed_since: None,
@@ -91,7 +100,8 @@ impl Maintenance {
             .refuses_an_account()
             .then(|| now + LOOK_EVERY);
         let replica = owner.scheduler().delays_maintenance(now).then(|| now + PAUSE);
-        let times = [seal, pause, room, report, replica, self.next_memory_look];
+        let erasure = self.erasure.as_ref().map(|erasure| now + erasure.sleep());
+        let times = [seal, pause, room, report, replica, erasure, self.next_memory_look];
         let next = times.into_iter().flatten().min()?;
         Some(next.saturating_sub(now))
     }
@@ -143,8 +153,33 @@ impl Maintenance {
             return Ok(());
         }
         let is_short = self.room.is_short();
-        let is_due =
-            self.snapshots.is_due(site) || (has_sampled && self.snapshots.is_worthwhile(site, is_short));
+        // Before the largest account is refused for what others have deleted.
+        let is_tight = self.room.fullness() != Fullness::Roomy || headroom.last_bytes().is_some();
+        let (mut is_wanted, mut forced) = (false, None);
+        if let Some(erasure) = self.erasure.as_mut().filter(|_| has_sampled) {
+            // Its copies free little, so they may take only a small part of the room.
+            let spare = headroom
+                .left()
+                .map_or(u64::MAX, |left| if is_tight { 0 } else { left / 8 });
+            let emptied_bytes_max = self.snapshots.log_bytes_max(site).min(spare);
+            match erasure.step(
+                site,
+                emptied_bytes_max,
+                self.cleaning.unreadable(),
+                &mut self.threads,
+            )? {
+                Need::NewBeginning => {
+                    self.snapshots.allow_repeat();
+                    is_wanted = true;
+                }
+                Need::Snapshot => is_wanted = true,
+                Need::Cleaning(segment) => forced = Some(segment),
+                Need::Time | Need::Nothing => {}
+            }
+        }
+        let is_due = is_wanted
+            || self.snapshots.is_due(site)
+            || (has_sampled && self.snapshots.is_worthwhile(site, is_short));
         if is_due
             && !self
                 .snapshots
@@ -154,9 +189,7 @@ impl Maintenance {
         }
         // Old segments may be many: they are gone through now and then, and not with every turn.
         if has_sampled {
-            // Before the largest account is refused for what others have deleted.
-            let is_tight = self.room.fullness() != Fullness::Roomy || headroom.last_bytes().is_some();
-            self.cleaning.begin(site, is_tight, &mut self.threads);
+            self.cleaning.begin(site, is_tight, forced, &mut self.threads);
         }
         Ok(())
     }
@@ -181,6 +214,12 @@ impl Maintenance {
                 self.is_hashing = false;
                 if let Some(peers) = site.peers {
                     peers.compare(checkpoint);
+                }
+                true
+            }
+            Finished::Counted(census) => {
+                if let Some(erasure) = &mut self.erasure {
+                    erasure.counted(census, site, &mut self.threads);
                 }
                 true
             }
@@ -310,7 +349,10 @@ impl Maintenance {
     }
 
     /// Begins anew with another state.
-    pub(crate) fn begin_anew(&mut self) {
+    pub(crate) fn begin_anew(&mut self, site: &mut Site<'_>) {
+        if let Some(erasure) = &mut self.erasure {
+            erasure.begin_anew(site);
+        }
         self.snapshots.begin_anew();
         self.cleaning.begin_anew();
     }

@@ -72,6 +72,11 @@ impl Snapshots {
         self.of = None;
     }
 
+    /// Lets the next one be of the same state as the last, unless that is still being written.
+    pub(crate) fn allow_repeat(&mut self) {
+        self.of = self.of.filter(|_| self.is_running);
+    }
+
     pub(crate) fn room(&self, partition: &Partition) -> SnapshotRoom {
         let next = snapshot_bytes(partition);
         // It is written while the last one is still there, which may give back less than the one after it takes.
@@ -89,7 +94,7 @@ impl Snapshots {
         site.journal.log_bytes_since_snapshot() >= self.log_bytes_max(site) || self.applying >= applying_max
     }
 
-    fn log_bytes_max(&self, site: &Site<'_>) -> u64 {
+    pub(crate) fn log_bytes_max(&self, site: &Site<'_>) -> u64 {
         let latest = site.journal.snapshot_after_bytes().unwrap_or(u64::MAX);
         self.after_log_bytes.min(latest).max(self.bytes)
     }

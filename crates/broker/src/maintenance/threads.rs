@@ -6,6 +6,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use journal::{JournalError, Prepared, SnapshotReceipt, Waker};
 use tracing::warn;
 
+use crate::maintenance::census::Census;
 use crate::maintenance::process::Process;
 use crate::maintenance::segment::ReadContents;
 use crate::owner::Checkpoint;
@@ -18,6 +19,8 @@ pub(crate) enum Finished {
         seconds: f64,
     },
     Read(ReadContents),
+    /// The contents of a segment were counted, or could not be for now.
+    Counted(Option<Census>),
     /// A state was hashed, to be compared with that of other nodes.
     Hashed(Checkpoint),
     /// A reading of the clock was kept, or that failed and was logged.
@@ -71,10 +74,20 @@ impl Threads {
 
     /// Runs work on a thread of its own. Returns whether it was started.
     pub(crate) fn spawn(&mut self, name: &str, work: impl FnOnce() -> Finished + Send + 'static) -> bool {
+        self.spawn_or(name, work, Finished::Lost)
+    }
+
+    /// Does the same, and hands `lost` back if the thread cannot be started or panics.
+    pub(crate) fn spawn_or(
+        &mut self,
+        name: &str,
+        work: impl FnOnce() -> Finished + Send + 'static,
+        lost: Finished,
+    ) -> bool {
         let mut hand_back = HandBack {
             wake: self.wake.clone(),
             finished: self.finished.0.clone(),
-            result: Finished::Lost,
+            result: lost,
         };
         let run = async move { hand_back.fill(work()) };
         // One that could not be started hands back that it is lost.

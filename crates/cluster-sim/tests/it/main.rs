@@ -38,6 +38,11 @@ fn seeds_1_to_20_keep_every_promise() {
 }
 
 #[test]
+fn twenty_seeds_with_erasure_keep_every_promise() {
+    keep_their_promises(4_000_000);
+}
+
+#[test]
 fn twenty_seeds_with_jobs_keep_every_promise() {
     // All have a topic too, and the second half has limits, timeouts, follow-ups and a schedule.
     let output = keep_their_promises(2_999_990);

@@ -111,6 +111,13 @@ impl Outgoings {
         }
     }
 
+    /// Gives the state up unless it is being sent: its segments are to be erased.
+    pub(crate) fn give_up_unused(&self) {
+        if let Some(held) = self.lock().as_mut() {
+            held.is_given_up |= Arc::strong_count(&held.state) == 1;
+        }
+    }
+
     /// Limits the segments that stay only for a state, or lifts the limit.
     pub(crate) fn limit_pinned(&self, bytes_max: Option<u64>) {
         *self

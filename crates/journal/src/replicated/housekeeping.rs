@@ -8,6 +8,7 @@ use types::LogIndex;
 use crate::clock_file::ClockFile;
 use crate::contract::{Counters, Kept};
 use crate::disk::{File, Space};
+use crate::eraser::{Eraser, Release, SegmentScan};
 use crate::error::JournalError;
 use crate::place::Place;
 use crate::preparation::{Preparation, Prepared};
@@ -48,6 +49,11 @@ impl ReplicatedLog {
     /// Returns the segments that are kept only for the contents in them.
     pub fn kept(&self) -> Vec<Kept> {
         self.log.kept()
+    }
+
+    /// Returns up to which entry the log must be purged to do without a segment; none while that is not closed.
+    pub fn last_entry_of(&self, segment: u32) -> Option<LogIndex> {
+        self.log.beginning_after(segment).map(|(before, _)| before)
     }
 
     /// Returns the length of the next segment.
@@ -96,5 +102,30 @@ impl ReplicatedLog {
     /// Returns what was counted since the log was opened.
     pub fn counters(&self) -> Counters {
         self.log.counters()
+    }
+}
+
+/// Purging is left to the layer above.
+impl Eraser for ReplicatedLog {
+    fn begin(&mut self) -> Vec<u32> {
+        self.log.begin()
+    }
+
+    fn scan(&self, segment: u32) -> Option<SegmentScan> {
+        self.log.scan(segment)
+    }
+
+    fn release(&mut self, segment: u32, is_urgent: bool) -> Result<Release, JournalError> {
+        let release = self.log.release(segment, is_urgent)?;
+        self.take_new_segment();
+        Ok(release)
+    }
+
+    fn sweep(&mut self, segment: u32, is_urgent: bool) -> bool {
+        self.log.sweep(segment, is_urgent)
+    }
+
+    fn end(&mut self) {
+        self.log.end();
     }
 }

@@ -10,8 +10,8 @@ use crate::disk::Disk;
 use crate::error::JournalError;
 use crate::layout::Layout;
 use crate::log_id::RaftSnapshot;
-use crate::replicated::ReplicatedLog;
 use crate::replicated::index::Index;
+use crate::replicated::{ReplicatedLog, check_mark};
 use crate::snapshot::{self, Header};
 
 /// The last complete snapshot, to be read while the log goes on.
@@ -129,6 +129,17 @@ impl ReplicatedLog {
         }
         self.log
             .begin_restart(Header::replicated(snapshot.clone(), segments))
+    }
+
+    /// Begins the log of another cluster, with this mark and a snapshot from [`ReplicatedLog::begin_install`]. A crash leaves the
+    /// old log or the new one. The snapshot must lie beyond the last entry, so that no older one can lead into the new log.
+    pub fn convert(mut self, receipt: &SnapshotReceipt, mark: &[u8]) -> Result<(), JournalError> {
+        check_mark(mark)?;
+        let is_new = !receipt.is_named() && receipt.index() > self.last_id().index;
+        let Some(snapshot) = receipt.raft().filter(|_| is_new) else {
+            return Err(self.no_snapshot(receipt.index()));
+        };
+        self.log.restart(Layout::Replicated, snapshot.id, mark, receipt)
     }
 
     /// Makes the state of another node that of this one, durably. If the log holds the very entry that the snapshot ends

@@ -111,6 +111,12 @@ impl SegmentLog {
             return Ok(());
         }
         let next = self.next_segment(IDENTITY_BYTES + self.start_bytes() + bytes)?;
+        self.continue_in(next);
+        Ok(())
+    }
+
+    /// Closes the active segment.
+    pub(super) fn continue_in(&mut self, next: Segment) {
         let next = Active {
             segment: next,
             base: self.position,
@@ -129,7 +135,6 @@ impl SegmentLog {
         } else {
             self.spares.push_back(last.segment.name);
         }
-        Ok(())
     }
 
     /// Returns how long the start record of the next segment is.
@@ -155,11 +160,15 @@ impl SegmentLog {
     fn order(&mut self, bytes: u64) -> Order {
         let id = self.next_id;
         self.next_id += 1;
-        let is_usual = bytes == self.segment_bytes;
+        let may_reuse = bytes == self.segment_bytes && !self.is_erasing;
+        let recycle = self.spares.pop_front_if(|_| may_reuse);
+        if recycle.is_some() {
+            self.last_reused = id;
+        }
         Order {
             id,
             bytes,
-            recycle: is_usual.then(|| self.spares.pop_front()).flatten(),
+            recycle,
             is_zeroed: self.mean_write_bytes < LONG_WRITE_BYTES,
         }
     }
@@ -276,7 +285,8 @@ impl SegmentLog {
             }
             Some(_) => None,
         };
-        while self.spares.len() > SPARE_SEGMENTS_MAX {
+        let spares_max = if self.is_erasing { 0 } else { SPARE_SEGMENTS_MAX };
+        while self.spares.len() > spares_max {
             self.garbage.extend(self.spares.pop_front());
         }
         let remove = std::mem::take(&mut self.garbage);
@@ -291,7 +301,8 @@ impl SegmentLog {
         self.is_preparing = false;
         self.garbage.append(&mut prepared.leftovers);
         if let Some(segment) = prepared.segment.take() {
-            if self.ready.is_none() && segment.id > self.active.segment.id {
+            let must_go = self.is_erasing && segment.id <= self.last_reused;
+            if self.ready.is_none() && segment.id > self.active.segment.id && !must_go {
                 self.ready = Some(segment);
             } else {
                 self.spares.push_back(segment.name);

@@ -497,7 +497,7 @@ fn the_two_layouts_refuse_each_other() {
         let before: Vec<_> = disk.names().iter().map(|name| disk.content(name)).collect();
         let error = repair_log(&disk, "damaged", &mut |_, _| {}).unwrap_err();
         assert!(matches!(error, JournalError::NotRepaired { .. }), "{error}");
-        assert!(error.to_string().contains("join its cluster again"), "{error}");
+        assert!(error.to_string().contains("is not repaired"), "{error}");
         let after: Vec<_> = disk.names().iter().map(|name| disk.content(name)).collect();
         assert_eq!(before, after);
     }
@@ -631,7 +631,7 @@ fn a_damaged_snapshot_of_a_conversion_does_not_bring_the_single_node_back() {
                 matches!(error, JournalError::NodeCorruption(_)),
                 "at {offset}: {error}"
             );
-            assert!(error.to_string().contains("remove sim, and let"), "{error}");
+            assert!(error.to_string().contains("move sim aside, and let"), "{error}");
             let error = repair_log(&copy, "damaged", &mut |_, _| {}).unwrap_err();
             assert!(
                 matches!(error, JournalError::NotRepaired { .. }),

@@ -232,6 +232,7 @@ fn refused(error: BrokerError) -> ApiError {
         | BrokerError::NotHeld(_)
         | BrokerError::Unavailable(_)
         | BrokerError::Moving
+        | BrokerError::Locked
         | BrokerError::NoLeader
         | BrokerError::Stopping => return error.into(),
     };

@@ -2,7 +2,7 @@
 
 use http::StatusCode;
 use job_core::{Job, Via};
-use queue_core::{COMMAND_BYTES_MAX, EnqueueEntry};
+use queue_core::{COMMAND_BYTES_MAX, EncryptedHead, EnqueueEntry};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
@@ -140,7 +140,7 @@ async fn entry(context: &Context<'_>, key: &QueueKey, job: &RawValue) -> Result<
 fn fitting(entries: &[EnqueueEntry]) -> usize {
     let mut bytes = 0;
     let fits = |entry: &&EnqueueEntry| {
-        bytes += entry.content.len() + JOB_EXTRA_BYTES_MAX;
+        bytes += entry.content.len() + EncryptedHead::OVERHEAD_BYTES + JOB_EXTRA_BYTES_MAX;
         bytes <= COMMAND_BYTES_MAX
     };
     entries.iter().take_while(fits).count().max(1)

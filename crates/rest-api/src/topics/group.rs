@@ -303,6 +303,7 @@ impl Call for RemoveGroup {
         let number = number_of(&topic, &queue)
             .ok_or_else(|| ApiError::NotFound(format!("The group {group} does not exist.")))?;
         check_spelling(&group, &spelling(context, &queue, &group).await?)?;
+        context.check_denial("DeleteQueue", &queue)?;
         // The subscription goes last, so that a repeated call still finds the group.
         delete_if_present(context, queue).await?;
         context

@@ -150,12 +150,18 @@ impl Call for RemoveQueue {
     async fn run<'a>(context: &'a Context<'a>, place: Place<'a>, _: Nothing) -> Result<Reply, ApiError> {
         let (broker, name) = (context.broker, named(context, place).await?);
         if let Some(topic) = broker.topics_of(name.topic.tenant)?.get(&name.topic) {
+            let has_queue = topic::has_default_queue(&topic) || number_of(&topic, &name.queue).is_some();
+            topic::check_delete(context, &topic)?;
+            if has_queue {
+                context.check_denial("DeleteQueue", &name.queue)?;
+            }
             // The topic goes first, or the next publish would create the queue again.
             broker.change_topic(&name.topic, TopicStep::Delete).await?;
-            if topic::has_default_queue(&topic) || number_of(&topic, &name.queue).is_some() {
+            if has_queue {
                 delete_if_present(context, name.queue).await?;
             }
         } else {
+            context.check_denial("DeleteQueue", &name.queue)?;
             if let Some((topic, number)) = context.group_of(&name.queue) {
                 broker
                     .change_topic(&topic, TopicStep::Unsubscribe { number })
@@ -208,6 +214,7 @@ impl Call for RedriveQueue {
                 "Other queues share the dead-letter queue: use StartMessageMoveTask.".to_owned(),
             ));
         }
+        context.check_denial("StartMessageMoveTask", &dead)?;
         let count = broker.describe_queue(dead.clone()).await?.counters.visible;
         broker
             .start_move_task(dead, broker.new_message_id(), Some(queue), None)

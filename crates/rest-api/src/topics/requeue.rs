@@ -101,7 +101,8 @@ async fn dead_letter_queue(context: &Context<'_>, name: &Name) -> Result<QueueKe
     // The client may hold the only copy: where no dead-letter queue can be created, the message stays in its own.
     let (Ok(dead), true) = (
         Name::new(context, &format!("{}.dlq", name.given)),
-        context.principal.is_unrestricted(),
+        context.principal.is_unrestricted()
+            && context.check_denial("SetQueueAttributes", &name.queue).is_ok(),
     ) else {
         return Ok(name.queue.clone());
     };

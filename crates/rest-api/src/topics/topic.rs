@@ -52,6 +52,9 @@ impl Call for AddTopic {
         if retention.is_some() && body.default_queue == Some(false) {
             return Err(invalid("retain is a setting of the default queue."));
         }
+        if retention.is_some() {
+            context.check_denial("SetQueueAttributes", &name.queue)?;
+        }
         let topic = match context
             .broker
             .current_topics_of(name.topic.tenant)
@@ -247,6 +250,11 @@ pub(super) fn check_subscribe(
         topic_policy::SUBSCRIBE,
         Some((protocol, endpoint)),
     )
+}
+
+/// Refuses to delete a topic whose policy denies that.
+pub(super) fn check_delete(context: &Context<'_>, topic: &KnownTopic) -> Result<(), ApiError> {
+    check_policy(context, topic, topic_policy::DELETE, None)
 }
 
 fn check_policy(

@@ -224,6 +224,7 @@ fn start() -> Broker {
         in_flight_max: types::limits::IN_FLIGHT_MAX,
         kick_on_push: true,
         inline: false,
+        erase_after: None,
         snapshot_log_bytes: 64 << 20,
         cache_bytes: 1 << 20,
         reserve_bytes: None,
@@ -234,6 +235,7 @@ fn start() -> Broker {
         meters: Default::default(),
         forwarder: None,
         peers: None,
+        encryption: broker::Encryption::default(),
     };
     let local = LocalOptions {
         first_segment_bytes: 256 << 10,

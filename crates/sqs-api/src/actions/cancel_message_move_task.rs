@@ -37,6 +37,7 @@ impl Action for CancelMessageMoveTask {
         let text = text.ok_or_else(|| ApiError::missing("TaskHandle"))?;
         let handle = TaskHandle::parse(&text)?;
         let source = move_tasks::arn_queue(context, handle.source_arn(), SOURCE_ARN).await?;
+        context.check_denial(Self::NAME, &source)?;
         context
             .broker
             .find_queue(source.clone())

@@ -79,6 +79,12 @@ impl Action for SetQueueAttributes {
             // Both at once are refused: this one takes the place of the other.
             changes.push(AttributeChange::KmsMasterKeyId(None));
         }
+        if changes
+            .iter()
+            .any(|change| change.name() != AttributeName::Policy)
+        {
+            context.check_denial(Self::NAME, &key)?;
+        }
         check_redrive(context, &key, &changes, &attributes).await?;
         context.note_policy(&key, &changes);
         if changes.iter().any(is_about_throughput) {

@@ -367,6 +367,7 @@ fn options(
         in_flight_max: types::limits::IN_FLIGHT_MAX,
         kick_on_push: true,
         inline: false,
+        erase_after: None,
         snapshot_log_bytes: 64 << 20,
         cache_bytes: 1 << 20,
         reserve_bytes: None,
@@ -377,6 +378,7 @@ fn options(
         meters: Default::default(),
         forwarder: None,
         peers: None,
+        encryption: broker::Encryption::default(),
     }
 }
 

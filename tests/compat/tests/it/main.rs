@@ -6,6 +6,12 @@ mod addresses;
 mod awslocal;
 mod background;
 mod backup;
+#[cfg(test)]
+mod backup_export;
+#[cfg(test)]
+mod backup_reports;
+#[cfg(test)]
+mod backup_s3;
 mod bad_input;
 mod bench;
 mod canaries;
@@ -20,11 +26,15 @@ mod contexts;
 mod convert;
 mod declared_queues;
 mod deploy;
+mod destructive_calls;
+#[cfg(test)]
+mod disasters;
 #[cfg(test)]
 mod doctor;
 mod documents;
 mod dry_run_rights;
 mod emulation;
+mod erasure;
 mod fan_out;
 mod faults;
 mod findings;
@@ -74,8 +84,11 @@ mod queue_urls;
 mod redis;
 mod resources;
 mod rest;
+#[cfg(test)]
+mod restore_surprises;
 mod rights;
 mod roles;
+mod rotation;
 mod rust_sdk;
 mod sandboxes;
 mod schedules;

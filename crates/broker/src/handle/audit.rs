@@ -1,0 +1,231 @@
+//! One log line for each destructive write, with who asked for it. Every write passes [`Broker::ask`], so no API can forget one.
+//!
+//! The lines are not journaled: clients could push the notes of operators out of the state.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+use queue_core::{Command, JobStep, QueueAttributes, ScheduleStep, TopicChange, TopicStep};
+use types::{QueueKey, TenantId};
+
+use crate::handle::broker::Broker;
+use crate::protocol::{BrokerError, QueueDescription, Request, Write};
+
+/// Most webhooks whose waiting messages are counted for one line.
+const WEBHOOKS_COUNTED_MAX: usize = 100;
+
+tokio::task_local! {
+    /// Set while a call is polled. As in a dry run, a handle of its own would not do: a call reaches the broker by several.
+    static ACTOR: Actor;
+}
+
+/// Who makes a call.
+#[derive(Debug, Clone)]
+pub struct Actor {
+    /// The name of the call.
+    pub action: &'static str,
+    /// The id of the access key, `operator` or `anonymous`.
+    pub key_id: Arc<str>,
+    /// The caller's account.
+    pub account: Option<TenantId>,
+    /// The client's address.
+    pub address: Option<IpAddr>,
+}
+
+impl Actor {
+    /// Runs a call, and logs the destructive writes that it makes on its own task.
+    pub fn audit<F: Future>(self, call: F) -> impl Future<Output = F::Output> {
+        ACTOR.scope(self, call)
+    }
+}
+
+/// The lines for a write. They are logged on drop, because a write goes on when its client leaves.
+pub(super) struct Trace {
+    actor: Actor,
+    write: Write,
+    events: Vec<&'static str>,
+    /// The subscription, schedule or job.
+    item: Option<String>,
+    /// How many there were just before.
+    messages: Option<u64>,
+    subscriptions: Option<usize>,
+    /// The old retention and the new one, in seconds.
+    retention: Option<(u32, u32)>,
+    is_done: bool,
+}
+
+impl Trace {
+    /// Returns what finds out what a request is about to destroy; none for most. Boxed, so that those need no memory for it.
+    #[inline]
+    pub(super) fn begin<'a>(broker: &'a Broker, request: &'a Request) -> Option<BoxFuture<'a, Box<Self>>> {
+        let Request::Write(write) = request else {
+            return None;
+        };
+        let event = event_of(&write.command);
+        if event.is_none() && !matches!(write.command, Command::SetQueueAttributes { .. }) {
+            return None;
+        }
+        let mut trace = Box::new(Self {
+            actor: ACTOR.try_with(Actor::clone).ok()?,
+            write: write.clone(),
+            events: Vec::new(),
+            item: None,
+            messages: None,
+            subscriptions: None,
+            retention: None,
+            is_done: false,
+        });
+        Some(Box::pin(async move {
+            trace.inspect(broker, write).await;
+            trace.events.extend(event);
+            trace
+        }))
+    }
+
+    async fn inspect(&mut self, broker: &Broker, Write { key, command }: &Write) {
+        if let Command::Topic(change) = command {
+            self.inspect_topic(broker, change).await;
+        } else if let Command::Schedule { change, .. } = command {
+            self.item = Some(change.name.to_string());
+        } else if let Command::Job { call, .. } = command {
+            self.item = Some(call.id.to_string());
+        } else if let Some(key) = key {
+            // If this fails, the write is logged without a count.
+            let queue = broker.describe_queue(key.clone()).await.ok();
+            self.messages = queue.as_ref().map(messages_in);
+            if let Command::SetQueueAttributes { attributes, .. } = command {
+                let Some(queue) = queue else {
+                    return self.events.push("queue attributes changed");
+                };
+                let mut new = queue.attributes.clone();
+                attributes.iter().for_each(|change| new.change(change));
+                self.compare(&queue.attributes, &new);
+            }
+        }
+    }
+
+    fn compare(&mut self, old: &QueueAttributes, new: &QueueAttributes) {
+        if new.message_retention_seconds < old.message_retention_seconds {
+            self.retention = Some((old.message_retention_seconds, new.message_retention_seconds));
+            self.events.push("retention shortened");
+        }
+        if new.policy != old.policy {
+            self.events.push("queue policy changed");
+        }
+        if (&new.redrive_policy, &new.redrive_allow_policy)
+            != (&old.redrive_policy, &old.redrive_allow_policy)
+        {
+            self.events.push("redrive policy changed");
+        }
+    }
+
+    /// Counts the subscriptions that end, and the messages that wait for their webhooks.
+    async fn inspect_topic(&mut self, broker: &Broker, TopicChange { key, step }: &TopicChange) {
+        let Some(topic) = broker
+            .topics_of(key.tenant)
+            .ok()
+            .and_then(|topics| topics.get(key))
+        else {
+            return;
+        };
+        let mut ending = Vec::new();
+        if let TopicStep::Unsubscribe { number } = step {
+            ending.extend(topic.subscriptions.get(number));
+            // The endpoint of a webhook can hold a password.
+            self.item = ending
+                .first()
+                .and_then(|one| one.queue.as_ref())
+                .map(ToString::to_string);
+        } else if matches!(step, TopicStep::Delete) {
+            ending.extend(topic.subscriptions.values());
+        } else {
+            return;
+        }
+        self.subscriptions = Some(ending.len());
+        let owned = Vec::from_iter(
+            ending
+                .iter()
+                .filter(|one| one.owns_queue)
+                .filter_map(|one| one.queue.clone()),
+        );
+        if owned.len() > WEBHOOKS_COUNTED_MAX {
+            return;
+        }
+        let mut messages = 0;
+        for name in owned {
+            let Ok(queue) = broker
+                .describe_queue(QueueKey {
+                    tenant: key.tenant,
+                    name,
+                })
+                .await
+            else {
+                return;
+            };
+            messages += messages_in(&queue);
+        }
+        self.messages = Some(messages);
+    }
+
+    /// Takes the outcome. A refused write is not logged.
+    pub(super) fn end(&mut self, error: Option<&BrokerError>) {
+        self.is_done = error.is_none();
+        if error.is_some_and(|error| *error != BrokerError::Unknown) {
+            self.events.clear();
+        }
+    }
+}
+
+impl Drop for Trace {
+    fn drop(&mut self) {
+        for event in &self.events {
+            tracing::info!(
+                target: "audit",
+                action = self.actor.action,
+                key_id = &*self.actor.key_id,
+                account = self.actor.account.map(display),
+                address = self.actor.address.map(|address| display(address.to_canonical())),
+                queue = self.write.key.as_ref().map(display),
+                topic = self.write.command.topic().map(display),
+                item = self.item.as_deref(),
+                messages = self.messages,
+                subscriptions = self.subscriptions,
+                old_seconds = self.retention.map(|(old, _)| old),
+                new_seconds = self.retention.map(|(_, new)| new),
+                outcome = if self.is_done { "done" } else { "unknown" },
+                "{event}"
+            );
+        }
+    }
+}
+
+/// Returns the message for a command that is destructive whatever the state is.
+#[inline]
+#[allow(
+    clippy::wildcard_enum_match_arm,
+    reason = "most commands destroy nothing, or only what their caller has received"
+)]
+fn event_of(command: &Command) -> Option<&'static str> {
+    Some(match command {
+        Command::PurgeQueue { .. } => "queue purged",
+        Command::DeleteQueue { .. } => "queue deleted",
+        Command::StartMoveTask { .. } => "message move started",
+        Command::Schedule { change, .. } if matches!(change.step, ScheduleStep::Delete) => "schedule deleted",
+        Command::Job { call, .. } if matches!(call.step, JobStep::Discard { .. }) => "job discard requested",
+        Command::Job { call, .. } if matches!(call.step, JobStep::Cancel { .. }) => {
+            "job cancellation requested"
+        }
+        Command::Topic(change) => match &change.step {
+            TopicStep::Delete => "topic deleted",
+            TopicStep::Unsubscribe { .. } => "subscription deleted",
+            TopicStep::SetAttribute { name, .. } if &**name == "Policy" => "topic policy changed",
+            _ => return None,
+        },
+        _ => return None,
+    })
+}
+
+fn messages_in(queue: &QueueDescription) -> u64 {
+    queue.counters.visible + queue.counters.delayed + queue.counters.in_flight
+}

@@ -1,0 +1,54 @@
+//! Counts the contents that a segment holds. If the state needs fewer of them, the segment holds something deleted.
+//!
+//! Counting deletions instead would miss what never had a slot, such as a duplicate send or an entry that Raft truncated, and the
+//! counts would have to survive restarts and changes of owner.
+
+use std::io;
+
+use journal::{Scanned, SegmentScan};
+use queue_core::Entry;
+use types::LogIndex;
+
+use crate::store::{Copies, Live};
+
+/// What a segment holds.
+#[derive(Debug, Default)]
+pub(crate) struct Census {
+    contents: u64,
+    loose_bytes: u64,
+    is_unreadable: bool,
+    /// Whether it has entries that were not applied yet. They are not counted.
+    pub(crate) has_later_entries: bool,
+}
+
+impl Census {
+    /// Counts up to an entry. Returns none if the storage is away.
+    pub(crate) fn take(scan: SegmentScan, applied: LogIndex) -> Option<Self> {
+        let mut census = Self::default();
+        let scanned = scan(&mut |part| match part {
+            Scanned::Entry(index, _) if index > applied => census.has_later_entries = true,
+            Scanned::Entry(_, bytes) => census.add(
+                Entry::decode_with_places(bytes)
+                    .ok()
+                    .map(|(_, places)| places.len()),
+            ),
+            Scanned::Copies(bytes) => census.add(Copies::decode(bytes).ok().map(|copies| copies.contents())),
+            Scanned::Loose(bytes) => census.loose_bytes += bytes,
+        });
+        census.is_unreadable |= scanned.is_err();
+        let is_away = scanned.is_err_and(|error| error.kind() == io::ErrorKind::NotConnected);
+        (!is_away).then_some(census)
+    }
+
+    fn add(&mut self, contents: Option<usize>) {
+        self.contents += contents.unwrap_or(0) as u64;
+        self.is_unreadable |= contents.is_none();
+    }
+
+    /// Whether the segment holds nothing but what is needed of it.
+    pub(crate) fn is_all(&self, live: Live) -> bool {
+        // A restore writes bare contents to Redis.
+        !self.is_unreadable
+            && [(live.contents, 0), (0, live.bytes)].contains(&(self.contents, self.loose_bytes))
+    }
+}

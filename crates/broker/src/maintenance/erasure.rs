@@ -1,0 +1,235 @@
+//! When deleted contents are erased: a round begins twice in `store.erase_after`, so each has half of that time to finish.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use journal::JournalError;
+use queue_core::Command;
+use tracing::{info, warn};
+use types::{LogIndex, Timestamp, WallTime};
+
+use crate::capacity::LOOK_EVERY;
+use crate::maintenance::census::Census;
+use crate::maintenance::erasure_round::{Need, Round, Whole};
+use crate::maintenance::site::Site;
+use crate::maintenance::threads::{Finished, Threads};
+use crate::protocol::{Input, Request};
+
+/// Longest that a round waits after a start or a takeover, while the node catches up.
+const SETTLING_MAX: Duration = Duration::from_secs(60);
+/// A round that takes less is never reported as late: some steps take seconds, whatever the setting.
+const LATE_MIN: Duration = Duration::from_secs(60);
+
+/// A moment by both clocks. The state clock stands still during an outage, and the date can be set back, so the one that has moved
+/// further counts. A wrong date can only bring a round forward.
+#[derive(Debug, Clone, Copy)]
+struct Moment(Timestamp, WallTime);
+
+impl Moment {
+    fn of(site: &Site<'_>) -> Self {
+        Self(site.owner.at(site.now()), site.clock.wall())
+    }
+
+    fn since(self, earlier: Self) -> Duration {
+        let by_state = self.0.as_millis().abs_diff(earlier.0.as_millis());
+        Duration::from_millis(by_state.max(self.1.as_millis().abs_diff(earlier.1.as_millis())))
+    }
+}
+
+struct Running {
+    round: Round,
+    began: Moment,
+    /// The same in monotonic time.
+    started: Duration,
+    is_reported: bool,
+}
+
+#[derive(Default)]
+pub(crate) struct Erasure {
+    /// The time between the beginnings of two rounds.
+    period: Duration,
+    running: Option<Running>,
+    /// When the last complete round began, and with which entry if this process ran it.
+    last: Option<Moment>,
+    last_applied: Option<LogIndex>,
+    whole: Whole,
+    is_counting: bool,
+    /// In monotonic time: since when this process can erase, since when a round is due, and when it last proposed an entry.
+    able_since: Option<Duration>,
+    due_since: Option<Duration>,
+    proposed: Duration,
+}
+
+impl Erasure {
+    pub(crate) fn new(erase_after: Duration) -> Self {
+        Self {
+            period: erase_after / 2,
+            ..Self::default()
+        }
+    }
+
+    /// Returns how long the commit thread may sleep.
+    pub(crate) fn sleep(&self) -> Duration {
+        match self.running {
+            Some(_) => LOOK_EVERY,
+            None => self.slack().max(LOOK_EVERY),
+        }
+    }
+
+    /// Returns how long any one wait may hold a round up.
+    fn slack(&self) -> Duration {
+        self.period / 16
+    }
+
+    /// Gives up the round and the counts, because segments may have changed.
+    pub(crate) fn begin_anew(&mut self, site: &mut Site<'_>) {
+        self.end_round(site);
+        self.whole.clear();
+        (self.able_since, self.last_applied) = (None, None);
+    }
+
+    fn end_round(&mut self, site: &mut Site<'_>) -> Option<Running> {
+        let running = self.running.take()?;
+        site.journal.eraser()?.end();
+        Some(running)
+    }
+
+    /// Takes the count of a segment, and begins the next. Without a count, the next step tries again.
+    pub(crate) fn counted(&mut self, census: Option<Census>, site: &mut Site<'_>, threads: &mut Threads) {
+        self.is_counting = false;
+        if let (Some(Running { round, .. }), Some(census), Some(eraser)) =
+            (&mut self.running, census, site.journal.eraser())
+        {
+            round.counted(&census, &mut self.whole);
+            self.is_counting = round.count_next(eraser, threads);
+        }
+    }
+
+    /// Begins a round if one is due, and takes its next step. `unreadable` segments cannot be emptied.
+    pub(crate) fn step(
+        &mut self,
+        site: &mut Site<'_>,
+        emptied_bytes_max: u64,
+        unreadable: &BTreeSet<u32>,
+        threads: &mut Threads,
+    ) -> Result<Need, JournalError> {
+        // Over Redis, only the owner takes snapshots.
+        if site.journal.snapshot_after_bytes().is_none() || site.owner.index().0 == 0 {
+            self.begin_anew(site);
+            return Ok(Need::Time);
+        }
+        let now = site.now();
+        if self.running.is_none() && !self.is_counting && self.is_due(site, threads) {
+            self.running = Round::begin(site, &mut self.whole).map(|round| Running {
+                round,
+                began: Moment::of(site),
+                started: now,
+                is_reported: false,
+            });
+        }
+        self.propose_entry(site);
+        let (Some(running), Some(eraser)) = (&mut self.running, site.journal.eraser()) else {
+            return Ok(Need::Time);
+        };
+        let taken = now.saturating_sub(running.started);
+        if taken > self.period.max(LATE_MIN) && !std::mem::replace(&mut running.is_reported, true) {
+            warn!(
+                seconds = taken.as_secs(),
+                "deleted message bodies may stay longer than store.erase_after: look for a running backup, a full disk or a missing leader"
+            );
+        }
+        self.is_counting = self.is_counting || running.round.count_next(eraser, threads);
+        if self.is_counting {
+            return Ok(Need::Time);
+        }
+        let is_stuck =
+            |segment: &u32| unreadable.contains(segment) && site.owner.contents().live(*segment).contents > 0;
+        for segment in running.round.doomed.extract_if(.., is_stuck) {
+            warn!(
+                segment,
+                "cannot erase a segment while it holds a damaged message body"
+            );
+        }
+        let need = running
+            .round
+            .step(site, emptied_bytes_max, taken >= self.period / 4)?;
+        if need == Need::Nothing
+            && let Some(Running { round, began, .. }) = self.end_round(site)
+        {
+            if !round.doomed.is_empty() {
+                info!(
+                    segments = round.doomed.len(),
+                    seconds = taken.as_secs_f64(),
+                    "erased deleted message bodies"
+                );
+            }
+            self.last_applied = Some(round.applied);
+            self.record(began, site, threads);
+        }
+        Ok(need)
+    }
+
+    fn is_due(&mut self, site: &Site<'_>, threads: &mut Threads) -> bool {
+        let (now, moment) = (site.now(), Moment::of(site));
+        if now < *self.able_since.get_or_insert(now) + self.slack().min(SETTLING_MAX) {
+            return false;
+        }
+        let stored = || {
+            site.journal
+                .clock_file()?
+                .erasure_file()
+                .read()
+                .map(|(at, wall)| Moment(at, wall))
+        };
+        self.last = self.last.or_else(stored);
+        let Some(last) = self.last else {
+            // Nothing was deleted before the state clock began.
+            let origin = WallTime::from_millis(moment.1.as_millis().saturating_sub(moment.0.as_millis()));
+            self.record(Moment(Timestamp::ZERO, origin), site, threads);
+            return false;
+        };
+        if moment.since(last) < self.period {
+            return false;
+        }
+        if self.last_applied == Some(site.owner.index()) {
+            self.record(moment, site, threads);
+            return false;
+        }
+        // Purged messages count as needed until their slots are reclaimed.
+        !site.owner.partition().has_garbage() || now >= *self.due_since.get_or_insert(now) + self.slack()
+    }
+
+    /// Records that nothing is left of what was deleted before a moment.
+    fn record(&mut self, moment: Moment, site: &Site<'_>, threads: &mut Threads) {
+        (self.last, self.due_since) = (Some(moment), None);
+        if let Some(file) = site.journal.clock_file() {
+            threads.spawn("clock", move || {
+                if let Err(error) = file.erasure_file().write(moment.0, moment.1) {
+                    warn!(%error, "cannot record the time of erasure: it is repeated after a restart");
+                }
+                Finished::ClockKept
+            });
+        }
+    }
+
+    /// Adds an entry to an idle log that needs one. A leader does so between its rounds too, for those of its followers.
+    fn propose_entry(&mut self, site: &mut Site<'_>) {
+        let (now, applied) = (site.now(), site.owner.index());
+        let since = self.proposed.max(self.able_since.unwrap_or(now));
+        let is_time = self.running.is_some() || now >= since + self.slack();
+        let is_idle = site.owner.leads() && site.owner.batches() == 0;
+        if is_time
+            && is_idle
+            && site
+                .journal
+                .eraser()
+                .is_some_and(|eraser| eraser.needs_entry(applied))
+        {
+            self.proposed = now;
+            let request = Request::Internal(Command::Tick);
+            site.owner
+                .scheduler_mut()
+                .push(None, Input { request, reply: None });
+        }
+    }
+}

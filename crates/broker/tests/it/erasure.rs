@@ -1,0 +1,155 @@
+//! Deleted contents leave the disk in time, live ones survive a power cut at any step, and an untouched backlog is not copied.
+
+use std::time::Duration;
+
+use simulator::SimDisk;
+
+use crate::requests::{entry, fifo_entry, key};
+use crate::served::{Driver, Served, Settings, until};
+use crate::store::{consume, create, small};
+
+const ERASE_AFTER: Duration = Duration::from_secs(3_600);
+const SECRET: &str = "a deleted secret";
+
+fn erasing() -> Settings {
+    Settings {
+        erase_after: Some(ERASE_AFTER),
+        ..small(Driver::CommitThread)
+    }
+}
+
+fn has_secret(disk: &SimDisk) -> bool {
+    let disk = disk.fork();
+    disk.names()
+        .iter()
+        .any(|name| String::from_utf8_lossy(&disk.content(name)).contains(SECRET))
+}
+
+/// Returns the state clock at the beginning of the last complete round.
+fn erased_at(disk: &SimDisk) -> u64 {
+    let file = journal::ClockFile::new(std::sync::Arc::new(disk.fork())).erasure_file();
+    file.read().map_or(0, |(at, _)| at.as_millis())
+}
+
+/// Lets exactly one round run, and returns a copy of the disk from each of its steps.
+async fn run_round(served: &Served) -> Vec<SimDisk> {
+    let (before, mut disks) = (erased_at(&served.disk), Vec::<SimDisk>::new());
+    // The wait after a start begins with the first maintenance.
+    for _ in 0..2 {
+        served.clock.advance(Duration::from_secs(1));
+        served.broker.find_queue(key("q")).await.unwrap();
+    }
+    // After a restart the test's clock begins anew.
+    served.clock.advance(ERASE_AFTER + Duration::from_millis(before));
+    until("a complete round", || {
+        served.clock.advance(Duration::from_millis(50));
+        std::thread::sleep(Duration::from_millis(1));
+        // Wakes the commit thread, which sleeps in real time.
+        futures_util::FutureExt::now_or_never(served.broker.find_queue(key("q")));
+        disks.extend((disks.len() < 200).then(|| served.disk.fork()));
+        erased_at(&served.disk) > before
+    })
+    .await;
+    disks
+}
+
+fn texts(count: usize) -> Vec<String> {
+    (0..count).map(|n| format!("{n} {}", "x".repeat(2_000))).collect()
+}
+
+async fn assert_holds(served: &Served, texts: &[String]) {
+    for expected in texts.chunks(10) {
+        assert!(
+            consume(served, "q", 10).await == expected,
+            "a live message is missing"
+        );
+    }
+    assert_eq!(served.counts.now().damaged, 0);
+}
+
+#[tokio::test]
+async fn o12_a_power_cut_during_erasure_loses_no_live_message() {
+    let (served, texts) = (Served::with_queue(&erasing()).await, texts(60));
+    create(&served, "secrets").await;
+    for text in &texts {
+        served.send(text).await.unwrap();
+        served
+            .broker
+            .enqueue(key("secrets"), vec![entry(SECRET)])
+            .await
+            .unwrap();
+    }
+    while !consume(&served, "secrets", 10).await.is_empty() {}
+    assert!(has_secret(&served.disk));
+    let steps = run_round(&served).await;
+    assert!(!has_secret(&served.disk.fork().crash(1)));
+    assert_holds(&served, &texts).await;
+    served.stop();
+    for (seed, disk) in (0..).zip(&steps).step_by(steps.len().div_ceil(20)) {
+        let served = Served::start(&disk.crash(seed), &erasing());
+        run_round(&served).await;
+        assert!(!has_secret(&served.disk), "after step {seed}");
+        assert_holds(&served, &texts).await;
+        served.stop();
+    }
+}
+
+#[tokio::test]
+async fn o12_a_backlog_is_copied_only_where_something_was_deleted() {
+    let (served, texts) = (Served::with_queue(&erasing()).await, texts(200));
+    for text in &texts {
+        served.send(text).await.unwrap();
+    }
+    let served = Served::start(&served.stop().kill(), &erasing());
+    run_round(&served).await;
+    assert_eq!(served.counts.now().copied_bytes, 0);
+    consume(&served, "q", 1).await;
+    run_round(&served).await;
+    assert!((1..=erasing().segment_bytes).contains(&served.counts.now().copied_bytes));
+    assert_holds(&served, &texts[1..]).await;
+    served.stop();
+}
+
+#[tokio::test]
+async fn o12_a_duplicate_that_never_became_a_message_is_erased() {
+    let served = Served::with_queue(&erasing()).await;
+    create(&served, "q.fifo").await;
+    let first = fifo_entry("group", "first");
+    let mut duplicate = first.clone();
+    duplicate.content = entry(SECRET).content;
+    served
+        .broker
+        .enqueue(key("q.fifo"), vec![first, duplicate])
+        .await
+        .unwrap();
+    assert!(has_secret(&served.disk));
+    run_round(&served).await;
+    assert!(!has_secret(&served.disk));
+    assert_eq!(consume(&served, "q.fifo", 10).await, ["first"]);
+    served.stop();
+}
+
+#[tokio::test]
+async fn o12_reused_files_keep_nothing_of_their_earlier_use() {
+    let (served, texts) = (Served::with_queue(&erasing()).await, texts(40));
+    for _ in 0..300 {
+        served.send(&SECRET.repeat(100)).await.unwrap();
+        consume(&served, "q", 1).await;
+    }
+    for text in &texts {
+        served.send(text).await.unwrap();
+    }
+    run_round(&served).await;
+    assert!(!has_secret(&served.disk));
+    assert_holds(&served, &texts).await;
+    served.stop();
+}
+
+#[test]
+fn the_time_of_erasure_keeps_its_bytes() {
+    let disk = SimDisk::new(1);
+    disk.put("erased", b"1 00000000000043200000 00000001700000000000\n");
+    assert_eq!(erased_at(&disk), 43_200_000);
+    disk.put("erased", b"1 00000000000043200000 0000000170");
+    assert_eq!(erased_at(&disk), 0);
+}

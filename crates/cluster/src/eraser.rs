@@ -1,0 +1,92 @@
+//! A node's part of erasure: Raft has to purge the entries of a segment, however few there are.
+
+use std::sync::Arc;
+
+use journal::{Eraser, JournalError, Release, SegmentScan};
+use openraft::async_runtime::watch::WatchReceiver;
+use tokio::runtime::Handle;
+use tracing::warn;
+use types::LogIndex;
+
+use crate::raft::log_store;
+use crate::raft::types::{LogId, Raft, journal_index};
+
+pub(crate) struct ClusterEraser {
+    pub(crate) raft: Raft,
+    pub(crate) runtime: Handle,
+    pub(crate) store: Arc<log_store::Shared>,
+}
+
+impl ClusterEraser {
+    /// Purges the entries up to one that the last snapshot contains. A follower that lacks them would need the whole state, so it is
+    /// waited for while there is time.
+    fn purge(&self, last: LogIndex, is_urgent: bool) {
+        let reaches = |id: &Option<LogId>| id.is_some_and(|id| journal_index(id.index) >= last);
+        let metrics = self.raft.data_metrics();
+        let metrics = metrics.borrow_watched();
+        if is_urgent {
+            self.store.outgoings().give_up_unused();
+        } else if !metrics
+            .replication
+            .iter()
+            .flatten()
+            .all(|(_, matched)| reaches(matched))
+        {
+            return;
+        }
+        let (raft, store, knows_snapshot) =
+            (self.raft.clone(), self.store.clone(), reaches(&metrics.snapshot));
+        // Raft counts from 0.
+        let last = last.0.saturating_sub(1);
+        self.runtime.spawn(async move {
+            let asked = match knows_snapshot {
+                true => raft
+                    .trigger()
+                    .purge_log(last)
+                    .await
+                    .map(|()| store.outgoings().purge(last)),
+                false => raft.trigger().snapshot().await,
+            };
+            if let Err(error) = asked {
+                warn!(%error, "cannot trim the log");
+            }
+        });
+    }
+}
+
+impl Eraser for ClusterEraser {
+    fn begin(&mut self) -> Vec<u32> {
+        self.store.log().begin()
+    }
+
+    fn scan(&self, segment: u32) -> Option<SegmentScan> {
+        self.store.log().scan(segment)
+    }
+
+    fn release(&mut self, segment: u32, is_urgent: bool) -> Result<Release, JournalError> {
+        let mut log = self.store.log();
+        let (last, release) = (log.last_entry_of(segment), log.release(segment, is_urgent)?);
+        drop(log);
+        if let (Some(last), Release::Waiting) = (last, release) {
+            self.purge(last, is_urgent);
+        }
+        Ok(release)
+    }
+
+    /// Snapshots end with an entry of the owner, but after an election or a change of members the log ends with one of Raft's.
+    fn needs_entry(&self, applied: LogIndex) -> bool {
+        self.store.reader().last_id().index > applied
+    }
+
+    fn sweep(&mut self, segment: u32, is_urgent: bool) -> bool {
+        let is_swept = self.store.log().sweep(segment, is_urgent);
+        if is_urgent && !is_swept {
+            self.store.outgoings().give_up_unused();
+        }
+        is_swept
+    }
+
+    fn end(&mut self) {
+        self.store.log().end();
+    }
+}

@@ -1,0 +1,46 @@
+//! When the last complete round of erasure began, in a small file beside the log. Drawn in `docs/formats/clock.md`.
+//!
+//! Without it, a node that restarts often would never erase, or do so at every start. Its loss only brings the next round forward.
+
+use std::io;
+use std::sync::Arc;
+
+use types::{Timestamp, WallTime};
+
+use crate::disk::Disk;
+
+const NAME: &str = "erased";
+const LINE_BYTES: usize = 44;
+
+/// The file.
+#[derive(Debug, Clone)]
+pub struct ErasureFile(pub(crate) Arc<dyn Disk>);
+
+impl ErasureFile {
+    /// Returns both times; none if the file is missing or damaged.
+    pub fn read(&self) -> Option<(Timestamp, WallTime)> {
+        let mut line = [0; LINE_BYTES];
+        self.0.open(NAME).ok()?.read_at(&mut line, 0).ok()?;
+        let fields = std::str::from_utf8(&line).ok()?.strip_prefix("1 ")?;
+        let (at, wall) = fields.strip_suffix('\n')?.split_once(' ')?;
+        Some((
+            Timestamp::from_millis(at.parse().ok()?),
+            WallTime::from_millis(wall.parse().ok()?),
+        ))
+    }
+
+    /// Overwrites both times.
+    pub fn write(&self, at: Timestamp, wall: WallTime) -> io::Result<()> {
+        let file = match self.0.open(NAME) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => self.0.create(NAME)?,
+            opened => opened?,
+        };
+        // First, or a power cut could bring back segments of a round that counts as complete.
+        self.0.sync_dir()?;
+        let line = format!("1 {:020} {:020}\n", at.as_millis(), wall.as_millis());
+        if file.write_at(line.as_bytes(), 0)? < LINE_BYTES {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        file.sync_data()
+    }
+}

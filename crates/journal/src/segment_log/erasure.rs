@@ -1,0 +1,136 @@
+//! A segment log's part of erasure: it closes segments early, and reuses no file meanwhile.
+
+use std::io;
+
+use types::LogIndex;
+
+use crate::disk::Disk;
+use crate::eraser::{Eraser, Release, Scanned, SegmentScan};
+use crate::error::JournalError;
+use crate::record::{APPLIED_BYTES, Kind};
+use crate::scan::Scanner;
+use crate::segment::{IDENTITY_BYTES, Segment, number};
+use crate::segment_log::SegmentLog;
+
+impl SegmentLog {
+    /// Returns the last entry before the first segment after this one in which the log can begin, and the position of that segment.
+    pub(crate) fn beginning_after(&self, segment: u32) -> Option<(LogIndex, u64)> {
+        let (closed, active) = (self.closed.iter(), &self.active);
+        let closed = closed.map(|closed| (closed.segment.id, closed.before.index, closed.base));
+        let active = active
+            .is_started
+            .then_some((active.segment.id, active.before.index, active.base));
+        // The entry before a segment may have been truncated since.
+        let is_usable =
+            |(id, before, _): &(u64, LogIndex, u64)| *id > u64::from(segment) && *before <= self.last.index;
+        closed
+            .chain(active)
+            .find(is_usable)
+            .map(|(_, before, base)| (before, base))
+    }
+
+    /// Continues the log in the prepared segment, once there is one: commits must not wait while it is made.
+    fn close_active(&mut self) -> Result<(), JournalError> {
+        self.check_usable()?;
+        let Some(next) = self.ready.take() else {
+            return Ok(());
+        };
+        self.continue_in(next);
+        // The seal brings the start record, and makes it durable.
+        self.is_sealed = false;
+        self.seal()
+    }
+}
+
+impl Eraser for SegmentLog {
+    fn begin(&mut self) -> Vec<u32> {
+        self.is_erasing = true;
+        let reused = self.ready.take_if(|ready| ready.id <= self.last_reused);
+        self.spares.extend(reused.map(|segment| segment.name));
+        self.readable_segments()
+            .map(|segment| number(segment.id))
+            .collect()
+    }
+
+    fn scan(&self, segment: u32) -> Option<SegmentScan> {
+        let segment = self
+            .readable_segments()
+            .find(|found| found.id == u64::from(segment))?
+            .clone();
+        let (disk, may_be_reused) = (self.shared_disk(), segment.id <= self.last_reused);
+        Some(Box::new(move |found| {
+            let end = scan_records(&*disk, &segment, found).map_err(io::Error::other)?;
+            if may_be_reused && !is_blank(&segment, end)? {
+                found(Scanned::Loose(segment.bytes - end));
+            }
+            Ok(())
+        }))
+    }
+
+    fn release(&mut self, segment: u32, _is_urgent: bool) -> Result<Release, JournalError> {
+        if self.segments().all(|found| found.id > u64::from(segment)) {
+            return Ok(Release::Done);
+        }
+        let Some((before, base)) = self.beginning_after(segment) else {
+            return self.close_active().map(|()| Release::Waiting);
+        };
+        let held_until = self
+            .held
+            .filter(|(from, _)| *from < base)
+            .map_or(0, |(_, until)| until);
+        let needed = before.0.max(held_until);
+        Ok(
+            match self.snapshot_index < needed || self.snapshot_begun_at <= base {
+                true => Release::NeedsSnapshot(LogIndex(needed)),
+                // Raft has still to purge its entries.
+                false => Release::Waiting,
+            },
+        )
+    }
+
+    fn sweep(&mut self, segment: u32, _is_urgent: bool) -> bool {
+        let is_read = self
+            .retired
+            .iter()
+            .any(|retired| retired.id <= u64::from(segment));
+        !is_read && self.spares.is_empty() && self.garbage.is_empty() && !self.is_preparing
+    }
+
+    fn end(&mut self) {
+        self.is_erasing = false;
+    }
+}
+
+/// Returns where the records end.
+fn scan_records(
+    disk: &dyn Disk,
+    segment: &Segment,
+    found: &mut dyn FnMut(Scanned<'_>),
+) -> Result<u64, JournalError> {
+    let (mut scanner, mut end) = (Scanner::new(disk, segment), IDENTITY_BYTES);
+    while let Some(record) = scanner.record_at(end)? {
+        let payload = record.payload();
+        match record.known_kind() {
+            Kind::Entry => found(Scanned::Entry(record.id().index, payload)),
+            Kind::Copies => found(Scanned::Copies(payload)),
+            Kind::AppliedCopies => found(Scanned::Copies(payload.get(APPLIED_BYTES..).unwrap_or_default())),
+            Kind::Seal | Kind::Start | Kind::Raft | Kind::Truncation | Kind::Mark | Kind::ReplicatedStart => {
+            }
+        }
+        end += record.bytes_len();
+    }
+    Ok(end)
+}
+
+/// Whether a segment has only zeros from an offset on.
+fn is_blank(segment: &Segment, mut offset: u64) -> io::Result<bool> {
+    const STEP_BYTES: usize = 256 << 10;
+    let (mut buffer, zeros) = (vec![0; STEP_BYTES], vec![0; STEP_BYTES]);
+    loop {
+        match segment.file.read_at(&mut buffer, offset)? {
+            0 => return Ok(true),
+            read if buffer[..read] == zeros[..read] => offset += read as u64,
+            _ => return Ok(false),
+        }
+    }
+}
