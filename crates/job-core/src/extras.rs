@@ -50,8 +50,18 @@ pub struct Progress {
 pub struct Output {
     /// The slot that holds its content.
     pub slot: Slot,
-    /// Its length.
+    /// Its stored length.
     pub bytes: u32,
+    /// What encryption has added to that. It is stored as a field of its own, from feature level 17 on.
+    #[serde(skip)]
+    pub overhead_bytes: u8,
+}
+
+impl Output {
+    /// Returns the length of its JSON text.
+    pub fn text_bytes(self) -> u32 {
+        self.bytes.saturating_sub(self.overhead_bytes.into())
+    }
 }
 
 /// One stored field. New variants come at the end.
@@ -65,6 +75,7 @@ enum Extra {
     Schedule(Word),
     HandlerTimeout(u32),
     ValueDigest([u8; 8]),
+    OutputOverhead(u8),
 }
 
 impl Extras {
@@ -76,6 +87,7 @@ impl Extras {
 
 impl Serialize for Extras {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let overhead = self.output.map(|output| output.overhead_bytes);
         let fields = [
             self.timeout_seconds.map(Extra::Timeout),
             self.backoff.map(Extra::Backoff),
@@ -85,6 +97,7 @@ impl Serialize for Extras {
             self.schedule.clone().map(Extra::Schedule),
             self.handler_timeout_seconds.map(Extra::HandlerTimeout),
             self.value_digest.map(Extra::ValueDigest),
+            overhead.filter(|bytes| *bytes > 0).map(Extra::OutputOverhead),
         ];
         Vec::from_iter(fields.iter().flatten()).serialize(serializer)
     }
@@ -103,6 +116,12 @@ impl<'de> Deserialize<'de> for Extras {
                 Extra::Schedule(name) => extras.schedule = Some(name),
                 Extra::HandlerTimeout(seconds) => extras.handler_timeout_seconds = Some(seconds),
                 Extra::ValueDigest(digest) => extras.value_digest = Some(digest),
+                Extra::OutputOverhead(overhead_bytes) => {
+                    extras.output = extras.output.map(|output| Output {
+                        overhead_bytes,
+                        ..output
+                    });
+                }
             }
         }
         Ok(extras)

@@ -9,7 +9,7 @@ use crate::codec::DecodeError;
 use crate::{Applied, Delivery, Effect, Enqueued, Outcome, Partition, QueueError};
 
 /// The highest feature level of this version.
-pub const LEVEL: u32 = 16;
+pub const LEVEL: u32 = 17;
 
 /// The version that this process acts as.
 static UNDERSTOOD: AtomicU32 = AtomicU32::new(LEVEL);
@@ -76,6 +76,9 @@ pub const PARTITIONS_LEVEL: u32 = 15;
 
 /// The feature level from which on one account can be restored, and a partition that the placement table has lost can be attached.
 pub const RECOVERY_LEVEL: u32 = 16;
+
+/// The feature level from which on contents can be encrypted, secrets can be sealed anew, and backups are reported.
+pub const KEYS_LEVEL: u32 = 17;
 
 /// A hash over entries and outcomes, from one entry on. Two nodes that applied the same entries since the same one have
 /// the same; it is compared only between such nodes.

@@ -10,7 +10,7 @@ use crate::{
     PlacementChange, Publish, Success, TopicChange, TopicStep,
 };
 
-/// What a message takes at most in an entry beside what SQS counts: ids, digests, lengths, the trace header.
+/// What a message takes at most in an entry beside what SQS counts: ids, digests, lengths, the trace header, encryption.
 const MESSAGE_EXTRA_BYTES_MAX: usize = 4 << 10;
 /// Longest message in its stored form.
 pub const CONTENT_BYTES_MAX: usize = limits::BATCH_BYTES_MAX as usize + MESSAGE_EXTRA_BYTES_MAX;
@@ -227,11 +227,10 @@ pub enum Command {
 }
 
 impl Command {
-    /// Whether it is one of the changes that came with [`RECOVERY_LEVEL`](crate::RECOVERY_LEVEL).
+    /// Whether it is one of the changes of partitions that came with [`RECOVERY_LEVEL`](crate::RECOVERY_LEVEL).
     pub(crate) fn is_recovery(&self) -> bool {
         matches!(self, Self::Place(change) if change.is_recovery())
             || matches!(self, Self::Host(change) if change.is_recovery())
-            || matches!(self, Self::Operate(change) if matches!(**change, OperatorChange::RestoreTenant { .. }))
     }
 
     /// Returns the topic that the command is about.

@@ -6,6 +6,8 @@
 use serde::{Deserialize, Serialize};
 use types::{MessageId, WallTime};
 
+use crate::EncryptedHead;
+
 /// The parts of a stored message, borrowed from its bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Content<'a> {
@@ -104,6 +106,9 @@ impl<'a> Content<'a> {
 
     /// Reads the message id alone, for which the beginning of the stored form is enough.
     pub fn id_in(head: &[u8]) -> Option<MessageId> {
+        if let Some(encrypted) = EncryptedHead::of(head) {
+            return Some(encrypted.message_id);
+        }
         let (_, rest) = split(head).ok()?;
         let (_flags, rest) = rest.strip_prefix(&[VERSION])?.split_first()?;
         rest.first_chunk().copied().map(MessageId::from_bytes)

@@ -27,7 +27,7 @@ use crate::codec::{
 };
 use crate::{
     COMMAND_BYTES_MAX, CONSOLE_LEVEL, Command, DELIVERY_LEVEL, Deduplication, Denied, EnqueueEntry, Handle,
-    JOBS_2_LEVEL, JOBS_LEVEL, OPERATOR_LEVEL, PARTITIONS_LEVEL, Publish, RECOVERY_LEVEL, TOPICS_LEVEL,
+    JOBS_2_LEVEL, JOBS_LEVEL, PARTITIONS_LEVEL, Publish, RECOVERY_LEVEL, TOPICS_LEVEL,
 };
 
 const ENTRY_VERSION: u8 = 1;
@@ -444,12 +444,11 @@ fn put_name(out: &mut Vec<u8>, name: u64) {
 impl Command {
     /// Returns the feature level from which on every node understands the command.
     pub fn level(&self) -> u32 {
+        if let Self::Operate(change) = self {
+            return change.level();
+        }
         match kind_of(self) {
-            kind::OPERATE | kind::PLACE | kind::HOST if self.is_recovery() => RECOVERY_LEVEL,
-            kind::OPERATE if matches!(self, Self::Operate(change) if change.is_about_tokens()) => {
-                CONSOLE_LEVEL
-            }
-            kind::OPERATE => OPERATOR_LEVEL,
+            kind::PLACE | kind::HOST if self.is_recovery() => RECOVERY_LEVEL,
             kind::ENQUEUE_JOBS | kind::JOB | kind::PUBLISH | kind::PUBLISH_DENIED
                 if self.has_job_extras() =>
             {

@@ -18,6 +18,7 @@ mod adopted;
 mod adoption;
 mod aging;
 mod agreement;
+mod amend;
 mod attempts;
 pub mod attributes;
 mod chunked;
@@ -29,6 +30,7 @@ pub mod content;
 mod deduplication;
 mod deleted_names;
 mod disposal;
+mod encrypted;
 mod enqueue_entry;
 pub mod entry;
 mod error;
@@ -75,6 +77,7 @@ mod renumbering;
 mod scan;
 mod schedule;
 mod schedule_table;
+mod sealing;
 mod sections;
 mod selective_task;
 mod settle;
@@ -99,13 +102,14 @@ mod view;
 mod work_step;
 
 pub use agreement::{
-    CONSOLE_LEVEL, DELIVERY_LEVEL, JOBS_2_LEVEL, JOBS_LEVEL, LEVEL, NAMED_LEVEL, PARTITIONS_LEVEL,
-    RECOVERY_LEVEL, RunningHash, TOPICS_LEVEL, act_as_version_of, entry_hash, level_max,
+    CONSOLE_LEVEL, DELIVERY_LEVEL, JOBS_2_LEVEL, JOBS_LEVEL, KEYS_LEVEL, LEVEL, NAMED_LEVEL,
+    PARTITIONS_LEVEL, RECOVERY_LEVEL, RunningHash, TOPICS_LEVEL, act_as_version_of, entry_hash, level_max,
 };
 pub use attributes::{AttributeChange, AttributeName, QueueAttributes, RedrivePolicy};
 pub use command::{COMMAND_BYTES_MAX, CONTENT_BYTES_MAX, Command};
 pub use content::{Content, Publication};
 pub use disposal::{Chosen, Disposal, DisposalAction, Origins, Selection, SelectiveTask, Skipped};
+pub use encrypted::EncryptedHead;
 pub use enqueue_entry::{Deduplication, EnqueueEntry};
 pub use entry::{DecodeError, Entry, EntryEncoder};
 pub use error::{FollowUpError, QueueError};
@@ -117,8 +121,8 @@ pub use job_call::{JobAnswer, JobCall, JobStep, JobSummary};
 pub use job_growth::JobGrowth;
 pub use limiter::{JobLimits, LimitsStatus};
 pub use operator::{
-    KEYS_MAX, NOTES_MAX, Note, OPERATOR_LEVEL, OPERATORS_MAX, Operations, Operator, OperatorChange,
-    OperatorRole, Operators, Tenants,
+    BackupReport, KEYS_MAX, NOTES_MAX, Note, OPERATOR_LEVEL, OPERATORS_MAX, Operations, Operator,
+    OperatorChange, OperatorRole, Operators, Tenants,
 };
 pub use outcome::{Applied, Claim, Delivery, Effect, Enqueued, Outcome, Payload, PayloadId};
 pub use page::Page;
@@ -138,6 +142,7 @@ pub use schedule::{
     SchedulePage, ScheduleStep,
 };
 pub use schedule_table::first_schedule_key;
+pub use sealing::{DATA_KEYS_MAX, DataKey, Resealed, SealChange, SealedSecret, Sealing};
 pub use sites::{Fit, ShardSpace, Sites};
 pub use snapshot::PartitionSnapshot;
 pub use sources::{SourceCount, Sources};

@@ -1,7 +1,6 @@
 //! What operators change: accounts, their keys and limits, whether a queue delivers, and the record of who did what.
 //!
-//! These commands are of feature level 2, those about personal tokens of level 13: nobody may propose one before every node
-//! understands it.
+//! Each change has a feature level: nobody may propose it before every node understands it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -11,6 +10,7 @@ use types::{QueueKey, TenantId, WallTime};
 
 use crate::placement::Placement;
 use crate::tenant::{Quotas, Tenant};
+use crate::{CONSOLE_LEVEL, KEYS_LEVEL, RECOVERY_LEVEL, SealChange, Sealing};
 
 /// The feature level from which on operators can change the state.
 pub const OPERATOR_LEVEL: u32 = 2;
@@ -119,12 +119,37 @@ pub enum OperatorChange {
         /// Its name, limits and keys.
         record: Box<Tenant>,
     },
+    /// Changes keys. From feature level 17 on.
+    Seal(SealChange),
+    /// Records that a backup has succeeded. From feature level 17 on.
+    ReportBackup {
+        /// The id of the backup.
+        id: Box<str>,
+    },
 }
 
 impl OperatorChange {
-    /// Whether it gives or takes a personal token, which needs a later feature level than the other changes.
-    pub(crate) const fn is_about_tokens(&self) -> bool {
-        matches!(self, Self::AddOperator { .. } | Self::RemoveOperator { .. })
+    /// Returns the feature level that it needs.
+    pub(crate) const fn level(&self) -> u32 {
+        match self {
+            Self::CreateTenant { .. }
+            | Self::DeleteTenant { .. }
+            | Self::SuspendTenant { .. }
+            | Self::SetQuotas { .. }
+            | Self::AddKey { .. }
+            | Self::ExpireKey { .. }
+            | Self::RemoveKey { .. }
+            | Self::PauseQueue { .. }
+            | Self::Note(_) => OPERATOR_LEVEL,
+            Self::Seal(_)
+            | Self::ReportBackup { .. }
+            | Self::AddOperator {
+                role: OperatorRole::Backup,
+                ..
+            } => KEYS_LEVEL,
+            Self::AddOperator { .. } | Self::RemoveOperator { .. } => CONSOLE_LEVEL,
+            Self::RestoreTenant { .. } => RECOVERY_LEVEL,
+        }
     }
 }
 
@@ -152,6 +177,8 @@ pub enum OperatorRole {
     Operator,
     /// Also manages the server.
     Admin,
+    /// Only takes backups and reports them. From feature level 17 on.
+    Backup,
 }
 
 /// What somebody did, for whoever asks later.
@@ -169,6 +196,15 @@ pub struct Note {
     pub detail: Box<str>,
 }
 
+/// A backup that has succeeded.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BackupReport {
+    /// When it was reported.
+    pub at: WallTime,
+    /// Its id.
+    pub id: Box<str>,
+}
+
 /// What operators have said, shared with snapshots and with whoever reads it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Operations {
@@ -182,4 +218,8 @@ pub struct Operations {
     pub placement: Arc<Placement>,
     /// In another partition than the first, the quotas of those of its accounts that have any.
     pub copied_quotas: Arc<BTreeMap<TenantId, Quotas>>,
+    /// The id of the seal key, and the data keys.
+    pub sealing: Arc<Sealing>,
+    /// The last backup that was reported.
+    pub last_backup: Option<BackupReport>,
 }

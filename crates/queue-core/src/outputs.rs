@@ -7,7 +7,7 @@ use job_core::{Output, RowId};
 use types::{QueueId, Sequence, Slot};
 
 use crate::header::Header;
-use crate::{Context, Effect, Partition, Payload, PayloadId};
+use crate::{Context, Effect, EncryptedHead, KEYS_LEVEL, Partition, Payload, PayloadId};
 
 /// The queue in the header of an output. No queue ever has this id.
 const NO_QUEUE: QueueId = QueueId(u64::MAX);
@@ -38,7 +38,14 @@ impl Partition {
     }
 
     /// Gives a job the content with the ordinal of the context as its output.
-    pub(crate) fn store_output(&mut self, row: RowId, context: Context, bytes: u32) {
+    pub(crate) fn store_output(&mut self, row: RowId, context: Context, content: &[u8]) {
+        let bytes = u32::try_from(content.len()).unwrap_or(u32::MAX);
+        let is_encrypted = self.level >= KEYS_LEVEL && EncryptedHead::of(content).is_some();
+        let overhead_bytes = if is_encrypted {
+            EncryptedHead::OVERHEAD_BYTES as u8
+        } else {
+            0
+        };
         let slot = self.slab.insert(Header {
             queue: NO_QUEUE,
             sequence: Sequence(row.number().into()),
@@ -48,7 +55,11 @@ impl Partition {
             ..Header::FREE
         });
         self.update_job(row, |job, _| {
-            job.extras_mut().output = Some(Output { slot, bytes })
+            job.extras_mut().output = Some(Output {
+                slot,
+                bytes,
+                overhead_bytes,
+            })
         });
         let ordinal = PayloadId::place(context.ordinal);
         self.effects.push(Effect::Stored { slot, ordinal });
@@ -90,8 +101,8 @@ impl Partition {
         let mut count = 0;
         for (slot, header) in headers.filter(|(_, header)| header.is_output()) {
             let row = header.output_row().and_then(|row| self.jobs.try_read(row));
-            let bytes = header.content_bytes;
-            if row.and_then(|row| row.job.extras().output) != Some(Output { slot, bytes }) {
+            let output = row.and_then(|row| row.job.extras().output);
+            if output.map(|output| (output.slot, output.bytes)) != Some((slot, header.content_bytes)) {
                 return false;
             }
             count += 1;

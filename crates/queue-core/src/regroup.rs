@@ -185,6 +185,13 @@ fn empty_partitions(
         placement: Arc::new(table),
         ..old.operations.clone()
     };
+    // The states are of different moments, so the first may lack a data key that another one has.
+    for partition in &mut partitions {
+        let keys = parts
+            .values()
+            .flat_map(|(_, part)| part.operations.sealing.data_keys.values());
+        Arc::make_mut(&mut partition.operations.sealing).merge(keys);
+    }
     Ok(partitions)
 }
 

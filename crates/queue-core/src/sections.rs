@@ -10,6 +10,7 @@ use std::io::{self, Read, Write};
 use std::sync::Arc;
 
 use job_core::{Ended, Home, Ledger, Tables};
+use serde::Serialize;
 use types::QueueId;
 
 use crate::codec::{
@@ -20,7 +21,7 @@ use crate::limiter::{Limiter, Limiters};
 use crate::schedule_table::{ScheduleTable, StoredSchedules};
 use crate::topic_table::{TopicTable, TopicsSnapshot};
 use crate::vectors::{RestoreError, read_vec, write_all, write_vec};
-use crate::{Operations, SelectiveTask};
+use crate::{Operations, Sealing, SelectiveTask};
 
 const END: u8 = 0;
 const JOBS: u8 = 1;
@@ -30,6 +31,8 @@ const SELECTIONS: u8 = 4;
 const LIMITS: u8 = 5;
 const SCHEDULES: u8 = 6;
 const HOSTING: u8 = 7;
+const SEALING: u8 = 8;
+const LAST_BACKUP: u8 = 9;
 
 /// What the sections hold. The selections of move tasks go by the numbers of the tasks.
 pub(crate) type Sections = (
@@ -74,19 +77,13 @@ pub(crate) fn write(
         topics.write(out)?;
     }
     if !operations.operators.is_empty() {
-        let mut block = vec![OPERATORS];
-        put_postcard(&mut block, &*operations.operators);
-        write_block(out, &block)?;
+        write_value(out, OPERATORS, &*operations.operators)?;
     }
     if !selections.is_empty() {
-        let mut block = vec![SELECTIONS];
-        put_postcard(&mut block, selections);
-        write_block(out, &block)?;
+        write_value(out, SELECTIONS, selections)?;
     }
     if !limiters.is_empty() {
-        let mut block = vec![LIMITS];
-        put_postcard(&mut block, limiters);
-        write_block(out, &block)?;
+        write_value(out, LIMITS, limiters)?;
     }
     if schedules.is_used() {
         write_block(out, &[SCHEDULES])?;
@@ -96,7 +93,20 @@ pub(crate) fn write(
         write_block(out, &[HOSTING])?;
         hosting.write(out, operations)?;
     }
+    if *operations.sealing != Sealing::default() {
+        write_value(out, SEALING, &*operations.sealing)?;
+    }
+    if let Some(report) = &operations.last_backup {
+        write_value(out, LAST_BACKUP, report)?;
+    }
     write_block(out, &[END])
+}
+
+/// Writes a section that is one value.
+fn write_value(out: &mut dyn Write, section: u8, value: &impl Serialize) -> io::Result<()> {
+    let mut block = vec![section];
+    put_postcard(&mut block, value);
+    write_block(out, &block)
 }
 
 /// Reads all sections, and adds their part to `operations`. `is_there` says which queues were neither purged nor deleted.
@@ -120,6 +130,14 @@ pub(crate) fn read(
             HOSTING => hosting = Some(StoredHosting::read(input, operations)?),
             OPERATORS => {
                 operations.operators = Arc::new(postcard(&mut decoder)?);
+                decoder.finish()?;
+            }
+            SEALING => {
+                operations.sealing = Arc::new(postcard(&mut decoder)?);
+                decoder.finish()?;
+            }
+            LAST_BACKUP => {
+                operations.last_backup = Some(postcard(&mut decoder)?);
                 decoder.finish()?;
             }
             SELECTIONS => {

@@ -21,6 +21,7 @@ mod receive;
 mod replay_jobs;
 mod restore;
 mod schedule;
+mod seal;
 mod set_queue_attributes;
 mod succeed;
 mod tags;

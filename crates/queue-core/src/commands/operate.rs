@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use types::{QueueKey, TenantId};
 
-use crate::operator::{KEYS_MAX, NOTES_MAX, Note, OPERATORS_MAX, Operator, OperatorChange};
+use super::seal;
+use crate::operator::{BackupReport, KEYS_MAX, NOTES_MAX, Note, OPERATORS_MAX, Operator, OperatorChange};
 use crate::tenant::{AccessKey, Quotas, Tenant};
 use crate::{Context, Effect, Outcome, Partition, QueueError, RECOVERY_LEVEL};
 
@@ -14,7 +15,13 @@ pub(super) fn apply(
     context: Context,
     change: &OperatorChange,
 ) -> Result<Outcome, QueueError> {
+    // Earlier changes have always been applied at any level.
+    if change.level() >= RECOVERY_LEVEL && partition.level < change.level() {
+        return Err(QueueError::LevelTooLow);
+    }
     match change {
+        OperatorChange::Seal(change) => seal::apply(partition, context, change)?,
+        OperatorChange::ReportBackup { id } => report_backup(partition, context, id),
         OperatorChange::CreateTenant { tenant, name } => create(partition, context, *tenant, name)?,
         OperatorChange::RestoreTenant { tenant, record } => restore(partition, *tenant, record)?,
         OperatorChange::DeleteTenant { tenant } => delete(partition, *tenant)?,
@@ -84,6 +91,11 @@ fn pause(partition: &mut Partition, key: &QueueKey, is_paused: bool) -> Result<(
     Ok(())
 }
 
+fn report_backup(partition: &mut Partition, context: Context, id: &str) {
+    let (at, id) = (context.wall, id.into());
+    partition.operations.last_backup = Some(BackupReport { at, id });
+}
+
 fn add_note(partition: &mut Partition, context: Context, note: &Note) {
     let notes = Arc::make_mut(&mut partition.operations.notes);
     notes.push_back(Note {
@@ -121,9 +133,6 @@ fn create(partition: &mut Partition, context: Context, id: TenantId, name: &str)
 }
 
 fn restore(partition: &mut Partition, id: TenantId, record: &Tenant) -> Result<(), QueueError> {
-    if partition.level < RECOVERY_LEVEL {
-        return Err(QueueError::LevelTooLow);
-    }
     require_new(partition, id, &record.name)?;
     if record.keys.len() > KEYS_MAX {
         return Err(QueueError::TooManyKeys);

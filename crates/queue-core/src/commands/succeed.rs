@@ -55,7 +55,7 @@ pub(super) fn apply(
     }
     // A message that is no job has no row that could keep an output.
     if let (Some(row), Some(output)) = (row, &success.output) {
-        partition.store_output(row, context, u32::try_from(output.len()).unwrap_or(u32::MAX));
+        partition.store_output(row, context, output);
         answer.job = Some(Box::new(partition.jobs.read(row).job));
     }
     Ok(outcome)

@@ -30,6 +30,7 @@ fn every_kind_of_entry_keeps_its_bytes() {
     let later = later.chain(crate::placement::examples());
     let later = later.chain(crate::marks::examples());
     let later = later.chain(crate::recovery::examples());
+    let later = later.chain(crate::sealing::examples());
     for (name, command) in entries().into_iter().chain(job_calls::examples()).chain(later) {
         let mut bytes = Vec::new();
         let mut encoder = EntryEncoder::begin(&mut bytes, AT, WALL);
@@ -38,15 +39,8 @@ fn every_kind_of_entry_keeps_its_bytes() {
         let stored = fixture(&format!("entry-1-{name}.hex"), &bytes);
         assert_eq!(hex(&bytes), hex(&stored), "{name} is written differently");
         let entry = Entry::decode(&stored).unwrap_or_else(|error| panic!("{name} cannot be read: {error}"));
-        assert_eq!(
-            entry,
-            Entry {
-                at: AT,
-                wall: WALL,
-                commands: vec![command]
-            },
-            "{name} is read differently"
-        );
+        let (at, wall, commands) = (AT, WALL, vec![command]);
+        assert_eq!(entry, Entry { at, wall, commands }, "{name} is read differently");
     }
 }
 

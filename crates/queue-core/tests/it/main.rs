@@ -37,6 +37,7 @@ mod rng;
 mod rules;
 mod runner;
 mod schedules;
+mod sealing;
 mod shrink;
 mod steps;
 mod successes;
