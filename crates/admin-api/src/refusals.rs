@@ -66,6 +66,11 @@ pub(crate) fn not_found(what: &str, named: &str, hint: Option<String>) -> AdminA
 pub(crate) fn refused(error: &BrokerError) -> AdminAnswer {
     let (status, code, hint) = match error {
         BrokerError::Queue(refusal) => judged(refusal),
+        BrokerError::Locked => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "unavailable",
+            "restart the server with the auth.seal_key that its data keys were sealed with",
+        ),
         BrokerError::Overloaded
         | BrokerError::NoRoom
         | BrokerError::Throttled(_)

@@ -195,6 +195,9 @@ pub enum ApiError {
         "The account is being moved to another partition, or its partition is being attached. Try again."
     )]
     Moving,
+    /// The server cannot open its data keys.
+    #[error("The server cannot decrypt its data keys. Its operator has to check auth.seal_key.")]
+    Locked,
     /// What is asked of a job cannot be done as it stands.
     #[error("{0}")]
     Job(JobRefusal, Option<State>),
@@ -341,6 +344,7 @@ impl ApiError {
             BrokerError::NotHeld(partition) => Self::NotHeld(partition),
             BrokerError::Unavailable(partition) => Self::Unavailable(partition),
             BrokerError::Moving => Self::Moving,
+            BrokerError::Locked => Self::Locked,
         }
     }
 
@@ -525,6 +529,7 @@ impl ApiError {
             | Self::NotHeld(_)
             | Self::Unavailable(_)
             | Self::Moving
+            | Self::Locked
             | Self::NoLeader => Code::ServiceUnavailable,
             Self::TenantBusy | Self::TooManyStreams => Code::RequestThrottled,
             Self::NoSuchPath => Code::NoSuchPath,

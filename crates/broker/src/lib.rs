@@ -9,6 +9,7 @@
 
 mod capacity;
 mod deliveries;
+mod encryption;
 mod handle;
 mod maintenance;
 mod offline;
@@ -22,14 +23,15 @@ pub use capacity::{
     ConfiguredAccounts, Fullness, HeldLimits, Margin, Refused, Writable, has_room_for_queue, reserve_bytes,
     segment_bytes_max,
 };
+pub use encryption::{Encryption, KeyWrap, Keyring, Unopened};
 pub use handle::{
-    Asker, Broker, DamagedContent, FoundMessages, Frozen, FrozenContent, JobContent, Listing, PEEK_BYTES_MAX,
-    Peeked, ReceiveOptions, Received, Retry, Right, Take, dry_run, has_written, track_writes,
+    Actor, Asker, Broker, DamagedContent, FoundMessages, Frozen, FrozenContent, JobContent, Listing,
+    PEEK_BYTES_MAX, Peeked, ReceiveOptions, Received, Retry, Right, Take, dry_run, has_written, track_writes,
 };
 pub use maintenance::{OsProcess, Peers, Process, Work};
 pub use offline::{
     Dropped, Export, ExportIndex, ExportedContents, Import, Incomplete, Inspection, Repair, Restoration,
-    Salvage, StateInspection, convert, inspect, repair,
+    Salvage, StateInspection, Survivor, convert, inspect, repair,
 };
 pub use owner::{Checkpoint, Commit, JobCount, Limits, NoObserver, Now, Observer, Owner, Turn};
 pub use partition::{

@@ -243,6 +243,7 @@ impl Machine {
             kick_on_push: true,
             inline: false,
             snapshot_log_bytes: site.plan.snapshot_log_bytes,
+            erase_after: site.plan.erase_after,
             cache_bytes: site.plan.cache_bytes,
             reserve_bytes: Some(site.plan.reserve_bytes),
             clock: self.clock.clone(),
@@ -252,6 +253,7 @@ impl Machine {
             meters: Default::default(),
             forwarder: Some(Arc::new(cluster.clone())),
             peers: Some(Arc::new(cluster.clone())),
+            encryption: broker::Encryption::default(),
         }
     }
 

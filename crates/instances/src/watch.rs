@@ -66,6 +66,7 @@ impl Watch {
             for seat in self.instance.seats() {
                 self.judge(&seat, &others);
                 self.tend(&seat, &others);
+                self.leave_if_locked(&seat, &others);
             }
             self.find_cut_off();
             self.age_keys();
@@ -133,6 +134,19 @@ impl Watch {
             && let Err(error) = block_in_place(|| self.instance.accept_loss_of(seat.partition))
         {
             debug!(%error, "the loss was not accepted here");
+        }
+    }
+
+    /// Lets another instance own a log while this one cannot open the data keys.
+    fn leave_if_locked(&self, seat: &Seat, others: &[Other]) {
+        let mut reports = others
+            .iter()
+            .filter_map(|other| other.fresh()?.report(seat.partition));
+        if self.broker.lacks_data_keys()
+            && seat.log.status().is_owner
+            && reports.any(|report| report.is_candidate)
+        {
+            seat.log.give_way();
         }
     }
 

@@ -213,6 +213,9 @@ impl Mover<'_> {
         } = self.stands;
         self.step(from, TransferStep::Freeze).await?;
         let source = self.source().await?;
+        self.broker
+            .copy_data_keys(&source.operations().sealing, to)
+            .await?;
         self.copy_contents(&source, copied, false).await?;
         let state = aside(move || source.write_account(account)).await?;
         let mut offset = 0;

@@ -15,8 +15,8 @@ use admission::RateLimit;
 use broker::{Broker, BrokerError, KnownTopic};
 use md5::{Digest, Md5};
 use queue_core::{
-    COMMAND_BYTES_MAX, Content, DELIVERY_LEVEL, Denied, Publication, Publish, PublishEntry, Published,
-    QueueError, SharedContent, Subscription, Texts, Topic, TopicError, TopicStep,
+    COMMAND_BYTES_MAX, Content, DELIVERY_LEVEL, Denied, EncryptedHead, Publication, Publish, PublishEntry,
+    Published, QueueError, SharedContent, Subscription, Texts, Topic, TopicError, TopicStep,
 };
 use turns::LongWork;
 use types::{QueueName, Region, TopicKey, limits};
@@ -390,7 +390,10 @@ impl Publisher {
 /// Whether a command can take one more message.
 fn has_room(publish: &Publish, entry: &PublishEntry) -> bool {
     let bytes = |entry: &PublishEntry| {
-        let contents = entry.contents.iter().map(|content| content.bytes.len());
+        let contents = entry
+            .contents
+            .iter()
+            .map(|content| content.bytes.len() + EncryptedHead::OVERHEAD_BYTES);
         ENTRY_EXTRA_BYTES + contents.sum::<usize>()
     };
     let all_bytes = COMMAND_EXTRA_BYTES + publish.messages.iter().map(bytes).sum::<usize>() + bytes(entry);

@@ -1,9 +1,10 @@
 //! `POST /api/v1/tenants/{tenant}/restores`.
 
 use broker::BrokerError;
-use queue_core::{Fit, PlacementChange};
+use queue_core::{DataKey, Fit, PlacementChange, QueueError};
 use schemars::JsonSchema;
 use serde::Deserialize;
+use serde_json::Value;
 use types::{LogIndex, TenantId};
 
 use crate::accounts::AccountPath;
@@ -25,6 +26,10 @@ pub(crate) struct NewRestore {
     bytes: u64,
     /// The highest entry that the account's bodies can have had
     after: u64,
+    /// The sealed data keys as the backup stores them, if it has encrypted bodies
+    #[serde(default)]
+    #[schemars(with = "Vec<Value>")]
+    data_keys: Vec<DataKey>,
 }
 
 impl Endpoint for BeginRestore {
@@ -44,11 +49,14 @@ impl Endpoint for BeginRestore {
             contents,
             bytes,
             after,
+            data_keys,
         } = call.body;
         let account = api.restorable(&call.path.tenant, &backup)?;
         let refusal = |error| api.refuse_restore(account, &error);
         api.broker.require_empty(account).await.map_err(refusal)?;
         find_room(api, account, bytes).await?;
+        let imported = api.broker.import_data_keys(account, &data_keys).await;
+        imported.map_err(|error| refuse_keys(&error))?;
         let begun = api.broker.begin_restore(account, contents, LogIndex(after)).await;
         let id = begun.map_err(refusal)?;
         let said = Said {
@@ -59,6 +67,26 @@ impl Endpoint for BeginRestore {
         api.note(&call.actor, said).await?;
         Ok(api.restore(account, id))
     }
+}
+
+fn refuse_keys(error: &BrokerError) -> AdminAnswer {
+    let (cause, hint) = if *error == BrokerError::Locked {
+        (
+            "the backup's bodies are encrypted, and this server has no seal key that opens their data keys",
+            "give every server the backup's seal key, as auth.seal_key or auth.seal_key_previous, and run this again",
+        )
+    } else if matches!(
+        error,
+        BrokerError::Queue(QueueError::KeyExists | QueueError::TooManyKeys)
+    ) {
+        (
+            "this deployment has too many data keys, or another one with the id of one in the backup",
+            "move the messages with holdfast export --from-backup and holdfast import",
+        )
+    } else {
+        return refused(error);
+    };
+    conflict("conflict", REFUSED.to_owned(), cause.to_owned(), hint)
 }
 
 /// Checks that the account's home has room for it. One without a home gets the best.

@@ -217,7 +217,7 @@ fn shown(api: &AdminApi, key: &QueueKey, job: &Job, revealed: Option<JobContents
             total: progress.total,
         }),
         schedule: extras.schedule.as_ref().map(ToString::to_string),
-        output_bytes: extras.output.map(|output| output.bytes),
+        output_bytes: extras.output.map(|output| output.text_bytes()),
         is_cancel_requested: job.is_cancel_requested,
         replays: job.epoch,
         repetitions: job.repetitions.map_or(0, |(count, _)| count),

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use types::LogIndex;
 
 use crate::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Runs};
-use crate::refusals::invalid;
+use crate::refusals::{invalid, refused};
 use crate::restores::{REFUSED, Restore, RestorePath};
 
 /// Most bodies in one piece.
@@ -50,8 +50,28 @@ impl Endpoint for StageRestore {
             let cause = format!("a piece has either state, or 1 to {CONTENTS_MAX} contents, each in base64 and of at most {CONTENT_BYTES_MAX} bytes");
             invalid(REFUSED, cause, "use holdfast restore DIR --account ID")
         })?;
+        if let TransferStep::Contents(contents) = &step {
+            require_data_keys(api, contents).await?;
+        }
         api.restore_step(&call.path, step).await
     }
+}
+
+/// Refuses bodies that no node could deliver.
+async fn require_data_keys(api: &AdminApi, contents: &[(PayloadId, Arc<[u8]>)]) -> Result<(), AdminAnswer> {
+    let lacks_key = || contents.iter().any(|(_, stored)| api.broker.lacks_key_of(stored));
+    if lacks_key() {
+        // The restore may have begun at another node.
+        api.broker
+            .has_caught_up()
+            .await
+            .map_err(|error| refused(&error))?;
+    }
+    if lacks_key() {
+        let cause = "a body is encrypted with a data key that this server does not have";
+        return Err(invalid(REFUSED, cause, "use holdfast restore DIR --account ID"));
+    }
+    Ok(())
 }
 
 fn step_of(piece: &RestorePiece) -> Option<TransferStep> {

@@ -152,8 +152,9 @@ impl Broker {
 
     /// Whether whoever leads answers, in the way in which every request goes there. It is waited for as long as for them.
     pub async fn is_answered(&self) -> bool {
-        // It belongs to no account, so it waits behind none.
-        self.ask::<LogIndex>(Request::Read(Read::LastEntry)).await.is_ok()
+        let answer = self.ask::<QueuePage>(Request::Read(Read::PROBE)).await;
+        // A leader of an earlier version takes it for a request of the account, which may live in another partition.
+        matches!(answer, Ok(_) | Err(BrokerError::Moving))
     }
 
     /// Answers a request that another node has sent on, by the owner of this node alone: one that does not lead says so.

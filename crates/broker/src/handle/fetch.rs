@@ -6,11 +6,13 @@ use std::sync::Arc;
 
 use admission::Permit;
 use queue_core::content::Content as Decoded;
+use queue_core::{Delivery, EncryptedHead};
 use tokio::runtime::Handle;
 use tracing::error;
 use turns::spawn_waiting;
 
-use crate::partition::ContentsPool;
+use crate::encryption::{Keyring, Unopened};
+use crate::partition::Resources;
 use crate::protocol::{BrokerError, ReceivedMessage, Taken};
 use crate::store::{Held, Stored, Unread};
 
@@ -24,11 +26,21 @@ pub(crate) struct Fetched {
     pub(crate) blocked: Vec<queue_core::Handle>,
 }
 
-/// Brings the contents of taken messages into memory. An error if their storage is away. `permit` is held until the reading
-/// ends, even if the future is dropped before.
+/// The form in which contents are wanted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    /// Decrypted, for a client.
+    Plain,
+    /// As they are stored, for another node.
+    Stored,
+}
+
+/// Brings the contents of taken messages into memory. An error if their storage is away, or their data key does not open. `permit` is
+/// held until the reading ends, even if the future is dropped before.
 pub(super) async fn fetch(
-    pool: &Arc<ContentsPool>,
+    resources: &Resources,
     taken: Vec<Taken>,
+    form: Form,
     mut permit: Option<&mut Permit>,
 ) -> Result<Fetched, BrokerError> {
     let mut contents: Vec<_> = taken.iter().map(read_now).collect();
@@ -47,7 +59,7 @@ pub(super) async fn fetch(
                 let read = match &permit {
                     // A task of its own, so that nobody waits for the turn of a caller that is paused.
                     Some(permit) => runtime
-                        .spawn(pool.clone().read(permit.key(), reading))
+                        .spawn(resources.contents.clone().read(permit.key(), reading))
                         .await
                         .flatten(),
                     None => reading.await,
@@ -65,9 +77,16 @@ pub(super) async fn fetch(
         }
     }
     let mut fetched = Fetched::default();
-    for (Taken { delivery, .. }, content) in taken.into_iter().zip(contents) {
+    let keyring = &resources.keyring;
+    for (Taken { delivery, .. }, mut content) in taken.into_iter().zip(contents) {
+        if let Content::Good(stored) = &content
+            && form == Form::Plain
+            && EncryptedHead::of(stored).is_some()
+        {
+            content = decrypt(keyring, stored, &delivery)?;
+        }
         match content {
-            Content::Good(content) if !fetched.damaged.is_empty() && has_group(&content) => {
+            Content::Good(content) if !fetched.damaged.is_empty() && may_have_group(keyring, &content) => {
                 fetched.blocked.push(delivery.handle);
             }
             Content::Good(content) => fetched.messages.push(ReceivedMessage { delivery, content }),
@@ -77,8 +96,20 @@ pub(super) async fn fetch(
     Ok(fetched)
 }
 
-fn has_group(content: &[u8]) -> bool {
-    Decoded::decode(content).is_ok_and(|content| content.group.is_some())
+fn decrypt(keyring: &Keyring, stored: &Arc<[u8]>, delivery: &Delivery) -> Result<Content, BrokerError> {
+    match keyring.open(stored) {
+        Ok(plain) => Ok(Content::Good(plain)),
+        Err(Unopened::NoKey) => Err(BrokerError::Locked),
+        Err(Unopened::Damaged) => {
+            error!(payload = ?delivery.payload, "an encrypted message body was altered: the message is left out of the answer");
+            Ok(Content::Damaged)
+        }
+    }
+}
+
+fn may_have_group(keyring: &Keyring, content: &Arc<[u8]>) -> bool {
+    let plain = keyring.open(content).ok();
+    plain.is_none_or(|plain| Decoded::decode(&plain).is_ok_and(|content| content.group.is_some()))
 }
 
 enum Content {

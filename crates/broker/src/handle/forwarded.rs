@@ -8,6 +8,7 @@ use queue_core::QueueError;
 use tracing::{error, warn};
 use types::{LogIndex, NodeId, TenantId};
 
+use crate::handle::fetch::Form;
 use crate::handle::route::{Route, TRY_FOR};
 use crate::handle::take::{Received, Take};
 use crate::partition::{Counted, PartitionHandle, Window};
@@ -147,7 +148,7 @@ impl Route<'_> {
         let window = resources
             .enter_window((tenant, asker.node), taken.len(), bytes)
             .await;
-        let Received { mut messages, take } = take.fetch(taken).await?;
+        let Received { mut messages, take } = take.fetch(taken, Form::Stored).await?;
         let Some(mut take) = take else {
             return Ok(Reply::Received(Vec::new()));
         };
@@ -195,7 +196,7 @@ fn fitting(messages: &[ReceivedMessage], bytes_max: usize) -> usize {
 fn reply_of(refusal: BrokerError) -> Reply {
     match refusal {
         BrokerError::Queue(error) => Reply::Refused(error),
-        BrokerError::Overloaded => Reply::NotTaken,
+        BrokerError::Overloaded | BrokerError::Locked => Reply::NotTaken,
         BrokerError::NoRoom => Reply::NoRoom,
         BrokerError::Throttled(resource) => Reply::Throttled(resource),
         BrokerError::Unknown => Reply::Unknown,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use job_core::{Job, JobId, State};
 use queue_core::entry::put_command;
-use queue_core::{COMMAND_BYTES_MAX, Command, JOBS_2_LEVEL, JobAnswer, QueueError, Success};
+use queue_core::{COMMAND_BYTES_MAX, Command, EncryptedHead, JOBS_2_LEVEL, JobAnswer, QueueError, Success};
 use tokio::time::Instant;
 use types::{QueueId, QueueKey};
 
@@ -17,6 +17,10 @@ use crate::protocol::{BrokerError, ForwardError, JobWait, Look, Read, Reply, Req
 impl Broker {
     /// Ends a job, stores its output and submits its follow-ups in one command.
     pub async fn succeed_job(&self, key: QueueKey, success: Success) -> Result<JobAnswer, BrokerError> {
+        let overhead_bytes = match self.resources().keyring.encrypts() {
+            true => success.contents().count() * EncryptedHead::OVERHEAD_BYTES,
+            false => 0,
+        };
         let command = Command::Succeed {
             queue: QueueId(0),
             success: Box::new(success),
@@ -25,7 +29,7 @@ impl Broker {
         if command.free_bytes() > COMMAND_BYTES_MAX / 2 {
             let mut bytes = Vec::new();
             put_command(&mut bytes, &command, Some(&key));
-            if bytes.len() > COMMAND_BYTES_MAX {
+            if bytes.len() + overhead_bytes > COMMAND_BYTES_MAX {
                 let max_bytes = u32::try_from(COMMAND_BYTES_MAX).unwrap_or(u32::MAX);
                 return Err(QueueError::MessageTooLong { max_bytes }.into());
             }

@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use types::{LogIndex, QueueKey};
 
 use crate::handle::broker::Broker;
-use crate::handle::fetch::fetch;
+use crate::handle::fetch::{Form, fetch};
 use crate::protocol::{BrokerError, Look, Read, Request, Shown, Submitted, Taken};
 
 /// How long a read waits for this node to apply what the leader has applied.
@@ -99,7 +99,10 @@ impl Broker {
         let bytes = found.first().map_or(0, |found| found.delivery.content_bytes);
         let pool = &self.resources().contents;
         let mut permit = pool.reserve(tenant, bytes.into())?;
-        let message = fetch(pool, found, Some(&mut permit)).await?.messages.pop();
+        let message = fetch(self.resources(), found, Form::Plain, Some(&mut permit))
+            .await?
+            .messages
+            .pop();
         Ok(message.map(|message| JobContent {
             bytes: message.content,
             _permit: permit,

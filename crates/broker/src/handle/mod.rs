@@ -1,7 +1,9 @@
 //! The handle that the APIs call from their reactors.
 
+mod audit;
 mod broker;
 mod browse;
+mod data_keys;
 mod dry_run;
 mod fetch;
 mod find_message;
@@ -21,6 +23,7 @@ mod table;
 mod take;
 mod topics;
 
+pub use audit::Actor;
 pub use broker::Broker;
 pub use dry_run::dry_run;
 pub use find_message::FoundMessages;

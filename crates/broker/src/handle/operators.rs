@@ -11,7 +11,7 @@ use turns::aside;
 use types::{QueueId, QueueKey, QueueName, Sequence, TenantId};
 
 use crate::handle::broker::Broker;
-use crate::handle::fetch::{Fetched, fetch};
+use crate::handle::fetch::{Fetched, Form, fetch};
 use crate::handle::route::Route;
 use crate::owner::PAGE_QUEUES;
 use crate::partition::PartitionHandle;
@@ -146,7 +146,7 @@ impl Route<'_> {
         let asked = messages.iter().map(|message| (queue, message.clone())).collect();
         let taken = self.look(Look::Contents(asked)).await?;
         let Fetched { messages: found, .. } =
-            fetch(&self.partition.resources().contents, taken, permit).await?;
+            fetch(self.partition.resources(), taken, Form::Plain, permit).await?;
         let mut contents: HashMap<Sequence, Arc<[u8]>> = found
             .into_iter()
             .map(|message| (message.delivery.handle.sequence, message.content))

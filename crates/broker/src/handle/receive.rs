@@ -12,6 +12,7 @@ use tokio::time::{Instant, timeout};
 use types::{PartitionId, QueueKey, QueueName, TenantId, limits};
 
 use crate::handle::broker::Broker;
+use crate::handle::fetch::Form;
 use crate::handle::route::{PATIENCE, Route, TRY_FOR, Tries, reply_of_loss};
 use crate::handle::take::{Received, Take};
 use crate::partition::{PartitionHandle, Status};
@@ -19,6 +20,7 @@ use crate::protocol::{
     BrokerError, CONFIRMED_LEVEL, ForwardError, NAMED_LEVEL, REPEATED_LEVEL, Receive, Reply, Request, Taken,
     WaiterId, encode_request,
 };
+use crate::store::Held;
 
 /// How long a receive waits at most that leaves its time to the queue.
 const OWN_WAIT_MAX: Duration = Duration::from_secs(20);
@@ -71,6 +73,11 @@ impl Broker {
         options: ReceiveOptions,
     ) -> Result<Received, BrokerError> {
         self.resources().drain.require_open()?;
+        if self.lacks_data_keys() {
+            // Before anything is taken: a receive can move messages to a dead-letter queue.
+            self.first().require_state()?;
+            return Err(BrokerError::Locked);
+        }
         let tenant = key.tenant;
         let is_too_many = options.max > limits::RECEIVE_MESSAGES_MAX && self.first().level() < JOBS_2_LEVEL;
         let receive = Receive {
@@ -101,7 +108,7 @@ impl Broker {
             &mut taken,
             options.attempt.is_some(),
         )?;
-        take.fetch(taken).await
+        take.fetch(taken, Form::Plain).await
     }
 
     /// Takes messages from the partition of their account, over any move. Boxed, so that the receives of a single node do not carry it.
@@ -208,7 +215,15 @@ impl Route<'_> {
     ) -> Result<Received, BrokerError> {
         self.require_seal(&taken)?;
         let take = Take::new(self.partition, tenant, &mut taken, receive.attempt.is_some())?;
-        let mut received = take.fetch(taken).await?;
+        let keyring = &self.partition.resources().keyring;
+        let lacks_key =
+            |one: &Taken| matches!(&one.content, Held::Memory(stored) if keyring.lacks_key_of(stored));
+        if taken.iter().any(lacks_key) {
+            // The leader's answer has overtaken the entry with a new data key.
+            let caught_up = Box::pin(timeout(TRY_FOR, self.catch_up())).await;
+            caught_up.map_err(|_| BrokerError::NoLeader)??;
+        }
+        let mut received = take.fetch(taken, Form::Plain).await?;
         if let Some(take) = &mut received.take {
             take.set_sent_on(sent_on);
         }

@@ -89,7 +89,7 @@ impl<'a> Route<'a> {
     /// Asks the owner of this node.
     pub(super) async fn ask_own(self, request: Request) -> Result<Reply, BrokerError> {
         // A leader that can only read would pass the probe of `is_answered`.
-        let is_probe = matches!(request, Request::Read(Read::ListQueues { max: 0, .. }));
+        let is_probe = matches!(&request, Request::Read(read) if *read == Read::PROBE);
         if is_probe && self.partition.forwarder().is_some_and(Forwarder::is_stalled) {
             return Err(BrokerError::NoLeader);
         }

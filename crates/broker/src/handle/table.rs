@@ -27,7 +27,7 @@ pub(super) struct Table {
 
 impl Table {
     pub(super) fn new(options: BrokerOptions) -> Self {
-        let resources = Resources::new(options.budget, &options.meters);
+        let resources = Resources::new(options.budget, &options.meters, options.encryption.clone());
         Self {
             first: Driver::new(PartitionId::FIRST, resources.clone(), options),
             resources,

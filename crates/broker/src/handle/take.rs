@@ -6,7 +6,7 @@ use admission::Permit;
 use queue_core::Handle;
 use types::TenantId;
 
-use crate::handle::fetch::fetch;
+use crate::handle::fetch::{Form, fetch};
 use crate::partition::PartitionHandle;
 use crate::protocol::{BrokerError, ReceivedMessage, Taken, WaiterId, refusal_of_contents};
 
@@ -69,9 +69,8 @@ impl Take {
     }
 
     /// Reads the contents. Messages that are damaged are left out of the answer.
-    pub(super) async fn fetch(mut self, taken: Vec<Taken>) -> Result<Received, BrokerError> {
-        let pool = &self.partition.resources().contents;
-        let fetched = fetch(pool, taken, Some(&mut self.permit)).await?;
+    pub(super) async fn fetch(mut self, taken: Vec<Taken>, form: Form) -> Result<Received, BrokerError> {
+        let fetched = fetch(self.partition.resources(), taken, form, Some(&mut self.permit)).await?;
         if !fetched.damaged.is_empty() {
             let options = self.partition.options();
             options.observer.damaged(fetched.damaged.len() as u64);

@@ -8,6 +8,7 @@ mod repair;
 mod restore;
 mod rewrite;
 mod salvage;
+mod survivor;
 
 pub use convert::convert;
 pub use export::{Export, ExportIndex, ExportedContents};
@@ -16,3 +17,4 @@ pub use inspect::{Inspection, StateInspection, inspect};
 pub use repair::{Dropped, Repair, repair};
 pub use restore::{Incomplete, Restoration};
 pub use salvage::Salvage;
+pub use survivor::Survivor;

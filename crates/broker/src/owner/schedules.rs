@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use job_core::{Advance, Overlap, Via, Word};
 use queue_core::{
-    Command, EntryEncoder, Outcome, Queue, QueueError, Schedule, ScheduleAnswer, ScheduleChange,
+    Command, EntryEncoder, KEYS_LEVEL, Outcome, Queue, QueueError, Schedule, ScheduleAnswer, ScheduleChange,
     ScheduleError, ScheduleKey, ScheduleStep,
 };
 use timetable::{Plan, Timetable, tick_id};
@@ -117,10 +117,11 @@ impl<R> Owner<R> {
             Plan::Submit(advance) => {
                 let id = tick_id(&schedule.name, advance.to).ok_or(BEYOND_THE_CALENDAR)?;
                 let entries = vec![schedule.submission(queue, id, Via::Tick(advance))];
-                let command = Command::Enqueue {
+                let mut command = Command::Enqueue {
                     queue: key.0,
                     entries,
                 };
+                self.encrypt_tick(&mut command)?;
                 let (capacity, state) = self.capacity_mut();
                 let admitted = capacity.admit_on_full_disk(&command);
                 let admitted = admitted.and_then(|()| capacity.admit(state, &command));
@@ -129,6 +130,19 @@ impl<R> Owner<R> {
             }
         };
         Ok(Some((tenant, command)))
+    }
+
+    fn encrypt_tick(&self, command: &mut Command) -> Result<(), String> {
+        let sealing = &self.partition.operations().sealing;
+        // In the first turn after a start, only the state knows that encryption is on.
+        let encrypts = self.keyring.encrypts() || sealing.encrypted_since.is_some();
+        if !encrypts || self.partition.level() < KEYS_LEVEL {
+            return Ok(());
+        }
+        let key = sealing.current().ok_or("the partition has no data key yet")?;
+        self.keyring
+            .encrypt(key.id, command)
+            .map_err(|error| error.to_string())
     }
 
     fn is_suspended(&self, tenant: TenantId) -> bool {

@@ -17,6 +17,7 @@ use types::{LogIndex, QueueId, QueueKey, Slot, TenantId, Timestamp, TopicKey, Wa
 
 use crate::capacity::{Capacity, HeldLimits, State};
 use crate::deliveries::{Deliveries, JobWaits};
+use crate::encryption::{Encryption, Keyring};
 use crate::owner::agreement::Checkpoint;
 use crate::owner::batch::{Batches, Origin};
 use crate::owner::job_log::JobLog;
@@ -139,6 +140,8 @@ pub struct Owner<R> {
     pub(super) ticker: Ticker,
     /// The accounts as the first partition has them; none in that one.
     pub(super) accounts: Option<Arc<Tenants>>,
+    /// What encrypts the jobs of schedules.
+    pub(crate) keyring: Arc<Keyring>,
     /// Whether this is another partition than the first, and has no id space.
     pub(crate) lacks_id_space: bool,
     /// Whether this is the first partition, and others are still to be attached.
@@ -183,6 +186,7 @@ impl<R> Owner<R> {
             job_log: JobLog::default(),
             ticker: Ticker::default(),
             accounts: None,
+            keyring: Arc::new(Keyring::new(Encryption::default())),
             lacks_id_space: false,
             lacks_partitions: false,
         }

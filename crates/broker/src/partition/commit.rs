@@ -284,14 +284,19 @@ impl Committer {
                 topic.counts.rate.add(run.len() as u64, self.owner.last_wall());
             }
         }
-        for (key, content) in self.output.published.drain(..) {
-            handle.resources.taps.push(&key, &content);
-        }
         if std::mem::take(&mut self.output.has_new_seal_keys) {
             handle.seals.set(self.owner.partition());
         }
         if std::mem::take(&mut self.output.has_new_operations) {
             handle.publish_operations(self.owner.partition(), index);
+        }
+        // After the operations, which may have brought the data key.
+        for (key, content) in self.output.published.drain(..) {
+            if handle.resources.taps.is_watched(&key)
+                && let Ok(content) = handle.resources.keyring.open(&content)
+            {
+                handle.resources.taps.push(&key, &content);
+            }
         }
         if handle.options.forwarder.is_some() {
             handle.rights.apply(index);

@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
-use queue_core::{Command, Handle, Operations, Partition};
+use queue_core::{Command, Handle, Operations, Partition, Sealing};
 use tokio::runtime;
-use tokio::sync::Notify;
+use tokio::sync::{Mutex, MutexGuard, Notify};
 use tokio::time::{Instant, sleep_until, timeout};
 use types::{LogIndex, PartitionId, QueueId, Timestamp};
 
@@ -57,6 +57,9 @@ pub(crate) struct PartitionHandle {
     pub(super) policies: Policies,
     pub(super) topics: Arc<TopicTable>,
     operations: RwLock<Operations>,
+    /// The id of the data key for new contents; no `u32` while there is none.
+    data_key: AtomicU64,
+    key_turn: Mutex<()>,
     /// What its storage has room for.
     pub(super) disk: Found,
     pub(super) rights: Rights,
@@ -95,6 +98,8 @@ impl PartitionHandle {
             policies: Policies::default(),
             topics: Arc::new(TopicTable::new(id, resources.directory.clone())),
             operations: RwLock::default(),
+            data_key: AtomicU64::new(u64::MAX),
+            key_turn: Mutex::default(),
             disk: Found::default(),
             rights: Rights::new(resources.right_changes.clone()),
             progress: Arc::default(),
@@ -151,9 +156,32 @@ impl PartitionHandle {
             .clone()
     }
 
+    pub(crate) fn sealing(&self) -> Arc<Sealing> {
+        let operations = self.operations.read().unwrap_or_else(PoisonError::into_inner);
+        operations.sealing.clone()
+    }
+
+    /// Returns the id of the data key for new contents.
+    pub(crate) fn data_key(&self) -> Option<u32> {
+        self.data_key.load(Ordering::Acquire).try_into().ok()
+    }
+
+    /// Lets one request at a time provide the first data key.
+    pub(crate) async fn key_turn(&self) -> MutexGuard<'_, ()> {
+        self.key_turn.lock().await
+    }
+
     /// Puts in force what operators have said by this entry. Accounts, keys and the placement are those of the first partition.
     pub(super) fn publish_operations(&self, partition: &Partition, entry: LogIndex) {
         let operations = partition.operations();
+        // Before anybody can find a key in the state, the ring must have it.
+        if self.id == PartitionId::FIRST {
+            self.resources.keyring.follow(&operations.sealing);
+        } else {
+            self.resources.keyring.learn(&operations.sealing);
+        }
+        let current = operations.sealing.current().map_or(u64::MAX, |key| key.id.into());
+        self.data_key.store(current, Ordering::Release);
         *self.operations.write().unwrap_or_else(PoisonError::into_inner) = operations.clone();
         if self.id == PartitionId::FIRST {
             self.resources.directory.follow(partition);

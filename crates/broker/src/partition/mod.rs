@@ -22,7 +22,7 @@ mod taps;
 mod topic_table;
 
 pub use contents_pool::BudgetLimits;
-pub(crate) use contents_pool::{ContentsPool, Counted};
+pub(crate) use contents_pool::Counted;
 pub(crate) use driver::Driver;
 pub(crate) use handle::PartitionHandle;
 pub use handle::Status;

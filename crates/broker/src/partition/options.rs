@@ -1,11 +1,13 @@
 //! What a partition is started with.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use admission::Meters;
 use journal::{Journal, JournalError};
 
 use crate::capacity::HeldLimits;
+use crate::encryption::Encryption;
 use crate::maintenance::{Peers, Process};
 use crate::owner::{Limits, Observer};
 use crate::partition::contents_pool::BudgetLimits;
@@ -36,10 +38,14 @@ pub struct BrokerOptions {
     pub inline: bool,
     /// Bytes of log after which a snapshot is taken, or more if the last snapshot was larger.
     pub snapshot_log_bytes: u64,
+    /// The time within which deleted contents leave the storage; without one, they go when their space is needed.
+    pub erase_after: Option<Duration>,
     /// Memory for contents of messages that also lie on the disk.
     pub cache_bytes: usize,
     /// Room that is kept free on the disk; a part of the file system if `None`.
     pub reserve_bytes: Option<u64>,
+    /// Whether contents are encrypted, and with what. That of the first partition counts for the process.
+    pub encryption: Encryption,
     /// The clocks.
     pub clock: Arc<dyn Clock>,
     /// Random bytes.

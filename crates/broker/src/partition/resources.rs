@@ -8,6 +8,7 @@ use turns::Turns;
 use types::{NodeId, TenantId};
 
 use crate::capacity::Totals;
+use crate::encryption::{Encryption, Keyring};
 use crate::partition::contents_pool::{BudgetLimits, ContentsPool};
 use crate::partition::directory::Directory;
 use crate::partition::drain::Drain;
@@ -29,6 +30,7 @@ pub(crate) struct Resources {
     windows: Pool<Window>,
     /// Calls that describe many queues: a window of one for each account.
     pub(crate) listings: Pool,
+    pub(crate) keyring: Arc<Keyring>,
     pub(crate) taps: Taps,
     /// Walks through all messages of a partition.
     pub(crate) scans: Turns,
@@ -42,13 +44,14 @@ pub(crate) struct Resources {
 }
 
 impl Resources {
-    pub(crate) fn new(budget: BudgetLimits, meters: &Meters) -> Arc<Self> {
+    pub(crate) fn new(budget: BudgetLimits, meters: &Meters, encryption: Encryption) -> Arc<Self> {
         let windows = Resource::LinkWindows;
         Arc::new(Self {
             contents: Arc::new(ContentsPool::new(budget, meters)),
             windows: Pool::new(windows, windows.rule(WINDOW_BYTES as u64), meters),
             // Not on the server's meters, where the row counts bytes.
             listings: Pool::new(windows, windows.rule(1), &Meters::default()),
+            keyring: Arc::new(Keyring::new(encryption)),
             taps: Taps::new(budget.bytes_max),
             scans: Turns::new(1),
             directory: Arc::default(),
@@ -81,7 +84,7 @@ mod tests {
 
     #[test]
     fn a_full_window_holds_up_only_its_account() {
-        let resources = Resources::new(BudgetLimits::default(), &Meters::default());
+        let resources = Resources::new(BudgetLimits::default(), &Meters::default(), Encryption::default());
         let enter = |tenant: &str| {
             resources
                 .enter_window((tenant.parse().unwrap(), None), 1, 0)

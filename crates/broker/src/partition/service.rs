@@ -41,6 +41,9 @@ impl Committer {
         let deliveries = Deliveries::new(Some(handle.unconfirmed.clone()), Some(handle.forwarded.clone()));
         let mut owner = Owner::with(recovered, options.limits, now, capacity, deliveries);
         owner.set_cache_bytes(options.cache_bytes);
+        owner.keyring = handle.resources.keyring.clone();
+        // A schedule can tick in the first turn.
+        owner.keyring.learn(&owner.partition().operations().sealing);
         // Before this partition serves, the others must not give its share away.
         owner.publish_totals();
         if let Some(mut kept) = journal.clock_file().and_then(|file| file.read()) {
@@ -59,7 +62,12 @@ impl Committer {
         };
         let woken = handle.clone();
         let threads = Threads::new(options.process.clone(), Arc::new(move || woken.inbox.nudge()));
-        let maintenance = Maintenance::new(threads, options.reserve_bytes, options.snapshot_log_bytes);
+        let maintenance = Maintenance::new(
+            threads,
+            options.reserve_bytes,
+            options.snapshot_log_bytes,
+            options.erase_after,
+        );
         let mut thread = Self {
             handle,
             counted: journal.counters(),
@@ -163,7 +171,7 @@ impl Committer {
         self.owner.replace(recovered, now, &mut self.output);
         self.owner.set_cache_bytes(self.handle.options.cache_bytes);
         let (maintenance, mut site) = self.maintained();
-        maintenance.begin_anew();
+        maintenance.begin_anew(&mut site);
         match maintenance.store_pinned(&mut site) {
             Err(JournalError::Full { file }) => {
                 warn!(

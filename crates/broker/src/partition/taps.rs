@@ -112,6 +112,13 @@ impl Taps {
         tap
     }
 
+    pub(crate) fn is_watched(&self, key: &TopicKey) -> bool {
+        let by_topic = lock(&self.by_topic);
+        by_topic
+            .get(key)
+            .is_some_and(|taps| taps.iter().any(|tap| tap.strong_count() > 0))
+    }
+
     pub(crate) fn push(&self, key: &TopicKey, content: &Arc<[u8]>) {
         let by_topic = lock(&self.by_topic);
         let Some(taps) = by_topic.get(key) else { return };

@@ -42,6 +42,9 @@ pub enum BrokerError {
     /// The account is paused for a move to another partition: nothing was done, and a later try may succeed.
     #[error("the account is moving to another partition, or its partition is being attached")]
     Moving,
+    /// This node cannot open a data key: nothing was done, and a node with the right seal key can do it.
+    #[error("the data keys cannot be decrypted with this server's auth.seal_key")]
+    Locked,
 }
 
 impl From<TopicError> for BrokerError {

@@ -345,8 +345,18 @@ fn staged_for(command: &Command) -> Option<TenantId> {
 }
 
 impl Read {
+    /// Asks whether the leader can serve. It belongs to no account, so it waits behind none. A leader that cannot commit refuses it,
+    /// and still answers [`Read::LastEntry`], which backups need.
+    pub(crate) const PROBE: Self = Self::ListQueues {
+        tenant: TenantId::DEV,
+        prefix: String::new(),
+        after: None,
+        max: 0,
+    };
+
     pub(crate) fn tenant(&self) -> Option<TenantId> {
         match self {
+            Self::ListQueues { .. } if *self == Self::PROBE => None,
             Self::FindQueue { key }
             | Self::DescribeQueue { key }
             | Self::Job { key, .. }

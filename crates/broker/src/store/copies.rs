@@ -145,6 +145,11 @@ impl<'a> Copies<'a> {
         }
     }
 
+    /// Returns how many contents there are. A shared one counts once.
+    pub(crate) fn contents(&self) -> usize {
+        self.copies.iter().filter(|copy| copy.first.is_none()).count()
+    }
+
     /// Returns the slots of the contents, in their order.
     pub(crate) fn slots(&self) -> impl Iterator<Item = Slot> + Clone {
         self.copies.iter().map(|copy| copy.slot)

@@ -8,8 +8,8 @@ mod replay;
 mod sparse;
 mod written;
 
-pub(crate) use contents::Unread;
 pub use contents::{Contents, ContentsSnapshot, Held, Stored};
+pub(crate) use contents::{Live, Unread};
 pub(crate) use copies::{Copies, Sharers};
 pub use progress::Progress;
 pub(crate) use replay::write_state;

@@ -36,6 +36,10 @@ mod clocks;
 #[cfg(test)]
 mod conservation;
 #[cfg(test)]
+mod encryption;
+#[cfg(test)]
+mod erasure;
+#[cfg(test)]
 mod failing;
 #[cfg(test)]
 mod footprints;

@@ -198,6 +198,7 @@ fn options() -> BrokerOptions {
         kick_on_push: true,
         inline: false,
         snapshot_log_bytes: u64::MAX,
+        erase_after: None,
         cache_bytes: 1 << 20,
         reserve_bytes: None,
         clock: std::sync::Arc::new(OsClock),
@@ -207,5 +208,6 @@ fn options() -> BrokerOptions {
         meters: Default::default(),
         forwarder: None,
         peers: None,
+        encryption: broker::Encryption::default(),
     }
 }

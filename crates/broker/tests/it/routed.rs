@@ -637,3 +637,16 @@ async fn a_node_without_the_key_of_handles_calls_none_of_them_forged() {
     front.stop();
     leader.stop();
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_that_cannot_commit_fails_the_probe_and_still_allows_a_backup() {
+    let (log, front, leader) = pair().await;
+    log.stick();
+    let answers = tokio::join!(front.broker.is_answered(), leader.broker.is_answered());
+    assert_eq!(answers, (false, false));
+    front.broker.freeze().await.unwrap();
+    log.unstick();
+    assert!(front.broker.is_answered().await);
+    front.stop();
+    leader.stop();
+}

@@ -47,6 +47,7 @@ pub(crate) struct Settings {
     pub(crate) has_real_time: bool,
     pub(crate) segment_bytes: u64,
     pub(crate) snapshot_log_bytes: u64,
+    pub(crate) erase_after: Option<Duration>,
     pub(crate) cache_bytes: usize,
     pub(crate) reserve_bytes: Option<u64>,
     pub(crate) inbox: InboxLimits,
@@ -66,6 +67,7 @@ impl Settings {
             has_real_time: false,
             segment_bytes: 1 << 20,
             snapshot_log_bytes: u64::MAX,
+            erase_after: None,
             cache_bytes: 1 << 20,
             reserve_bytes: None,
             inbox: InboxLimits::default(),
@@ -99,6 +101,7 @@ impl Settings {
             kick_on_push: self.driver != Driver::Reactor,
             inline: self.driver == Driver::Reactor,
             snapshot_log_bytes: self.snapshot_log_bytes,
+            erase_after: self.erase_after,
             cache_bytes: self.cache_bytes,
             reserve_bytes: self.reserve_bytes,
             clock: if self.has_real_time {
@@ -113,6 +116,7 @@ impl Settings {
             meters: Default::default(),
             forwarder: None,
             peers: None,
+            encryption: broker::Encryption::default(),
         }
     }
 }
@@ -502,6 +506,10 @@ impl Journal for GatedJournal {
 
     fn segment(&self, segment: u32) -> Option<Arc<dyn File>> {
         self.inner.segment(segment)
+    }
+
+    fn eraser(&mut self) -> Option<&mut dyn journal::Eraser> {
+        self.inner.eraser()
     }
 
     fn kept(&self) -> Vec<Kept> {

@@ -48,6 +48,8 @@ struct State {
     losses: VecDeque<ForwardError>,
     forwarded: usize,
     told: usize,
+    /// That of the brokers that start from now on.
+    encryption: broker::Encryption,
     /// What brokers came to, by entry.
     compared: BTreeMap<LogIndex, Vec<Checkpoint>>,
 }
@@ -184,6 +186,18 @@ impl SharedLog {
         self.change(|state| state.seats[node].is_behind = is_behind);
     }
 
+    pub(crate) fn set_encryption(&self, encryption: broker::Encryption) {
+        self.state().encryption = encryption;
+    }
+
+    /// Whether a committed entry has this text.
+    pub(crate) fn contains(&self, text: &str) -> bool {
+        self.state()
+            .entries
+            .iter()
+            .any(|(_, bytes)| String::from_utf8_lossy(bytes).contains(text))
+    }
+
     /// Starts a broker on a seat.
     pub(crate) fn start(&self, node: usize) -> Running {
         self.start_with(node, Arc::new(OsClock))
@@ -210,6 +224,7 @@ impl SharedLog {
             // Not to be done: the log commits by itself.
             inline: true,
             snapshot_log_bytes: u64::MAX,
+            erase_after: None,
             cache_bytes: 1 << 20,
             reserve_bytes: None,
             clock,
@@ -219,6 +234,7 @@ impl SharedLog {
             meters: Default::default(),
             forwarder: Some(way.clone()),
             peers: Some(way),
+            encryption: self.state().encryption.clone(),
         };
         let log = self.clone();
         let opener = move |_: &mut Recovered| Ok(Box::new(SharedJournal { node, log }) as Box<dyn Journal>);
@@ -417,6 +433,10 @@ impl Peers for Way {
 }
 
 impl Forwarder for Way {
+    fn is_stalled(&self) -> bool {
+        self.log.state().is_stuck
+    }
+
     fn forward(&self, request: Bytes, _within: Duration, arrival: Option<broker::Arrival>) -> Forwarding {
         let target = self.target();
         let loss = {

@@ -47,7 +47,7 @@ impl Broker {
         Ok(Answer::of(reply)?)
     }
 
-    pub(super) fn write_in(
+    pub(in crate::handle) fn write_in(
         &self,
         id: PartitionId,
         command: Command,

@@ -11,6 +11,7 @@ use tokio::time::timeout;
 use tracing::debug;
 use types::{PartitionId, TenantId};
 
+use crate::handle::audit::Trace;
 use crate::handle::broker::Broker;
 use crate::handle::dry_run::stop_before;
 use crate::handle::partitions::writes;
@@ -91,15 +92,26 @@ impl Broker {
     }
 
     /// Asks whoever leads the partition of the request's account.
-    pub(in crate::handle) async fn ask<A: Answer>(&self, request: Request) -> Result<A, BrokerError> {
+    pub(in crate::handle) async fn ask<A: Answer>(&self, mut request: Request) -> Result<A, BrokerError> {
         stop_before(&request).await;
         let _permit = self.route().reserve(&request)?;
         let _asked = self.resources().drain.ask()?;
-        let reply = match self.is_alone() {
-            true => self.route().ask_own(request).await?,
-            false => self.ask_home_boxed(request).await?.0,
+        if self.resources().keyring.encrypts() && request.free_bytes() > 0 {
+            self.encrypt(&mut request).await?;
+        }
+        let trace = match Trace::begin(self, &request) {
+            Some(begun) => Some(begun.await),
+            None => None,
         };
-        Ok(A::of(reply)?)
+        let reply = match self.is_alone() {
+            true => self.route().ask_own(request).await,
+            false => self.ask_home_boxed(request).await.map(|(reply, _)| reply),
+        };
+        let answer = reply.and_then(|reply| Ok(A::of(reply)?));
+        if let Some(mut trace) = trace {
+            trace.end(answer.as_ref().err());
+        }
+        answer
     }
 
     /// Asks a question about an account, or looks at what this node has of it.

@@ -25,7 +25,7 @@ fn wait_until_lost(instance: &mut Server) -> Result<()> {
 }
 
 /// Starts an instance with an empty data directory beside a lost partition 0.
-fn start_lost(deployment: &mut Deployment) -> Result<()> {
+pub(super) fn start_lost(deployment: &mut Deployment) -> Result<()> {
     let mut instance = Server::start_unready(deployment.launch.clone())?;
     let lost = wait_until_lost(&mut instance);
     deployment.instances.push(instance);

@@ -7,6 +7,8 @@ mod copies;
 mod dates;
 mod declared;
 mod deployment;
+mod encryption;
+mod erasure;
 mod gate;
 mod growing;
 mod loss;

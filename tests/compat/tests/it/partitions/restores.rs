@@ -54,7 +54,7 @@ fn check_refused(account: &Account, instance: &Server) -> Result<()> {
     Ok(())
 }
 
-fn with_queue(instance: &Server, index: usize) -> Result<Account> {
+pub(super) fn with_queue(instance: &Server, index: usize) -> Result<Account> {
     let account = Account::register(instance, index)?;
     account.call(instance, "CreateQueue", json!({ "QueueName": QUEUE }))?;
     Ok(account)

@@ -1,0 +1,246 @@
+//! Gets data keys into the journals before their first use, and keeps their copies alike.
+//!
+//! A key is created in the first partition, and copied to each of the others. A content is encrypted only with a key that its own
+//! partition has, so every log stays readable if another one is lost.
+
+use std::time::Duration;
+
+use futures_util::future::BoxFuture;
+use queue_core::{Command, DataKey, KEYS_LEVEL, OperatorChange, QueueError, SealChange, Sealing};
+use tokio::time::{Instant, sleep_until, timeout};
+use tracing::{debug, error, info, warn};
+use types::{PartitionId, TenantId};
+
+use crate::handle::broker::Broker;
+use crate::handle::route::Tries;
+use crate::partition::{PartitionHandle, Status};
+use crate::protocol::{Answer, BrokerError, Request};
+
+/// How often the journaled keys are compared with the settings, and with each other.
+const CHECK_EVERY: Duration = Duration::from_millis(250);
+/// How long a write waits for the first data key of its partition, and a node to apply a change of keys.
+const KEY_WAIT: Duration = Duration::from_secs(5);
+
+impl Broker {
+    /// Whether this node cannot open all data keys. It then refuses to deliver messages.
+    pub fn lacks_data_keys(&self) -> bool {
+        self.resources().keyring.is_locked()
+    }
+
+    /// Whether a stored content is encrypted with a data key that this node does not have.
+    pub fn lacks_key_of(&self, stored: &[u8]) -> bool {
+        self.resources().keyring.lacks_key_of(stored)
+    }
+
+    /// Journals what the settings ask for, and copies data keys between the first partition and those that this node leads. It never ends.
+    pub async fn keep_data_keys(self) {
+        let mut logged = None;
+        loop {
+            if self.status() == Status::Serving && self.first().has_caught_up() {
+                let trouble = self.key_trouble();
+                if let Some(trouble) = trouble.filter(|_| trouble != logged) {
+                    error!("{trouble}");
+                }
+                logged = trouble;
+                let mut done = self.follow_setting().await;
+                for id in self.held().into_iter().skip(1) {
+                    done = done.and(self.exchange_data_keys(id).await);
+                }
+                if let Err(reason) = done {
+                    debug!(%reason, "a change of data keys is tried again");
+                }
+            }
+            sleep_until(Instant::now() + CHECK_EVERY).await;
+        }
+    }
+
+    /// Seals all data keys with the seal key that is in use now, and adds one for new contents. Returns how many there were.
+    pub async fn rotate_data_keys(&self) -> Result<usize, BrokerError> {
+        self.catch_up_with(PartitionId::FIRST).await?;
+        let (keyring, before) = (&self.resources().keyring, self.first().sealing());
+        if before.data_keys.is_empty() {
+            return Ok(0);
+        }
+        let resealed = Result::from_iter(before.data_keys.values().map(|key| keyring.reseal(key)))?;
+        self.change_keys(PartitionId::FIRST, SealChange::MergeDataKeys(resealed))
+            .await?;
+        let mut done = self
+            .change_keys(PartitionId::FIRST, keyring.generate(&before)?)
+            .await;
+        let (after, placement) = (self.first().sealing(), self.placement());
+        // A partition that is away must not keep the others on the old key.
+        for id in Vec::from_iter(placement.ids().filter(|id| placement.is_ready(*id))) {
+            done = done.and(self.copy_data_keys(&after, id).await);
+        }
+        done.map(|()| before.data_keys.len())
+    }
+
+    /// Takes the data keys of a backup for an account that is restored from it. Those of another deployment never encrypt here.
+    pub async fn import_data_keys(&self, account: TenantId, keys: &[DataKey]) -> Result<(), BrokerError> {
+        if keys.is_empty() {
+            return Ok(());
+        }
+        self.catch_up_with(PartitionId::FIRST).await?;
+        let (own, mut foreign) = (self.first().sealing(), Vec::new());
+        for key in keys {
+            // A known key is not opened, so a backup from before a rotation needs no former seal key.
+            if own
+                .data_keys
+                .get(&key.id)
+                .is_none_or(|known| known.created != key.created)
+            {
+                let key = self.resources().keyring.reseal(key)?;
+                foreign.push(DataKey {
+                    generation: 0,
+                    revision: 0,
+                    ..key
+                });
+            }
+        }
+        if !foreign.is_empty() {
+            self.change_keys(PartitionId::FIRST, SealChange::MergeDataKeys(foreign))
+                .await?;
+        }
+        self.copy_data_keys(&self.first().sealing(), self.home(account))
+            .await
+    }
+
+    /// Gives a partition, held or not, the data keys of a state.
+    pub async fn copy_data_keys(&self, from: &Sealing, to: PartitionId) -> Result<(), BrokerError> {
+        let known = self
+            .table()
+            .driver(to)
+            .map(|driver| driver.handle().sealing())
+            .unwrap_or_default();
+        let lacking = Vec::from_iter(from.data_keys.values().filter(|key| known.lacks(key)).cloned());
+        if lacking.is_empty() {
+            return Ok(());
+        }
+        self.change_keys(to, SealChange::MergeDataKeys(lacking)).await
+    }
+
+    /// Encrypts the contents that a request brings. Boxed, so that requests without encryption do not carry it.
+    pub(super) fn encrypt<'a>(&'a self, request: &'a mut Request) -> BoxFuture<'a, Result<(), BrokerError>> {
+        Box::pin(async move {
+            let (Some(account), Request::Write(write)) = (request.account(), request) else {
+                return Ok(());
+            };
+            if write.command.new_contents_mut().is_empty() {
+                return Ok(());
+            }
+            let home = self.held_home(account)?;
+            let key = match home.data_key() {
+                Some(key) => Some(key),
+                None => {
+                    let waited = Box::pin(timeout(KEY_WAIT, self.await_data_key(&home))).await;
+                    waited.map_err(|_| home.explain(BrokerError::NoLeader))??
+                }
+            };
+            key.map_or(Ok(()), |key| {
+                self.resources().keyring.encrypt(key, &mut write.command)
+            })
+        })
+    }
+
+    /// Gives a partition its first data key, and returns its id; `None` while nodes of an earlier version could not decrypt.
+    async fn await_data_key(&self, home: &PartitionHandle) -> Result<Option<u32>, BrokerError> {
+        let _turn = home.key_turn().await;
+        let mut tries = Tries::begin();
+        while home.data_key().is_none() && !self.is_below_keys_level() {
+            let provided = async {
+                self.require_data_key().await?;
+                self.copy_data_keys(&self.first().sealing(), home.id()).await
+            };
+            match provided.await {
+                Ok(()) if home.data_key().is_some() => {}
+                // The partitions of a deployment raise their levels one by one.
+                Ok(()) | Err(BrokerError::Unknown | BrokerError::Queue(QueueError::LevelTooLow)) => {
+                    tries.pause(home).await?;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(home.data_key())
+    }
+
+    /// Creates the first data key of the deployment, unless it has one.
+    async fn require_data_key(&self) -> Result<(), BrokerError> {
+        if self.first().data_key().is_none() {
+            self.catch_up_with(PartitionId::FIRST).await?;
+        }
+        let sealing = self.first().sealing();
+        if sealing.current().is_some() {
+            return Ok(());
+        }
+        if self.lacks_data_keys() {
+            // A key under this node's seal key would lock out the nodes that have the right one.
+            return Err(BrokerError::Locked);
+        }
+        let add = self.resources().keyring.generate(&sealing)?;
+        self.change_keys(PartitionId::FIRST, add).await
+    }
+
+    /// Makes the setting of the leader that of the deployment.
+    async fn follow_setting(&self) -> Result<(), BrokerError> {
+        let (first, is_on) = (self.first(), self.resources().keyring.is_on());
+        let differs = first.sealing().encrypted_since.is_some() != is_on;
+        if !differs || !first.leads() || first.level() < KEYS_LEVEL || self.lacks_data_keys() {
+            return Ok(());
+        }
+        if is_on {
+            self.require_data_key().await?;
+        }
+        self.change_keys(PartitionId::FIRST, SealChange::Encrypt { is_on })
+            .await?;
+        match is_on {
+            true => info!("new message bodies are encrypted from now on"),
+            false => {
+                warn!("new message bodies are no longer encrypted, because store.encryption is not `seal`")
+            }
+        }
+        Ok(())
+    }
+
+    /// Copies in both directions: the first partition may have lost its log.
+    async fn exchange_data_keys(&self, id: PartitionId) -> Result<(), BrokerError> {
+        let partition = self.in_partition(id)?;
+        if !partition.leads() || !self.placement().is_ready(id) {
+            return Ok(());
+        }
+        self.copy_data_keys(&self.first().sealing(), id).await?;
+        self.copy_data_keys(&partition.own().sealing(), PartitionId::FIRST)
+            .await
+    }
+
+    fn key_trouble(&self) -> Option<&'static str> {
+        if self.lacks_data_keys() {
+            return Some(
+                "cannot decrypt the data keys, so this node delivers no messages: restart it with the auth.seal_key that they were sealed with",
+            );
+        }
+        (self.resources().keyring.is_on() && self.is_below_keys_level())
+            .then_some("message bodies are not encrypted until all nodes have this version")
+    }
+
+    fn is_below_keys_level(&self) -> bool {
+        self.first().has_caught_up() && (1..KEYS_LEVEL).contains(&self.first().level())
+    }
+
+    /// Changes the keys of a partition, and waits until this node has applied that if it holds the partition.
+    async fn change_keys(&self, id: PartitionId, change: SealChange) -> Result<(), BrokerError> {
+        let command = Command::Operate(Box::new(OperatorChange::Seal(change)));
+        <()>::of(self.write_in(id, command).await?)?;
+        self.catch_up_with(id).await
+    }
+
+    fn catch_up_with(&self, id: PartitionId) -> BoxFuture<'_, Result<(), BrokerError>> {
+        Box::pin(async move {
+            let held = self.in_partition(id).ok();
+            let Some(partition) = held.filter(|held| id == PartitionId::FIRST || held.is_usable()) else {
+                return Ok(());
+            };
+            let caught_up = timeout(KEY_WAIT, partition.has_caught_up()).await;
+            caught_up.map_err(|_| partition.own().explain(BrokerError::NoLeader))?
+        })
+    }
+}
