@@ -319,6 +319,7 @@ fn o11_an_instance_with_another_key_gives_up_its_partitions() -> Result<()> {
         wrong.stop()?;
         wrong.set_variable(SEAL_KEY, OTHER_KEY);
         wrong.restart_unready()?;
+        wrong.wait_until_it_listens()?;
         wait_until_logged(&wrong, "cannot decrypt the data keys")?;
         wait_until_locked(&wrong)?;
         deployment.add_instances(1)?;
