@@ -29,7 +29,7 @@ fn purge(server: &Server) -> Result<()> {
 fn wait_until_stored(server: &Server, is_stored: bool) -> Result<()> {
     eventually(|| {
         let found = std::process::Command::new("grep")
-            .args(["-rlF", SECRET])
+            .args(["-ralF", SECRET])
             .arg(server.data_dir())
             .output()?;
         ensure!(
