@@ -16,7 +16,10 @@ pub(crate) const GROUPS: [(&str, &[&str]); 8] = [
         "Topics and jobs",
         &["topic", "sub", "group", "jobs", "schedule", "outbox"],
     ),
-    ("Accounts and access", &["tenant", "key", "operator", "audit"]),
+    (
+        "Accounts and access",
+        &["tenant", "key", "operator", "seal", "audit"],
+    ),
     (
         "Monitoring",
         &[

@@ -23,33 +23,34 @@ pub(crate) fn command() -> Command {
              Exit codes: 0 done, or already a cluster node; 1 the directory cannot be read; 4 no such directory; 5 the \
              directory is in use by a server, or empty.",
         )
-        .arg(
-            Arg::new("directory")
-                .long("data-dir")
-                .value_name("DIR")
-                .required(true)
-                .value_parser(value_parser!(PathBuf))
-                .help("The data directory"),
-        )
-        .arg(
-            Arg::new("advertise")
-                .long("advertise")
-                .value_name("HOST:PORT")
-                .required(true)
-                .help("Address where other nodes reach this one (cluster.advertise)"),
-        )
-        .arg(
-            Arg::new("listen")
-                .long("listen")
-                .value_name("HOST:PORT")
-                .help("Address to listen on for other nodes [default: the advertised port on all addresses]"),
-        )
+        .args(node_arguments())
         .arg(
             Arg::new("name")
                 .long("name")
                 .value_name("NAME")
                 .help("Name of the cluster (cluster.name)"),
         )
+}
+
+/// Declares the directory and the addresses of the first node of a cluster.
+pub(crate) fn node_arguments() -> [Arg; 3] {
+    [
+        Arg::new("directory")
+            .long("data-dir")
+            .value_name("DIR")
+            .required(true)
+            .value_parser(value_parser!(PathBuf))
+            .help("The data directory"),
+        Arg::new("advertise")
+            .long("advertise")
+            .value_name("HOST:PORT")
+            .required(true)
+            .help("Address where other nodes reach this one (cluster.advertise)"),
+        Arg::new("listen")
+            .long("listen")
+            .value_name("HOST:PORT")
+            .help("Address to listen on for other nodes [default: the advertised port on all addresses]"),
+    ]
 }
 
 /// Runs the verb.
@@ -84,7 +85,8 @@ fn converted(matches: &ArgMatches) -> Result<String, Failure> {
         Some(Layout::Local) => {}
         Some(Layout::Replicated) => {
             return Ok(format!(
-                "{directory} already belongs to a cluster node; nothing was changed"
+                "{directory} already belongs to a cluster node; nothing was changed\n  if its cluster has lost its majority or its \
+                 addresses, see `holdfast cluster recover --help`"
             ));
         }
         None => return Err(empty()),

@@ -3,8 +3,10 @@
 mod about;
 mod allocator;
 mod any_case;
+mod backup_choice;
 mod backup_states;
 mod dry_run;
+mod export_backup;
 mod help;
 mod init;
 mod join;
@@ -12,11 +14,13 @@ mod manual;
 mod meant;
 mod node_file;
 mod pages;
+mod recover;
 #[cfg(test)]
 mod reference;
 mod repair;
 mod restore;
 mod restore_account;
+mod restore_notices;
 mod restore_redis;
 mod serve;
 mod settings;

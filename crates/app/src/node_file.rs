@@ -13,6 +13,14 @@ use crate::stopped::Failure;
 
 /// Writes the file, durably and for its owner alone. One that is there stays as it is.
 pub(crate) fn write(directory: &Path, file: &NodeFile<'_>) -> Result<(), Failure> {
+    match directory.join(NODE_FILE).exists() {
+        true => Ok(()),
+        false => replace(directory, &file.text()),
+    }
+}
+
+/// Writes the file in one step, whether or not there is one.
+pub(crate) fn replace(directory: &Path, text: &str) -> Result<(), Failure> {
     let path = directory.join(NODE_FILE);
     let failed = |error: io::Error| Failure {
         code: Failure::FAILED,
@@ -21,9 +29,6 @@ pub(crate) fn write(directory: &Path, file: &NodeFile<'_>) -> Result<(), Failure
         place: directory.display().to_string(),
         hint: "run as the server's user, and check that the disk is not full".to_owned(),
     };
-    if path.exists() {
-        return Ok(());
-    }
     let partial = directory.join(format!("{NODE_FILE}.partial"));
     let written = || -> io::Result<()> {
         let mut options = OpenOptions::new();
@@ -33,7 +38,7 @@ pub(crate) fn write(directory: &Path, file: &NodeFile<'_>) -> Result<(), Failure
             .truncate(true)
             .mode(0o600)
             .open(&partial)?;
-        out.write_all(file.text().as_bytes())?;
+        out.write_all(text.as_bytes())?;
         out.sync_all()?;
         fs::rename(&partial, &path)?;
         fs::File::open(directory)?.sync_all()

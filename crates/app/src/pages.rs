@@ -9,6 +9,14 @@ pub(crate) static PAGES: &[Page] = &[
         text: include_str!("../../../docs/operations/runbooks.md"),
     },
     Page {
+        name: "disaster-recovery",
+        text: include_str!("../../../docs/operations/disaster-recovery.md"),
+    },
+    Page {
+        name: "secrets",
+        text: include_str!("../../../docs/operations/secrets.md"),
+    },
+    Page {
         name: "redis",
         text: include_str!("../../../docs/operations/redis.md"),
     },

@@ -2,7 +2,6 @@
 //!
 //! The repair is done twice: first on a copy in memory, so that what is said is what will be done.
 
-use std::io::{self, IsTerminal, Write};
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -12,7 +11,7 @@ use journal::{Disk, LocalJournal, Overlay};
 use serde_json::{Value, json};
 use types::LogIndex;
 
-use crate::stopped::{Failure, Stopped, count, directory_argument};
+use crate::stopped::{Failure, Stopped, confirm, count, directory_argument};
 use crate::verify::{DEEP_PASSES, damage_documents, json_argument, print_damage};
 use crate::watched_disk::with_progress;
 
@@ -70,7 +69,8 @@ fn repaired(matches: &ArgMatches) -> Result<(), Failure> {
     if !is_json {
         show(false);
     }
-    confirm(matches, &directory, &plan)?;
+    check_keeps_data(matches, &directory, &plan)?;
+    confirm(matches, "repair").map_err(|(what, hint)| unconfirmed(&directory, what, &hint))?;
     let disk = stopped.disk.clone();
     let done = with_progress(stopped.disk, ("repairing", PASSES), is_json, |disk| {
         repair(disk, stopped.lock, &folder)
@@ -112,32 +112,6 @@ fn check_keeps_data(matches: &ArgMatches, directory: &str, plan: &Repair) -> Res
         ));
     }
     Ok(())
-}
-
-fn confirm(matches: &ArgMatches, directory: &str, plan: &Repair) -> Result<(), Failure> {
-    let refused = |what: &str, hint: &str| unconfirmed(directory, what, hint);
-    check_keeps_data(matches, directory, plan)?;
-    if matches.get_flag("yes") {
-        return Ok(());
-    }
-    if !io::stdin().is_terminal() {
-        return Err(refused(
-            "standard input is not a terminal",
-            "check the output of --dry-run, then pass --yes",
-        ));
-    }
-    eprint!("Type yes to repair: ");
-    let mut answer = String::new();
-    let asked = io::stderr()
-        .flush()
-        .and_then(|()| io::stdin().read_line(&mut answer));
-    match asked {
-        Ok(_) if answer.trim() == "yes" => Ok(()),
-        Ok(_) | Err(_) => Err(refused(
-            "the answer was not yes",
-            "nothing was changed; run this again to repair",
-        )),
-    }
 }
 
 /// Looks at the result as `verify --deep` does.

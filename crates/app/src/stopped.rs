@@ -1,6 +1,7 @@
 //! The data directory of a server that does not run, and why one cannot be used.
 
 use std::fmt;
+use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -8,6 +9,10 @@ use std::sync::Arc;
 use clap::{Arg, ArgMatches, value_parser};
 use journal::{Disk, JournalError, LocalJournal, Lock, OsDisk};
 use serde_json::json;
+
+/// What to do with the directory of a cluster node that cannot serve.
+pub(crate) const NODE_ADVICE: &str = "if the other nodes have a leader, move the directory aside and let the node join again; \
+    otherwise keep it, because it may be the last copy, and see `holdfast cluster recover --help`";
 
 /// Declares the directory.
 pub(crate) fn directory_argument() -> Arg {
@@ -88,6 +93,29 @@ fn has_log(root: &Path) -> bool {
     names.any(|name| name.as_encoded_bytes().starts_with(b"log-"))
 }
 
+/// Asks whether to go on, unless `--yes` was given. The error is why not, and a hint.
+pub(crate) fn confirm(matches: &ArgMatches, verb: &str) -> Result<(), (&'static str, String)> {
+    if matches.get_flag("yes") {
+        return Ok(());
+    }
+    if !io::stdin().is_terminal() {
+        let hint = "check the output of --dry-run, then pass --yes";
+        return Err(("standard input is not a terminal", hint.to_owned()));
+    }
+    eprint!("Type yes to {verb}: ");
+    let mut answer = String::new();
+    let asked = io::stderr()
+        .flush()
+        .and_then(|()| io::stdin().read_line(&mut answer));
+    match asked {
+        Ok(_) if answer.trim() == "yes" => Ok(()),
+        Ok(_) | Err(_) => Err((
+            "the answer was not yes",
+            format!("nothing was changed; run this again to {verb}"),
+        )),
+    }
+}
+
 /// Returns a number of things in words.
 pub(crate) fn count(number: u64, thing: &str) -> String {
     let end = if number == 1 { "" } else { "s" };
@@ -125,11 +153,9 @@ impl Failure {
                 "cannot be read",
                 "use the version of holdfast that wrote it",
             ),
-            JournalError::IsReplicated { .. } | JournalError::NotRepaired { .. } => (
-                Self::CONFLICT,
-                "belongs to a node of a cluster",
-                "start it with the settings of its cluster, or delete it and let the node join again",
-            ),
+            JournalError::IsReplicated { .. } | JournalError::NotRepaired { .. } => {
+                (Self::CONFLICT, "belongs to a node of a cluster", NODE_ADVICE)
+            }
             JournalError::IsRestoring { .. } => (
                 Self::CONFLICT,
                 "has only part of a backup",
@@ -145,11 +171,7 @@ impl Failure {
                 "has no free disk space",
                 "free some disk space and run this again; existing data is not affected",
             ),
-            JournalError::NodeCorruption(_) => (
-                Self::DAMAGED,
-                "is damaged",
-                "delete it and let the node join its cluster again",
-            ),
+            JournalError::NodeCorruption(_) => (Self::DAMAGED, "is damaged", NODE_ADVICE),
             JournalError::Corruption(_)
             | JournalError::SyncFailed { .. }
             | JournalError::Poisoned

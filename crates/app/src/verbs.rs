@@ -8,7 +8,7 @@ use cli::{
     queue, redis, redrive, tail, tenant, top, topics, transfer,
 };
 
-use crate::{about, init, join, manual, pages, repair, restore, serve, settings, verify};
+use crate::{about, init, join, manual, pages, recover, repair, restore, serve, settings, verify};
 
 /// A verb, or some that share a file.
 pub(crate) struct Verb {
@@ -73,6 +73,7 @@ static VERBS: &[Verb] = &[
         ["tenant list", "tenant show"]
     ),
     verb!(tenant::key_command, tenant::run_key, ["key list"]),
+    verb!(cli::seal::command, cli::seal::run, ["seal status"]),
     verb!(
         cli::operator_tokens::command,
         cli::operator_tokens::run,
@@ -98,7 +99,7 @@ static VERBS: &[Verb] = &[
     verb!(cli::find::command, cli::find::run, ["find"]),
     Verb {
         describe: || transfer::commands().into(),
-        run: transfer::run,
+        run: crate::export_backup::run_transfer,
         reads: &[],
     },
     verb!(health::command, health::run, ["health"]),
@@ -156,12 +157,14 @@ fn cluster_command() -> Command {
     cluster::command()
         .subcommand(init::command())
         .subcommand(join::command())
+        .subcommand(recover::command())
 }
 
 fn run_cluster(matches: &ArgMatches) -> ExitCode {
     match matches.subcommand() {
         Some(("init", arguments)) => init::run(arguments),
         Some(("join", arguments)) => join::run(arguments),
+        Some(("recover", arguments)) => recover::run(arguments),
         Some(_) | None => cluster::run(matches),
     }
 }

@@ -3,13 +3,12 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use backup::Directory;
 use broker::{Inspection, StateInspection, inspect};
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use journal::Corruption;
 use serde_json::{Value, json};
 
-use crate::stopped::{Failure, Stopped, count, directory_argument};
+use crate::stopped::{Failure, NODE_ADVICE, Stopped, count, directory_argument};
 use crate::verify_backup;
 use crate::watched_disk::with_progress;
 
@@ -24,9 +23,11 @@ pub(crate) fn command() -> Command {
         .about("Checks a stopped server's data directory, or a directory of backups, for damage; changes nothing")
         .after_help(
             "Exit codes: 0 no damage (a torn tail, which was never acknowledged, does not count), 1 the directory \
-             cannot be read, 4 no such directory, 5 in use by a server, 8 damaged.",
+             cannot be read, 4 no such directory, 5 in use by a server, 6 wrong backup key or S3 credentials, 7 S3 is \
+             unavailable, 8 damaged.",
         )
-        .arg(directory_argument())
+        .arg(directory_argument().help("A data directory, a directory of backups, or s3://BUCKET/PREFIX"))
+        .args(cli::backup::location_arguments())
         .arg(
             Arg::new("deep")
                 .long("deep")
@@ -48,8 +49,8 @@ pub(crate) fn json_argument() -> Arg {
 pub(crate) fn run(matches: &ArgMatches) -> ExitCode {
     let is_json = matches.get_flag("json");
     let directory = matches.get_one::<PathBuf>("directory").expect("clap requires it");
-    if Directory::is_one(directory) {
-        return verify_backup::run(directory, matches.get_flag("deep"), is_json);
+    if cli::backup::is_location(directory) {
+        return verify_backup::run(directory, matches);
     }
     match verified(matches) {
         Ok((directory, found)) => {
@@ -108,7 +109,14 @@ fn print(directory: &str, found: &Inspection) {
         print_state(state);
     }
     print_damage("  damage: ", &log.damage);
-    if log.is_start_refused {
+    if found.is_node {
+        cli::say!(
+            "  this is a cluster node: its last entries may be uncommitted, and other nodes may have later ones"
+        );
+        if !found.is_whole() {
+            cli::say!("  {NODE_ADVICE}");
+        }
+    } else if log.is_start_refused {
         cli::say!(
             "  a server does not start with this damage; `holdfast repair {directory}` shows what can be kept"
         );
@@ -159,6 +167,7 @@ fn document(directory: &str, found: &Inspection) -> Value {
         "directory": directory,
         "is_whole": found.is_whole(),
         "is_start_refused": log.is_start_refused,
+        "is_cluster_node": found.is_node,
         "snapshots": log.snapshots,
         "segments": log.segments,
         "snapshot": log.snapshot.map(|index| index.0),

@@ -29,7 +29,7 @@ const PAUSE: Duration = Duration::from_millis(200);
 pub struct Report {
     /// What it is.
     pub role: Role,
-    /// The leader that it knows of.
+    /// The leader that it is in contact with.
     pub leader: Option<u64>,
     /// The term that it knows of.
     pub term: u64,
@@ -174,7 +174,9 @@ impl Cluster {
             } else {
                 view.role
             },
-            leader: view.leader,
+            leader: view
+                .leader
+                .filter(|leader| *leader == view.id || self.reaches(*leader)),
             term: view.term,
             applied: view.applied,
             disk_used_percent: self.rooms().used_percent(),
@@ -227,7 +229,9 @@ impl Cluster {
             }
             sleep_until(Instant::now() + PAUSE).await;
         }
-        unavailable(&last)
+        unavailable(&format!(
+            "{last}; if a majority of the nodes is lost for good, see `holdfast cluster recover --help`"
+        ))
     }
 
     async fn send_on(&self, leader: u64, view: &View, change: &Change) -> Result<Answer, String> {
@@ -402,7 +406,7 @@ impl Report {
         to.freeze()
     }
 
-    fn decode(mut from: Bytes) -> Result<Self, CodecError> {
+    pub(crate) fn decode(mut from: Bytes) -> Result<Self, CodecError> {
         check_version(&mut from)?;
         let role = match from.try_get_u8()? {
             0 => Role::Leader,

@@ -152,12 +152,12 @@ fn judge(cluster: &Cluster, (index, since): Point) {
     let reason = match cluster.comparing().verdict((index, since), view.id, &voters) {
         Verdict::GoOn => return,
         Verdict::Differs => format!(
-            "{what} up to entry {index} differs from that of a majority of nodes. It serves no more. Keep its directory for \
-             whoever looks for the cause, then start it with an empty one: it gets the state of the others"
+            "{what} up to entry {index} differs from that of a majority of nodes. It serves no more. If the others have a \
+             leader, move its directory aside and start it with an empty one: it gets their state"
         ),
         Verdict::NoMajority => format!(
             "{what} up to entry {index} differs between the nodes, and no majority has the same. None of them serves any \
-             more: restore a backup, or start again with the node whose state is right"
+             more: keep all their directories, and restore a backup, or run `holdfast cluster recover` on the node whose state is right"
         ),
     };
     cluster.halt(reason);

@@ -55,6 +55,7 @@ pub(crate) async fn run(cluster: Cluster) {
         room::leave_damaged(&cluster);
         room::leave_unheard(&cluster);
         room::leave_hung(&cluster);
+        room::leave_locked(&cluster);
         let (view, now) = (cluster.node().view(), Instant::now());
         warn_if_cut_off(&cluster, &view, &mut warnings, now - started);
         // One that has served in its term, and hears too little of the others to go on, may hand over: its clock counts.

@@ -31,6 +31,7 @@ use crate::messages::{
     STATUS, TELL, VITALS,
 };
 use crate::node::{ElectionSilence, FOLLOWS_WITHIN, Node, NodeError, NodeOptions, Role};
+use crate::promotion;
 use crate::raft::codec::CodecError;
 use crate::raft::network::{CallError, Calling, Kind, Peers};
 use crate::room::{self, Rooms};
@@ -219,6 +220,7 @@ impl Cluster {
         self.0.links.get_or_init(|| links);
         runtime.spawn(forming::run(self.clone()));
         runtime.spawn(clocks::run(self.clone()));
+        runtime.spawn(promotion::run(self.clone()));
         if self.0.settings.prefers_to_lead {
             runtime.spawn(admin::seek_leadership(self.clone()));
         }
@@ -281,7 +283,8 @@ impl Cluster {
 
     /// Whether this node would do well to lead: it takes part, is not drained, has room, and is answered in time.
     pub(crate) fn is_fit_to_lead(&self) -> bool {
-        let avoids_leading = self.0.avoids_leading.load(Ordering::Acquire);
+        let is_locked = self.broker().is_some_and(Broker::lacks_data_keys);
+        let avoids_leading = is_locked || self.0.avoids_leading.load(Ordering::Acquire);
         let rooms = &self.0.rooms;
         !avoids_leading && self.halted().is_none() && !rooms.is_short() && !rooms.was_unheard()
     }

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use link::{ClusterId, Request, Shown, Target};
+use link::{Cause, ClusterId, Reason, Request, Shown, Target};
 use tokio::time::{Instant, sleep_until, timeout};
 use tracing::{info, warn};
 
@@ -22,14 +22,14 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
 const JOIN_TIMEOUT: Duration = Duration::from_secs(90);
 /// Between two rounds of asking.
 const PAUSE: Duration = Duration::from_millis(200);
-/// What stands in the way is logged once in so many rounds.
+/// After so many rounds, what stands in the way is logged, and another seed is asked first.
 const ROUNDS_PER_LINE: u32 = 25;
 
 /// Asks the seeds until this node belongs to a cluster.
 pub(crate) async fn run(cluster: Cluster) {
     let mut rounds = 0;
     loop {
-        match round(&cluster).await {
+        match round(&cluster, (rounds / ROUNDS_PER_LINE) as usize).await {
             Ok(()) => {
                 check_address(&cluster);
                 return;
@@ -51,7 +51,7 @@ fn check_address(cluster: &Cluster) {
             known,
             announced,
             "the others reach this node at another address than cluster.advertise says, and go on doing so: set it to the \
-             known address, or take the node out (holdfast cluster remove) and let it join again with an empty data directory"
+             known address, or keep its data directory and see \"The addresses have changed\" in `holdfast docs disaster-recovery`"
         );
     }
 }
@@ -82,10 +82,14 @@ fn standing(view: &View) -> Standing {
     }
 }
 
-/// One round; an error says what it waits for.
-async fn round(cluster: &Cluster) -> Result<(), String> {
+/// One round, which begins so many seeds further on; an error says what it waits for.
+async fn round(cluster: &Cluster, skipped: usize) -> Result<(), String> {
     let node = cluster.node();
     if node.is_member().await.map_err(|error| error.to_string())? {
+        // The first entries may have arrived while the links were being cleared.
+        if let Some(id) = node.cluster().and_then(ClusterId::new) {
+            cluster.links().set_cluster(id);
+        }
         let view = node.view();
         return match standing(&view) {
             Standing::Settled => Ok(()),
@@ -108,10 +112,20 @@ async fn round(cluster: &Cluster) -> Result<(), String> {
     let own = cluster.settings().advertise.clone();
     let mut fresh = BTreeMap::from([(own.clone(), node.id())]);
     let mut missing = Vec::new();
-    for seed in cluster.settings().seeds.iter().filter(|seed| **seed != own) {
+    let seeds = Vec::from_iter(cluster.settings().seeds.iter().filter(|seed| **seed != own));
+    // The first seed that is a member may be left over from a cluster that will never have a leader again.
+    let (last, first) = seeds.split_at(skipped % seeds.len().max(1));
+    for &seed in first.iter().chain(last) {
         match discover(cluster, seed).await {
             Ok(Found::Member { cluster: id }) => return join(cluster, id, seed).await,
             Ok(Found::Fresh { node }) => drop(fresh.insert(seed.clone(), node)),
+            Err(Cause::Refused(Reason::OtherCluster)) => {
+                // This node has no entry and no vote, so it owes nothing to a cluster that it only tried to join.
+                cluster.links().clear_cluster();
+                return Err(format!(
+                    "{seed} belongs to another cluster than this node tried to join"
+                ));
+            }
             Err(reason) => missing.push(format!("{seed}: {reason}")),
         }
     }
@@ -141,10 +155,12 @@ async fn ask(
     answer.map_err(|error| error.to_string())
 }
 
-async fn discover(cluster: &Cluster, seed: &str) -> Result<Found, String> {
+async fn discover(cluster: &Cluster, seed: &str) -> Result<Found, Cause> {
     let request = Request::new(DISCOVER, cluster.place().encode());
-    let answer = ask(cluster, seed, request, ANSWER_TIMEOUT).await?;
-    Found::decode(answer).map_err(|error| error.to_string())
+    let (target, deadline) = (Target::anyone(seed), Instant::now() + ANSWER_TIMEOUT);
+    let answer = cluster.links().call(&target, request, deadline).await;
+    let answer = answer.map_err(|error| error.cause().clone())?;
+    Found::decode(answer).map_err(|error| Cause::Failed(error.to_string()))
 }
 
 /// Forms a cluster of all seeds. Everybody is told first, so that each takes Raft's first message for one of its cluster.
@@ -190,7 +206,17 @@ async fn found(cluster: &Cluster, fresh: BTreeMap<String, u64>) -> Result<(), St
 /// Makes this node one of a cluster, durably, and its links with it.
 async fn become_one(cluster: &Cluster, id: [u8; 16]) -> Result<(), String> {
     let link_id = ClusterId::new(id).ok_or("a cluster whose id is zero")?;
-    if cluster.node().cluster() != Some(id) {
+    let before = cluster.node().cluster();
+    if before != Some(id) {
+        if before.is_some()
+            && cluster
+                .node()
+                .is_member()
+                .await
+                .map_err(|error| error.to_string())?
+        {
+            return Err("this node has become a member of another cluster meanwhile".to_owned());
+        }
         cluster
             .node()
             .adopt(id)

@@ -1,4 +1,4 @@
-//! What makes the state of a single node that of the first node of a new cluster.
+//! What makes the state of a stopped node that of the first node of a new cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -194,6 +194,18 @@ pub(crate) fn leave_hung(cluster: &Cluster) {
     }
 }
 
+/// Lets another node lead if this one cannot open the data keys. It still stands in elections: the keys may have been sealed anew in
+/// entries that are applied only once there is a leader. To be called every now and then.
+pub(crate) fn leave_locked(cluster: &Cluster) {
+    let broker = cluster.broker().filter(|broker| broker.lacks_data_keys());
+    if broker.is_some_and(|broker| broker.leads())
+        && cluster.rooms().state().is_due("leave for keys", Instant::now())
+    {
+        let reason = "this node cannot decrypt the data keys: handing leadership to another node";
+        hand_over(cluster, reason, |_| true);
+    }
+}
+
 /// Hands leadership over, if this node has it, to one that is wanted.
 fn hand_over(cluster: &Cluster, reason: &'static str, is_wanted: impl Fn(u64) -> bool + Send + 'static) {
     if cluster.node().view().role != Role::Leader

@@ -22,6 +22,8 @@ pub(crate) enum Scenario {
     Fifo { seconds: u32 },
     /// 16 connections pass `messages` of 1 KiB through a queue, ten at a time.
     Pass { messages: u32 },
+    /// The same with 4 KiB, for a time.
+    Cycle { seconds: u32 },
 }
 
 impl Scenario {
@@ -39,6 +41,7 @@ impl Scenario {
             Self::Fifo { seconds } => {
                 format!("roundtrip --fifo --groups 100 --batch 10 --duration {seconds}")
             }
+            Self::Cycle { seconds } => format!("roundtrip --batch 10 --size 4KiB --duration {seconds}"),
             Self::Pass { messages } => format!("roundtrip --batch 10 --size 1KiB --messages {messages}"),
         };
         text.split(' ').map(str::to_owned).collect()
@@ -103,7 +106,10 @@ impl Load {
             Scenario::Send { .. } | Scenario::SendKibibyte { .. } | Scenario::Batch { .. } => {
                 "sent_per_second"
             }
-            Scenario::Drain { .. } | Scenario::Fifo { .. } | Scenario::Pass { .. } => "received_per_second",
+            Scenario::Drain { .. }
+            | Scenario::Fifo { .. }
+            | Scenario::Pass { .. }
+            | Scenario::Cycle { .. } => "received_per_second",
         };
         Ok(Figures {
             requests_per_second: number(&report["requests"]["per_second"])?,

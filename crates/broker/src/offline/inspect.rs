@@ -8,6 +8,7 @@ use journal::{Corruption, Discarding, Disk, File, Journal, JournalError, Layout,
 use queue_core::{Handle, Queue};
 use types::{LeaseToken, QueueKey, Slot};
 
+use crate::offline::survivor::Survivor;
 use crate::store::{Held, Recovered, Restoring, Stored, recover};
 
 /// What a data directory holds.
@@ -17,6 +18,8 @@ pub struct Inspection {
     pub log: Verification,
     /// The state; none if it was not asked for, or if a start would be refused.
     pub state: Option<StateInspection>,
+    /// Whether it is the directory of a cluster node, whose last entries may be uncommitted.
+    pub is_node: bool,
 }
 
 /// What the state holds.
@@ -75,7 +78,11 @@ pub fn inspect(disk: Arc<dyn Disk>, is_deep: bool) -> Result<Inspection, Journal
     }
     if !is_deep {
         let (log, _) = journal::verify(disk, &mut Discarding)?;
-        return Ok(Inspection { log, state: None });
+        return Ok(Inspection {
+            log,
+            state: None,
+            is_node: false,
+        });
     }
     let mut recovered = recover();
     let (log, journal) = journal::verify(disk.clone(), &mut recovered)?;
@@ -85,29 +92,30 @@ pub fn inspect(disk: Arc<dyn Disk>, is_deep: bool) -> Result<Inspection, Journal
         })?),
         None => None,
     };
-    Ok(Inspection { log, state })
+    Ok(Inspection {
+        log,
+        state,
+        is_node: false,
+    })
 }
 
-/// Inspects the directory of a node of a cluster. Its state is that of its snapshot: what is behind it may not be committed.
+/// Inspects the directory of a node of a cluster. Its state includes the entries that may not be committed.
 fn inspect_node(disk: Arc<dyn Disk>, is_deep: bool) -> Result<Inspection, JournalError> {
-    let mut recovered = recover();
-    let (log, opened) = journal::verify_replicated(disk.clone(), &mut Restoring(&mut recovered))?;
-    let state = match opened.filter(|_| is_deep) {
-        Some(opened) => {
-            let reader = opened.reader();
-            Some(inspect_state(&*disk, &recovered, &|segment| {
-                reader.file(segment)
-            })?)
-        }
-        None => None,
-    };
-    Ok(Inspection { log, state })
+    if is_deep {
+        return Ok(Survivor::inspect(&disk)?.0);
+    }
+    let (log, _) = journal::verify_replicated(disk, &mut Restoring(&mut recover()))?;
+    Ok(Inspection {
+        log,
+        state: None,
+        is_node: true,
+    })
 }
 
 /// Finds a segment by its number.
 pub(crate) type Segments<'a> = &'a dyn Fn(u32) -> Option<Arc<dyn File>>;
 
-fn inspect_state(
+pub(super) fn inspect_state(
     disk: &dyn Disk,
     recovered: &Recovered,
     segments: Segments<'_>,

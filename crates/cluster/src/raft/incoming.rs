@@ -184,8 +184,8 @@ impl Receiving {
             && !std::mem::replace(&mut self.has_lacked_room, true)
         {
             error!(
-                "this node cannot catch up: its disk has no room for the leader's state beside its own; add disk space, or stop \
-                 the node and start it with an empty data directory"
+                "this node cannot catch up: its disk has no room for the leader's state beside its own; add disk space, or \
+                 replace the node while all others are healthy"
             );
         }
     }

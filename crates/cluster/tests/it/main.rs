@@ -28,6 +28,8 @@ mod node;
 #[cfg(test)]
 mod raft;
 #[cfg(test)]
+mod recover;
+#[cfg(test)]
 mod streams;
 #[cfg(test)]
 mod sync;

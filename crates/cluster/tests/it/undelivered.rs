@@ -54,6 +54,7 @@ impl Member {
             },
             kick_on_push: true,
             inline: false,
+            erase_after: None,
             snapshot_log_bytes: 64 << 20,
             cache_bytes: 1 << 20,
             reserve_bytes: Some(0),
@@ -64,6 +65,7 @@ impl Member {
             meters: Default::default(),
             forwarder: Some(Arc::new(cluster.clone())),
             peers: Some(Arc::new(cluster.clone())),
+            encryption: broker::Encryption::default(),
         };
         let opening = cluster.clone();
         let opener = move |recovered: &mut Recovered| {

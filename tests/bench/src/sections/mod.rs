@@ -1,11 +1,13 @@
 //! The sections of the report, in the order in which they run.
 
+mod backup_s3;
 mod cluster;
 mod console;
 mod depth;
 mod disk;
 mod durability;
 mod emulator;
+mod encryption;
 mod idle_queues;
 mod instances;
 mod job_libraries;
@@ -23,6 +25,7 @@ mod signing;
 mod snapshots;
 mod start;
 mod static_binary;
+mod survivor;
 mod topics;
 
 use anyhow::Result;
@@ -35,7 +38,7 @@ type Section = fn(&Bench, &mut Report) -> Result<()>;
 /// Takes more than half an hour and installs other brokers, so it runs only when `--only` asks for it.
 pub(crate) const RIVALS: &str = "rivals";
 
-pub(crate) const SECTIONS: [(&str, Section); 43] = [
+pub(crate) const SECTIONS: [(&str, Section); 46] = [
     ("micro-benchmarks", micro::run),
     ("start and idle", start::run),
     ("sends, 1 connection", |bench, report| {
@@ -52,6 +55,7 @@ pub(crate) const SECTIONS: [(&str, Section); 43] = [
     ("static binary", static_binary::run),
     ("emulator", emulator::run),
     ("durability", durability::run),
+    ("encryption", encryption::run),
     ("signing", signing::run),
     ("depth waiting", depth::waiting),
     ("depth in flight", depth::in_flight),
@@ -59,6 +63,7 @@ pub(crate) const SECTIONS: [(&str, Section); 43] = [
     ("memory", memory::run),
     ("polls", polls::run),
     ("recovery", recovery::run),
+    ("backups in S3", backup_s3::run),
     ("disk", disk::run),
     ("snapshots", snapshots::run),
     ("jobs, rate", jobs::rate),
@@ -71,6 +76,7 @@ pub(crate) const SECTIONS: [(&str, Section); 43] = [
     ("topics", topics::run),
     ("console", console::run),
     ("cluster", cluster::run),
+    ("cluster recover", survivor::run),
     ("joining", cluster::join),
     ("redis, take-over", instances::take_over),
     ("redis, planned stop", instances::planned_stop),

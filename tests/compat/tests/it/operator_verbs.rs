@@ -338,6 +338,7 @@ fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
         "messages delete dead --until 1",
         "operator create new --role admin",
         "operator remove old",
+        "seal rotate",
         "topic create new",
         "topic publish news m",
         "topic delete news",
@@ -385,6 +386,7 @@ fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
         &format!("cluster remove {url} --node n --yes"),
         &format!("cluster token {url}"),
         &format!("cluster init --data-dir {folder}/restored --advertise 127.0.0.1:9"),
+        &format!("cluster recover --data-dir {folder}/restored --advertise 127.0.0.1:9"),
         &format!("cluster join {url} --token {token} --data-dir {folder}/new --advertise 127.0.0.1:9"),
         &format!("backup create --to {folder}/new"),
         &format!("backup delete {backups} {backup}"),
@@ -394,18 +396,20 @@ fn a_dry_run_of_any_verb_says_something_and_changes_nothing() -> Result<()> {
     let before = (state(&shell)?, files(home.path())?);
     for line in lines {
         let (said, code) = shell.run(&[&words(line)[..], &["--dry-run"]].concat())?;
-        // The real thing would be refused too: there is no such handle, operation, quarantined job, cluster or Redis.
+        // The real thing would be refused too: there is no such handle, operation, quarantined job, seal key, cluster or Redis.
         let refused = [
             "ack",
             "nack",
             "extend",
             "ops",
+            "seal",
             "jobs replay",
             "partition add",
             "partition move",
             "partition keep-copy",
             "cluster transfer",
             "cluster add",
+            "cluster recover",
             "cluster remove",
             "cluster token",
         ];

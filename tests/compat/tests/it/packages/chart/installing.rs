@@ -1,11 +1,14 @@
 //! The commands of the page against a real API server, which is shared because it takes seconds to start.
 
+use std::fs;
+
 use anyhow::{Context, Result};
 use harness::skip;
 use serde_json::{Value, json};
 
 use super::api_server::ApiServer;
 use super::helm::{CHART, Helm, NEEDS, blocks, items, secret_value, text};
+use crate::documents::{repository, script, section_of};
 
 /// The manifest of the last release, which had no chart.
 const RELEASED: &str = include_str!("released.yaml");
@@ -19,6 +22,7 @@ fn an_api_server_takes_the_chart_through_its_life() -> Result<()> {
     enter_restricted_namespace(&helm, "chart")?;
     let secret = an_installation_makes_a_secret_and_restricted_pods(&helm)?;
     an_upgrade_keeps_the_secret_and_the_nodes(&helm, &secret)?;
+    a_survivor_is_recovered_as_the_runbook_says(&helm)?;
     the_cluster_is_resized_as_the_page_says(&helm)?;
     the_secret_and_the_nodes_outlive_the_release(&helm, &secret)?;
     a_development_server_installs_beside_it(&helm)?;
@@ -117,6 +121,7 @@ fn a_development_server_installs_beside_it(helm: &Helm) -> Result<()> {
     let values = json!({
         "dev": true, "tlsSecret": "tls", "podAntiAffinity": "preferred", "imagePullSecrets": [{ "name": "registry" }],
         "service": { "type": "LoadBalancer" }, "nodeSelector": { "disk": "ssd" }, "tolerations": [{ "operator": "Exists" }],
+        "backup": { "schedule": "7 * * * *", "to": "s3://backups/try", "existingSecret": "backup" },
         "podLabels": { "app": "other", "team": "007" }, "extraEnv": [{ "name": "HOLDFAST_LOG", "value": "debug" }],
     });
     helm.write("dev.json", &values.to_string())?;
@@ -175,6 +180,37 @@ fn the_released_manifest_leads_to_the_new_one_and_to_helm(helm: &Helm) -> Result
     let settings = secret_value(&helm.get("secret holdfast-config")?, "holdfast.toml")?;
     assert!(settings.contains("[server]"));
     Ok(())
+}
+
+fn a_survivor_is_recovered_as_the_runbook_says(helm: &Helm) -> Result<()> {
+    for number in [1, 2] {
+        let name = format!("volume-{number}");
+        let volume = json!({ "apiVersion": "v1", "kind": "PersistentVolume", "metadata": { "name": name }, "spec": {
+            "capacity": { "storage": "20Gi" }, "accessModes": ["ReadWriteOnce"], "persistentVolumeReclaimPolicy": "Delete",
+            "csi": { "driver": "test", "volumeHandle": name },
+        } });
+        let bound = json!({ "spec": { "volumeName": name } });
+        helm.run(&format!(
+            "kubectl create -f - <<< '{volume}'; kubectl patch pvc data-holdfast-{number} -p '{bound}'"
+        ))?;
+    }
+    let page = fs::read_to_string(repository().join("docs/operations/runbooks.md"))?;
+    let steps = script(section_of(&page, "No leader").context("no such runbook")?);
+    // No kubelet runs the pod, so the test reports its end.
+    let apply = "kubectl apply -f recover.yaml";
+    let end =
+        r#"kubectl patch pod holdfast-recover --subresource status -p '{"status":{"phase":"Succeeded"}}'"#;
+    helm.run(&steps.replace(apply, &format!("{apply}; {end}")))?;
+    assert_eq!(
+        helm.run("kubectl get pvc -o name")?,
+        "persistentvolumeclaim/data-holdfast-0\n"
+    );
+    assert_eq!(
+        helm.get("pv volume-2")?["spec"]["persistentVolumeReclaimPolicy"],
+        "Retain"
+    );
+    assert_eq!(helm.get("statefulset holdfast")?["spec"]["replicas"], 3);
+    create_claims(helm, 3)
 }
 
 fn enter_restricted_namespace(helm: &Helm, name: &str) -> Result<()> {

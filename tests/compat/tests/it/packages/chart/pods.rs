@@ -39,10 +39,11 @@ fn three_pods_form_a_cluster_that_grows_and_shrinks_as_the_page_says() -> Result
     (3..5).try_for_each(|number| kubelet.start(number))?;
     // A rollout goes on only if pods without a vote are ready.
     (3..5).try_for_each(|number| kubelet.wait_until_ready(number))?;
+    // Only a leader that has restarted with five seeds gives votes by itself.
+    assert_eq!(voters(&podman)?, 3);
     kubelet.delete(2)?;
     kubelet.start(2)?;
     kubelet.wait_until_ready(2)?;
-    assert_eq!(voters(&podman)?, 3);
     exec(&podman, &resizing[0])?;
     assert_eq!(voters(&podman)?, 5);
     exec(&podman, &resizing[1])?;

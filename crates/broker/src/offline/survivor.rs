@@ -1,0 +1,165 @@
+//! A stopped cluster node with its whole log applied, committed or not, and how it becomes the first node of a new cluster.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::panic::resume_unwind;
+use std::sync::Arc;
+use std::thread;
+
+use journal::{
+    Discarding, Disk, EntryKind, JournalError, LocalOptions, Lock, LogId, LogReader, Overlay, RaftSnapshot,
+    Replay, ReplicatedLog, StoredCopies, verify_replicated,
+};
+use queue_core::{Command, Handle};
+use types::{LogIndex, QueueId, WallTime};
+
+use crate::offline::inspect::{Inspection, StateInspection, inspect_state, read_contents};
+use crate::offline::rewrite::{DISCARD_MAX, entry_of, store_whole};
+use crate::offline::salvage::cancel_restore;
+use crate::store::{Recovered, Restoring, recover};
+
+/// Everything that a stopped node holds.
+#[derive(Debug)]
+pub struct Survivor {
+    /// Its last entry.
+    pub last: LogId,
+    /// Its ids and its vote, as the cluster encodes them.
+    pub mark: Vec<u8>,
+    /// Its snapshot.
+    pub snapshot: Option<RaftSnapshot>,
+    /// Raft's own entries after the snapshot, in order.
+    pub raft_entries: Vec<Vec<u8>>,
+    state: Recovered,
+    reader: LogReader,
+    has_lost_contents: bool,
+}
+
+impl Survivor {
+    /// Reads and checks a node's directory whose lock the caller holds, and changes nothing. Returns no survivor if damage
+    /// prevents a start.
+    pub fn inspect(disk: &Arc<dyn Disk>) -> Result<(Inspection, Option<Self>), JournalError> {
+        // Each of the two reads every content, and the service may be down until both have ended.
+        let (verified, replayed) = thread::scope(|scope| {
+            let verifying =
+                scope.spawn(|| verify_replicated(disk.clone(), &mut Discarding).map(|(log, _)| log));
+            let replayed = Self::read(disk);
+            (
+                verifying.join().unwrap_or_else(|panic| resume_unwind(panic)),
+                replayed,
+            )
+        });
+        let log = verified?;
+        let (survivor, state) = (!log.is_start_refused).then_some(replayed).transpose()?.unzip();
+        Ok((
+            Inspection {
+                log,
+                state,
+                is_node: true,
+            },
+            survivor,
+        ))
+    }
+
+    fn read(disk: &Arc<dyn Disk>) -> Result<(Self, StateInspection), JournalError> {
+        let (overlay, mut state) = (Arc::new(Overlay::new(disk.clone())), recover());
+        let (log, found) =
+            ReplicatedLog::open(overlay, LocalOptions::for_repair(), &mut Restoring(&mut state))?;
+        let mut survivor = Self {
+            last: log.last_id(),
+            mark: log.mark().to_vec(),
+            snapshot: log.snapshot().cloned(),
+            raft_entries: Vec::new(),
+            state,
+            reader: log.reader(),
+            has_lost_contents: false,
+        };
+        survivor.replay(found.copies.into())?;
+        let found = inspect_state(&**disk, &survivor.state, &|segment| survivor.reader.file(segment))?;
+        survivor.has_lost_contents = !found.lost.is_empty();
+        Ok((survivor, found))
+    }
+
+    /// Applies the entries after the snapshot, and each record of copies after the entry at which it was written.
+    fn replay(&mut self, mut copies: VecDeque<StoredCopies>) -> Result<(), JournalError> {
+        let mut index = self.state.index;
+        loop {
+            while let Some(found) = copies.pop_front_if(|copies| copies.applied <= index) {
+                if let Some(bytes) = self.reader.copies(&found)? {
+                    let taken = self.state.copies(&bytes, found.place);
+                    taken.map_err(|source| JournalError::Replay { index, source })?;
+                }
+            }
+            let Some(entry) = self.reader.entry(index.next())? else {
+                assert_eq!(index, self.last.index, "a log has every entry after its snapshot");
+                return Ok(());
+            };
+            index = entry.id.index;
+            match entry.kind {
+                EntryKind::Commands => {
+                    let applied = self.state.apply(index, &entry.bytes, Some(entry.place));
+                    applied.map_err(|source| JournalError::Replay { index, source })?;
+                }
+                EntryKind::Raft => self.raft_entries.push(entry.bytes),
+            }
+        }
+    }
+
+    /// Returns the date of its last command; 0 if it has none.
+    pub fn last_wall(&self) -> WallTime {
+        self.state.last_wall
+    }
+
+    /// Returns the index that the snapshot of the new cluster must have.
+    pub fn next_index(&self) -> LogIndex {
+        self.last.index.next()
+    }
+
+    /// Replaces the log by a snapshot of the state and a new mark, in the directory that was inspected under this lock. Messages
+    /// whose content is lost are left out. A crash leaves the old node or the new one.
+    pub fn convert(
+        mut self,
+        disk: Arc<dyn Disk>,
+        lock: Box<dyn Lock>,
+        snapshot: &RaftSnapshot,
+        mark: &[u8],
+    ) -> Result<(), JournalError> {
+        if self.has_lost_contents {
+            self.discard_lost(&*disk)?;
+        }
+        let segments = self.state.contents.segments();
+        // Or the file of every segment would be open twice.
+        drop(self.reader);
+        let (mut log, _) =
+            ReplicatedLog::open_locked(disk, lock, LocalOptions::for_repair(), &mut Discarding)?;
+        assert_eq!(log.last_id(), self.last, "the log has changed under its lock");
+        let sink = log.begin_install(snapshot, &segments)?;
+        log.convert(&store_whole(&self.state, sink)?, mark)
+    }
+
+    /// A leader sends no state with a content that it cannot read, so no other node could join.
+    fn discard_lost(&mut self, disk: &dyn Disk) -> Result<(), JournalError> {
+        let mut by_queue: BTreeMap<QueueId, Vec<Handle>> = BTreeMap::new();
+        let read = read_contents(disk, &self.state, &|segment| self.reader.file(segment))?;
+        for lost in read.lost {
+            if let Some(cancel) = cancel_restore(&self.state.partition, lost.handle.slot) {
+                self.apply(&cancel)?;
+            }
+            by_queue.entry(lost.handle.queue).or_default().push(lost.handle);
+        }
+        for (queue, handles) in by_queue {
+            for handles in handles.chunks(DISCARD_MAX).map(<[Handle]>::to_vec) {
+                self.apply(&Command::Discard { queue, handles })?;
+            }
+        }
+        while self.state.partition.has_garbage() {
+            self.apply(&Command::Tick)?;
+        }
+        Ok(())
+    }
+
+    /// Applies a command without contents, which only the new snapshot will reflect.
+    fn apply(&mut self, command: &Command) -> Result<(), JournalError> {
+        let (index, entry) = (self.next_index(), entry_of(&self.state, command));
+        let applied = self.state.apply(index, &entry, None);
+        applied.map_err(|source| JournalError::Replay { index, source })
+    }
+}

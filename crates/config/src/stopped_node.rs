@@ -1,0 +1,86 @@
+//! The cluster settings of a node that does not run. They may be incomplete, since its server can get others as flags.
+
+use std::io;
+use std::path::Path;
+
+use toml::{Table, Value};
+
+use crate::cluster::{ClusterSecurity, security};
+use crate::error::ConfigError;
+use crate::flags::Flags;
+use crate::node_file::{NODE_FILE, NodeFile};
+use crate::options::read_files;
+use crate::raw::Raw;
+use crate::sources::read_file;
+use crate::table::cluster as table;
+
+/// What the environment, the configuration file and the data directory say of a node.
+pub struct StoppedNode {
+    /// How it proves itself to other nodes; none if nothing says so.
+    pub security: Option<ClusterSecurity>,
+    /// The section `cluster` of its `cluster.toml`.
+    own: Table,
+}
+
+impl std::fmt::Debug for StoppedNode {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("StoppedNode").finish_non_exhaustive()
+    }
+}
+
+impl StoppedNode {
+    /// Reads the settings from where a server with these flags would.
+    pub fn load(flags: &Flags) -> Result<Self, ConfigError> {
+        let environment = |name: &str| std::env::var(name).ok();
+        let (file, _, data_dir) = read_files(None, flags, &environment, &read_file)?;
+        let raw = Raw::merge(flags, &environment, &file)?;
+        let is_given = raw.given(&table::SECRET).is_some()
+            || raw.given(&table::TLS_CERT).is_some()
+            || raw.boolean(&table::ALLOW_INSECURE)?;
+        let security = is_given.then(|| security::check(&raw, &environment, &read_file, &mut Vec::new()));
+        Ok(Self {
+            security: security.transpose()?,
+            own: own_section(&data_dir.join(NODE_FILE))?,
+        })
+    }
+
+    /// Returns where its `cluster.toml` says to listen, if that file is for this address.
+    pub fn listen_for(&self, advertise: &str) -> Option<&str> {
+        let text = |name: &str| self.own.get(name)?.as_str();
+        text("listen").filter(|_| text("advertise") == Some(advertise))
+    }
+
+    /// Returns its `cluster.toml` with the addresses of `new`, and with that secret if the node has no security settings.
+    pub fn file_with(&self, new: &NodeFile<'_>) -> String {
+        let mut own = self.own.clone();
+        own.insert("listen".to_owned(), new.listen.into());
+        own.insert("advertise".to_owned(), new.advertise.into());
+        own.insert("seeds".to_owned(), new.seeds.to_vec().into());
+        if self.security.is_none() {
+            own.insert("secret".to_owned(), new.secret.into());
+        }
+        format!("# Flags, environment and configuration file override these settings.\n[cluster]\n{own}")
+    }
+}
+
+fn own_section(path: &Path) -> Result<Table, ConfigError> {
+    let refuse = |cause: String| {
+        ConfigError::new(
+            format!("{} cannot be read", path.display()),
+            cause,
+            "correct the file",
+        )
+    };
+    let text = match read_file(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Table::new()),
+        read => read.map_err(|error| refuse(error.to_string()))?,
+    };
+    let file = text
+        .parse::<Table>()
+        .map_err(|error| refuse(error.message().to_owned()))?;
+    Ok(file
+        .get("cluster")
+        .and_then(Value::as_table)
+        .cloned()
+        .unwrap_or_default())
+}

@@ -1,0 +1,5 @@
+//! A cluster comes back from one directory or from a backup.
+
+mod nodes;
+mod page;
+mod recover;
