@@ -22,6 +22,8 @@ use crate::secret_box::{Protection, SecretBox};
 
 /// Secrets in one command, or commands in flight.
 const AT_ONCE: usize = 200;
+/// The protocol whose secrets are sealed. An SNS subscription has its confirmation token in the same field.
+const WEBHOOK: &str = "webhook";
 
 /// Stored secrets of one kind, by what protects them
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
@@ -174,7 +176,7 @@ impl AdminApi {
             let signed = topic
                 .subscriptions
                 .iter()
-                .filter(|(_, one)| !one.secret.is_empty());
+                .filter(|(_, one)| &*one.protocol == WEBHOOK && !one.secret.is_empty());
             webhooks
                 .extend(signed.map(|(number, one)| (topic.key.clone(), *number, Subscription::clone(one))));
         }

@@ -40,6 +40,8 @@ pub(super) fn roll(nodes: &mut [Server], variables: &[(&str, &str)]) -> Result<(
 pub(super) fn operator(node: &Server) -> Shell {
     let mut shell = Shell::of(node);
     shell.variables.push(("HOLDFAST_ADMIN_TOKEN", TOKEN.to_owned()));
+    // `doctor` would start the AWS CLI, which takes long on a busy machine.
+    shell.variables.push(("PATH", String::new()));
     shell
 }
 

@@ -29,9 +29,21 @@ fn encrypting() -> Launch {
 }
 
 fn account(node: &Server, name: &str) -> Result<Signer> {
+    let number = if name == "shop" {
+        "200000000001"
+    } else {
+        "200000000002"
+    };
     eventually(|| {
         let shown = done(node, "GET", &format!("/tenants/{name}"), Value::Null);
-        shown.or_else(|_| done(node, "POST", "/tenants", json!({ "name": name })))
+        shown.or_else(|_| {
+            done(
+                node,
+                "POST",
+                "/tenants",
+                json!({ "name": name, "account": number }),
+            )
+        })
     })?;
     eventually(|| make_key(node, name, json!({})))
 }

@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use harness::cluster::{SECRET, Trio, patiently};
-use harness::{Connection, Launch, Redis, Server};
+use harness::{Connection, Launch, Port, Redis, Server};
 use serde_json::{Value, json};
 
 use super::nodes::{roll, start};
@@ -12,7 +12,10 @@ const NEW: &str = "a new secret, which is long enough for links";
 
 #[test]
 fn a_previous_admin_token_and_api_key_work_until_they_are_removed() -> Result<()> {
-    let mut nodes = start([launch().variable("HOLDFAST_API_KEY", TOKEN)])?;
+    // The name of a cookie contains the port.
+    let port = Port::reserve()?;
+    let launch = launch().control_port(port.number());
+    let mut nodes = start([launch.variable("HOLDFAST_API_KEY", TOKEN)])?;
     let same_origin = ("sec-fetch-site", "same-origin");
     let headers = [same_origin, ("content-type", "application/json")];
     let body = json!({ "token": TOKEN }).to_string();
