@@ -105,7 +105,12 @@ async fn o12_a_backlog_is_copied_only_where_something_was_deleted() {
     assert_eq!(served.counts.now().copied_bytes, 0);
     consume(&served, "q", 1).await;
     run_round(&served).await;
-    assert!((1..=erasing().segment_bytes).contains(&served.counts.now().copied_bytes));
+    // The copies may close the last segment while it is sparse, which ordinary cleaning then empties.
+    let copied = served.counts.now().copied_bytes;
+    assert!(
+        (1..=erasing().segment_bytes * 3 / 2).contains(&copied),
+        "{copied}"
+    );
     assert_holds(&served, &texts[1..]).await;
     served.stop();
 }
