@@ -119,7 +119,8 @@ pub(crate) fn run(matches: &ArgMatches) -> ExitCode {
         if let Err(failure) = rehearsed {
             return failure.report(is_json);
         }
-        let change = json!({ "action": "restore", "backup": id, "directory": new });
+        let change =
+            json!({ "action": "restore", "backup": id, "directory": new, "activity": notices.document() });
         let would = format!("write backup {id} to {target}");
         let code = cli::print_dry_run(&would, change, is_json);
         notices.report(is_json);

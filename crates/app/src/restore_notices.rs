@@ -136,49 +136,65 @@ impl Notices {
             "webhooks": self.webhooks.len(),
             "webhook_deliveries": self.deliveries,
             "schedules": self.schedules.len(),
+            "warnings": self.warnings(),
             "resume": Vec::from_iter(self.resume_commands()),
         })
     }
 
-    /// Prints the warnings and, unless the output is JSON, what was paused.
+    /// Prints what was paused, and the warnings. JSON output has both in its document instead.
     pub(crate) fn report(&self, is_json: bool) {
-        if !self.webhooks.is_empty() || !self.schedules.is_empty() {
-            let active = format!(
+        if is_json {
+            return;
+        }
+        if let Some(active) = self.active().filter(|_| self.pauses) {
+            let verb = if cli::is_dry_run() {
+                "would pause"
+            } else {
+                "paused"
+            };
+            cli::say!("  {verb} {active}. To resume them:");
+            for command in self.resume_commands() {
+                cli::say!("    {command}");
+            }
+        }
+        for warning in self.warnings() {
+            cli::complain(format_args!("warning: {warning}"));
+        }
+    }
+
+    /// Describes the webhooks and schedules that were active in the backup, if there are any.
+    fn active(&self) -> Option<String> {
+        (!self.webhooks.is_empty() || !self.schedules.is_empty()).then(|| {
+            format!(
                 "{} with {} to deliver, and {}",
                 count(self.webhooks.len() as u64, "webhook"),
                 count(self.deliveries, "message"),
                 count(self.schedules.len() as u64, "schedule"),
-            );
-            if !self.pauses {
-                cli::complain(format_args!(
-                    "warning: {active} will run on the restored server. For a trial, restore with --paused"
-                ));
-            } else if !is_json {
-                let verb = if cli::is_dry_run() {
-                    "would pause"
-                } else {
-                    "paused"
-                };
-                cli::say!("  {verb} {active}. To resume them:");
-                for command in self.resume_commands() {
-                    cli::say!("    {command}");
-                }
-            }
+            )
+        })
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        if let Some(active) = self.active().filter(|_| !self.pauses) {
+            warnings.push(format!(
+                "{active} will run on the restored server. For a trial, restore with --paused"
+            ));
         }
         if self.access_keys + self.operators > 0 {
-            cli::complain(format_args!(
-                "warning: the backup has {} and {}. Any that were revoked or removed after it work again, and later suspensions and \
+            warnings.push(format!(
+                "the backup has {} and {}. Any that were revoked or removed after it work again, and later suspensions and \
                  policies are undone. Check `holdfast key list` and `holdfast operator list` before clients connect",
                 count(self.access_keys, "access key"),
                 count(self.operators, "operator"),
             ));
         }
         if self.has_data_keys {
-            cli::complain(
-                "warning: message bodies are encrypted: the server needs the seal key of the time of the backup, as auth.seal_key or \
-                 auth.seal_key_previous",
-            );
+            let needs = "message bodies are encrypted: the server needs the seal key of the time of the backup, as auth.seal_key or \
+                 auth.seal_key_previous";
+            warnings.push(needs.to_owned());
         }
+        warnings
     }
 
     fn resume_commands(&self) -> impl Iterator<Item = String> {

@@ -20,6 +20,8 @@ impl Admin {
     pub(crate) fn of(server: &Server) -> Result<Self> {
         let mut shell = Shell::of(server);
         shell.variables.push(("HOLDFAST_ADMIN_TOKEN", TOKEN.to_owned()));
+        // `doctor` would start any `aws` that it finds, which is slow.
+        shell.variables.push(("PATH", String::new()));
         Ok(Self {
             shell,
             home: Scratch::new("admin")?,
