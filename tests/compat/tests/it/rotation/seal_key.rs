@@ -4,7 +4,7 @@ use std::thread;
 
 use anyhow::{Context, Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use harness::cluster::{Trio, patiently};
+use harness::cluster::{Trio, own_addresses, patiently};
 use harness::{Launch, Redis, Scratch, Server, Signer};
 use serde_json::{Value, json};
 
@@ -199,7 +199,10 @@ fn o6_the_seal_key_of_a_cluster_is_rotated() -> Result<()> {
 fn o6_the_seal_key_of_partitions_is_rotated() -> Result<()> {
     let redis = Redis::start(&[])?;
     let launch = encrypting().variable("HOLDFAST_REDIS_URL", &redis.url());
-    let mut nodes = start(vec![launch.variable("HOLDFAST_REDIS_STANDBYS", "0"); 2])?;
+    let launch = launch.variable("HOLDFAST_REDIS_STANDBYS", "0");
+    // A killed instance counts as down for a minute, unless its successor has its address.
+    let at = |address: String| launch.clone().variable("HOLDFAST_CLUSTER_LISTEN", &address);
+    let mut nodes = start(own_addresses().into_iter().take(2).map(at))?;
     nodes[0].add_partitions(1)?;
     // The first account goes to partition 0, and the next to the new one.
     send(&nodes[0], &account(&nodes[0], "first")?, "any")?;
