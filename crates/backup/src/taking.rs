@@ -145,12 +145,8 @@ impl Directory {
             state: state.finish(0, begin.entry)?,
             packs: kept.into_iter().chain(fresh).collect(),
         };
-        Ok(Received::Part(
-            Box::new(part),
-            moved,
-            accounts,
-            plan.into_needed(),
-        ))
+        let needed = plan.into_needed();
+        Ok(Received::Part(Box::new(part), moved, accounts, needed))
     }
 
     /// Makes a backup count whose files are all there, and removes what no backup needs.

@@ -2,6 +2,8 @@
 //!
 //! Any node may be asked. It asks all others how they are, and sends a change on to the node that leads.
 
+pub(crate) mod promotion;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 

@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep_until};
 use tracing::{debug, warn};
 
 use crate::admin;
+use crate::admin::promotion;
 use crate::agreement::{self, Comparing, Levels};
 use crate::clocks;
 use crate::counts::{Counts, LinkCounts, LinkObserver};
@@ -31,7 +32,6 @@ use crate::messages::{
     STATUS, TELL, VITALS,
 };
 use crate::node::{ElectionSilence, FOLLOWS_WITHIN, Node, NodeError, NodeOptions, Role};
-use crate::promotion;
 use crate::raft::codec::CodecError;
 use crate::raft::network::{CallError, Calling, Kind, Peers};
 use crate::room::{self, Rooms};

@@ -24,7 +24,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 use types::{LogIndex, Term};
 
-use crate::eraser::ClusterEraser;
+use crate::raft::eraser::ClusterEraser;
 use crate::raft::log_store;
 use crate::raft::types::{Batch, LeaderId, Raft};
 

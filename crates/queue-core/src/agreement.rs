@@ -6,7 +6,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use types::LogIndex;
 
 use crate::codec::DecodeError;
-use crate::{Applied, Delivery, Effect, Enqueued, Outcome, Partition, QueueError};
+use crate::{
+    Applied, Delivery, Effect, Enqueued, OPERATOR_LEVEL, OperatorChange, OperatorRole, Outcome, Partition,
+    QueueError,
+};
 
 /// The highest feature level of this version.
 pub const LEVEL: u32 = 17;
@@ -79,6 +82,31 @@ pub const RECOVERY_LEVEL: u32 = 16;
 
 /// The feature level from which on contents can be encrypted, secrets can be sealed anew, and backups are reported.
 pub const KEYS_LEVEL: u32 = 17;
+
+impl OperatorChange {
+    /// Returns the feature level that it needs.
+    pub(crate) const fn level(&self) -> u32 {
+        match self {
+            Self::CreateTenant { .. }
+            | Self::DeleteTenant { .. }
+            | Self::SuspendTenant { .. }
+            | Self::SetQuotas { .. }
+            | Self::AddKey { .. }
+            | Self::ExpireKey { .. }
+            | Self::RemoveKey { .. }
+            | Self::PauseQueue { .. }
+            | Self::Note(_) => OPERATOR_LEVEL,
+            Self::Seal(_)
+            | Self::ReportBackup { .. }
+            | Self::AddOperator {
+                role: OperatorRole::Backup,
+                ..
+            } => KEYS_LEVEL,
+            Self::AddOperator { .. } | Self::RemoveOperator { .. } => CONSOLE_LEVEL,
+            Self::RestoreTenant { .. } => RECOVERY_LEVEL,
+        }
+    }
+}
 
 /// A hash over entries and outcomes, from one entry on. Two nodes that applied the same entries since the same one have
 /// the same; it is compared only between such nodes.

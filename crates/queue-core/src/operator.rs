@@ -10,7 +10,7 @@ use types::{QueueKey, TenantId, WallTime};
 
 use crate::placement::Placement;
 use crate::tenant::{Quotas, Tenant};
-use crate::{CONSOLE_LEVEL, KEYS_LEVEL, RECOVERY_LEVEL, SealChange, Sealing};
+use crate::{SealChange, Sealing};
 
 /// The feature level from which on operators can change the state.
 pub const OPERATOR_LEVEL: u32 = 2;
@@ -126,31 +126,6 @@ pub enum OperatorChange {
         /// The id of the backup.
         id: Box<str>,
     },
-}
-
-impl OperatorChange {
-    /// Returns the feature level that it needs.
-    pub(crate) const fn level(&self) -> u32 {
-        match self {
-            Self::CreateTenant { .. }
-            | Self::DeleteTenant { .. }
-            | Self::SuspendTenant { .. }
-            | Self::SetQuotas { .. }
-            | Self::AddKey { .. }
-            | Self::ExpireKey { .. }
-            | Self::RemoveKey { .. }
-            | Self::PauseQueue { .. }
-            | Self::Note(_) => OPERATOR_LEVEL,
-            Self::Seal(_)
-            | Self::ReportBackup { .. }
-            | Self::AddOperator {
-                role: OperatorRole::Backup,
-                ..
-            } => KEYS_LEVEL,
-            Self::AddOperator { .. } | Self::RemoveOperator { .. } => CONSOLE_LEVEL,
-            Self::RestoreTenant { .. } => RECOVERY_LEVEL,
-        }
-    }
 }
 
 /// Somebody with a personal token. The state only keeps the rights; the admin API enforces them.

@@ -1,15 +1,14 @@
-//! Looks through a stopped data directory: the log and, if asked, the state and every content. Changes nothing.
+//! Checks a state that was read from a stopped data directory, and every content of it.
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 
-use journal::{Corruption, Discarding, Disk, File, Journal, JournalError, Layout, Verification};
+use journal::{Corruption, Disk, File, JournalError, Verification};
 use queue_core::{Handle, Queue};
 use types::{LeaseToken, QueueKey, Slot};
 
-use crate::offline::survivor::Survivor;
-use crate::store::{Held, Recovered, Restoring, Stored, recover};
+use crate::store::{Held, Recovered, Stored};
 
 /// What a data directory holds.
 #[derive(Debug)]
@@ -69,47 +68,6 @@ pub(crate) struct Read {
     pub(crate) contents: u64,
     pub(crate) bytes: u64,
     pub(crate) lost: Vec<Lost>,
-}
-
-/// Inspects a data directory whose lock the caller holds; `is_deep` replays the state and reads every content.
-pub fn inspect(disk: Arc<dyn Disk>, is_deep: bool) -> Result<Inspection, JournalError> {
-    if Layout::of(&*disk)? == Some(Layout::Replicated) {
-        return inspect_node(disk, is_deep);
-    }
-    if !is_deep {
-        let (log, _) = journal::verify(disk, &mut Discarding)?;
-        return Ok(Inspection {
-            log,
-            state: None,
-            is_node: false,
-        });
-    }
-    let mut recovered = recover();
-    let (log, journal) = journal::verify(disk.clone(), &mut recovered)?;
-    let state = match journal {
-        Some(journal) => Some(inspect_state(&*disk, &recovered, &|segment| {
-            journal.segment(segment)
-        })?),
-        None => None,
-    };
-    Ok(Inspection {
-        log,
-        state,
-        is_node: false,
-    })
-}
-
-/// Inspects the directory of a node of a cluster. Its state includes the entries that may not be committed.
-fn inspect_node(disk: Arc<dyn Disk>, is_deep: bool) -> Result<Inspection, JournalError> {
-    if is_deep {
-        return Ok(Survivor::inspect(&disk)?.0);
-    }
-    let (log, _) = journal::verify_replicated(disk, &mut Restoring(&mut recover()))?;
-    Ok(Inspection {
-        log,
-        state: None,
-        is_node: true,
-    })
 }
 
 /// Finds a segment by its number.

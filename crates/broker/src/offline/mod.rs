@@ -9,12 +9,14 @@ mod restore;
 mod rewrite;
 mod salvage;
 mod survivor;
+mod verify;
 
 pub use convert::convert;
 pub use export::{Export, ExportIndex, ExportedContents};
 pub use import::Import;
-pub use inspect::{Inspection, StateInspection, inspect};
+pub use inspect::{Inspection, StateInspection};
 pub use repair::{Dropped, Repair, repair};
 pub use restore::{Incomplete, Restoration};
 pub use salvage::Salvage;
 pub use survivor::Survivor;
+pub use verify::inspect;

@@ -60,14 +60,7 @@ impl Committer {
         } else {
             journal.term()
         };
-        let woken = handle.clone();
-        let threads = Threads::new(options.process.clone(), Arc::new(move || woken.inbox.nudge()));
-        let maintenance = Maintenance::new(
-            threads,
-            options.reserve_bytes,
-            options.snapshot_log_bytes,
-            options.erase_after,
-        );
+        let maintenance = Self::maintenance_of(&handle);
         let mut thread = Self {
             handle,
             counted: journal.counters(),
@@ -99,6 +92,17 @@ impl Committer {
         thread.fill_tables();
         thread.maintenance.prepare(&mut *thread.journal);
         Ok(thread)
+    }
+
+    fn maintenance_of(handle: &Arc<PartitionHandle>) -> Maintenance {
+        let (options, woken) = (&handle.options, handle.clone());
+        let threads = Threads::new(options.process.clone(), Arc::new(move || woken.inbox.nudge()));
+        Maintenance::new(
+            threads,
+            options.reserve_bytes,
+            options.snapshot_log_bytes,
+            options.erase_after,
+        )
     }
 
     /// Fills the tables that reactors read from the recovered state.

@@ -1,6 +1,7 @@
 //! The part that openraft sees: types, log, state machine, network.
 
 pub(crate) mod codec;
+pub(crate) mod eraser;
 pub(crate) mod incoming;
 pub(crate) mod log_store;
 pub(crate) mod machine;

@@ -115,7 +115,7 @@ impl Route<'_> {
     }
 
     /// Waits at the owner of this node. Dropping the future frees the place there.
-    pub(super) async fn await_own_job(self, mut wait: JobWait) -> Result<Reply, BrokerError> {
+    pub(in crate::handle) async fn await_own_job(self, mut wait: JobWait) -> Result<Reply, BrokerError> {
         wait.waiter = self.partition.next_waiter();
         let waiter = Some(wait.waiter);
         let reply = self.submit(Request::Read(Read::JobEnd(wait)))?;

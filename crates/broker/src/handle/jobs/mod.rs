@@ -1,5 +1,8 @@
 //! What the APIs ask about jobs and their limits. One job is read at the leader; lists and payloads are read on this node, once it has caught up.
 
+mod results;
+mod schedules;
+
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,0 +1,50 @@
+//! Looks through a stopped data directory: the log and, if asked, the state and every content. Changes nothing.
+
+use std::sync::Arc;
+
+use journal::{Discarding, Disk, Journal, JournalError, Layout};
+
+use crate::offline::inspect::{Inspection, inspect_state};
+use crate::offline::survivor::Survivor;
+use crate::store::{Restoring, recover};
+
+/// Inspects a data directory whose lock the caller holds; `is_deep` replays the state and reads every content.
+pub fn inspect(disk: Arc<dyn Disk>, is_deep: bool) -> Result<Inspection, JournalError> {
+    if Layout::of(&*disk)? == Some(Layout::Replicated) {
+        return inspect_node(disk, is_deep);
+    }
+    if !is_deep {
+        let (log, _) = journal::verify(disk, &mut Discarding)?;
+        return Ok(Inspection {
+            log,
+            state: None,
+            is_node: false,
+        });
+    }
+    let mut recovered = recover();
+    let (log, journal) = journal::verify(disk.clone(), &mut recovered)?;
+    let state = match journal {
+        Some(journal) => Some(inspect_state(&*disk, &recovered, &|segment| {
+            journal.segment(segment)
+        })?),
+        None => None,
+    };
+    Ok(Inspection {
+        log,
+        state,
+        is_node: false,
+    })
+}
+
+/// Inspects the directory of a node of a cluster. Its state includes the entries that may not be committed.
+fn inspect_node(disk: Arc<dyn Disk>, is_deep: bool) -> Result<Inspection, JournalError> {
+    if is_deep {
+        return Ok(Survivor::inspect(&disk)?.0);
+    }
+    let (log, _) = journal::verify_replicated(disk, &mut Restoring(&mut recover()))?;
+    Ok(Inspection {
+        log,
+        state: None,
+        is_node: true,
+    })
+}
