@@ -75,7 +75,9 @@ impl SeaweedFs {
         };
         retry("SeaweedFS", || {
             Connection::open(store.address())?.request("GET", "/", &[], b"")?;
-            store.put("probe", b"the first write creates the bucket and its volumes")
+            // The first write creates the bucket and a volume. Later ones stall until the master has run for 15 seconds.
+            store.put("probe", b"first")?;
+            store.put("probe", b"second")
         })
         .with_context(|| fs::read_to_string(&log).unwrap_or_default())?;
         Ok(store)
