@@ -132,6 +132,16 @@ export type AuditNote = {
   tenant?: string | null;
 };
 
+export type BackupReceipt = {
+  /** False below feature level 17, which cannot store the report */
+  recorded: boolean;
+};
+
+export type BackupReport = {
+  /** The id of the backup: 1 to 64 letters, digits and hyphens */
+  backup: string;
+};
+
 export type BulkReplay = {
   canary: number;
   code: string | null;
@@ -370,6 +380,8 @@ export type Finding = {
   ahead_seconds?: number | null;
   /** The Prometheus alert for the same trouble */
   alert?: string | null;
+  /** Since the last backup was reported; absent if none was */
+  backup_age_seconds?: number | null;
   cause?: WebhookCause | null;
   /** The option that raises the limit of one account or address */
   client_option?: string | null;
@@ -385,7 +397,7 @@ export type Finding = {
   level: FindingLevel;
   limit?: FindingLimit | null;
   max?: number | null;
-  /** The option that raises its capacity */
+  /** The option that raises its capacity, or that names the certificate */
   option?: string | null;
   /** Growth of the visible messages */
   per_minute?: number | null;
@@ -413,7 +425,7 @@ export type Finding = {
 };
 
 /** What was found */
-export type FindingCode = "redis_down" | "partition_unavailable" | "no_leader" | "entries_dropped" | "no_majority" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "clock_skew" | "disk_full" | "disk_low" | "slow_disk" | "memory_low" | "node_down" | "node_behind" | "certificate" | "account_limit" | "throttled" | "unread" | "undeleted" | "growing" | "new_dead_letters" | "quarantine" | "webhook_failing" | "paused";
+export type FindingCode = "redis_down" | "partition_unavailable" | "no_leader" | "entries_dropped" | "no_majority" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "clock_skew" | "disk_full" | "disk_low" | "slow_disk" | "memory_low" | "seal_key" | "node_down" | "node_behind" | "no_vote" | "backup_overdue" | "certificate" | "account_limit" | "throttled" | "unread" | "undeleted" | "growing" | "new_dead_letters" | "quarantine" | "webhook_failing" | "paused";
 
 /** critical: requests are refused, or messages are about to be lost; held: an operator has stopped something */
 export type FindingLevel = "critical" | "warning" | "held";
@@ -1099,7 +1111,7 @@ export type NewKey = {
 
 /** A new operator; only this response contains the token */
 export type NewOperator = {
-  /** Account numbers; null for an admin, who has all */
+  /** Account numbers; null for the roles admin and backup, which cover all */
   accounts?: string[] | null;
   created: string;
   /** The last request to this node since it started */
@@ -1125,6 +1137,8 @@ export type NewRestore = {
   bytes: number;
   /** How many message bodies will be sent */
   contents: number;
+  /** The sealed data keys as the backup stores them, if it has encrypted bodies */
+  data_keys?: unknown[];
 };
 
 export type Node = {
@@ -1161,6 +1175,19 @@ export type NodeList = {
 
 /** A single server, and the instance that owns the log in Redis, are leaders; a learner has no vote */
 export type NodeRole = "leader" | "follower" | "learner";
+
+/** The ids of a node's seal keys */
+export type NodeSealKeys = {
+  address: string;
+  key?: string | null;
+  previous_key?: string | null;
+  /** How many access keys it cannot decrypt */
+  rejected_keys: number;
+  /** False for a node that is down, starting or of an older version; its keys are unknown then */
+  reports: boolean;
+  /** The key that it encrypts new secrets with */
+  seals_with?: string | null;
+};
 
 /** Whether a node serves requests, or why not */
 export type NodeStatus = "serving" | "starting" | "behind" | "no_leader" | "no_redis" | "stalled" | "drained" | "halted" | "unreachable";
@@ -1218,7 +1245,7 @@ export type OperationState = "running" | "completed" | "cancelled" | "failed";
 
 /** An operator, without the token */
 export type Operator = {
-  /** Account numbers; null for an admin, who has all */
+  /** Account numbers; null for the roles admin and backup, which cover all */
   accounts?: string[] | null;
   created: string;
   /** The last request to this node since it started */
@@ -1235,7 +1262,7 @@ export type OperatorRequest = {
   /** Whether the operator may read bodies, attributes, and the inputs and results of jobs */
   reads_bodies?: boolean;
   role: Role;
-  /** Account numbers or names: 1 to 100, but none for an admin */
+  /** Account numbers or names: 1 to 100, but none for the roles admin and backup */
   tenants?: string[];
 };
 
@@ -1670,8 +1697,8 @@ export type RevokedKey = {
   revoked: string;
 };
 
-/** What an operator may do; each role includes those before it */
-export type Role = "viewer" | "operator" | "admin";
+/** What an operator may do; an operator has the rights of a viewer, and an admin those of all roles */
+export type Role = "backup" | "viewer" | "operator" | "admin";
 
 export type Rotation = {
   /** How long the new key is valid; by default, it expires when the old one would have */
@@ -1732,12 +1759,50 @@ export type SchedulePage = {
   schedules: Schedule[];
 };
 
+export type SealRotation = {
+  /** Also replaces the key that signs SNS messages, and withdraws its certificate */
+  new_signing_key?: boolean;
+};
+
+/** The seal keys of all nodes, and the stored secrets as the answering node sees them */
+export type SealStatus = {
+  access_keys: SecretCounts;
+  /** The keys that encrypt message bodies */
+  data_keys: SecretCounts;
+  /** Since when new message bodies are encrypted; null if they are not */
+  encrypted_since?: string | null;
+  /** Id of this node's `auth.seal_key` */
+  key?: string | null;
+  /** Unavailable partitions, whose webhook secrets are not counted */
+  missing_partitions?: number[];
+  nodes: NodeSealKeys[];
+  /** Id of its `auth.seal_key_previous` */
+  previous_key?: string | null;
+  /** Whether a stored secret or a node may still depend on the previous key. Backups from before the rotation always do */
+  previous_key_needed: boolean;
+  /** The keys that sign SNS messages */
+  signing_keys: SecretCounts;
+  webhook_secrets: SecretCounts;
+};
+
+/** Stored secrets of one kind, by what protects them */
+export type SecretCounts = {
+  /** Encrypted with `auth.seal_key` */
+  current: number;
+  /** Not encrypted */
+  plain: number;
+  /** Encrypted with `auth.seal_key_previous` */
+  previous: number;
+  /** Encrypted with a key that the node does not have */
+  unreadable: number;
+};
+
 export type ServerInfo = {
   /** On how many disks, or servers of Redis, a write is when it is answered */
   copies: number;
   durability: Durability;
   feature_level: number;
-  /** The last backup that a node has sent completely since its start */
+  /** The last backup that was reported; without any report, the last that a node has sent completely since its start */
   last_backup?: string | null;
   last_backup_age_seconds?: number | null;
   mode: ServerMode;
