@@ -339,7 +339,8 @@ fn a_follower_brings_as_many_of_the_longest_messages_as_the_leader() {
     let middle = |passing: Passing| Then::Pass(passing.bytes);
     with_cluster(middle, async |front, _| {
         let mut tried = Vec::new();
-        for number in 0..10 {
+        // A content that begins with 3 counts as encrypted.
+        for number in 10..20 {
             let send = async || {
                 tried.push(number);
                 front.try_send(number, queue_core::CONTENT_BYTES_MAX).await
@@ -355,7 +356,7 @@ fn a_follower_brings_as_many_of_the_longest_messages_as_the_leader() {
         assert_eq!(first_bytes.len(), 10);
         // A send that was repeated may have been stored twice.
         first_bytes.dedup_by(|one, before| one == before && tried.windows(2).any(|pair| pair == [*one; 2]));
-        assert_eq!(first_bytes, Vec::from_iter((0..10).take(first_bytes.len())));
+        assert_eq!(first_bytes, Vec::from_iter((10..20).take(first_bytes.len())));
         received.take.unwrap().delivered();
     });
 }

@@ -98,7 +98,8 @@ fn every_option_of_the_file_is_read() {
     let file = "[store]\nkind = 'redis'\n[redis]\nurl = 'rediss://a'\npassword = 'p'\nsentinel_password = 's'\ntls_ca = 'ca'\n\
                 tls_cert = 'cert'\ntls_key = 'key'\nprefix = 'x'\nreplicas = 2\nready = 'owner'\nleader_ttl = '7s'\n\
                 spill_bytes_max = 0\nstandbys = 2\nleader_interval = '2s'\ntimeout = '9s'\n\
-                sentinel_user = 'watcher'\ntls_server_name = 'redis.internal'\nmaxmemory_bytes = '30MiB'";
+                sentinel_user = 'watcher'\ntls_server_name = 'redis.internal'\nmaxmemory_bytes = '30MiB'\n\
+                accept_stored_secret = false";
     let options = Process::default().config(file).load().unwrap();
     for setting in options
         .origins()
