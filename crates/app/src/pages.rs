@@ -9,6 +9,10 @@ pub(crate) static PAGES: &[Page] = &[
         text: include_str!("../../../docs/operations/runbooks.md"),
     },
     Page {
+        name: "redis",
+        text: include_str!("../../../docs/operations/redis.md"),
+    },
+    Page {
         name: "disaster-recovery",
         text: include_str!("../../../docs/operations/disaster-recovery.md"),
     },
@@ -17,8 +21,8 @@ pub(crate) static PAGES: &[Page] = &[
         text: include_str!("../../../docs/operations/secrets.md"),
     },
     Page {
-        name: "redis",
-        text: include_str!("../../../docs/operations/redis.md"),
+        name: "encryption",
+        text: include_str!("../../../docs/operations/encryption.md"),
     },
     Page {
         name: "jobs",
