@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::Poll;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -81,7 +82,7 @@ impl Hour {
 pub(crate) enum Meanwhile {
     /// Another request is answered.
     Call(Box<Request<Vec<u8>>>),
-    /// Two are asked at once, and answered.
+    /// A change of attributes and another write of one account reach the owner together, and are answered.
     Both(Box<[Request<Vec<u8>>; 2]>),
     /// Time passes.
     Pass(Duration),
@@ -272,7 +273,19 @@ impl World {
                     Meanwhile::Call(request) => done(*request).await,
                     Meanwhile::Both(both) => {
                         let [one, other] = *both;
-                        tokio::join!(done(one), done(other));
+                        // The change first reads the old attributes for the audit log. The owner answers an account's reads in order.
+                        let (mut read, mut one) = (json_request("ListQueues", "{}"), Box::pin(done(one)));
+                        let caller = other.headers()["authorization"].clone();
+                        read.headers_mut().insert("authorization", caller);
+                        let begun =
+                            std::future::poll_fn(|context| Poll::Ready(one.as_mut().poll(context))).await;
+                        done(read).await;
+                        let rest = async {
+                            if begun.is_pending() {
+                                one.await
+                            }
+                        };
+                        tokio::join!(rest, done(other));
                     }
                     Meanwhile::Pass(time) => {
                         clock.advance(hour.turn(hour.time + time));
