@@ -11,7 +11,7 @@ use super::names::{Names, abilities};
 use super::program::Program;
 use super::site::{LIMIT, Site};
 use super::transcript::{Transcript, replay};
-use crate::wait_for;
+use crate::{Scratch, wait_for};
 
 /// The argument by which verbs find the outbox table.
 pub(super) const OUTBOX: &str = "--database sqlite:outbox.db";
@@ -113,6 +113,24 @@ pub(super) fn empty_outbox(site: &Site) -> Result<()> {
     dispatcher.stop()
 }
 
+/// A known difference: 0.1.0's `verify --deep` counted only the snapshot of a cluster node. The right counts are those that it gave for the
+/// same calls on a single server.
+fn correct_node_counts(fixture: &Path, cluster: &mut Transcript) -> Result<()> {
+    let folder = Scratch::new("single")?;
+    unpack(&Store::Killed.archive(fixture), folder.path())?;
+    let single = Transcript::read(folder.path())?.before_start;
+    let right = single
+        .iter()
+        .find_map(|step| step.answer.get("state"))
+        .context("no counts")?;
+    let wrong = cluster
+        .before_start
+        .iter_mut()
+        .filter_map(|step| step.answer.get_mut("state"));
+    wrong.for_each(|state| state.clone_from(right));
+    Ok(())
+}
+
 /// Opens a store of a fixture with a binary, and fails unless that gives all the answers that the release gave.
 ///
 /// `alter` may change the unpacked files first.
@@ -127,7 +145,10 @@ pub fn check_store(
         let mut site = Site::new(program)?;
         unpack(&archive, site.home())?;
         alter(site.home())?;
-        let transcript = Transcript::read(site.home())?;
+        let mut transcript = Transcript::read(site.home())?;
+        if store == Store::Cluster {
+            correct_node_counts(fixture, &mut transcript)?;
+        }
         replay(&site, &transcript.before_start)?;
         store.start(&mut site)?;
         replay(&site, &transcript.after_start)
