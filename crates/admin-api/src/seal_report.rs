@@ -30,6 +30,14 @@ impl SealReport {
         other.sealing.is_none_or(|key| self.held.contains(&key))
     }
 
+    /// Whether most nodes in service can open what this one seals. Returns none if too few report, and all of those can.
+    pub(crate) fn is_shared_by<'a>(&self, nodes: impl Iterator<Item = Option<&'a Self>>) -> Option<bool> {
+        let in_service = nodes.filter(|node| node.is_none_or(|node| !node.is_locked_out));
+        let answers = Vec::from_iter(in_service.map(|node| Some(node?.can_open_for(self))));
+        let is_shared = answers.iter().filter(|can| **can == Some(true)).count() * 2 > answers.len();
+        (is_shared || answers.contains(&Some(false))).then_some(is_shared)
+    }
+
     /// Whether this node rejects access keys that the other one opens. If that holds both ways, only the node that opens fewer
     /// yields: otherwise one stray key would take all nodes out of service.
     pub(crate) fn yields_to(&self, other: &Self) -> bool {

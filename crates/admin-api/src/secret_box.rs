@@ -7,6 +7,7 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
 
 use broker::{KeyWrap, OsRandom, Random};
 use config::SealKey;
@@ -24,6 +25,7 @@ pub struct SecretBox {
     pub(crate) current: Option<KeyId>,
     pub(crate) previous: Option<KeyId>,
     is_rotated: AtomicBool,
+    is_shared: Mutex<Option<bool>>,
 }
 
 /// Names a seal key without revealing it.
@@ -61,12 +63,18 @@ impl SecretBox {
             current: current.map(id),
             previous: previous.map(id),
             is_rotated: AtomicBool::new(false),
+            is_shared: Mutex::new(None),
         }
     }
 
     /// Takes note of the key that the last rotation has chosen.
     pub(crate) fn follow(&self, chosen: Option<KeyId>) {
         self.is_rotated.store(chosen == self.current, Ordering::SeqCst);
+    }
+
+    /// Sets the answer of [`KeyWrap::is_shared`].
+    pub(crate) fn set_shared(&self, is_shared: Option<bool>) {
+        *self.is_shared.lock().unwrap_or_else(PoisonError::into_inner) = is_shared;
     }
 
     /// Returns the key that seals new secrets.
@@ -146,6 +154,10 @@ impl KeyWrap for SecretBox {
     fn unwrap(&self, name: &str, stored: &[u8]) -> Option<Vec<u8>> {
         let (protection, key) = self.unseal(name, stored)?;
         (protection != Protection::Plain).then_some(key)
+    }
+
+    fn is_shared(&self) -> Option<bool> {
+        *self.is_shared.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

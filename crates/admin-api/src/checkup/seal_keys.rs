@@ -43,6 +43,8 @@ impl AdminApi {
         let mut ticks = interval(COMPARE_EVERY);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let (mut logged, mut verdict, mut waits) = (Arc::<KeyCensus>::default(), None, 0..WAITS_MAX);
+        let (secrets, mut share_waits) = (&self.directory.secrets, 0..WAITS_MAX);
+        secrets.set_shared((!self.has_peers()).then_some(true));
         loop {
             ticks.tick().await;
             let Some(own) = self.seal_report() else { continue };
@@ -61,6 +63,11 @@ impl AdminApi {
                 .or(verdict)
                 .or_else(|| waits.next().is_none().then_some(false));
             self.directory.yields.store(verdict != Some(false), Relaxed);
+            if self.has_peers() && self.broker.awaits_data_key() {
+                let nodes = self.ask_nodes().await;
+                let found = own.is_shared_by(nodes.iter().map(|node| node.vitals.seal.as_ref()));
+                secrets.set_shared(found.or_else(|| share_waits.next().is_none().then_some(true)));
+            }
         }
     }
 

@@ -16,6 +16,10 @@ pub trait KeyWrap: Debug + Send + Sync {
     fn wrap(&self, name: &str, key: &[u8]) -> Option<Box<[u8]>>;
     /// Returns the key; `None` if it was sealed with another seal key.
     fn unwrap(&self, name: &str, stored: &[u8]) -> Option<Vec<u8>>;
+    /// Whether enough nodes have the seal key for it to protect the first data key; `None` while that is unknown.
+    fn is_shared(&self) -> Option<bool> {
+        Some(true)
+    }
 }
 
 /// How a process treats contents. By default it can neither encrypt nor decrypt them.
@@ -105,6 +109,14 @@ impl Keyring {
     #[inline]
     pub(crate) fn is_locked(&self) -> bool {
         self.is_locked.load(Ordering::Relaxed)
+    }
+
+    /// See [`KeyWrap::is_shared`].
+    pub(crate) fn is_seal_key_shared(&self) -> Option<bool> {
+        self.encryption
+            .wrap
+            .as_ref()
+            .map_or(Some(false), |wrap| wrap.is_shared())
     }
 
     /// Whether a content is encrypted with a key that is not here.

@@ -27,6 +27,11 @@ impl Broker {
         self.resources().keyring.is_locked()
     }
 
+    /// Whether this node is set to encrypt, and the deployment has no data key yet.
+    pub fn awaits_data_key(&self) -> bool {
+        self.resources().keyring.is_on() && self.first().data_key().is_none() && !self.is_below_keys_level()
+    }
+
     /// Whether a stored content is encrypted with a data key that this node does not have.
     pub fn lacks_key_of(&self, stored: &[u8]) -> bool {
         self.resources().keyring.lacks_key_of(stored)
@@ -172,7 +177,13 @@ impl Broker {
         if sealing.current().is_some() {
             return Ok(());
         }
-        if self.lacks_data_keys() {
+        if self.lacks_data_keys()
+            || !self
+                .resources()
+                .keyring
+                .is_seal_key_shared()
+                .ok_or(BrokerError::Unknown)?
+        {
             // A key under this node's seal key would lock out the nodes that have the right one.
             return Err(BrokerError::Locked);
         }
@@ -216,6 +227,11 @@ impl Broker {
         if self.lacks_data_keys() {
             return Some(
                 "cannot decrypt the data keys, so this node delivers no messages: restart it with the auth.seal_key that they were sealed with",
+            );
+        }
+        if self.awaits_data_key() && self.resources().keyring.is_seal_key_shared() == Some(false) {
+            return Some(
+                "other nodes lack this node's auth.seal_key, so it creates no data key and accepts no messages: see `holdfast seal status`",
             );
         }
         (self.resources().keyring.is_on() && self.is_below_keys_level())

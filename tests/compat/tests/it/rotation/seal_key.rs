@@ -9,7 +9,7 @@ use harness::{Launch, Redis, Scratch, Server, Signer};
 use serde_json::{Value, json};
 
 use super::nodes::{operator, prints, relaunch, roll, start};
-use crate::operators::{done, launch, make_key};
+use crate::operators::{TOKEN, done, launch, make_key};
 use crate::redis::fleet::{eventually, get};
 use crate::webhooks::endpoint::Endpoint;
 
@@ -254,6 +254,26 @@ fn o6_an_instance_that_rejects_keys_which_another_opens_is_not_ready() -> Result
     let redis = Redis::start(&[])?;
     let launch = launch().variable("HOLDFAST_REDIS_URL", &redis.url());
     lock_out(&mut start(vec![launch.variable(KEY, OLD); 2])?)
+}
+
+#[test]
+fn o11_encryption_does_not_begin_under_a_key_that_most_nodes_lack() -> Result<()> {
+    let mut nodes = Trio::form_with(&[(KEY, OLD), ("HOLDFAST_ADMIN_TOKEN", TOKEN)])?.nodes;
+    let queue = json!({ "QueueName": "orders" });
+    patiently(&mut nodes[1].sqs(), "CreateQueue", queue)?;
+    let message = json!({ "QueueUrl": "orders", "MessageBody": "one" });
+    roll(&mut nodes[..1], &[(KEY, NEW), ("HOLDFAST_ENCRYPTION", "seal")])?;
+    eventually(|| {
+        ensure!(nodes[0].logged("creates no data key"));
+        Ok(())
+    })?;
+    ensure!(nodes[0].sqs().call("SendMessage", message.clone()).is_err());
+    patiently(&mut nodes[1].sqs(), "SendMessage", message.clone())?;
+    roll(&mut nodes[..1], &[(KEY, OLD)])?;
+    patiently(&mut nodes[0].sqs(), "SendMessage", message)?;
+    let keys = &operator(&nodes[0]).json(STATUS)?["data_keys"];
+    ensure!(keys["current"] == 1 && keys["unreadable"] == 0, "{keys}");
+    Ok(())
 }
 
 #[test]
