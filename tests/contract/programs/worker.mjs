@@ -1,0 +1,67 @@
+// The subject `node`.
+
+import { appendFileSync, existsSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { Client, Permanent, Snooze, Worker } from "../../../clients/typescript/src/index.js";
+
+const settings = JSON.parse(process.env.CONTRACT_SETTINGS);
+const POLL_MILLIS = 20;
+Error.stackTraceLimit = Infinity;
+
+class Broken extends Error {}
+
+async function work({ action, seconds }, job) {
+  appendFileSync("runs", `${settings.name} ${job.id}\n`);
+  if (job.kind === "work" && existsSync(`${settings.name}.sick`)) {
+    await waitFor(job, () => !existsSync(`${settings.name}.slow`));
+    innermost();
+  }
+  if (action === "fail") descend(200);
+  if (action === "reject") throw new Permanent("rejected");
+  if (action === "snooze" && !existsSync("open")) throw new Snooze(0);
+  if (action === "wait") await waitFor(job, () => existsSync("open"));
+  if (action === "block") Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, seconds * 1000);
+  if (action === "follow") job.followUp(elsewhere.newJob({ action: "return" }, { id: "child" }));
+  if (action === "save" && !job.lastCheckpoint) {
+    await waitFor(job, () => job.stopping);
+    await job.checkpoint("place");
+    throw new Snooze(0);
+  }
+  const tick = job.scheduledAt ? new Date(job.scheduledAt).toISOString() : null;
+  return { max_attempts: job.maxAttempts, stopping: job.stopping, checkpoint: job.lastCheckpoint ?? null, scheduled_at: tick };
+}
+
+async function waitFor({ signal }, condition) {
+  while (!condition()) await sleep(POLL_MILLIS, undefined, { signal });
+}
+
+function descend(depth) {
+  return depth === 0 ? innermost() : descend(depth - 1);
+}
+
+function innermost() {
+  throw new Broken("secret-text");
+}
+
+const worker = new Worker(new Client(), settings.queues, {
+  name: settings.name,
+  concurrency: settings.concurrency,
+  leaseSeconds: settings.lease_seconds,
+  stopSeconds: settings.stop_seconds,
+  health: settings.health ?? undefined,
+  createQueues: settings.create_queues,
+});
+const options = { output: true, timeoutSeconds: settings.timeout_seconds ?? undefined, maxAttempts: settings.max_attempts ?? undefined };
+const handle = (job) => work(job.payload, job);
+
+worker.task("work", work, options);
+worker.task("mail", ({ locale = null }) => (settings.release === 2 ? locale : null), options);
+worker.on("other", handle, options);
+const elsewhere = worker.task("remote", work, { ...options, queue: "elsewhere" });
+if (settings.release === 2) {
+  worker.task("added", work, options);
+  worker.on("work", handle, { ...options, versions: [2] });
+}
+if (settings.duplicate) worker.task("work", work, options);
+
+await worker.run();
