@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 
 use crate::install::{
     Missing, apt_dependencies, apt_install, apt_unpack, conda_package, home, in_path, node_packages, once,
-    python_packages,
+    python_packages, recent_python_packages,
 };
 use crate::tools::{capture, root};
 
@@ -178,6 +178,14 @@ pub(crate) fn python(suffix: &str) -> Result<PathBuf> {
     let folder = home()?.join(format!("python{suffix}"));
     let list = fs::read_to_string(clients().join(format!("requirements{suffix}.txt")))?;
     python_packages(&folder, &list)?;
+    Ok(folder.join("bin/python"))
+}
+
+/// Installs Django 6, and returns the interpreter that has it.
+pub(crate) fn django() -> Result<PathBuf> {
+    let folder = home()?.join("python-django");
+    let list = fs::read_to_string(clients().join("requirements-django.txt"))?;
+    recent_python_packages(&folder, &list)?;
     Ok(folder.join("bin/python"))
 }
 

@@ -7,49 +7,127 @@ import importlib
 import logging
 import os
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from types import ModuleType
 
+from . import _django, _project
 from .errors import HoldfastError
-from .worker import Worker
+from .worker import QUEUES_MAX, Worker
+
+log = logging.getLogger("holdfast")
+
+_PROJECT_WORKER = "holdfast.django:worker"
+_NAME_SETTINGS = "try: run this beside manage.py, or pass --settings mysite.settings"
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="holdfast-worker", description="Runs a Holdfast worker until SIGTERM or Ctrl-C.")
-    parser.add_argument("worker", metavar="MODULE[:NAME]", help="where the Worker is, such as shop.tasks:worker (default name: worker)")
-    parser.add_argument("--concurrency", type=_count, metavar="N", help="jobs that run at once (default: as the worker says)")
-    parser.add_argument("--processes", type=_count, metavar="N", help="child processes for handlers with process=True")
-    parser.add_argument("--log-level", choices=["debug", "info", "warning", "error"], default="info")
+    parser = _parser()
     arguments = parser.parse_args()
-    worker = _load(parser, arguments.worker)
-    worker._options.update({name: value for name in ("concurrency", "processes") if (value := getattr(arguments, name))})
+    worker = _load(parser, arguments.worker, arguments.settings)
+    worker._options.update({name: value for name in ("concurrency", "processes", "health") if (value := getattr(arguments, name))})
     # After the import, so that the application's own logging setup wins.
     logging.basicConfig(level=arguments.log_level.upper(), format="%(asctime)s %(levelname)s %(name)s: %(message)s")
+    if arguments.queues:
+        _serve_only(worker, arguments.queues)
     kinds = ", ".join(dict.fromkeys(str(handler.kind) for handler in worker._handlers))
-    queues, concurrency = ", ".join(worker._queues), worker._options["concurrency"]
-    logging.getLogger("holdfast").info("working on %s with concurrency %d; kinds: %s", queues, concurrency, kinds)
+    log.info("working on %s with concurrency %d; kinds: %s", ", ".join(worker._queues), worker._options["concurrency"], kinds)
     try:
         worker.run()
-    except HoldfastError as error:
+    except (HoldfastError, OSError, ValueError) as error:
         sys.exit(f"holdfast-worker: {error}")
 
 
-def _load(parser: argparse.ArgumentParser, target: str) -> Worker:
+def _parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(prog="holdfast-worker", description="Runs a Holdfast worker until SIGTERM or Ctrl-C.")
+    parser.add_argument("worker", metavar="MODULE[:NAME]", nargs="?", default=_PROJECT_WORKER,
+                        help="where the Worker is, such as shop.tasks:worker (default name: worker); a Django project needs none")
+    parser.add_argument("--queues", type=_queues, metavar="A,B", help="serve these queues instead of the worker's")
+    parser.add_argument("--concurrency", type=_count, metavar="N", help="jobs that run at once (default: as the worker says)")
+    parser.add_argument("--processes", type=_count, metavar="N", help="child processes for handlers with process=True")
+    parser.add_argument("--health", metavar="HOST:PORT", help="answer GET /live and /ready at this address")
+    parser.add_argument("--settings", metavar="MODULE", help="Django's settings (default: DJANGO_SETTINGS_MODULE, or as in manage.py)")
+    parser.add_argument("--log-level", choices=["debug", "info", "warning", "error"], default="info")
+    return parser
+
+
+def _load(parser: argparse.ArgumentParser, target: str, settings: str | None) -> Worker:
     module_name, _, name = target.partition(":")
     name = name or "worker"
     if not all(part.isidentifier() for part in module_name.split(".")) or module_name.endswith(".py"):
         parser.error(f"{module_name} is not the name of a module (try: shop.tasks:worker for shop/tasks.py)")
     sys.path.insert(0, os.getcwd())
-    try:
-        module = importlib.import_module(module_name)
-    except ModuleNotFoundError as error:
-        if not f"{module_name}.".startswith(f"{error.name}."):  # One of its own imports is missing, and the traceback says where.
-            raise
-        parser.error(f"cannot find the module {module_name} (try: run this in the project's folder)")
+    if module_name == "holdfast.django" and not (settings := settings or _project.settings_module()):
+        parser.error(f"name a worker, such as shop.tasks:worker; or, for a Django project, its settings ({_NAME_SETTINGS})")
+    if settings:
+        with _finding(parser, settings), _finding(parser, "django", "pip install django"):
+            _django.set_up(settings)
+    with _finding(parser, module_name):
+        module = importlib.import_module(module_name) if settings else _import_before_django(parser, module_name)
     worker = getattr(module, name, None)
     if not isinstance(worker, Worker):
         parser.error(f"{module_name} has no Worker named {name}")
+    worker._module = module_name
+    _complete_django(worker)
     if not worker._handlers:
-        parser.error(f"{target} has no handlers (try: import the modules that define them in {module_name})")
+        place = "define tasks in an installed app's tasks.py" if _django.is_loaded() else None
+        parser.error(f"{target} has no handlers (try: {place or f'import the modules that define them in {module_name}'})")
     return worker
+
+
+def _import_before_django(parser: argparse.ArgumentParser, module_name: str) -> ModuleType:
+    """The module goes first, because it may choose the settings and set Django up by itself."""
+    _django.early_modules.append(module_name)
+    try:
+        return importlib.import_module(module_name)
+    except Exception as error:
+        if not _project.needs_set_up(error):
+            raise
+        if not (settings := _project.settings_module()):
+            parser.error(f"{module_name} needs Django's settings ({_NAME_SETTINGS}): {error}")
+        _project.restart_with(settings)
+
+
+def _complete_django(worker: Worker) -> None:
+    """Sets Django up unless that is done, and imports the apps' tasks."""
+    if not _django.is_loaded() and (settings := _project.settings_module()):
+        is_optional = worker._handlers and _django.SETTINGS_VARIABLE not in os.environ
+        try:
+            _django.set_up(settings)
+        except Exception as error:
+            if not is_optional:
+                raise
+            # A worker that merely stands beside a manage.py need not have what the project's settings require.
+            del os.environ[_django.SETTINGS_VARIABLE]
+            log.warning("working without Django, because %s cannot be loaded: %r", settings, error)
+    if _django.is_loaded():
+        _project.import_tasks()
+        log.disabled = False  # A LOGGING setting disables the loggers that exist already, unless it says otherwise.
+
+
+@contextmanager
+def _finding(parser: argparse.ArgumentParser, module_name: str, remedy: str = "run this in the project's folder") -> Iterator[None]:
+    try:
+        yield
+    except ModuleNotFoundError as error:
+        if not f"{module_name}.".startswith(f"{error.name}."):  # One of its own imports is missing, and the traceback says where.
+            raise
+        parser.error(f"cannot find the module {module_name} (try: {remedy})")
+
+
+def _serve_only(worker: Worker, queues: list[str]) -> None:
+    if others := [queue for queue in queues if queue not in worker._queues]:
+        log.warning("serving %s, though the worker's own queues are %s", ", ".join(others), ", ".join(worker._queues))
+    if weights := dict(zip(worker._queues, worker._options["weights"] or ())):
+        worker._options["weights"] = [weights.get(queue, 1) for queue in queues]
+    worker._queues = queues
+
+
+def _queues(text: str) -> list[str]:
+    queues = [queue.strip() for queue in text.split(",")]
+    if not all(queues) or len(set(queues)) < len(queues) or len(queues) > QUEUES_MAX:
+        raise argparse.ArgumentTypeError(f"must be 1 to {QUEUES_MAX} different queues, such as urgent,bulk")
+    return queues
 
 
 def _count(text: str) -> int:

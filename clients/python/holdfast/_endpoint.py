@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import base64
+import copy
 import hashlib
 import hmac
 import http.client
@@ -17,6 +18,9 @@ from .errors import HoldfastError
 from .proxy import Proxy
 
 _ENCODER = json.JSONEncoder(separators=(",", ":"), ensure_ascii=False, allow_nan=False)
+
+# A token for each test account that this process has entered, the innermost last.
+test_accounts: list[object] = []
 
 
 class Request(NamedTuple):
@@ -57,6 +61,27 @@ class Endpoint:
         ca_file = _env("HOLDFAST_CA_FILE", "AWS_CA_BUNDLE")
         self.tls = ssl.create_default_context(cafile=ca_file) if self.url.scheme == "https" else None
         self._proxy = Proxy.from_environment(self.url) if env_proxy else None
+        self._arguments = None if url else (None, key_id, secret, region, basic, env_proxy)
+        self._test_account = test_accounts[-1] if test_accounts else None
+        self._followed: Endpoint | None = None
+
+    def current(self) -> Endpoint:
+        """Returns the endpoint for a request that starts now.
+
+        One without a URL of its own follows the running test's account, unless it was made in an account that is still entered.
+        """
+        accounts = test_accounts[:]
+        if not accounts or not self._arguments or self._test_account in accounts:
+            return self
+        if not self._followed or self._followed._test_account is not accounts[-1]:
+            self._followed = Endpoint(*self._arguments).pinned()
+        return self._followed
+
+    def pinned(self) -> Endpoint:
+        """Returns the current endpoint in a form that follows no later test."""
+        endpoint = copy.copy(self.current())
+        endpoint._arguments = None
+        return endpoint
 
     def connection(self) -> http.client.HTTPConnection:
         """Returns a connection that is not open yet."""

@@ -11,6 +11,8 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from ._endpoint import test_accounts
+
 # Other sources of credentials, and settings with which an SDK or the command line would ignore or refuse the endpoint.
 _REMOVED = re.compile(
     r"AWS_(ENDPOINT_URL_.*|(DEFAULT_)?PROFILE|(SESSION|SECURITY)_TOKEN|(ACCESS|SECRET)_KEY|ACCOUNT_ID|CREDENTIAL_.*|ROLE_.*"
@@ -24,8 +26,6 @@ _AWS_HOST = re.compile(
     r"|169\.254\.(169\.254|170\.2|170\.23)|fd00:ec2::(254|23)",
     re.IGNORECASE,
 )
-
-_depth = 0
 
 
 class AwsBlocked(RuntimeError):
@@ -54,17 +54,16 @@ def variables(endpoint: str, control_endpoint: str, account: str) -> dict[str, s
 @contextmanager
 def isolated(settings: Mapping[str, str]) -> Iterator[None]:
     """Sets the variables and blocks AWS, then restores both."""
-    global _depth
     _install_hook()
     removed = [name for name, value in os.environ.items() if _is_removed(name, value)]
     before = {name: os.environ.get(name) for name in [*removed, *settings]}
     _update({**dict.fromkeys(removed), **settings})
     session = _swap_boto3_session(None)
-    _depth += 1
+    test_accounts.append(token := object())
     try:
         yield
     finally:
-        _depth -= 1
+        test_accounts.remove(token)
         _swap_boto3_session(session)
         _update(before)
 
@@ -98,7 +97,7 @@ def _install_hook() -> None:
 
 
 def _refuse_aws(event: str, arguments: tuple[Any, ...]) -> None:
-    if not _depth:
+    if not test_accounts:
         return
     if event in ("socket.getaddrinfo", "socket.gethostbyname"):
         host = arguments[0]

@@ -31,9 +31,12 @@ IDLE_MAX = 64
 class Transport:
     def __init__(self, endpoint: Endpoint):
         self.endpoint = endpoint
+        self._followed: Transport | None = None
 
     async def send(self, request: Request) -> dict[str, Any]:
         """Makes one request."""
+        if (endpoint := self.endpoint.current()) is not self.endpoint:
+            return await self._follow(endpoint).send(request)
         try:
             response = await self._exchange(request)
         except (OSError, http.client.HTTPException) as error:
@@ -59,7 +62,15 @@ class Transport:
 
     def close(self) -> None:
         """Closes the idle connections."""
-        raise NotImplementedError
+        if self._followed:
+            self._followed.close()
+
+    def _follow(self, endpoint: Endpoint) -> Transport:
+        """Returns a transport for a test's account. This one's idle connections lead to another server."""
+        if not self._followed or self._followed.endpoint is not endpoint:
+            self.close()
+            self._followed = type(self)(endpoint)
+        return self._followed
 
     async def _exchange(self, request: Request) -> Response:
         raise NotImplementedError
@@ -75,6 +86,7 @@ class BlockingTransport(Transport):
         time.sleep(seconds)
 
     def close(self) -> None:
+        super().close()
         idle = self._idle.get(os.getpid(), [])
         with suppress(IndexError):
             while True:
@@ -117,6 +129,7 @@ class AsyncTransport(Transport):
         await asyncio.sleep(seconds)
 
     def close(self) -> None:
+        super().close()
         idle, _ = self._pool()
         while idle:
             idle.pop().close()

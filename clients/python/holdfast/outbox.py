@@ -1,83 +1,101 @@
-"""Writes a job into the outbox table, inside the caller's transaction. `holdfast outbox run` submits it after the commit."""
+"""Ties a job to the caller's transaction: by a row in the outbox table, which `holdfast outbox run` submits, or by Django's `on_commit`."""
 
 from __future__ import annotations
 
-import inspect
+import copy
 import re
+from collections.abc import Callable
 from datetime import datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Any
 
-from . import _tracing
+from . import _django, _job_rules, _tracing
+from ._drivers import Driver
 from ._endpoint import encode
 from .submission import JobOptions, NewJob, Submission
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
 
-_TABLE = re.compile(r"[A-Za-z_]\w*(\.[A-Za-z_]\w*)?", re.ASCII)
-_OPTIONS = {"max_attempts", "timeout_seconds", "backoff", "unique_key", "metadata", "group"}
+TABLE = "holdfast_outbox"
+_TABLE_NAME = re.compile(r"[A-Za-z_]\w*(\.[A-Za-z_]\w*)?", re.ASCII)
+_COLUMNS = {"kind", "payload", "payload_version", "run_at", "delay_seconds"}
+_OPTIONS = {"max_attempts", "timeout_seconds", "backoff", "unique_key", "unique_until", "metadata", "group"}
+_OPTIONS_BYTES_MAX = 64 << 10
 
 
-def enqueue(connection: Any, queue: str, id: str | None = None, kind: str = "", payload: Any = None, *, table: str = "holdfast_outbox",
+def enqueue(connection: Any, queue: str, id: str | None = None, kind: str = "", payload: Any = None, *, table: str = TABLE,
             tracing: bool = True, **options: Unpack[JobOptions]) -> str:
-    """Inserts a job and returns its id. It neither commits nor rolls back.
+    """Inserts a job and returns its id. It neither commits nor rolls back. An invalid job raises before the insert.
 
-    `connection` is a connection or cursor of psycopg or sqlite3, or a `Connection` or `Session` of SQLAlchemy.
+    `connection` is a connection or cursor of Django, psycopg, psycopg2 or sqlite3, or a `Connection` or `Session` of SQLAlchemy.
     """
-    if inspect.iscoroutinefunction(getattr(connection, "execute", None)):
-        raise TypeError("this connection is async (try: await enqueue_async(...))")
-    job = NewJob(kind, payload, id=id, **options)
-    _insert(connection, table, _row(Submission(queue, job), tracing))
-    return job.id
+    return insert(connection, queue, NewJob(kind, payload, id=id, **options), table, tracing)
 
 
 async def enqueue_async(connection: Any, queue: str, id: str | None = None, kind: str = "", payload: Any = None, *,
-                        table: str = "holdfast_outbox", tracing: bool = True, **options: Unpack[JobOptions]) -> str:
-    """`enqueue` for psycopg's `AsyncConnection`, and SQLAlchemy's `AsyncConnection` and `AsyncSession`."""
-    if not inspect.iscoroutinefunction(getattr(connection, "execute", None)):
-        raise TypeError("this connection is not async (try: enqueue(...))")
-    job = NewJob(kind, payload, id=id, **options)
-    await _insert(connection, table, _row(Submission(queue, job), tracing))
+                        table: str = TABLE, tracing: bool = True, **options: Unpack[JobOptions]) -> str:
+    """`enqueue` for asyncpg, aiosqlite, psycopg's `AsyncConnection`, and SQLAlchemy's `AsyncConnection` and `AsyncSession`."""
+    return await insert_async(connection, queue, NewJob(kind, payload, id=id, **options), table, tracing)
+
+
+def insert(connection: Any, queue: str, job: NewJob, table: str = TABLE, tracing: bool = True) -> str:
+    """`enqueue` for a `NewJob`."""
+    driver = Driver(connection)
+    if driver.is_async:
+        raise TypeError("this connection is async (try: await enqueue_async(...))")
+    driver.insert(_checked_table(table), _row(Submission(queue, job), tracing))
     return job.id
+
+
+async def insert_async(connection: Any, queue: str, job: NewJob, table: str = TABLE, tracing: bool = True) -> str:
+    """`enqueue_async` for a `NewJob`."""
+    driver = Driver(connection)
+    if not driver.is_async:
+        raise TypeError("this connection is not async (try: enqueue(...))")
+    await driver.insert(_checked_table(table), _row(Submission(queue, job), tracing))
+    return job.id
+
+
+def on_commit(queue: str, job: NewJob, submit: Callable[[NewJob], object], using: str | None = None) -> None:
+    """Checks the job now, while an error can still roll Django's transaction back, and submits it after the commit."""
+    if not _django.is_loaded():
+        raise RuntimeError("submit_on_commit needs Django to be set up (try: enqueue(connection, ...) with other database libraries)")
+    from django.db import transaction
+
+    _job_rules.check(queue, job.id, Submission(queue, job)._fields({}))
+    job = copy.deepcopy(job)  # The caller may change the arguments before the commit.
+    transaction.on_commit(lambda: submit(job), using=using)
+
+
+def _checked_table(table: str) -> str:
+    if not _TABLE_NAME.fullmatch(table):
+        raise ValueError("table must be a plain name, such as holdfast_outbox or jobs.outbox")
+    return table
 
 
 def _row(submission: Submission, is_traced: bool) -> dict[str, Any]:
     tracing = _tracing.installed() if is_traced else None
     fields = submission._fields(tracing.current() if tracing else {})
-    row = {"queue": submission.queue, "job_id": submission.id, "kind": fields.pop("kind")}
-    row["payload"] = encode(fields.pop("payload")).decode()
-    options = {name: value for name, value in fields.items() if value is not None}
-    row["payload_version"] = options.pop("payload_version", 1)
-    if "delay_seconds" in options:
-        if "run_at" in options:
-            raise ValueError("give run_at or delay_seconds, not both")
-        options["run_at"] = (datetime.now(timezone.utc) + timedelta(seconds=options.pop("delay_seconds"))).isoformat()
-    if "run_at" in options:
-        row["run_at"] = options.pop("run_at")
+    given = {name: value for name, value in fields.items() if value is not None}
+    if unknown := given.keys() - _COLUMNS - _OPTIONS:
+        raise TypeError(f"the outbox has no option {min(unknown)}")
+    if given.get("delay_seconds", 0) and isinstance(given["delay_seconds"], (int, float)):
+        fields["delay_seconds"] = max(given["delay_seconds"], 0)  # The column takes a time in the past.
+    _job_rules.check(submission.queue, submission.id, fields)
+    row = {"queue": submission.queue, "job_id": submission.id, "kind": fields["kind"], "payload": encode(fields["payload"]).decode()}
+    row["payload_version"] = given.get("payload_version", 1)
+    if given.get("delay_seconds"):
+        row["run_at"] = (datetime.now(timezone.utc) + timedelta(seconds=given["delay_seconds"])).isoformat()
+    elif "run_at" in given:
+        row["run_at"] = given["run_at"]
+    options = {name: value for name, value in given.items() if name in _OPTIONS}
+    if options.get("unique_until") == "ended":  # An older dispatcher refuses the option, even with its default.
+        del options["unique_until"]
     if "group" in options and submission.queue.endswith(".fifo"):
         row["order_key"] = options.pop("group")
-    if unknown := options.keys() - _OPTIONS:
-        raise TypeError(f"the outbox has no option {min(unknown)}")
     if options:  # Named only when needed, since a table that an older `outbox init` made lacks the column.
-        row["options"] = encode(options).decode()
+        data = encode(options)
+        if len(data) > _OPTIONS_BYTES_MAX:
+            raise ValueError("metadata and the other options must be at most 64 KiB of JSON")
+        row["options"] = data.decode()
     return row
-
-
-def _insert(connection: Any, table: str, row: dict[str, Any]) -> Any:
-    if not _TABLE.fullmatch(table):
-        raise ValueError("table must be a plain name, such as holdfast_outbox or jobs.outbox")
-    libraries = {base.__module__.partition(".")[0] for base in type(connection).__mro__}
-    if not libraries & {"sqlalchemy", "psycopg", "sqlite3"} or not hasattr(connection, "execute"):
-        raise TypeError(f"enqueue takes a connection of psycopg, sqlite3 or SQLAlchemy, not {type(connection).__name__}")
-    is_postgres = "psycopg" in libraries
-    if "sqlalchemy" in libraries:
-        is_postgres = (connection if hasattr(connection, "dialect") else connection.get_bind()).dialect.name == "postgresql"
-    marks = {column: f"%({column})s" if "psycopg" in libraries else f":{column}" for column in row}
-    if is_postgres and "run_at" in row:
-        marks["run_at"] = f"cast(cast({marks['run_at']} as text) as timestamptz)"
-    statement = f"insert into {table} ({', '.join(marks)}) values ({', '.join(marks.values())}) on conflict do nothing"
-    if "sqlalchemy" in libraries:
-        from sqlalchemy import text
-
-        return connection.execute(text(statement), row)
-    return connection.execute(statement, row)

@@ -67,22 +67,43 @@ pub(crate) fn cargo_tool(name: &str, version: &str) -> Result<PathBuf> {
 /// Makes a virtual environment and installs a list of packages in it, each with its version on a line of its own.
 pub fn python_packages(folder: &Path, list: &str) -> Result<()> {
     once(folder, list, || {
-        let packages = list
-            .lines()
-            .map(|line| line.split('#').next().unwrap_or_default().trim());
-        let packages: Vec<_> = packages.filter(|package| !package.is_empty()).collect();
         if !works(python_module("venv").arg(folder)) {
             apt_install(&["python3", "python3-venv"])?;
             // What a failed attempt left behind would stand in the way.
             remove(folder)?;
             capture(python_module("venv").arg(folder))?;
         }
-        eprintln!("    installing {}", packages.join(" "));
-        let mut pip = Command::new(folder.join("bin/python"));
-        pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
-        pip.env("PIP_CACHE_DIR", home()?.join("cache/pip"));
-        capture(pip.args(packages)).map(|_| ())
+        pip_install(folder, list)
     })
+}
+
+/// Does the same for packages that need Python 3.12. If the system's is older, the interpreter comes from conda-forge.
+pub(crate) fn recent_python_packages(folder: &Path, list: &str) -> Result<()> {
+    if works(Command::new("python3").args(["-c", "import sys; sys.exit(sys.version_info < (3, 12))"])) {
+        return python_packages(folder, list);
+    }
+    once(folder, list, || {
+        let interpreter = folder.join("interpreter");
+        conda_package(&interpreter, "python=3.13")?;
+        capture(
+            Command::new(interpreter.join("bin/python"))
+                .args(["-m", "venv"])
+                .arg(folder),
+        )?;
+        pip_install(folder, list)
+    })
+}
+
+fn pip_install(folder: &Path, list: &str) -> Result<()> {
+    let packages = list
+        .lines()
+        .map(|line| line.split('#').next().unwrap_or_default().trim());
+    let packages: Vec<_> = packages.filter(|package| !package.is_empty()).collect();
+    eprintln!("    installing {}", packages.join(" "));
+    let mut pip = Command::new(folder.join("bin/python"));
+    pip.args(["-m", "pip", "install", "--quiet", "--disable-pip-version-check"]);
+    pip.env("PIP_CACHE_DIR", home()?.join("cache/pip"));
+    capture(pip.args(packages)).map(|_| ())
 }
 
 /// Installs the npm packages that the lock file in `manifests` lists.

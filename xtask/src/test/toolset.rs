@@ -31,6 +31,7 @@ const TOOLS: &[Tool] = &[
     ("Helm and Kubernetes", &[Packages], chart::install),
     ("containers", &[Packages], image_tools::install),
     ("Spring", &[Packages], spring::install),
+    ("Django 6", &[Clients, Packages], || named("HOLDFAST_TEST_PYTHON_DJANGO", clients::django())),
     ("boto3 and the AWS CLI", &[Clients, Packages], boto3),
     ("boto3 with the Query protocol", &[Clients], || named("HOLDFAST_TEST_PYTHON_QUERY", python("-query"))),
     ("pytest and database drivers", &[Clients], || named("HOLDFAST_TEST_PYTHON_JOBS", python("-jobs"))),

@@ -6,11 +6,15 @@ import sqlite3
 import subprocess
 from contextlib import closing, suppress
 from datetime import datetime, timedelta, timezone
+from uuid import UUID
 
+import aiosqlite
+import asyncpg
 import psycopg
+import psycopg2
 import pytest
 import sqlalchemy
-from holdfast import HoldfastError, enqueue, enqueue_async
+from holdfast import HoldfastError, Worker, enqueue, enqueue_async
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Session
 from waiting import until
@@ -91,3 +95,85 @@ def test_postgresql_rows_are_published_only_after_a_commit(client, dispatch):
 
     for id in asyncio.run(from_asyncio()):
         published(client, "q", id)
+
+
+def test_w11_psycopg2_and_cursors(client, dispatch):
+    url = os.environ["HOLDFAST_TEST_DATABASE"]
+    dispatch(url)
+    for name, connection in {"psycopg2": psycopg2.connect(url), "raw": psycopg.connect(url, cursor_factory=psycopg.RawCursor)}.items():
+        with closing(connection):
+            check_transactions(client, connection, name)
+            id = enqueue(connection.cursor(), "q", kind="export")
+            connection.commit()
+        published(client, "q", id)
+
+
+def test_w11_asyncpg_takes_a_task_on_a_connection_but_not_on_a_pool(client, dispatch):
+    url = os.environ["HOLDFAST_TEST_DATABASE"]
+    dispatch(url)
+    task = Worker(client, "q").task(kind="export", max_attempts=3)(lambda connection: None)
+
+    async def write():
+        async with asyncpg.create_pool(url, min_size=1) as pool, pool.acquire() as connection:
+            with pytest.raises(TypeError, match="not its Pool"):
+                await task.enqueue_async(pool, 1)
+            with pytest.raises(TypeError, match="enqueue_async"):
+                task.enqueue(connection, 1)
+            with suppress(InterruptedError):
+                async with connection.transaction():
+                    await enqueue_async(connection, "q", "undone", "export")
+                    raise InterruptedError
+            async with connection.transaction():
+                first = await task.options(delay_seconds=timedelta(hours=1)).enqueue_async(connection, connection=UUID(int=1))
+        engine = create_async_engine("postgresql+asyncpg://", async_creator=lambda: asyncpg.connect(url))
+        async with AsyncSession(engine) as session, session.begin():
+            second = await task.options(delay_seconds=60).enqueue_async(session, UUID(int=1))
+        await engine.dispose()
+        return first, second
+
+    for id in asyncio.run(write()):
+        job = published(client, "q", id)
+        assert (job["payload"], job["max_attempts"]) == ({"connection": str(UUID(int=1))}, 3) and job["run_at"]
+    with pytest.raises(HoldfastError, match="not_found"):
+        client.job("q", "undone")
+
+
+def test_w11_aiosqlite(client, dispatch, tmp_path):
+    dispatch(f"sqlite:{tmp_path}/shop.db")
+
+    async def write():
+        async with aiosqlite.connect(tmp_path / "shop.db") as connection:
+            await enqueue_async(connection, "q", 42, "export", unique_key="report", unique_until="started")
+            await connection.commit()
+
+    asyncio.run(write())
+    assert published(client, "q", "42")["unique_until"] == "started"
+
+
+INVALID = {
+    "id": ["order:42", "", "..", "é", "a\n", "a" * 129],
+    "queue": ["my queue", "a.b"],
+    "kind": ["send mail", "k" * 65],
+    "payload": ["x" * 2**20],
+    "payload_version": [-1, "two"],
+    "max_attempts": [0, 1001, True],
+    "timeout_seconds": [0, 31 * 86_400],
+    "delay_seconds": [401 * 86_400],
+    "run_at": ["soon", "2999-01-01T00:00:00Z", "2020-01-01T25:00:00Z"],
+    "group": ["", "a b"],
+    "unique_key": ["", "é" * 129],
+    "unique_until": ["never", "started"],
+    "backoff": [{"first": 1}, {"factor": 0}, {"first_seconds": 9, "max_seconds": 1}],
+    "metadata": [{"a": ""}, {"a b": "c"}, {"Holdfast.Kind": "c"}, {"AWS.a": "c"}, {"a": "\0"}, dict.fromkeys("abcdefgh", "x")],
+}
+
+
+@pytest.mark.parametrize("name", INVALID)
+def test_w27_what_the_server_refuses_raises_before_the_insert(client, name):
+    for value in INVALID[name]:
+        job = {"queue": "q", "kind": "export", name: value}
+        with pytest.raises((HoldfastError, TypeError, ValueError)):
+            client.submit(**job)
+        # The database has no table, so an insert would raise another error.
+        with closing(sqlite3.connect(":memory:")) as connection, pytest.raises((TypeError, ValueError), match=name):
+            enqueue(connection, **job)

@@ -30,6 +30,7 @@ mod destructive_calls;
 #[cfg(test)]
 mod disasters;
 #[cfg(test)]
+mod django;
 mod doctor;
 mod documents;
 mod dry_run_rights;

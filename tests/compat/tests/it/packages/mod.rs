@@ -3,6 +3,7 @@
 mod archive;
 mod chart;
 mod deb;
+mod django;
 mod first_minute;
 mod images;
 mod install_table;

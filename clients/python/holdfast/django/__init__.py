@@ -1,0 +1,21 @@
+"""Holdfast in a Django project: `worker` is configured by the setting `HOLDFAST`, and `holdfast-worker` runs it.
+
+As an entry of INSTALLED_APPS, this package creates the outbox table. The module `backend` serves `django.tasks`.
+"""
+
+from __future__ import annotations
+
+from ..worker import Worker
+
+__all__ = ["worker"]
+
+worker: Worker
+
+
+def __getattr__(name: str) -> Worker:
+    # Made on first use, since importing an app must not need the settings.
+    if name != "worker":
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    from ._worker import worker
+
+    return worker

@@ -1,0 +1,63 @@
+"""Shows a job as a `TaskResult` of `django.tasks`."""
+
+from __future__ import annotations
+
+import builtins
+from collections.abc import Mapping
+from datetime import datetime
+from typing import Any
+
+from django.conf import settings
+from django.utils import timezone
+
+from ._framework import base
+
+_ENDS = {"succeeded": "SUCCESSFUL", "quarantined": "FAILED", "cancelled": "FAILED", "discarded": "FAILED"}
+
+
+def result_of(task: Any, job: Mapping[str, Any]) -> Any:
+    """Converts a job as the server shows it. Only `queue`, `id` and `state` are required."""
+    state, events = job["state"], job.get("timeline", [])
+    payload = job["payload"] if isinstance(job.get("payload"), dict) else {}
+    deliveries = [event for event in events if event["event"] == "delivered"]
+    ends = [event for event in events if event["event"] in _ENDS] if state in _ENDS else []
+    # Django counts attempts by this list. A snoozed attempt is delivered more than once, and a long timeline has a gap.
+    workers = {event.get("attempt"): event.get("worker", "") for event in deliveries}
+    result = base.TaskResult(
+        task=task,
+        id=f"{job['queue']}:{job['id']}",
+        status=base.TaskResultStatus("RUNNING" if state == "running" else _ENDS.get(state, "READY")),
+        enqueued_at=_time(job.get("created")),
+        started_at=_time(deliveries[0]["at"]) if deliveries else None,
+        last_attempted_at=_time(deliveries[-1]["at"]) if deliveries else None,
+        finished_at=_time(ends[-1]["at"]) if ends else None,
+        args=payload.get("args", []),
+        kwargs=payload.get("kwargs", {}),
+        backend=task.backend,
+        errors=[_error(job)] if job.get("error") or _ENDS.get(state) == "FAILED" else [],
+        worker_ids=[workers.get(attempt + 1, "") for attempt in range(job.get("attempt", 0))],
+    )
+    update(result, _return_value=job.get("output"))
+    return result
+
+
+def update(result: Any, **fields: Any) -> None:
+    """Sets fields of a result, which is frozen for all but backends."""
+    for name, value in fields.items():
+        object.__setattr__(result, name, value)
+
+
+def _error(job: Mapping[str, Any]) -> Any:
+    error = job.get("error") or {"code": job["state"], "message": ""}
+    path = error.get("error_type") or ""
+    if "." not in path:  # A timeout or a cancellation has no exception of the task's.
+        path = f"builtins.{path}" if hasattr(builtins, path) else "holdfast.JobFailed"
+    stack, summary = (error.get("stack") or "").rstrip(), f"{error['code']}: {error['message']}"
+    return base.TaskError(exception_class_path=path, traceback=stack if summary in stack else f"{stack}\n{summary}".lstrip("\n"))
+
+
+def _time(text: str | None) -> datetime | None:
+    if not text:
+        return None
+    time = datetime.fromisoformat(text.replace("Z", "+00:00"))
+    return time if settings.USE_TZ else timezone.make_naive(time, timezone.get_default_timezone())

@@ -1,0 +1,184 @@
+"""The backend for `django.tasks`.
+
+Defining a task registers a handler with the project's worker. A job can therefore run only what the project has declared as a task:
+nothing is imported by a name that comes from a queue.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import inspect
+import json
+import re
+import traceback
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Any
+
+from django.core.exceptions import ImproperlyConfigured
+from django.db import DEFAULT_DB_ALIAS, connections
+from django.utils import timezone
+
+from .. import _job_rules, _project, outbox
+from .._outcome import checked_output
+from ..errors import HoldfastError
+from ..job import Job, Permanent, Snooze, Unsupported
+from ..submission import NewJob, Submission
+from ._framework import BaseTaskBackend, base, exceptions, signals
+from ._results import result_of, update
+from ._worker import client, worker
+
+_JOB_OPTIONS = ("max_attempts", "timeout_seconds", "backoff")
+_OPTIONS = ("submit", "database", *_JOB_OPTIONS)
+_RESULT_ID = re.compile(r"([\w-]{1,80}(?:\.fifo)?):(\w[\w.-]{0,127})", re.ASCII)
+
+# By kind. Django makes a backend for each thread, so this cannot be one's attribute.
+_tasks: dict[str, Any] = {}
+
+
+class HoldfastBackend(BaseTaskBackend):
+    """Runs each task as a job, whose kind is the function's dotted path."""
+
+    supports_defer = True
+    supports_async_task = True
+    supports_get_result = True
+
+    def __init__(self, alias: str, params: dict[str, Any]):
+        super().__init__(alias, params)
+        self._when = self.options.get("submit", "now")
+        self._database = self.options.get("database", DEFAULT_DB_ALIAS)
+        self._job_options = {name: self.options[name] for name in _JOB_OPTIONS if name in self.options}
+        try:
+            if unknown := self.options.keys() - set(_OPTIONS):
+                raise ValueError(f"{min(unknown)} is none of {', '.join(_OPTIONS)}")
+            if self._when not in ("now", "on_commit", "outbox"):
+                raise ValueError('submit must be "now", "on_commit" or "outbox"')
+            if self._database not in connections:
+                raise ValueError(f"database must be an alias in DATABASES, not {self._database}")
+            sample = Submission("default", NewJob("task", **self._job_options))
+            _job_rules.check(sample.queue, sample.id, sample._fields({}))
+        except (TypeError, ValueError) as error:
+            raise ImproperlyConfigured(f'TASKS["{alias}"]["OPTIONS"]: {error}') from error
+
+    def validate_task(self, task: Any) -> None:
+        super().validate_task(task)
+        if inspect.isgeneratorfunction(task.func) or inspect.isasyncgenfunction(task.func):
+            raise TypeError("a task cannot contain `yield`")
+        kind = _kind(task)
+        if kind not in _tasks:
+            _tasks[kind] = task
+            worker.on(kind, output=True, **self._job_options)(partial(_run, type(self), task))
+
+    def enqueue(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
+        self.validate_task(task)
+        _bind(task, args, kwargs)
+        queue, job = task.queue_name, NewJob(_kind(task), run_at=task.run_after, **self._job_options)
+        result = result_of(task, {"queue": queue, "id": job.id, "state": "queued", "payload": {"args": args, "kwargs": kwargs}})
+        job.payload = {"args": result.args, "kwargs": result.kwargs}  # The result has applied Django's rules for arguments.
+        if queue.endswith(".fifo"):
+            job.options["group"] = job.kind
+
+        def send(job: NewJob) -> None:
+            if self._when == "outbox":
+                outbox.insert(connections[self._database], queue, job)
+            else:
+                _submit(queue, job)
+            update(result, enqueued_at=timezone.now())
+            signals.task_enqueued.send(type(self), task_result=result)
+
+        if self._when == "on_commit":
+            outbox.on_commit(queue, job, send, self._database)
+        else:
+            send(job)
+        return result
+
+    def get_result(self, result_id: str) -> Any:
+        match = _RESULT_ID.fullmatch(str(result_id))
+        job = self._find(*match.groups()) if match else None
+        if job and job["kind"] not in _tasks:
+            _project.import_tasks()
+        if not job or job["kind"] not in _tasks:
+            raise exceptions.TaskResultDoesNotExist(result_id)
+        return result_of(_tasks[job["kind"]].using(backend=self.alias, queue_name=job["queue"]), job)
+
+    def _find(self, queue: str, id: str) -> Mapping[str, Any] | None:
+        if self.queues and queue not in self.queues:
+            return None
+        # The table goes first: a row that is published between the two looks is then found on the server.
+        row = self._unpublished(queue, id) if self._when == "outbox" else None
+        try:
+            return client.job(queue, id, payload=True, output=True)
+        except HoldfastError as error:
+            if error.code != "not_found":
+                raise
+        return row
+
+    def _unpublished(self, queue: str, id: str) -> Mapping[str, Any] | None:
+        with connections[self._database].cursor() as cursor:
+            columns = "kind, payload, refusal, refused_at"
+            cursor.execute(f"select {columns} from {outbox.TABLE} where queue = %s and job_id = %s and published_at is null", [queue, id])
+            if not (row := cursor.fetchone()):
+                return None
+        kind, payload, refusal, refused_at = row
+        job = {"queue": queue, "id": id, "kind": kind, "payload": json.loads(payload), "state": "queued"}
+        return {**job, "state": "quarantined", "error": {"code": "refused", "message": refusal}} if refused_at else job
+
+
+def _kind(task: Any) -> str:
+    path: str = task.module_path
+    if len(path) <= 64 and path.isascii():
+        return path
+    return f"{path.encode('ascii', 'ignore').decode()[-51:]}-{hashlib.sha256(path.encode()).hexdigest()[:12]}"
+
+
+def _bind(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> None:
+    """Raises `TypeError` if the arguments do not fit the task."""
+    context = [None] if task.takes_context else []
+    inspect.signature(task.func).bind(*context, *args, **kwargs)
+
+
+def _submit(queue: str, job: NewJob) -> None:
+    try:
+        client.submit(queue, job.id, job.kind, job.payload, **job.options)
+    except HoldfastError as error:
+        if error.code != "not_found" or not worker._options["create_queues"]:
+            raise
+        client.create_queue(queue)
+        client.submit(queue, job.id, job.kind, job.payload, **job.options)
+
+
+def _run(sender: type, task: Any, job: Job) -> Any:
+    args, kwargs = _arguments(task, job.payload)
+    result, now = result_of(task, job._claim), timezone.now()
+    update(result, started_at=now, last_attempted_at=now)
+    result.worker_ids[-1:] = [worker._options["name"]]
+    # Signals are sent robustly, because a receiver's error must not repeat a task that has done its work.
+    signals.task_started.send_robust(sender, task_result=result)
+    context = [base.TaskContext(task_result=result)] if task.takes_context else []
+    try:
+        value = task.call(*context, *args, **kwargs)
+        checked_output(value)
+    except Snooze:
+        raise
+    except Exception as error:
+        if isinstance(error, Permanent) or job.attempt >= (job.max_attempts or 0):
+            path = f"{type(error).__module__}.{type(error).__qualname__}"
+            result.errors.append(base.TaskError(exception_class_path=path, traceback=traceback.format_exc()))
+            update(result, status=base.TaskResultStatus.FAILED, finished_at=timezone.now())
+            signals.task_finished.send_robust(sender, task_result=result)
+        raise
+    update(result, status=base.TaskResultStatus.SUCCESSFUL, finished_at=timezone.now(), _return_value=value)
+    signals.task_finished.send_robust(sender, task_result=result)
+    return value
+
+
+def _arguments(task: Any, payload: Any) -> tuple[list[Any], dict[str, Any]]:
+    payload = {} if payload is None else payload
+    is_shaped = isinstance(payload, dict) and payload.keys() <= {"args", "kwargs"}
+    if not (is_shaped and isinstance(args := payload.get("args", []), list) and isinstance(kwargs := payload.get("kwargs", {}), dict)):
+        raise Permanent("invalid_payload", 'the payload of a Django task is {"args": [...], "kwargs": {...}}')
+    try:
+        _bind(task, args, kwargs)
+    except TypeError as error:
+        raise Unsupported(str(error)) from error
+    return args, kwargs

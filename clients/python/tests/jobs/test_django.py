@@ -1,0 +1,209 @@
+"""Django with PostgreSQL, which tests/compat/tests/it/django.rs provides. It restarts PostgreSQL when the file $RESTART_REQUEST appears."""
+
+import asyncio
+import importlib
+import os
+import subprocess
+import sys
+from contextlib import suppress
+from datetime import timedelta
+from pathlib import Path
+
+import django
+import pytest
+from command import running
+from django.core.exceptions import ImproperlyConfigured
+from django.core.management import call_command
+from django.db import connection, connections, transaction
+from django.utils import timezone
+from holdfast import Client, HoldfastError, JobFailed, enqueue
+from waiting import LIMIT, until
+
+SITE = Path(__file__).with_name("django_site")
+
+
+@pytest.fixture(scope="module", autouse=True)
+def site(server):
+    """Sets Django up in this process, and runs the project's worker and a dispatcher in others."""
+    sys.path.insert(0, str(SITE))
+    os.environ["DJANGO_SETTINGS_MODULE"] = "site_settings"
+    django.setup()
+    for alias in connections:
+        call_command("migrate", database=alias, verbosity=0)
+    dispatch = ["holdfast", "outbox", "run", "--database", "dbname=postgres", "--listen", "127.0.0.1:0"]
+    with server.account(), running(SITE), subprocess.Popen(dispatch) as dispatcher:
+        yield
+        dispatcher.kill()
+
+
+@pytest.fixture
+def tasks():
+    return importlib.import_module("store.tasks")
+
+
+@pytest.fixture
+def standard():
+    return importlib.import_module("store.standard")
+
+
+@pytest.fixture
+def framework():
+    return importlib.import_module("holdfast.django._framework")
+
+
+def find(id):
+    with suppress(HoldfastError), Client() as client:
+        return client.job("default", id)
+
+
+def finished(result):
+    until(lambda: result.refresh() or result.is_finished)
+    return result
+
+
+def test_w9_a_restart_of_postgresql_costs_no_attempt(tasks):
+    sorts = [tasks.on_thread, tasks.on_loop, tasks.on_executor, tasks.in_child]
+    assert [task.submit().result(LIMIT) for task in sorts] == [1] * 4
+    connection.ensure_connection()
+    request = Path(os.environ["RESTART_REQUEST"])
+    request.touch()
+    until(lambda: not request.exists())
+    assert not connection.is_usable()
+    connection.close()
+    assert [task.submit().result(LIMIT) for task in sorts] == [1] * 4
+
+
+def test_w9_a_transaction_that_was_left_open_does_not_reach_the_next_job(tasks):
+    tasks.leave_a_transaction_open.submit().wait(LIMIT)
+    assert tasks.on_thread.submit().result(LIMIT) == 1
+
+
+@pytest.mark.parametrize("module", ["models_first", "configures"])
+def test_w10_django_is_set_up_in_the_worker_and_its_children(client, module):
+    with running(SITE, f"{module}:worker"):
+        assert client.submit("q", kind="count").result(LIMIT) == 1
+
+
+def test_w11_enqueue_joins_djangos_transaction(tasks):
+    with connection.cursor() as cursor:
+        for handle in (connection, connections["default"], cursor):
+            with transaction.atomic():
+                undone = tasks.echo.enqueue(handle, "undone")
+                transaction.set_rollback(True)
+            with transaction.atomic():
+                kept = tasks.echo.options(run_at=timezone.now()).enqueue(handle, "100%s")
+            assert until(lambda id=kept: find(id)).result(LIMIT) == "100%s" and not find(undone)
+    with connections["lite"].cursor() as cursor:
+        ids = [enqueue(handle, "q", kind="export", delay_seconds=5) for handle in (connections["lite"], cursor)]
+        assert [id for id, in cursor.execute("select job_id from holdfast_outbox order by id")] == ids
+
+
+@pytest.mark.parametrize("alias", [None, "lite"])
+def test_w11_submit_on_commit_sends_the_arguments_of_the_call_after_the_commit(tasks, alias):
+    echo, value = tasks.echo.options(using=alias), [1]
+    with transaction.atomic(alias):
+        kept = echo.submit_on_commit(value)
+        value.append(2)
+        with transaction.atomic(alias):
+            undone = echo.submit_on_commit(0)
+            transaction.set_rollback(True, alias)
+        with pytest.raises(ValueError, match="id must be"):
+            echo.options(id="order:42").submit_on_commit(0)
+        with pytest.raises(TypeError, match="value"):
+            echo.submit_on_commit(object())
+        assert not find(kept)
+    assert find(kept).result(LIMIT) == [1] and not find(undone)
+    assert find(echo.submit_on_commit("outside a transaction"))
+
+
+@pytest.mark.parametrize(("vendor", "url"), [("postgresql", "dbname=postgres"), ("sqlite", "sqlite:unused.db")])
+def test_the_migration_makes_the_table_of_outbox_init(vendor, url):
+    printed = subprocess.check_output(["holdfast", "outbox", "init", "--print", "--database", url], text=True)
+    statements = importlib.import_module("holdfast.django.migrations.0001_outbox").statements(vendor)
+    assert all(f"{statement};" in printed for statement in statements) and printed.count("create ") == len(statements)
+
+
+def test_the_backend_returns_results(standard):
+    result = standard.add.enqueue(1, 2, start=4)
+    assert (result.status, result.args) == ("READY", [1, 2])
+    assert (finished(result).return_value, result.attempts, result.errors) == (7, 1, [])
+    assert result.enqueued_at <= result.started_at <= result.finished_at and result.worker_ids[0]
+    count = standard.count_with_a_name_that_is_longer_than_the_kind_of_a_job_can_be
+    id = finished(asyncio.run(count.aenqueue())).id
+    assert id.startswith("bulk:") and asyncio.run(count.aget_result(id)).return_value == 1
+
+
+def test_the_backend_retries_and_shows_the_last_error(standard):
+    second = finished(standard.fail_until.enqueue(2))
+    assert (second.return_value, second.attempts) == (second.id, 2)
+    never = finished(standard.fail_until.enqueue(3))
+    assert (never.status, never.attempts) == ("FAILED", 2) and never.finished_at
+    assert never.errors[0].exception_class is ConnectionError
+    assert "in fail_until" in never.errors[0].traceback and "not yet" in never.errors[0].traceback
+
+
+def test_the_backend_defers_a_task(standard):
+    tomorrow = timezone.now() + timedelta(days=1)
+    result = standard.add.get_result(standard.add.using(run_after=tomorrow).enqueue(1).id)
+    job = find(result.id.partition(":")[2])
+    assert (result.status, result.args, job["run_at"][:10]) == ("READY", [1], tomorrow.date().isoformat())
+    job.cancel()
+    assert finished(result).errors[0].exception_class is JobFailed
+
+
+@pytest.mark.parametrize("backend", ["on_commit", "outbox"])
+def test_the_backend_follows_the_transaction(standard, framework, backend):
+    add = standard.add.using(backend=backend)
+    with transaction.atomic():
+        undone = add.enqueue(1)
+        transaction.set_rollback(True)
+    with transaction.atomic():
+        kept = add.enqueue(2)
+    assert finished(kept).return_value == 2
+    with pytest.raises(framework.exceptions.TaskResultDoesNotExist):
+        undone.refresh()
+
+
+def test_the_backend_refuses_mistakes(standard, framework):
+    for arguments in ({"end": 1}, {"start": object()}):
+        with pytest.raises(TypeError):
+            standard.add.enqueue(**arguments)
+    for id in ("", "default:absent", "default:..", "other:1", 7):
+        with pytest.raises(framework.exceptions.TaskResultDoesNotExist):
+            standard.add.get_result(id)
+    for options in ({"submit": "later"}, {"retries": 1}, {"max_attempts": 0}, {"database": "absent"}):
+        with pytest.raises(ImproperlyConfigured, match=next(iter(options))):
+            type(standard.add.get_backend())("other", {"OPTIONS": options})
+
+
+@pytest.mark.parametrize(("kind", "payload", "failure"), [
+    ("store.standard.add", {"kwargs": {"locale": "de"}}, "unsupported"),
+    ("os.getcwd", {}, "unsupported"),
+    ("store.standard.add", [1], "permanent"),
+])
+def test_w5_the_backend_leaves_what_it_does_not_know_to_another_worker(kind, payload, failure):
+    with Client() as client:
+        client.create_queue("default")
+        job = client.submit("default", kind=kind, payload=payload)
+        assert until(lambda: job.refresh()["error"])["class"] == failure
+
+
+def test_the_backend_sends_signals(standard, framework, start):
+    from holdfast.django import worker
+
+    seen = []
+
+    def receive(task_result, **_):
+        seen.append(task_result.status)
+
+    for signal in (framework.signals.task_enqueued, framework.signals.task_started, framework.signals.task_finished):
+        signal.connect(receive)
+    with pytest.MonkeyPatch.context() as patch:
+        # A queue of its own keeps the jobs from the worker in the other process.
+        patch.setattr(worker, "_queues", ["signals"])
+        patch.setattr(standard.add.get_backend(), "queues", set())
+        results = [standard.fail_until.using(queue_name="signals").enqueue(attempt) for attempt in (1, 3)]
+        start(worker)
+        for result in results:
+            finished(result)
+    assert sorted(seen) == ["FAILED", "READY", "READY", "RUNNING", "RUNNING", "RUNNING", "SUCCESSFUL"]
