@@ -101,17 +101,20 @@ def _command(settings: Settings) -> list[str]:
         return [sys.executable, "-m", "holdfast._command", "tasks", *_flags(queues=",".join(settings.queues), health=settings.health)]
     flags = _flags(
         name=settings.name,
+        queues=",".join(settings.queues),
         concurrency=settings.concurrency,
         lease=f"{settings.lease_seconds}s",
         grace=f"{settings.stop_seconds}s",
         health=settings.health,
         timeout=settings.timeout_seconds and f"{settings.timeout_seconds}s",
         max_attempts=settings.max_attempts,
+        snooze="0s",
         snooze_exit_code=75,
+        unsupported_exit_code=76,
     )
     kinds = ["work", "other", "mail", *(["added"] if settings.release == 2 else [])]
     script = ["sh", str(PROGRAMS / "handler.sh"), settings.name, str(settings.release)]
-    return ["holdfast", "jobs", "work", *settings.queues, "--output", *flags, *(f"--kind={kind}" for kind in kinds), "--", *script]
+    return ["holdfast", "jobs", "work", "--output", *flags, *(f"--kind={kind}" for kind in kinds), "--", *script]
 
 
 def _flags(**values: object) -> list[str]:

@@ -6,7 +6,6 @@ from waiting import wait_for
 
 HOUR = 3600
 DAY = 24 * HOUR
-NO_SIGNATURE = "a handler takes the payload whole, so there is no signature that it could fail to fit"
 
 
 def wait_until_unsupported(deployment: Deployment, id: str) -> None:
@@ -32,7 +31,6 @@ def test_w4_a_job_that_no_worker_claims_is_quarantined_with_its_payload(deployme
     deployment.wait_until("forgotten", "succeeded")
 
 
-@pytest.mark.not_for(node=NO_SIGNATURE, command=NO_SIGNATURE)
 def test_w5_arguments_that_do_not_fit_wait_for_another_worker(deployment: Deployment) -> None:
     payloads = {"added": {"to": "ada", "locale": "de"}, "removed": {}, "renamed": {"recipient": "ada"}}
     old = deployment.start("old")
@@ -78,12 +76,7 @@ def test_w7_snoozes_count_towards_no_limit(deployment: Deployment) -> None:
         [job] = deployment.client.call("POST", "/claims/jobs", {"wait_seconds": 20})["jobs"]
         deployment.client.call("POST", "/jobs/jobs/poll/snooze", {"lease": job["lease"], "seconds": 0})
     worker = deployment.start(max_attempts=1)
-
-    def has_polled() -> bool:
-        deployment.client.call("POST", "/jobs/jobs/poll/run", {})
-        return len(deployment.runs()) > 20
-
-    wait_for("more than 1,000 snoozes", has_polled)
+    wait_for("more than 1,000 snoozes", lambda: len(deployment.runs()) > 20)
     deployment.touch("open")
     assert deployment.wait_until("poll", "succeeded")["attempt"] == 1
     assert "breaker" not in worker.log()
@@ -128,4 +121,5 @@ def test_a_rolling_deploy_that_adds_a_kind_and_an_argument_quarantines_nothing(d
     deployment.touch("open")
     deployment.server.advance(6 * HOUR)
     deployment.wait_for_successes(46)
-    assert deployment.job("after-argument-0")["output"] == "de"
+    for phase in ("before", "during", "after"):
+        assert all(deployment.job(id)["output"] == "de" for id in numbered(f"{phase}-argument", 5))

@@ -1,6 +1,7 @@
 //! `cargo xtask fixture`: records what a released commit stores and the names it has, in `tests/releases`.
 //!
-//! This only prepares the source and the binary of the commit. The program `make-fixture` of `tests/compat` does the rest.
+//! This prepares the source and the binary of the commit, and packs its libraries. The program `make-fixture` of `tests/compat` does
+//! the rest.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -29,11 +30,17 @@ pub fn run(options: &[&str]) -> Result<()> {
         None => step("build the release", || build_release(&source))?,
     };
     step("build", build::all)?;
+    let folder = root().join("tests/releases").join(&id);
     step("fixture", || {
         let mut maker = Command::new(target_dir().join("debug/make-fixture"));
-        maker.args([binary, source, root().join("tests/releases").join(id)]);
+        maker.args([&binary, &source, &folder]);
         tools::run(maker.env("HOLDFAST_TEST_REDIS", clients::redis()?))
-    })
+    })?;
+    if source.join("clients").exists() {
+        let archive = folder.join("libraries.tar.gz");
+        git(&["archive", "--output", &archive.to_string_lossy(), &id, "clients"])?;
+    }
+    Ok(())
 }
 
 /// Writes the files of a commit into a new folder. Returns its short id and that folder.

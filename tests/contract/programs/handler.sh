@@ -12,7 +12,10 @@ member() {
 }
 
 if [ "$HOLDFAST_JOB_KIND" = mail ]; then
-    if [ "$release" = 2 ]; then member locale; fi
+    locale=$(member locale)
+    [ "$(member to)" != null ] || exit 76
+    [ "$release" = 2 ] || [ "$locale" = null ] || exit 76
+    echo "$locale"
     exit
 fi
 

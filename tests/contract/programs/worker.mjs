@@ -2,7 +2,7 @@
 
 import { appendFileSync, existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Client, Permanent, Snooze, Worker } from "../../../clients/typescript/src/index.js";
+import { Client, Permanent, Snooze, Unsupported, Worker } from "../../../clients/typescript/src/index.js";
 
 const settings = JSON.parse(process.env.CONTRACT_SETTINGS);
 const POLL_MILLIS = 20;
@@ -31,6 +31,12 @@ async function work({ action, seconds }, job) {
   return { max_attempts: job.maxAttempts, stopping: job.stopping, checkpoint: job.lastCheckpoint ?? null, scheduled_at: tick };
 }
 
+// JavaScript has no signature for the library to check, so the handler says what does not fit.
+function mail({ to, locale = null }) {
+  if (!to || (locale && settings.release === 1)) throw new Unsupported();
+  return locale;
+}
+
 async function waitFor({ signal }, condition) {
   while (!condition()) await sleep(POLL_MILLIS, undefined, { signal });
 }
@@ -55,7 +61,7 @@ const options = { output: true, timeoutSeconds: settings.timeout_seconds ?? unde
 const handle = (job) => work(job.payload, job);
 
 worker.task("work", work, options);
-worker.task("mail", ({ locale = null }) => (settings.release === 2 ? locale : null), options);
+worker.task("mail", mail, options);
 worker.on("other", handle, options);
 const elsewhere = worker.task("remote", work, { ...options, queue: "elsewhere" });
 if (settings.release === 2) {

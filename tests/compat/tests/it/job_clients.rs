@@ -2,6 +2,7 @@
 //! their `tests` folder. The tests of the packages follow their READMEs.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -18,6 +19,7 @@ use serde_json::{Value, json};
 use crate::background::Background;
 use crate::documents::repository;
 use crate::gateway::{Fault, Gateway, PAGES};
+use crate::released_libraries;
 
 struct Language {
     folder: &'static str,
@@ -40,36 +42,59 @@ const LANGUAGES: [Language; 2] = [
 ];
 
 struct Setup<'a> {
+    /// The repository, or the files of a release.
+    root: &'a Path,
     language: &'a Language,
     server: Server,
     gateway: Gateway,
     home: Scratch,
 }
 
-/// Runs a scenario in both languages at once: most of its time is spent waiting for leases.
-fn in_both(scenario: fn(&Setup<'_>) -> Result<()>) -> Result<()> {
-    let run = |language: &Language| -> Result<()> {
+type Scenario = fn(&Setup<'_>) -> Result<()>;
+
+fn in_both(scenario: Scenario) -> Result<()> {
+    with_libraries(&[repository()], scenario)
+}
+
+/// Runs a scenario with the libraries of each release too.
+fn in_all_releases(scenario: Scenario) -> Result<()> {
+    let home = Scratch::new("released")?;
+    let mut roots = released_libraries::unpack(&home)?;
+    roots.push(repository());
+    with_libraries(&roots, scenario)
+}
+
+/// Runs a scenario with all libraries at once: most of its time is spent waiting for leases.
+fn with_libraries(roots: &[PathBuf], scenario: Scenario) -> Result<()> {
+    let run = |root: &Path, language: &Language| -> Result<()> {
         let server = Server::start(Launch::with_keys())?;
         let queue = json!({ "QueueName": "exports" });
         Signer::new(ACCESS_KEY_ID, SECRET_ACCESS_KEY).call(server.sqs_address(), "CreateQueue", &queue)?;
         let (gateway, home) = (Gateway::start(&server)?, Scratch::new("client")?);
         scenario(&Setup {
+            root,
             language,
             server,
             gateway,
             home,
         })
-        .context(language.folder)
+        .with_context(|| root.join(language.folder).display().to_string())
     };
     std::thread::scope(|scope| {
-        let python = scope.spawn(|| run(&LANGUAGES[0]));
-        run(&LANGUAGES[1]).and(python.join().expect("the scenario failed in Python"))
+        let mut runs = Vec::new();
+        for root in roots {
+            for language in &LANGUAGES {
+                runs.push(scope.spawn(move || run(root, language)));
+            }
+        }
+        runs.into_iter()
+            .try_for_each(|run| run.join().expect("an assertion of the scenario failed"))
     })
 }
 
 impl Setup<'_> {
     fn command(&self, settings: Value) -> Result<Command> {
-        let folder = repository().join(self.language.folder);
+        let folder = self.root.join(self.language.folder);
         let mut command = Command::new(installed(self.language.interpreter)?);
         command
             .arg(folder.join("tests").join(self.language.worker))
@@ -156,7 +181,7 @@ fn a_claim_that_arrives_after_its_lease_starts_no_handler() -> Result<()> {
 
 #[test]
 fn a_kill_between_effect_and_succeed_gives_one_effect() -> Result<()> {
-    in_both(|setup| {
+    in_all_releases(|setup| {
         setup.submit("a", "export", json!({ "die": true }))?;
         let mut first = setup.start(json!({ "lease": 3 }))?;
         ensure!(first.wait_for_exit()?.code().is_none(), "{}", first.output()?);
@@ -232,7 +257,7 @@ fn a_cancellation_or_an_unrenewed_lease_stops_the_handler() -> Result<()> {
 
 #[test]
 fn errors_are_classified_and_their_text_is_not_logged() -> Result<()> {
-    in_both(|setup| {
+    in_all_releases(|setup| {
         let worker = setup.start(json!({}))?;
         for (id, kind, state, says) in [
             (
@@ -271,7 +296,7 @@ fn errors_are_classified_and_their_text_is_not_logged() -> Result<()> {
 
 #[test]
 fn a_stopping_worker_finishes_what_it_can_and_gives_back_the_rest() -> Result<()> {
-    in_both(|setup| {
+    in_all_releases(|setup| {
         let worker = setup.start(json!({ "stop": 3 }))?;
         setup.submit("long", "wait", Value::Null)?;
         worker.wait_for("waiting long")?;
@@ -326,7 +351,7 @@ fn a_kind_that_mostly_fails_slows_no_other_kind() -> Result<()> {
 
 #[test]
 fn a_503_is_retried_with_the_same_id_and_a_refusal_is_not() -> Result<()> {
-    in_both(|setup| {
+    in_all_releases(|setup| {
         setup.gateway.set(Fault::LoseAnswer);
         let sender = setup.start_behind_gateway(json!({ "submit": "a" }))?;
         setup.gateway.wait_for_failures(2)?;

@@ -83,6 +83,7 @@ mod queue_metrics;
 mod queue_samples;
 mod queue_urls;
 mod redis;
+mod released_libraries;
 mod resources;
 mod rest;
 #[cfg(test)]
@@ -116,4 +117,5 @@ mod verb_arguments;
 mod verbs;
 mod webhooks;
 mod windows_settings;
+mod worker_contract;
 mod workers;

@@ -1,0 +1,63 @@
+//! Runs the scenarios in `tests/contract` against every worker. The README there describes them.
+
+use std::thread;
+
+use anyhow::{Result, ensure};
+use harness::{Scratch, run_script};
+
+use crate::documents::repository;
+
+const SUBJECTS: [&str; 6] = ["threads", "asyncio", "processes", "node", "rust", "command"];
+
+/// Runs pytest once for each subject. They run side by side, because the scenarios mostly wait.
+fn check(selection: &str) -> Result<()> {
+    let run = |subject: &str| -> Result<String> {
+        let home = Scratch::new("contract")?;
+        let script = format!(
+            r#"export PYTHONPATH="$PWD/../../clients/python" PYTHONDONTWRITEBYTECODE=1
+            "$HOLDFAST_TEST_PYTHON_JOBS" -m pytest -q -x --basetemp "$SCRATCH/runs" --subject {subject} {selection}"#
+        );
+        let variables = [
+            ("SCRATCH", home.path().display().to_string()),
+            (
+                "CONTRACT_RUST_WORKER",
+                env!("CARGO_BIN_EXE_contract_worker").to_owned(),
+            ),
+        ];
+        run_script(&repository().join("tests/contract"), &script, &variables)
+    };
+    let results = thread::scope(|scope| {
+        let runs = SUBJECTS.map(|subject| scope.spawn(move || run(subject)));
+        runs.map(|run| run.join().expect("a run returns its errors"))
+    });
+    let errors = results.into_iter().filter_map(Result::err);
+    let failures = Vec::from_iter(errors.map(|error| format!("{error:#}")));
+    ensure!(failures.is_empty(), "{}", failures.join("\n"));
+    Ok(())
+}
+
+#[test]
+fn w1_a_sick_worker_harms_no_other_job() -> Result<()> {
+    check("test_sick_workers.py")
+}
+
+#[test]
+fn w2_w3_a_blocking_handler_harms_no_other_job() -> Result<()> {
+    check("test_blocking_handlers.py")
+}
+
+#[test]
+fn w4_to_w8_deploys_and_long_waits_end_no_job() -> Result<()> {
+    check("test_deploys.py")
+}
+
+#[test]
+fn w14_to_w17_what_a_task_declares_holds() -> Result<()> {
+    check("test_declarations.py")
+}
+
+/// Selects by exclusion, so that a new file of scenarios runs without being named here.
+#[test]
+fn all_other_scenarios_hold() -> Result<()> {
+    check("--ignore=test_{sick_workers,blocking_handlers,deploys,declarations}.py")
+}
