@@ -54,6 +54,7 @@ mod job_limits;
 mod job_options;
 mod job_reports;
 mod job_results;
+mod job_rules;
 mod job_schemas;
 mod job_search;
 mod job_workers;
