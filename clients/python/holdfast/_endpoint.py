@@ -148,7 +148,7 @@ class Endpoint:
 
 
 def encode(value: object) -> bytes:
-    return _ENCODER.encode(value).encode()
+    return _ENCODER.encode(value).encode(errors="backslashreplace")  # A lone surrogate becomes its JSON escape.
 
 
 def path_of(*parts: str) -> str:

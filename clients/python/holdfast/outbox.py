@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from . import _django, _job_rules, _tracing
 from ._drivers import Driver
 from ._endpoint import encode
+from ._options import Name
 from .submission import JobOptions, NewJob, Submission
 
 if TYPE_CHECKING:
@@ -23,7 +24,7 @@ _OPTIONS = {"max_attempts", "timeout_seconds", "backoff", "unique_key", "unique_
 _OPTIONS_BYTES_MAX = 64 << 10
 
 
-def enqueue(connection: Any, queue: str, id: str | None = None, kind: str = "", payload: Any = None, *, table: str = TABLE,
+def enqueue(connection: Any, queue: str, id: Name | None = None, kind: str = "", payload: Any = None, *, table: str = TABLE,
             tracing: bool = True, **options: Unpack[JobOptions]) -> str:
     """Inserts a job and returns its id. It neither commits nor rolls back. An invalid job raises before the insert.
 
@@ -32,7 +33,7 @@ def enqueue(connection: Any, queue: str, id: str | None = None, kind: str = "", 
     return insert(connection, queue, NewJob(kind, payload, id=id, **options), table, tracing)
 
 
-async def enqueue_async(connection: Any, queue: str, id: str | None = None, kind: str = "", payload: Any = None, *,
+async def enqueue_async(connection: Any, queue: str, id: Name | None = None, kind: str = "", payload: Any = None, *,
                         table: str = TABLE, tracing: bool = True, **options: Unpack[JobOptions]) -> str:
     """`enqueue` for asyncpg, aiosqlite, psycopg's `AsyncConnection`, and SQLAlchemy's `AsyncConnection` and `AsyncSession`."""
     return await insert_async(connection, queue, NewJob(kind, payload, id=id, **options), table, tracing)
@@ -62,7 +63,8 @@ def on_commit(queue: str, job: NewJob, submit: Callable[[NewJob], object], using
         raise RuntimeError("submit_on_commit needs Django to be set up (try: enqueue(connection, ...) with other database libraries)")
     from django.db import transaction
 
-    _job_rules.check(queue, job.id, Submission(queue, job)._fields({}))
+    submission = Submission(queue, job)
+    _job_rules.check(submission.queue, submission.id, submission._fields({}))
     job = copy.deepcopy(job)  # The caller may change the arguments before the commit.
     transaction.on_commit(lambda: submit(job), using=using)
 
@@ -79,8 +81,8 @@ def _row(submission: Submission, is_traced: bool) -> dict[str, Any]:
     given = {name: value for name, value in fields.items() if value is not None}
     if unknown := given.keys() - _COLUMNS - _OPTIONS:
         raise TypeError(f"the outbox has no option {min(unknown)}")
-    if given.get("delay_seconds", 0) and isinstance(given["delay_seconds"], (int, float)):
-        fields["delay_seconds"] = max(given["delay_seconds"], 0)  # The column takes a time in the past.
+    if given.get("delay_seconds", 0) < 0:
+        fields["delay_seconds"] = given["delay_seconds"] = 0  # A start in the past means now, as it does for `run_at`.
     _job_rules.check(submission.queue, submission.id, fields)
     row = {"queue": submission.queue, "job_id": submission.id, "kind": fields["kind"], "payload": encode(fields["payload"]).decode()}
     row["payload_version"] = given.get("payload_version", 1)
@@ -89,8 +91,6 @@ def _row(submission: Submission, is_traced: bool) -> dict[str, Any]:
     elif "run_at" in given:
         row["run_at"] = given["run_at"]
     options = {name: value for name, value in given.items() if name in _OPTIONS}
-    if options.get("unique_until") == "ended":  # An older dispatcher refuses the option, even with its default.
-        del options["unique_until"]
     if "group" in options and submission.queue.endswith(".fifo"):
         row["order_key"] = options.pop("group")
     if options:  # Named only when needed, since a table that an older `outbox init` made lacks the column.
