@@ -4,7 +4,7 @@ from .async_client import AsyncClient
 from .client import Client
 from .errors import BatchError, HoldfastError, JobFailed
 from .handle import AsyncJobHandle, JobHandle
-from .job import Job, Permanent, RetryAfter, Saved, Snooze, Stopped, current_job, run_twice
+from .job import Job, Permanent, RetryAfter, Saved, Snooze, Stopped, Unsupported, current_job, run_twice
 from .outbox import enqueue, enqueue_async
 from .submission import Backoff, JobOptions, NewJob, Rate, ScheduleOptions, Submission
 from .task import Task
@@ -31,6 +31,7 @@ __all__ = [
     "Stopped",
     "Submission",
     "Task",
+    "Unsupported",
     "Worker",
     "current_job",
     "enqueue",

@@ -2,52 +2,46 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
+import time
 from collections import deque
 
 log = logging.getLogger("holdfast")
 
 RECENT_RUNS = 20
+# Probes start further and further apart, so that a handler that fails at once does not use up the attempts of a whole backlog.
+PROBE_STEP_SECONDS = 0.02
+PROBE_INTERVAL_SECONDS_MAX = 1
 
 
 class Breaker:
     def __init__(self, kind: str | None):
         self._kind = kind
         self._recent: deque[bool] = deque(maxlen=RECENT_RUNS)
-        self._is_open = False
-        self._probe: object = None  # The attempt that runs while the breaker is open.
-        self._waiting: deque[asyncio.Future[None]] = deque()
+        self.is_open = False
+        self.probe: object = None  # The attempt that runs while the breaker is open.
+        self._interval = self._probed_at = 0.0
 
-    def admit(self, attempt: object) -> bool:
-        """Returns true if the attempt may run now. Every attempt calls `leave` in the end, admitted or not."""
-        if self._is_open and self._probe is None:
-            self._probe = attempt
-        return not self._is_open or self._probe is attempt
-
-    async def wait(self) -> None:
-        """Waits until `admit` is worth another call."""
-        turn = asyncio.get_running_loop().create_future()
-        self._waiting.append(turn)
-        await turn
+    def start_probe(self, attempt: object) -> float:
+        """Returns the seconds that the attempt has to wait. It calls `leave` in the end."""
+        self.probe = attempt
+        return max(0, self._probed_at + self._interval - time.monotonic())
 
     def leave(self, attempt: object) -> None:
-        if self._probe is attempt:
-            self._probe = None
-        while self._waiting and not (self._is_open and self._probe):
-            turn = self._waiting.popleft()
-            if not turn.cancelled():
-                turn.set_result(None)
-                if self._is_open:
-                    return
+        if self.probe is attempt:
+            self.probe = None
 
     def record(self, has_failed: bool) -> None:
         """Records a success or a transient failure."""
-        if self._is_open and not has_failed:
-            self._is_open = False
+        if self.is_open and not has_failed:
+            self.is_open = False
+            self._interval = 0
             self._recent.clear()
             log.warning("circuit breaker closed for kind %s: a job succeeded", self._kind)
+        elif self.is_open:
+            self._interval = min(self._interval + PROBE_STEP_SECONDS, PROBE_INTERVAL_SECONDS_MAX)
+            self._probed_at = time.monotonic()
         self._recent.append(has_failed)
-        if has_failed and not self._is_open and sum(self._recent) > RECENT_RUNS / 2:
-            self._is_open = True
+        if has_failed and not self.is_open and sum(self._recent) > RECENT_RUNS / 2:
+            self.is_open = True
             log.warning("circuit breaker opened for kind %s: most recent jobs failed; running one at a time until one succeeds", self._kind)

@@ -13,15 +13,18 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
+from . import _health
 from ._attempt import Attempt
 from ._breaker import Breaker
-from ._endpoint import Request, encode, path_of
+from ._endpoint import Endpoint, Request, encode, path_of
 from ._handler import Handler, Invoker
+from ._pacing import Pacing
 from ._processes import ProcessPool
 from ._reports import Reports
 from ._runners import Runners
 from ._slots import Slots
-from ._transport import AsyncTransport, pause_after
+from ._transport import pause_after
+from ._watchdog import LoopBlocked, Watchdog
 from .async_client import AsyncClient
 from .errors import HoldfastError
 from .job import Job
@@ -36,12 +39,18 @@ OLDER_CLAIM_JOBS_MAX = 10
 CLEANUP_SECONDS = 1
 # After `stop_seconds`: how long it may take to give the unfinished jobs back.
 RETURN_SECONDS = 3
+# After giving back a job that could not begin: how long claims pause, unless a handler ends first.
+CROWDED_SECONDS = 1
+# A claim that takes this long has waited for a job, so the queue was empty.
+DRAINED_SECONDS = 0.25
 
 
 @dataclass
 class Settings:
     client: AsyncClient
+    endpoint: Endpoint
     queues: list[str]
+    module: str | None
     weights: list[float] | None
     name: str
     concurrency: int
@@ -50,6 +59,7 @@ class Settings:
     create_queues: bool
     processes: int
     max_abandoned: int | None
+    health: str | None
     middleware: list[Callable[[Job], Any]]
     handlers: list[Handler]
 
@@ -57,13 +67,17 @@ class Settings:
 class Engine:
     """Made and used on its own loop."""
 
-    def __init__(self, settings: Settings, handler_loop: asyncio.AbstractEventLoop | None, processes: ProcessPool):
+    def __init__(self, settings: Settings, handler_loop: asyncio.AbstractEventLoop | None):
         self.settings, self.loop = settings, asyncio.get_running_loop()
-        self.client = settings.client._over(AsyncTransport)
-        self.invoker = Invoker(self.client, settings.middleware, processes)
+        self._transport = _health.WatchedTransport(settings.endpoint)
+        self.client = settings.client._over(lambda _: self._transport)
+        self.invoker = Invoker(self.client, settings.middleware)
+        self.processes, self.watchdog, self.pacing = ProcessPool(settings.module), Watchdog(self), Pacing()
         self.runners = Runners(settings.concurrency, handler_loop)
         self.slots, self.process_slots = Slots(settings.concurrency), Slots(settings.processes)
-        self.held = 0  # Jobs that wait for a breaker.
+        self._shares_loop = handler_loop is not None
+        self._open_kinds: set[str | None] = set()
+        self._is_crowded = False
         self.reporting = 0  # Jobs that have freed their slot, and whose end the server has not confirmed.
         self._attempts: set[Attempt] = set()
         self._stopped_handlers: set[Attempt] = set()
@@ -78,11 +92,15 @@ class Engine:
 
     async def run(self, on_ready: Callable[[], None], on_stopping: Callable[[], None]) -> None:
         """Works until `stop`. Calls `on_ready` after the first claim, answered or not, and `on_stopping` after the last."""
+        checks = {"/live": self._why_not_live, "/ready": self._why_not_ready}
+        probe = await _health.listen(self.settings.health, checks) if self.settings.health else None
         try:
             await self._claim_jobs(on_ready)
         finally:
             on_stopping()
             await self._drain()
+            if probe:
+                probe.close()
             self.runners.close()
             await self.client.aclose()
         if self._failure:
@@ -93,9 +111,27 @@ class Engine:
         if self._deadline is None:
             self._deadline = self.loop.time() + self.settings.stop_seconds
             for attempt in self._attempts:
-                if not attempt.has_started:
-                    attempt.halt("shutdown")
+                attempt.halt_unless_begun("shutdown")
             self.wake()
+
+    def is_stopping(self) -> bool:
+        return self._deadline is not None
+
+    def give_up(self, error: LoopBlocked) -> None:
+        log.error("%s; the worker gives its other jobs back and ends", error)
+        self.stop(error)
+
+    def set_crowded(self, is_crowded: bool) -> None:
+        """Notes that a job could not begin in time, or that a handler has ended and made room."""
+        self._is_crowded = is_crowded
+
+    def record(self, kind: str | None, has_failed: bool) -> None:
+        """Tells a kind's breaker of a success or a transient failure."""
+        breaker = self.breaker_of(kind)
+        breaker.record(has_failed)
+        if breaker.is_open != (kind in self._open_kinds):
+            self._open_kinds ^= {kind}
+            self.pacing = Pacing()
 
     def wake(self) -> None:
         self._changed.set()
@@ -120,7 +156,7 @@ class Engine:
     def reports(self, queue: str, is_urgent: bool = False) -> Reports:
         if (queue, is_urgent) not in self._reports:
             timeout = min(max(self.settings.lease_seconds / 3, 1), 10) if is_urgent else 10
-            self._reports[queue, is_urgent] = Reports(self.client._transport, queue, timeout, self.spawn)
+            self._reports[queue, is_urgent] = Reports(self._transport, queue, timeout, self.spawn)
         return self._reports[queue, is_urgent]
 
     def forget(self, attempt: Attempt) -> None:
@@ -159,36 +195,67 @@ class Engine:
     async def _claim_jobs(self, on_ready: Callable[[], None]) -> None:
         failures, served = 0, False
         while True:
-            await self._wait(lambda: self._deadline is not None or self._free() > 0)
-            if self._deadline is not None:
+            await self._wait(lambda: self.is_stopping() or self._free() > 0)
+            if self.is_stopping():
                 return
+            if self._is_crowded:
+                await self._wait(lambda: self.is_stopping() or not self._is_crowded, CROWDED_SECONDS)
+                self._is_crowded = False
+                continue
+            count, asked_at = min(self._free(), self._claim_max), self.loop.time()
             try:
-                claims = await self._claim(served)
+                claims = await self._claim(max(count, 1), served)
             except HoldfastError as error:
                 if not error.retryable:
                     raise
                 log.warning("cannot claim from %s, will retry: %s", ", ".join(self.settings.queues), error)
                 on_ready()
-                await self._wait(lambda: self._deadline is not None, pause_after(failures, error))
+                await self._wait(self.is_stopping, pause_after(failures, error))
                 failures += 1
                 continue
             for claim in claims:
                 attempt = Attempt(self, claim)
                 self._attempts.add(attempt)
-                if self._deadline is not None:
+                if self.is_stopping():
                     attempt.halt("shutdown")
                 self.spawn(attempt.run())
             if not served:
                 on_ready()
             failures, served = 0, True
             await asyncio.sleep(0)  # Lets them take their slots.
+            if self._open_kinds:
+                await self._pace(len(claims) < count or self.loop.time() - asked_at > DRAINED_SECONDS)
+
+    async def _pace(self, is_drained: bool) -> None:
+        pacing = self.pacing
+        if pause := pacing.pause_after_claim(is_drained, self._has_healthy_kinds()):
+            await self._wait(lambda: self.is_stopping() or self.pacing is not pacing, pause)
+
+    def _has_healthy_kinds(self) -> bool:
+        return not self._open_kinds or any(handler.kind not in self._open_kinds for handler in self.settings.handlers)
 
     def _free(self) -> int:
+        """Returns how many jobs the worker could start."""
+        if self.watchdog.is_blocked and all(handler.is_async for handler in self.settings.handlers):
+            return 0
         # The next claim overlaps with one round of reports, and no more.
-        return self.slots.free - max(0, self.reporting - self.slots.size)
+        free = self.slots.free - max(0, self.reporting - self.slots.size)
+        if not self._has_healthy_kinds():
+            return min(free, sum(self._breakers[kind].probe is None for kind in self._open_kinds))
+        return free
 
-    async def _claim(self, served: bool) -> list[dict[str, Any]]:
-        count = min(self._free(), self._claim_max)
+    def _why_not_live(self) -> list[str]:
+        return ["a handler blocks the event loop beyond its timeout"] if self.watchdog.overdue_seconds() else []
+
+    def _why_not_ready(self) -> list[str]:
+        reasons = self._why_not_live() + sorted(f"the circuit breaker of the kind {kind} is open" for kind in self._open_kinds)
+        if self.is_stopping():
+            reasons.append("the worker is stopping")
+        if not self._transport.reaches_server:
+            reasons.append("the server does not answer")
+        return reasons
+
+    async def _claim(self, count: int, served: bool) -> list[dict[str, Any]]:
         while True:
             try:
                 return await self._claim_creating(count, served)
@@ -200,20 +267,20 @@ class Engine:
     async def _claim_creating(self, count: int, served: bool) -> list[dict[str, Any]]:
         request = self._claim_request(count, served)
         try:
-            answer = await self.client._transport.send(request)
+            answer = await self._transport.send(request)
         except HoldfastError as error:
             # Only at the start: a queue that is deleted later was meant to go.
             if error.code != "not_found" or not self.settings.create_queues or served:
                 raise
             for queue in self.settings.queues:
                 await self.client.create_queue(queue)
-            answer = await self.client._transport.send(request)
+            answer = await self._transport.send(request)
         return list(answer["jobs"])
 
     def _claim_request(self, count: int, served: bool) -> Request:
         settings, queues = self.settings, self.settings.queues
         # The first claim does not wait, so that the worker knows at once that the endpoint is right.
-        wait_seconds = CLAIM_WAIT_SECONDS if served else 0
+        wait_seconds = CLAIM_WAIT_SECONDS if served and self._has_healthy_kinds() else 0
         body = {"worker": settings.name, "max": count, "wait_seconds": wait_seconds, "lease_seconds": settings.lease_seconds}
         if len(queues) == 1:
             return Request("POST", path_of("claims", queues[0]), encode(body), "jobs", wait_seconds, served=served)
@@ -231,6 +298,11 @@ class Engine:
         if self._attempts:
             log.warning("cannot report %d jobs; they run again when their leases end", len(self._attempts))
         await self._wait(lambda: self._stopped_handlers == self._abandoned, CLEANUP_SECONDS)
+        if not isinstance(self._failure, LoopBlocked) and self.watchdog.suspects():
+            # The application's own loop gets a lease to recover, since giving up on it ends the process.
+            await self._wait(lambda: not self.watchdog.is_blocked, self.settings.lease_seconds if self._shares_loop else CLEANUP_SECONDS)
+            if self.watchdog.is_blocked:
+                self.give_up(self.watchdog.error("stop_seconds"))
 
     async def _wait(self, condition: Callable[[], bool], seconds: float | None = None) -> None:
         if seconds is not None:

@@ -5,24 +5,27 @@ This part runs on the handler's own thread or event loop, never on the engine's.
 
 from __future__ import annotations
 
+import itertools
 import logging
-import traceback
-from collections.abc import Callable, Container, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from typing import Any
 
-from . import _middleware, _outcome
+from . import _django, _middleware, _outcome
+from ._child import Child, ProcessDied
 from ._endpoint import encode
 from ._outcome import Outcome
-from ._processes import ChildTraceback, ProcessDied, ProcessPool
+from ._stack import frames_of
 from .async_client import AsyncClient
-from .job import Job, Permanent, RetryAfter, Snooze, _current, invoke
+from .job import Job, Permanent, RetryAfter, Snooze, Unsupported, _current, invoke
 from .submission import Backoff, Submission
 
 log = logging.getLogger("holdfast")
 
 TIMEOUT_SECONDS_MAX = 30 * 86_400
+ATTEMPTS_MAX = 1000
+_VERSIONS_COMPARED = 65_536
 FOLLOW_UP_BYTES_MAX = 1024 * 1024
 _BACKOFF_RANGES = {
     "first_seconds": (0, _outcome.DELAY_SECONDS_MAX),
@@ -39,27 +42,39 @@ class Handler:
     is_async: bool
     versions: Container[int]
     decode: Callable[[Any], Any] | None
-    timeout_seconds: int | None
-    backoff: Backoff | None
     output: bool
     process: bool
+    max_attempts: int | None
+    timeout_seconds: int | None
+    backoff: Backoff | None
 
     def __post_init__(self) -> None:
         # Checked here, because the server would see these only once a job is running.
-        timeout = self.timeout_seconds
-        if timeout is not None and not (isinstance(timeout, int) and 1 <= timeout <= TIMEOUT_SECONDS_MAX):
-            raise ValueError(f"timeout_seconds must be a whole number from 1 to {TIMEOUT_SECONDS_MAX} (30 days), such as 60")
+        if self.timeout_seconds is not None and not 1 <= self.timeout_seconds <= TIMEOUT_SECONDS_MAX:
+            raise ValueError(f"timeout_seconds must be from 1 to {TIMEOUT_SECONDS_MAX} (30 days), such as 60")
+        if self.max_attempts is not None and not 1 <= self.max_attempts <= ATTEMPTS_MAX:
+            raise ValueError(f"max_attempts must be from 1 to {ATTEMPTS_MAX}, such as 3")
         backoff: dict[str, Any] = dict(self.backoff or {})
         for name, value in backoff.items():
             if name not in _BACKOFF_RANGES:
                 raise ValueError(f"backoff has no {name}; it takes {', '.join(_BACKOFF_RANGES)}")
-            (low, high), is_whole = _BACKOFF_RANGES[name], name.endswith("seconds")
-            if not isinstance(value, int if is_whole else (int, float)) or not low <= value <= high:
-                raise ValueError(f"backoff's {name} must be a {'whole ' if is_whole else ''}number from {low} to {high}, such as 1")
+            low, high = _BACKOFF_RANGES[name]
+            if not isinstance(value, (int, float)) or not low <= value <= high:
+                raise ValueError(f"backoff's {name} must be a number from {low} to {high}, such as 1")
         if backoff.get("max_seconds", _outcome.DELAY_SECONDS_MAX) < backoff.get("first_seconds", 0):
             raise ValueError("backoff's max_seconds must be at least its first_seconds")
         if self.process and (self.is_async or "<" in getattr(self.function, "__qualname__", "")):
             raise TypeError("a handler with process=True must be a plain function at the top level of a module")
+
+    def version_shared_with(self, other: Handler) -> int | None:
+        if self.kind != other.kind:
+            return None
+        for versions in (self.versions, other.versions):
+            # A container may be a huge range, or may only answer `in`.
+            for version in itertools.islice(versions if isinstance(versions, Iterable) else itertools.count(1), _VERSIONS_COMPARED):
+                if version in self.versions and version in other.versions:
+                    return int(version)
+        return None
 
 
 @dataclass(frozen=True)
@@ -68,54 +83,63 @@ class Invoker:
 
     client: AsyncClient
     middleware: Sequence[Callable[[Job], Any]]
-    processes: ProcessPool
 
-    async def run(self, handler: Handler, job: Job) -> Outcome | None:
+    async def run(self, handler: Handler, job: Job, child: Child | BaseException | None) -> Outcome | None:
         """Returns the outcome, or None if the handler was stopped. It suspends only for an async handler."""
         _current.set(job)
+        if not _django.is_loaded():
+            return await self._traced(handler, job, child)
+        if handler.is_async:
+            async with _django.async_attempt():
+                return await self._traced(handler, job, child)
+        with _django.attempt():
+            return await self._traced(handler, job, child)
+
+    async def _traced(self, handler: Handler, job: Job, child: Child | BaseException | None) -> Outcome | None:
         tracing = self.client._tracing
         if not tracing:
-            return await self._classify(handler, job)
+            return await self._classify(handler, job, child)
         attributes = {"messaging.message.id": job.id, "holdfast.job.kind": job.kind, "holdfast.job.attempt": job.attempt}
         with tracing.span("process", job.queue, attributes, parent=job.metadata) as span:
-            outcome = await self._classify(handler, job)
+            outcome = await self._classify(handler, job, child)
             if code := job._reason if outcome is None or job._reason == "timeout" else outcome.fields.get("code"):
                 tracing.fail(span, code)
             return outcome
 
-    async def _classify(self, handler: Handler, job: Job) -> Outcome | None:
+    async def _classify(self, handler: Handler, job: Job, child: Child | BaseException | None) -> Outcome | None:
         try:
             if not self.middleware:
-                return Outcome("succeed", await self._call(handler, job))
+                return Outcome("succeed", await self._call(handler, job, child))
             fields = {}  # Stays empty if middleware swallows the handler's exception.
             async with AsyncExitStack() as stack:
                 await _middleware.enter(stack, self.middleware, job)
-                fields = await self._call(handler, job)
+                fields = await self._call(handler, job, child)
             return Outcome("succeed", fields)
-        except (Permanent, RetryAfter, Snooze) as error:
+        except (Permanent, RetryAfter, Snooze, Unsupported) as error:
             return _outcome.of_error(error)
         except ProcessDied as error:
             return _outcome.failure("transient", "process_died", error)
         except BaseException as error:
             if job._reason:
                 return None
-            # Without the error's message, which may quote the payload.
-            cause = error.__cause__
-            frames = str(cause) if isinstance(cause, ChildTraceback) else "".join(traceback.format_tb(error.__traceback__))
-            log.warning("job %s raised at:\n%s", job.key, frames.rstrip())
+            log.warning("job %s raised at:\n%s", job.key, frames_of(error).rstrip())
             return _outcome.of_error(error)
 
-    async def _call(self, handler: Handler, job: Job) -> dict[str, Any]:
+    async def _call(self, handler: Handler, job: Job, child: Child | BaseException | None) -> dict[str, Any]:
         """Returns the fields of the success."""
         try:
             if handler.decode:
                 job.payload = handler.decode(job.payload)
             elif "body" in job._claim:
                 raise ValueError("the payload is not JSON")
+        except Unsupported:
+            raise
         except Exception as error:
             raise Permanent("invalid_payload", str(error)) from error
-        if handler.process:
-            value = self.processes.run(handler.function, job, handler.output, self._trace())
+        if isinstance(child, BaseException):  # The child could not start.
+            raise child
+        if child:
+            value = child.run(handler.function, job, handler.output, self._trace())
         else:
             value = await handler.function(job) if handler.is_async else invoke(handler.function, job)
         fields: dict[str, Any] = {"result": job._result} if job._result else {}
@@ -131,7 +155,10 @@ class Invoker:
             submission = Submission(queue, follow_up)
             async with AsyncExitStack() as stack:
                 await _middleware.enter(stack, self.client._middleware, submission)
-                entries.append({"id": submission.id, "queue": submission.queue, **submission._fields(trace)})
+                try:
+                    entries.append({"id": submission.id, "queue": submission.queue, **submission._fields(trace)})
+                except (TypeError, ValueError) as error:
+                    raise Permanent("invalid_follow_up", f"jobs[{len(entries)}]: {error}") from error
         try:
             size = len(encode(entries))
         except (TypeError, ValueError) as error:

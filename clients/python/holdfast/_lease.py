@@ -28,7 +28,7 @@ class Lease:
         self._expires = self._loop.time() + self._seconds
         self._timer = self._loop.call_later(self._seconds / 3, self._start_renewal)
         self._renewal: asyncio.Task[None] | None = None
-        self._is_released = False
+        self._is_released = self._is_changed = False
         self._progress: dict[str, Any] | None = None
         self._progress_sent: dict[str, Any] | None = None
         self._progress_at = 0.0
@@ -72,6 +72,12 @@ class Lease:
         if self._progress is not self._progress_sent:
             await self._renew()
 
+    def renew_now(self) -> None:
+        """Sends a changed `heartbeat` without waiting for its turn."""
+        self._is_changed = True
+        if not self._renewal:
+            self._renew_at(self._loop.time())
+
     def release(self) -> None:
         """Ends the heartbeats."""
         self._is_released = True
@@ -91,7 +97,7 @@ class Lease:
         self._renewal = self._engine.spawn(self._renew())
 
     async def _renew(self) -> None:
-        self._is_progress_due = False
+        self._is_progress_due = self._is_changed = False
         sent, progress, pause = self._loop.time(), self._progress, self._seconds / 3
         news = {} if progress is self._progress_sent else {"progress": progress}
         if news:
@@ -110,6 +116,6 @@ class Lease:
                 self.release()
                 self._halt("lease_lost")
         self._renewal = None
-        self._renew_at(self._loop.time() + pause)
+        self._renew_at(self._loop.time() + (0 if self._is_changed else pause))
         if self._progress is not self._progress_sent:
             self._renew_for_progress()

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import json
 import math
 import re
 from typing import Any, NamedTuple
 
 from ._endpoint import encode
-from .job import Permanent, RetryAfter, Snooze, shorten
+from ._stack import details_of, message_of
+from ._values import plain
+from .job import Permanent, RetryAfter, Snooze, Unsupported
 
 DELAY_SECONDS_MAX = 7 * 86_400
 OUTPUT_BYTES_MAX = 16 * 1024
@@ -17,6 +18,8 @@ OUTPUT_BYTES_MAX = 16 * 1024
 class Outcome(NamedTuple):
     step: str
     fields: dict[str, Any]
+    # The fields that an older server would refuse.
+    details: dict[str, str] | None = None
 
     @property
     def is_transient_failure(self) -> bool:
@@ -24,16 +27,15 @@ class Outcome(NamedTuple):
 
 
 def failure(failure_class: str, code: object, message: object = "", **fields: Any) -> Outcome:
-    try:
-        text = shorten(message)
-    except Exception:  # An exception's own `__str__` may fail.
-        text = ""
-    return Outcome("fail", {"class": failure_class, "code": word(code), "message": text, **fields})
+    details = details_of(message) if isinstance(message, BaseException) else None
+    return Outcome("fail", {"class": failure_class, "code": word(code), "message": message_of(message), **fields}, details)
 
 
 def of_error(error: BaseException) -> Outcome:
     if isinstance(error, Permanent):
         return failure("permanent", getattr(error, "code", type(error).__name__), error)
+    if isinstance(error, Unsupported):
+        return failure("unsupported", "unsupported", error)
     if not isinstance(error, (RetryAfter, Snooze)):
         return failure("transient", type(error).__name__, error)
     seconds = _delay(error)
@@ -47,12 +49,13 @@ def of_error(error: BaseException) -> Outcome:
 def checked_output(value: object) -> Any:
     """Returns a copy of a handler's return value as plain JSON data. Another attempt would not mend a bad one."""
     try:
-        data = encode(value)
+        output = plain(value, "output")
+        data = encode(output)
     except (TypeError, ValueError, RecursionError) as error:
         raise Permanent("invalid_output", f"the output is not JSON: {error}") from error
     if len(data) > OUTPUT_BYTES_MAX:
         raise Permanent("invalid_output", f"the output has {len(data)} bytes, and the limit is {OUTPUT_BYTES_MAX}; return a link to it")
-    return json.loads(data)
+    return output
 
 
 def word(text: object) -> str:

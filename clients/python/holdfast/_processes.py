@@ -1,224 +1,93 @@
-"""Child processes for CPU-bound handlers. Each runs one job at a time, so killing it or losing it costs only that job.
-
-Children are spawned, because forking a process that has threads can deadlock. A child's `Job` makes its calls through the parent, which
-keeps the lease.
-"""
+"""The child processes of a worker. A child starts apart from any job, because its imports are no part of a job's timeout."""
 
 from __future__ import annotations
 
+import asyncio
 import atexit
-import multiprocessing
-import os
-import pickle
-import signal
-import sys
 import threading
-import traceback
 from collections.abc import Callable
-from contextlib import nullcontext, suppress
-from typing import TYPE_CHECKING, Any
+from contextlib import suppress
+from typing import Any
 
-from . import _tracing
-from ._outcome import checked_output
-from .errors import HoldfastError
-from .job import Job, Permanent, RetryAfter, Snooze, _current, invoke
+from . import _django
+from ._child import Child, ProcessDied
+from .job import Job
 
-if TYPE_CHECKING:
-    from multiprocessing.connection import Connection
-
-CHILD_NAME = "holdfast-child"
-_POLL_SECONDS = 0.05
-
-
-class ProcessDied(Exception):
-    """The process ended while it ran a job."""
-
-
-class ChildTraceback(Exception):
-    """The cause of an exception that comes from a child. Its text is the child's stack."""
+# How long a child's imports may take: beyond the timeout of the job that needs it, and if that job has none.
+START_SECONDS = 60
+UNTIMED_START_SECONDS = 3600
 
 
 class ProcessPool:
-    """Starts children on demand and keeps them. The engine limits how many are busy."""
+    """Starts children on demand and keeps them. Made and used on the engine's loop, which limits how many are busy."""
 
-    def __init__(self) -> None:
+    def __init__(self, worker_module: str | None):
+        self._worker_module, self._loop = worker_module, asyncio.get_running_loop()
         self._lock = threading.Lock()
-        self._all: set[_Child] = set()
-        self._idle: list[_Child] = []
+        self._all: set[Child] = set()
+        # A failed start waits here too. The job that asked for it may have been given back, and some job has to report the error.
+        self._idle: list[Child | BaseException] = []
+        self._changed = asyncio.Event()
+        self._starting = self._waiting = 0
         self._is_closed = False
 
-    def run(self, function: Callable[[Job], Any], job: Job, has_output: bool, trace: dict[str, str]) -> Any:
-        """Runs a handler in a child, and returns or raises what it did. Kills the child when the job is stopped."""
-        work = pickle.dumps((function, job._claim, job.payload, job.timeout_seconds, job._lease_seconds, has_output, trace))
-        child = self._take(job)
+    async def take(self, function: Callable[[Job], Any], timeout_seconds: int | None) -> Child | BaseException:
+        """Returns a child that is ready for a job, or the reason why one could not start."""
+        self._waiting += 1
         try:
-            verb, *values = child.run(work, job)
-        except BaseException:
-            self._remove(child)
-            raise
-        with self._lock:
-            self._idle.append(child)
-        if verb == "raised":
-            raise _unpack(*values[1:]) from ChildTraceback(values[0])
-        value, job._result, follow_ups = values
-        job._follow_ups += follow_ups
-        return value
+            while True:
+                while self._idle:
+                    child = self._idle.pop()
+                    if isinstance(child, BaseException) or child.is_alive:
+                        return child
+                    self._all.discard(child)
+                if self._starting < self._waiting:
+                    seconds = START_SECONDS + timeout_seconds if timeout_seconds else UNTIMED_START_SECONDS
+                    threading.Thread(target=self._start, args=(function, seconds), name="holdfast-spawn", daemon=True).start()
+                    self._starting += 1
+                self._changed.clear()
+                await self._changed.wait()
+        except RuntimeError as error:  # The system has no more threads.
+            return error
+        finally:
+            self._waiting -= 1
+
+    def put(self, child: Child | BaseException) -> None:
+        self._idle.append(child)
+        self._changed.set()
 
     def close(self) -> None:
         atexit.unregister(self.close)
         with self._lock:
             self._is_closed = True
-            for child in self._all:
+            for child in self._all.copy():
                 child.kill()
-            self._all.clear()
 
-    def _take(self, job: Job) -> _Child:
+    def _start(self, function: Callable[[Job], Any], seconds: float) -> None:
+        child = None
+        result: Child | BaseException
+        try:
+            result = child = self._spawn()
+            child.load(function, seconds)
+        except BaseException as error:
+            result = error
+            if child:
+                child.kill()
+                self._all.discard(child)
+        with suppress(RuntimeError):  # The engine has ended.
+            self._loop.call_soon_threadsafe(self._on_started, result)
+
+    def _spawn(self) -> Child:
         with self._lock:
-            job.check()
             if self._is_closed:
                 raise ProcessDied("the worker has stopped")
-            while self._idle:
-                child = self._idle.pop()
-                if child.process.is_alive():
-                    return child
-                self._all.discard(child)
-            child = _Child()
+            child = Child(_django.child_loader(self._worker_module))
             self._all.add(child)
             # Registered after multiprocessing's own hook, so it runs first. That one would wait for the children for ever.
             atexit.unregister(self.close)
             atexit.register(self.close)
             return child
 
-    def _remove(self, child: _Child) -> None:
-        with self._lock:
-            if child in self._all:
-                self._all.remove(child)
-                child.kill()
-        child.pipe.close()
-
-
-class _Child:
-    def __init__(self) -> None:
-        context = multiprocessing.get_context("spawn")
-        self.pipe, theirs = context.Pipe()
-        self.process = context.Process(target=_serve, args=(theirs,), name=CHILD_NAME)
-        self.process.start()
-        theirs.close()
-        self._is_ready = False
-
-    def run(self, work: bytes, job: Job) -> list[Any]:
-        """Answers the handler's calls until it ends, and returns its last message."""
-        try:
-            if not self._is_ready:  # Sending a large job to a child that hangs in an import could not be interrupted.
-                self._is_ready = self._receive(job) == ["ready"]
-            self.pipe.send_bytes(work)
-            while (message := self._receive(job))[0] in ("tell", "progress"):
-                if message[0] == "progress":
-                    job.progress(**message[1])
-                    continue
-                try:
-                    self.pipe.send(job._tell(message[1], **message[2]))
-                except HoldfastError as error:
-                    self.pipe.send(error)
-            return message
-        except (EOFError, OSError):
-            self.process.join(1)
-            code = self.process.exitcode or 0
-            raise ProcessDied(f"the process ended with {f'signal {-code}' if code < 0 else f'exit code {code}'}") from None
-
-    def kill(self) -> None:
-        if sys.platform != "win32" and self.process.pid:
-            with suppress(OSError):  # It has no group until it is ready.
-                os.killpg(self.process.pid, signal.SIGKILL)
-        self.process.kill()
-        self.process.join(1)
-
-    def _receive(self, job: Job) -> list[Any]:
-        job.check()
-        while not self.pipe.poll(_POLL_SECONDS):
-            job.check()
-            # A process that the handler forked may keep the pipe open.
-            if not self.process.is_alive() and not self.pipe.poll():
-                raise EOFError
-        return list(self.pipe.recv())
-
-
-def _serve(pipe: Connection) -> None:
-    """The child's main function."""
-    for number in (signal.SIGINT, signal.SIGTERM):
-        signal.signal(number, lambda *_: None)  # The parent decides when a job has had its time.
-    if sys.platform != "win32":
-        os.setpgid(0, 0)  # So that a kill also ends the programs that a handler has started.
-        # A handler must still be able to terminate a process that it forks.
-        os.register_at_fork(after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
-    threading.Thread(target=_end_with_parent, daemon=True).start()
-    with suppress(EOFError):
-        pipe.send(["ready"])
-        while True:
-            ending = _run(pipe, pipe.recv_bytes())
-            for stream in (sys.stdout, sys.stderr):  # An idle child is killed, which would lose what they hold.
-                with suppress(Exception):
-                    stream.flush()
-            pipe.send(ending)
-
-
-def _end_with_parent() -> None:
-    if parent := multiprocessing.parent_process():
-        parent.join()
-        if sys.platform != "win32":
-            os.killpg(os.getpid(), signal.SIGKILL)
-        os._exit(1)
-
-
-def _run(pipe: Connection, work: bytes) -> list[Any]:
-    lock = threading.Lock()
-
-    def tell(verb: str, **fields: Any) -> dict[str, Any]:
-        with lock:
-            pipe.send(["tell", verb, fields])
-            answer: dict[str, Any] | HoldfastError = pipe.recv()
-        if isinstance(answer, HoldfastError):
-            raise answer
-        return answer
-
-    def show(progress: dict[str, Any]) -> None:
-        with lock:
-            pipe.send(["progress", progress])
-
-    try:
-        function, claim, payload, timeout_seconds, lease_seconds, has_output, trace = pickle.loads(work)
-        job = Job(claim, tell, lease_seconds)
-        job.payload, job.timeout_seconds, job._on_progress = payload, timeout_seconds, show
-        _current.set(job)
-        tracing = _tracing.installed() if trace else None
-        with tracing.resume(trace) if tracing else nullcontext():
-            value = invoke(function, job)
-        return ["returned", checked_output(value) if has_output else None, job._result, job._follow_ups]
-    except BaseException as error:
-        return ["raised", "".join(traceback.format_tb(error.__traceback__)), type(error).__name__, str(error), _pack(error)]
-
-
-def _pack(error: BaseException) -> bytes:
-    """Pickles a function and the arguments that make the error again. An exception's own pickle may lose its fields."""
-    recipe: tuple[Callable[..., Any], tuple[Any, ...]]
-    try:
-        if isinstance(error, Permanent):
-            recipe = Permanent, (error.code, str(error))
-        elif isinstance(error, RetryAfter):
-            recipe = RetryAfter, (error.seconds, str(error))
-        elif isinstance(error, Snooze):
-            recipe = Snooze, (error.seconds,)
-        else:
-            recipe = pickle.loads, (pickle.dumps(error),)
-        return pickle.dumps(recipe)
-    except Exception:
-        return b""
-
-
-def _unpack(name: str, message: str, packed: bytes) -> BaseException:
-    try:
-        make, arguments = pickle.loads(packed)
-        error: BaseException = make(*arguments)
-    except Exception:  # The name and the message are all that the job records.
-        error = type(name, (Exception,), {})(message)
-    return error
+    def _on_started(self, result: Child | BaseException) -> None:
+        self._starting -= 1
+        self.put(result)

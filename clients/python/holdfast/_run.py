@@ -3,14 +3,19 @@
 from __future__ import annotations
 
 import asyncio
+import logging
 import multiprocessing
+import os
 import threading
 from collections.abc import Callable
 from contextlib import suppress
 
+from ._child import CHILD_NAME
 from ._engine import Engine, Settings
-from ._processes import CHILD_NAME, ProcessPool
 from ._runners import close_loop
+from ._watchdog import LoopBlocked
+
+log = logging.getLogger("holdfast")
 
 
 class Run:
@@ -18,7 +23,6 @@ class Run:
         if multiprocessing.current_process().name == CHILD_NAME:
             raise RuntimeError('a child process imported a module that runs the worker (try: put it below `if __name__ == "__main__":`)')
         self._settings, self._handler_loop, self._is_stopped = settings, handler_loop, is_stopped
-        self._processes = ProcessPool()
         self._engine: Engine | None = None
         self._error: BaseException | None = None
         self.ready, self.stopping, self.ended = threading.Event(), threading.Event(), threading.Event()
@@ -44,10 +48,14 @@ class Run:
             try:
                 loop.run_until_complete(self._work())
             finally:
-                self._processes.close()
+                if self._engine:
+                    self._engine.processes.close()
                 close_loop(loop)
         except BaseException as error:
             self._error = error
+        if isinstance(self._error, LoopBlocked) and self._handler_loop and self._engine and self._engine.watchdog.is_blocked:
+            log.error("ending the process: the blocked loop is the application's, so nothing could catch an error")
+            os._exit(1)
         for event in (self.ended, self.stopping, self.ready):
             event.set()
         if on_end:
@@ -55,7 +63,7 @@ class Run:
                 on_end()
 
     async def _work(self) -> None:
-        self._engine = Engine(self._settings, self._handler_loop, self._processes)
+        self._engine = Engine(self._settings, self._handler_loop)
         if self._is_stopped():
             self._engine.stop()
         await self._engine.run(self.ready.set, self.stopping.set)

@@ -10,9 +10,12 @@ from contextlib import suppress
 from contextvars import Context
 from queue import SimpleQueue
 from typing import Any, Optional
+from weakref import WeakKeyDictionary
 
+from . import _django
 from ._outcome import Outcome, of_error
 from ._transport import run_now
+from .job import Job, _current
 
 Work = Callable[[], Coroutine[Any, Any, Optional[Outcome]]]
 Done = Callable[[Optional[Outcome]], None]
@@ -28,8 +31,9 @@ class Runners:
         self._threads_kept = threads_kept
         self._ended: deque[tuple[Done, Outcome | None, bool]] = deque()
         self._is_woken = False
-        self._handler_loop, self._owns_loop = handler_loop, False
-        self._tasks: set[asyncio.Task[Outcome | None]] = set()  # A loop holds its tasks only weakly.
+        self.handler_loop, self._owns_loop = handler_loop, False
+        self._tasks: dict[asyncio.Task[None], Job] = {}  # A loop holds its tasks only weakly.
+        self._subtasks: WeakKeyDictionary[asyncio.Task[Any], Job] = WeakKeyDictionary()
 
     def on_thread(self, work: Work, done: Done) -> None:
         if self._idle:
@@ -40,23 +44,32 @@ class Runners:
             self._threads += 1
         self._work.put((work, done))
 
-    def on_loop(self, work: Work, done: Done) -> Callable[[], None]:
+    def on_loop(self, job: Job, work: Work, done: Done) -> Callable[[], None]:
         """Returns a function that cancels the work."""
-        loop = self._handler_loop or self._start_loop()
-        started: list[asyncio.Task[Outcome | None]] = []
+        loop = self.handler_loop or self._start_loop()
+        started: list[asyncio.Task[None]] = []
+        has_ended = False
 
         def start() -> None:
-            started.append(loop.create_task(work()))
-            self._tasks.add(started[0])
-            started[0].add_done_callback(end)
+            started.append(loop.create_task(run()))
+            started[0].add_done_callback(forget)
 
-        def end(task: asyncio.Task[Outcome | None]) -> None:
-            self._tasks.discard(task)
-            if task.cancelled():
+        async def run() -> None:
+            nonlocal has_ended
+            if task := asyncio.current_task():
+                self._tasks[task] = job
+            try:
+                outcome = await work()
+            except Exception as error:
+                outcome = of_error(error)
+            # A done callback would run only after the next handler, which may block.
+            has_ended = True
+            self._end(done, outcome, False)
+
+        def forget(task: asyncio.Task[None]) -> None:
+            self._tasks.pop(task, None)
+            if not has_ended:  # The task was cancelled outside its handler.
                 self._end(done, None, False)
-            else:
-                error = task.exception()
-                self._end(done, of_error(error) if error else task.result(), False)
 
         def cancel() -> None:
             with suppress(RuntimeError):  # The application has closed its loop.
@@ -65,17 +78,34 @@ class Runners:
         loop.call_soon_threadsafe(start, context=Context())
         return cancel
 
+    def job_on_loop(self) -> Job | None:
+        """Returns the job whose code the handlers' loop is running at this moment, if that is known."""
+        task = asyncio.current_task(self.handler_loop)
+        if task is None:
+            return None
+        context: Context = getattr(task, "get_context", Context)()
+        return self._tasks.get(task) or self._subtasks.get(task) or context.get(_current)
+
     def close(self) -> None:
         for _ in range(self._threads):
             self._work.put(None)
-        if self._handler_loop and self._owns_loop:
-            self._handler_loop.call_soon_threadsafe(self._handler_loop.stop)
+        if self.handler_loop and self._owns_loop:
+            self.handler_loop.call_soon_threadsafe(self.handler_loop.stop)
 
     def _start_loop(self) -> asyncio.AbstractEventLoop:
         loop = asyncio.new_event_loop()
+        loop.set_default_executor(_django.Executor())
+        if not hasattr(asyncio.Task, "get_context"):  # Before Python 3.12, only its creator knows which job a task belongs to.
+            loop.set_task_factory(self._create_task)
         threading.Thread(target=_run_loop, args=(loop,), name="holdfast-async-handlers", daemon=True).start()
-        self._handler_loop, self._owns_loop = loop, True
+        self.handler_loop, self._owns_loop = loop, True
         return loop
+
+    def _create_task(self, loop: asyncio.AbstractEventLoop, coroutine: Any, **options: Any) -> asyncio.Task[Any]:
+        task: asyncio.Task[Any] = asyncio.Task(coroutine, loop=loop, **options)
+        if job := _current.get(None):
+            self._subtasks[task] = job
+        return task
 
     def _serve(self) -> None:
         while item := self._work.get():

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 import itertools
+import logging
 import math
 import secrets
 import time
@@ -15,6 +16,7 @@ from urllib.parse import quote
 
 from . import _middleware, _tracing
 from ._endpoint import Endpoint, Request, encode, path_of, refusal
+from ._options import Duration, Name, normalize, seconds, text, whole_seconds
 from ._transport import AsyncTransport, Transport
 from .errors import BatchError, HoldfastError
 from .handle import AsyncJobHandle
@@ -22,6 +24,8 @@ from .submission import JobOptions, NewJob, Rate, ScheduleOptions, Submission
 
 if TYPE_CHECKING:
     from typing_extensions import Unpack
+
+log = logging.getLogger("holdfast")
 
 M = TypeVar("M", bound=Callable[[Submission], Any])
 
@@ -59,12 +63,10 @@ class AsyncClient:
         self._middleware.append(_middleware.as_context_manager(middleware))
         return middleware
 
-    async def submit(self, queue: str, id: str | None = None, kind: str = "", payload: Any = None,
+    async def submit(self, queue: str, id: Name | None = None, kind: str = "", payload: Any = None,
                      **options: Unpack[JobOptions]) -> AsyncJobHandle:
         """Submits a job and returns it. Without an `id`, it makes one."""
-        submission = Submission(queue, NewJob(kind, payload, id=id, **options))
-        await self._submit([submission], self._put)
-        return AsyncJobHandle(submission.job or {}, self)
+        return await self._submit_one(queue, NewJob(kind, payload, id=id, **options))
 
     async def submit_many(self, queue: str, jobs: Iterable[NewJob]) -> list[AsyncJobHandle]:
         """Submits any number of jobs, 100 a call. If some are refused, the others are submitted and it raises `BatchError`."""
@@ -77,27 +79,27 @@ class AsyncClient:
             raise BatchError(results)
         return results
 
-    async def job(self, queue: str, id: str, *, payload: bool = False, output: bool = False, wait: int = 0) -> AsyncJobHandle:
+    async def job(self, queue: str, id: Name, *, payload: bool = False, output: bool = False, wait: Duration = 0) -> AsyncJobHandle:
         """Returns a job with its timeline. `wait` gives it up to 20 seconds to end first."""
-        return AsyncJobHandle(await self._call(_show(queue, id, payload, output, wait)), self)
+        return AsyncJobHandle(await self._call(_show(queue, id, payload, output, whole_seconds(wait or 0, "wait"))), self)
 
     get = job
 
-    async def cancel(self, queue: str, id: str, *, force: bool = False) -> AsyncJobHandle:
+    async def cancel(self, queue: str, id: Name, *, force: bool = False) -> AsyncJobHandle:
         """Cancels a job. A running job ends when its handler stops; with `force`, at once."""
-        return await self._change(path_of("jobs", queue, id, "cancel"), {"force": force})
+        return await self._change(path_of("jobs", queue, text(id, "id"), "cancel"), {"force": force})
 
-    async def replay(self, queue: str, id: str, **fields: Any) -> AsyncJobHandle:
+    async def replay(self, queue: str, id: Name, **fields: Any) -> AsyncJobHandle:
         """Returns a quarantined job to its queue. Fields: a new `payload`, with `payload_version` and `group`."""
-        return await self._change(path_of("jobs", queue, id, "replay"), fields)
+        return await self._change(path_of("jobs", queue, text(id, "id"), "replay"), normalize(fields))
 
-    async def run(self, queue: str, id: str) -> AsyncJobHandle:
+    async def run(self, queue: str, id: Name) -> AsyncJobHandle:
         """Makes a delayed or waiting job due now."""
-        return await self._change(path_of("jobs", queue, id, "run"), {})
+        return await self._change(path_of("jobs", queue, text(id, "id"), "run"), {})
 
-    async def discard(self, queue: str, id: str, *, code: str | None = None) -> AsyncJobHandle:
+    async def discard(self, queue: str, id: Name, *, code: str | None = None) -> AsyncJobHandle:
         """Discards a job. `code` records why."""
-        return await self._change(path_of("jobs", queue, id, "discard"), {"code": code} if code else {})
+        return await self._change(path_of("jobs", queue, text(id, "id"), "discard"), {"code": code} if code else {})
 
     async def create_queue(self, queue: str) -> None:
         """Creates a queue with default settings, unless it exists."""
@@ -107,11 +109,16 @@ class AsyncClient:
     async def set_schedule(self, queue: str, name: str, kind: str, payload: Any = None,
                            **options: Unpack[ScheduleOptions]) -> dict[str, Any]:
         """Creates or replaces a schedule. Repeating the call, as at each start of an application, changes nothing."""
-        return await self._ask("PUT", path_of("schedules", queue, name), {"kind": kind, "payload": payload, **options}, "name")
+        fields = normalize({"kind": kind, "payload": payload, **options})
+        schedule = await self._ask("PUT", path_of("schedules", queue, text(name, "name")), fields, "name")
+        if warning := schedule.get("warning"):
+            log.warning("schedule %s/%s: %s", queue, name, warning["message"])
+        return schedule
 
     async def schedule(self, queue: str, name: str, *, payload: bool = False) -> dict[str, Any]:
         """Returns a schedule with its next five times."""
-        return await self._ask("GET", path_of("schedules", queue, name) + ("?payload=true" if payload else ""), None, "name")
+        query = "?payload=true" if payload else ""
+        return await self._ask("GET", path_of("schedules", queue, text(name, "name")) + query, None, "name")
 
     async def schedules(self, queue: str) -> list[dict[str, Any]]:
         """Returns all schedules of a queue."""
@@ -125,15 +132,16 @@ class AsyncClient:
 
     async def pause_schedule(self, queue: str, name: str) -> dict[str, Any]:
         """Stops a schedule's ticks until it is resumed."""
-        return await self._ask("POST", path_of("schedules", queue, name, "pause"), {}, "name")
+        return await self._ask("POST", path_of("schedules", queue, text(name, "name"), "pause"), {}, "name")
 
     async def resume_schedule(self, queue: str, name: str) -> dict[str, Any]:
         """Resumes a paused schedule."""
-        return await self._ask("POST", path_of("schedules", queue, name, "resume"), {}, "name")
+        return await self._ask("POST", path_of("schedules", queue, text(name, "name"), "resume"), {}, "name")
 
-    async def run_schedule(self, queue: str, name: str, *, id: str | None = None) -> AsyncJobHandle:
+    async def run_schedule(self, queue: str, name: str, *, id: Name | None = None) -> AsyncJobHandle:
         """Submits a schedule's job now."""
-        return await self._change(path_of("schedules", queue, name, "run"), {"id": id or f"{name}-{secrets.token_hex(16)}"})
+        id = f"{name}-{secrets.token_hex(16)}" if id in (None, "") else text(id, "id")
+        return await self._change(path_of("schedules", queue, text(name, "name"), "run"), {"id": id})
 
     async def delete_schedule(self, queue: str, name: str) -> None:
         """Deletes a schedule. The jobs that it has submitted stay."""
@@ -142,7 +150,7 @@ class AsyncClient:
         async def delete() -> None:
             is_first = next(tries) == 0
             try:
-                await self._transport.send(Request("DELETE", path_of("schedules", queue, name), expect="name"))
+                await self._transport.send(Request("DELETE", path_of("schedules", queue, text(name, "name")), expect="name"))
             except HoldfastError as error:
                 if is_first or error.code != "not_found":  # A try whose answer was lost may have deleted it.
                     raise
@@ -154,7 +162,7 @@ class AsyncClient:
         """Replaces all three limits of a queue. They hold across all workers."""
         limits = {"concurrency": concurrency, "concurrency_per_group": concurrency_per_group, "rate": rate}
         given = {name: limit for name, limit in limits.items() if limit is not None}
-        return await self._ask("PUT", path_of("limits", queue), given, "concurrency")
+        return await self._ask("PUT", path_of("limits", queue), normalize(given), "concurrency")
 
     async def limits(self, queue: str) -> dict[str, Any]:
         """Returns a queue's limits, and how many of its jobs are `running`."""
@@ -183,7 +191,8 @@ class AsyncClient:
     async def _change(self, path: str, body: Mapping[str, Any]) -> AsyncJobHandle:
         return AsyncJobHandle(await self._ask("POST", path, body, "state"), self)
 
-    async def _wait(self, queue: str, id: str, timeout: float | None, output: bool = False) -> dict[str, Any]:
+    async def _wait(self, queue: str, id: Name, timeout: Duration | None, output: bool = False) -> dict[str, Any]:
+        timeout = None if timeout is None else seconds(timeout, "timeout")
         left = math.inf if timeout is None else max(timeout, 0)
         deadline = time.monotonic() + left
         while True:
@@ -191,10 +200,15 @@ class AsyncClient:
             if job["state"] in _SETTLED:
                 return job
             if time.monotonic() >= deadline:
-                raise TimeoutError(f"job {queue}/{id} is still {job['state']} after {timeout} seconds")
+                raise TimeoutError(f"job {queue}/{id} is still {job['state']} after {timeout:g} seconds")
             # The server waits whole seconds only, and not at all while it shuts down.
             await self._transport.sleep(0.05)
             left = max(deadline - time.monotonic(), 0)
+
+    async def _submit_one(self, queue: str, job: NewJob) -> AsyncJobHandle:
+        submission = Submission(queue, job)
+        await self._submit([submission], self._put)
+        return AsyncJobHandle(submission.job or {}, self)
 
     async def _submit(self, batch: list[Submission], send: Callable[[list[Submission], Mapping[str, str]], Awaitable[None]]) -> None:
         failure = None
@@ -214,6 +228,10 @@ class AsyncClient:
                 raise
         if failure:  # Middleware has swallowed it, but there is no job to return.
             raise failure
+        for submission in batch:
+            if (job := submission.job) and job["state"] == "quarantined" and job["id"] != submission.id:
+                log.warning('job %s/%s was not submitted: the quarantined job %s holds its unique key (try: replay or discard that job, '
+                            'and submit with unique_until="failed")', submission.queue, submission.id, job["id"])
 
     async def _send_traced(self, batch: list[Submission], send: Callable[[list[Submission], Mapping[str, str]], Awaitable[None]],
                            trace: Mapping[str, str]) -> None:
@@ -259,10 +277,10 @@ class _Unavailable(HoldfastError):
     """Makes the transport repeat a batch that was taken in part."""
 
 
-def _show(queue: str, id: str, payload: bool, output: bool, wait: int) -> Request:
+def _show(queue: str, id: Name, payload: bool, output: bool, wait: int) -> Request:
     parameters = {"output=true": output, "payload=true": payload, f"wait={wait}": wait}
     query = "&".join(parameter for parameter, is_set in parameters.items() if is_set)
-    return Request("GET", path_of("jobs", queue, id) + (query and f"?{query}"), expect="state", wait_seconds=wait)
+    return Request("GET", path_of("jobs", queue, text(id, "id")) + (query and f"?{query}"), expect="state", wait_seconds=wait)
 
 
 def _split(entries: list[tuple[Submission, bytes]]) -> Iterator[list[tuple[Submission, bytes]]]:

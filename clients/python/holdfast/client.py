@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
+from ._options import Duration, Name
 from ._transport import BlockingTransport, run_now
 from .async_client import AsyncClient
 from .errors import BatchError, HoldfastError
@@ -43,7 +44,7 @@ class Client:
         """Adds middleware around each submission: a function that takes the `Submission` and yields once."""
         return self._calls.use(middleware)
 
-    def submit(self, queue: str, id: str | None = None, kind: str = "", payload: Any = None, **options: Unpack[JobOptions]) -> JobHandle:
+    def submit(self, queue: str, id: Name | None = None, kind: str = "", payload: Any = None, **options: Unpack[JobOptions]) -> JobHandle:
         """Submits a job and returns it. Without an `id`, it makes one."""
         return self._handle(self._calls.submit(queue, id, kind, payload, **options))
 
@@ -55,25 +56,25 @@ class Client:
             error.results = [result if isinstance(result, HoldfastError) else JobHandle(result, self._calls) for result in error.results]
             raise
 
-    def job(self, queue: str, id: str, *, payload: bool = False, output: bool = False, wait: int = 0) -> JobHandle:
+    def job(self, queue: str, id: Name, *, payload: bool = False, output: bool = False, wait: Duration = 0) -> JobHandle:
         """Returns a job with its timeline. `wait` gives it up to 20 seconds to end first."""
         return self._handle(self._calls.job(queue, id, payload=payload, output=output, wait=wait))
 
     get = job
 
-    def cancel(self, queue: str, id: str, *, force: bool = False) -> JobHandle:
+    def cancel(self, queue: str, id: Name, *, force: bool = False) -> JobHandle:
         """Cancels a job. A running job ends when its handler stops; with `force`, at once."""
         return self._handle(self._calls.cancel(queue, id, force=force))
 
-    def replay(self, queue: str, id: str, **fields: Any) -> JobHandle:
+    def replay(self, queue: str, id: Name, **fields: Any) -> JobHandle:
         """Returns a quarantined job to its queue. Fields: a new `payload`, with `payload_version` and `group`."""
         return self._handle(self._calls.replay(queue, id, **fields))
 
-    def run(self, queue: str, id: str) -> JobHandle:
+    def run(self, queue: str, id: Name) -> JobHandle:
         """Makes a delayed or waiting job due now."""
         return self._handle(self._calls.run(queue, id))
 
-    def discard(self, queue: str, id: str, *, code: str | None = None) -> JobHandle:
+    def discard(self, queue: str, id: Name, *, code: str | None = None) -> JobHandle:
         """Discards a job. `code` records why."""
         return self._handle(self._calls.discard(queue, id, code=code))
 
@@ -101,7 +102,7 @@ class Client:
         """Resumes a paused schedule."""
         return run_now(self._calls.resume_schedule(queue, name))
 
-    def run_schedule(self, queue: str, name: str, *, id: str | None = None) -> JobHandle:
+    def run_schedule(self, queue: str, name: str, *, id: Name | None = None) -> JobHandle:
         """Submits a schedule's job now."""
         return self._handle(self._calls.run_schedule(queue, name, id=id))
 

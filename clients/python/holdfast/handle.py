@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any
 
+from ._options import Duration
 from ._transport import run_now
 from .errors import JobFailed
 
@@ -13,9 +14,9 @@ if TYPE_CHECKING:
 
 
 class _Handle(dict[str, Any]):
-    def __init__(self, job: Mapping[str, Any], client: AsyncClient):
+    def __init__(self, job: Mapping[str, Any], client: AsyncClient, decode_output: Callable[[Any], Any] | None = None):
         super().__init__(job)
-        self._client = client
+        self._client, self._decode_output = client, decode_output
 
     @property
     def id(self) -> str:
@@ -35,21 +36,21 @@ class _Handle(dict[str, Any]):
         self.clear()
         self.update(job)
 
-    async def _result(self, timeout: float | None) -> Any:
+    async def _result(self, timeout: Duration | None) -> Any:
         self._show(await self._client._wait(self.queue, self.id, timeout, output=True))
         if self["state"] != "succeeded":
             raise JobFailed(self)
-        return self.get("output")
+        return self._decode_output(self.get("output")) if self._decode_output else self.get("output")
 
 
 class JobHandle(_Handle):
     """A job as a dict. Each method updates it."""
 
-    def result(self, timeout: float | None = None) -> Any:
+    def result(self, timeout: Duration | None = None) -> Any:
         """Waits for the job and returns its output, or None if it has none. Raises `JobFailed` or `TimeoutError`."""
         return run_now(self._result(timeout))
 
-    def wait(self, timeout: float | None = None) -> JobHandle:
+    def wait(self, timeout: Duration | None = None) -> JobHandle:
         """Waits until the job has ended or is quarantined. Raises `TimeoutError`. Unlike `result`, it works with a `send:` key."""
         self._show(run_now(self._client._wait(self.queue, self.id, timeout)))
         return self
@@ -68,11 +69,11 @@ class JobHandle(_Handle):
 class AsyncJobHandle(_Handle):
     """A job as a dict. Each method updates it."""
 
-    async def result(self, timeout: float | None = None) -> Any:
+    async def result(self, timeout: Duration | None = None) -> Any:
         """Waits for the job and returns its output, or None if it has none. Raises `JobFailed` or `TimeoutError`."""
         return await self._result(timeout)
 
-    async def wait(self, timeout: float | None = None) -> AsyncJobHandle:
+    async def wait(self, timeout: Duration | None = None) -> AsyncJobHandle:
         """Waits until the job has ended or is quarantined. Raises `TimeoutError`. Unlike `result`, it works with a `send:` key."""
         self._show(await self._client._wait(self.queue, self.id, timeout))
         return self

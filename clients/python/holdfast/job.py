@@ -5,15 +5,16 @@ from __future__ import annotations
 import asyncio
 import copy
 import inspect
-import json
 import secrets
 import threading
 from collections.abc import Awaitable, Callable
 from contextvars import ContextVar
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ._endpoint import encode
+from ._options import Duration, Name
 from ._transport import run_now
+from ._values import plain
 from .errors import HoldfastError
 from .submission import JobOptions, NewJob
 
@@ -36,16 +37,20 @@ class Permanent(Exception):
 class RetryAfter(Exception):
     """Fails this attempt and sets the time until the next, up to 7 days."""
 
-    def __init__(self, seconds: float, message: str = ""):
+    def __init__(self, seconds: Duration, message: str = ""):
         super().__init__(message)
-        self.seconds = seconds
+        self.seconds = _in_seconds(seconds)
 
 
 class Snooze(Exception):
     """Postpones the job by up to 7 days without using up an attempt."""
 
-    def __init__(self, seconds: float):
-        self.seconds = seconds
+    def __init__(self, seconds: Duration):
+        self.seconds = _in_seconds(seconds)
+
+
+class Unsupported(Exception):
+    """Leaves the job to a worker of another release, without using up an attempt. After a day of that, the job is quarantined."""
 
 
 class Stopped(BaseException):
@@ -68,6 +73,7 @@ class Job:
         self.kind: str | None = claim["kind"]
         self.key = f"{self.queue}/{self.id}"  # An idempotency key for calls to other services.
         self.attempt: int = claim["attempt"]
+        self.max_attempts: int | None = claim.get("max_attempts")  # None for a message that was not submitted as a job.
         self.payload: Any = claim.get("payload", claim.get("body"))
         self.payload_version: int = claim.get("payload_version", 1)
         self.group: str | None = claim.get("group")
@@ -77,10 +83,22 @@ class Job:
         self._claim, self._tell, self._lease_seconds = claim, tell, lease_seconds
         self._tell_async: _Tell | None = None
         self._on_progress: Callable[[dict[str, Any]], None] | None = None
+        self._is_stopping: Callable[[], bool] = lambda: False
         self._stopped = threading.Event()
         self._reason: str | None = None
         self._result: dict[str, Any] | None = None
         self._follow_ups: list[tuple[str, NewJob]] = []
+
+    @property
+    def stopping(self) -> bool:
+        """True once the worker is shutting down. The handler then has `stop_seconds` to finish, or to checkpoint and raise `Snooze(0)`."""
+        return self._is_stopping()
+
+    @property
+    def scheduled_at(self) -> datetime | None:
+        """The time of the schedule's tick that submitted the job, in UTC, however late it runs. None for other jobs."""
+        tick = self._claim.get("scheduled_at")
+        return datetime.fromisoformat(tick.replace("Z", "+00:00")) if tick else None
 
     def effect(self, key: str, *, probe: Callable[[str], Any], run: Callable[[str], Any],
                publish: Callable[[str, str], Any] | None = None) -> str:
@@ -115,15 +133,22 @@ class Job:
         if self._on_progress:
             self._on_progress(values)
 
-    def follow_up(self, kind: str, payload: Any = None, *, id: str | None = None, queue: str | None = None,
+    def follow_up(self, kind: str | NewJob, payload: Any = None, *, id: Name | None = None, queue: str | None = None,
                   **options: Unpack[JobOptions]) -> str:
-        """Adds a job that is submitted in the commit of this one's success, or not at all. Returns its id."""
+        """Adds a job that is submitted in the commit of this one's success, or not at all. Returns its id.
+
+        Without `queue`, a job from `task.new_job` goes to its task's queue, and any other to this job's.
+        """
+        if isinstance(kind, NewJob) and (payload is not None or id is not None or options):
+            raise TypeError("a NewJob has its own payload, id and options")
+        given = kind if isinstance(kind, NewJob) else NewJob(kind, payload, id=id, **options)
         try:
-            payload = json.loads(encode(payload))  # A copy, since the handler may go on changing it.
-        except (TypeError, ValueError, RecursionError) as error:
+            # The payload is copied, since the handler may go on changing it.
+            payload = given._encode(given.payload) if given._encode else plain(given.payload, "payload")
+        except (TypeError, ValueError) as error:
             raise Permanent("invalid_follow_up", f"the payload of jobs[{len(self._follow_ups)}] is not JSON: {error}") from error
-        job = NewJob(kind, payload, id=id, **options)
-        self._follow_ups.append((queue or self.queue, job))
+        job = NewJob(given.kind, payload, id=given.id, **given.options)
+        self._follow_ups.append((queue or given._queue or self.queue, job))
         return job.id
 
     def check(self) -> None:
@@ -131,9 +156,9 @@ class Job:
         if self._stopped.is_set():
             raise Stopped(self._reason)
 
-    def sleep(self, seconds: float) -> None:
+    def sleep(self, seconds: Duration) -> None:
         """Sleeps, but raises `Stopped` as soon as the handler should stop. An async handler uses `asyncio.sleep`."""
-        self._stopped.wait(seconds)
+        self._stopped.wait(_in_seconds(seconds))
         self.check()
 
     async def _effect(self, tell: _Tell, call: Callable[..., Awaitable[Any]], key: str, probe: Callable[[str], Any],
@@ -203,7 +228,7 @@ def run_twice(handler: Callable[[Job], Any], payload: Any = None, *, id: str = "
         return {}
 
     for attempt in (1, 2):
-        job = Job({**copy.deepcopy(claim), "attempt": attempt}, tell)
+        job = Job({**copy.deepcopy(claim), "attempt": attempt, "max_attempts": 10}, tell)
         token = _current.set(job)
         try:
             asyncio.run(handler(job)) if is_async(handler) else invoke(handler, job)
@@ -230,6 +255,10 @@ def invoke(function: Callable[..., Any], *arguments: Any) -> Any:
 def shorten(text: object) -> str:
     """Returns the 256 bytes that the server keeps of a message."""
     return str(text).encode(errors="replace")[:256].decode(errors="ignore")
+
+
+def _in_seconds(duration: Duration) -> float:
+    return duration.total_seconds() if isinstance(duration, timedelta) else duration
 
 
 async def _call_now(function: Callable[..., Any], *arguments: Any) -> Any:

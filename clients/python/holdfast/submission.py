@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Mapping
-from datetime import datetime, timezone
+from collections.abc import Callable, Mapping
+from datetime import datetime, tzinfo
 from typing import TYPE_CHECKING, Any, Literal, TypedDict
 
+from ._options import Duration, Name, normalize, text
 from .errors import HoldfastError
 
 if TYPE_CHECKING:
@@ -16,9 +17,9 @@ if TYPE_CHECKING:
 class Backoff(TypedDict, total=False):
     """The waits between attempts. The defaults are 5 seconds, doubled each time up to 900, less up to half by chance."""
 
-    first_seconds: int
+    first_seconds: Duration
     factor: float
-    max_seconds: int
+    max_seconds: Duration
     jitter: float
 
 
@@ -26,7 +27,7 @@ class Rate(TypedDict):
     """How many jobs may start in a period."""
 
     jobs: int
-    per_seconds: int
+    per_seconds: Duration
 
 
 class TemplateOptions(TypedDict, total=False):
@@ -34,28 +35,29 @@ class TemplateOptions(TypedDict, total=False):
 
     payload_version: int | None
     max_attempts: int | None
-    group: str | None
-    timeout_seconds: int | None
+    group: Name | None
+    timeout_seconds: Duration | None
     backoff: Backoff | None
-    unique_key: str | None
-    metadata: Mapping[str, str] | None
+    unique_key: Name | None
+    unique_until: Literal["ended", "started", "failed"] | None
+    metadata: Mapping[str, Name] | None
 
 
 class JobOptions(TemplateOptions, total=False):
     """The options of a job."""
 
     run_at: datetime | str | None
-    delay_seconds: int | None
+    delay_seconds: Duration | None
     source: str | None
-    created: str | None
+    created: datetime | str | None
 
 
 class ScheduleOptions(TemplateOptions, total=False):
     """When a schedule submits its job, and that job's options. Give either `cron` or `every_seconds`."""
 
     cron: str
-    every_seconds: int
-    timezone: str
+    every_seconds: Duration
+    timezone: str | tzinfo
     missed: Literal["latest", "all", "none"]
     overlap: Literal["allow", "skip"]
     paused: bool
@@ -64,10 +66,15 @@ class ScheduleOptions(TemplateOptions, total=False):
 class NewJob:
     """A job for `submit_many`. It has its id from the start, so submitting the same object again adds nothing."""
 
-    def __init__(self, kind: str, payload: Any = None, *, id: str | None = None, **options: Unpack[JobOptions]):
+    # The queue of the task that made the job.
+    _queue: str | None = None
+    # Set if the payload still has arguments that the task refuses, unless submit middleware converts them.
+    _encode: Callable[[Mapping[str, Any]], Any] | None = None
+
+    def __init__(self, kind: str, payload: Any = None, *, id: Name | None = None, **options: Unpack[JobOptions]):
         if kind == "":
             raise TypeError('a job needs a kind, such as kind="export"')
-        self.id = secrets.token_hex(16) if id is None else id
+        self.id = secrets.token_hex(16) if id is None else text(id, "id")
         self.kind, self.payload, self.options = kind, payload, options
 
 
@@ -75,7 +82,8 @@ class Submission:
     """A job on its way to the server. Middleware may change it before `yield`, and finds `job` or `error` set afterwards."""
 
     def __init__(self, queue: str, job: NewJob):
-        self.queue, self.id, self.kind, self.payload = queue, job.id, job.kind, job.payload
+        self.queue, self.id, self.kind, self.payload = text(queue, "queue"), job.id, job.kind, job.payload
+        self._encode = job._encode
         self.options: dict[str, Any] = dict(job.options)
         self.metadata: dict[str, str] = dict(self.options.pop("metadata", None) or {})
         self.job: dict[str, Any] | None = None
@@ -83,10 +91,9 @@ class Submission:
 
     def _fields(self, trace: Mapping[str, str]) -> dict[str, Any]:
         """Returns the job as the API takes it, without its id and queue."""
-        fields = {"kind": self.kind, "payload": self.payload, **self.options}
-        if isinstance(fields.get("run_at"), datetime):
-            fields["run_at"] = fields["run_at"].astimezone(timezone.utc).isoformat()
-        metadata = dict(self.metadata)
+        payload = self._encode(self.payload) if self._encode and isinstance(self.payload, dict) else self.payload
+        fields = normalize({"kind": self.kind, "payload": payload, **self.options, "metadata": self.metadata or None})
+        metadata = fields.pop("metadata") or {}
         if "traceparent" not in metadata:
             # A trace must not get a job refused, so it takes only the entries that are left.
             metadata.update(list(trace.items())[: max(0, _METADATA_MAX - len(metadata))])

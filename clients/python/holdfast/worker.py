@@ -8,13 +8,16 @@ import math
 import os
 import signal
 import socket
+import sys
 import threading
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from typing import Any, TypeVar, overload
 
 from ._engine import Settings
 from ._handler import Handler
+from ._health import parse_address
 from ._middleware import as_context_manager
+from ._options import Duration, normalize, seconds, whole_seconds
 from ._outcome import word
 from ._run import Run, wait_for
 from .async_client import AsyncClient
@@ -32,12 +35,15 @@ class Worker:
     """Runs the jobs of one queue, of a list of queues in strict order, or of a mapping from queues to their weights.
 
     `processes` limits the handlers with `process=True` that run at once. `max_abandoned` is how many handlers may go on after they were
-    stopped, before the worker ends with an error.
+    stopped, before the worker ends with an error. `health` is the `HOST:PORT` on which it answers `GET /live` and `GET /ready`.
     """
 
     def __init__(self, client: Client | AsyncClient, queue: str | Sequence[str] | Mapping[str, float], *, concurrency: int = 1,
-                 lease_seconds: int = 30, stop_seconds: float = 25, name: str | None = None, create_queues: bool = False,
-                 processes: int | None = None, max_abandoned: int | None = None, middleware: Iterable[Callable[[Job], Any]] = ()):
+                 lease_seconds: Duration = 30, stop_seconds: Duration = 25, name: str | None = None, create_queues: bool = False,
+                 processes: int | None = None, max_abandoned: int | None = None, middleware: Iterable[Callable[[Job], Any]] = (),
+                 health: str | None = None):
+        if health is not None:
+            parse_address(health)
         if concurrency < 1:
             raise ValueError("concurrency must be at least 1")
         if processes is not None and processes < 1:
@@ -49,34 +55,41 @@ class Worker:
         if weights and not all(0 < weight < math.inf for weight in weights):
             raise ValueError('weights must be above 0, such as {"urgent": 3, "bulk": 1}')
         self.client = client
-        self._queues = queues
+        self._queues, self._default_queue = queues, queues[0]
         self._options: dict[str, Any] = {
             "weights": weights,
             "name": word(name or f"{socket.gethostname()[:50]}-{os.getpid()}"),
             "concurrency": concurrency,
-            "lease_seconds": lease_seconds,
-            "stop_seconds": stop_seconds,
+            "lease_seconds": whole_seconds(lease_seconds, "lease_seconds"),
+            "stop_seconds": seconds(stop_seconds, "stop_seconds"),
             "create_queues": create_queues,
             "processes": processes or os.cpu_count() or 1,
             "max_abandoned": max_abandoned,
+            "health": health,
         }
+        # A child process imports this module first, since it may set the application up. `multiprocessing` sees to the main module.
+        caller = sys._getframe(1)
+        module = caller.f_globals.get("__name__") if caller.f_code.co_name == "<module>" else None
+        self._module: str | None = module if module != "__main__" and module in sys.modules else None
         self._middleware = [as_context_manager(layer) for layer in middleware]
         self._handlers: list[Handler] = []
         self._is_stopped = False
         self._run: Run | None = None
 
     def on(self, kind: str | None, *, versions: Container[int] = (1,), decode: Callable[[Any], Any] | None = None,
-           timeout_seconds: int | None = None, backoff: Backoff | None = None, output: bool = False,
-           process: bool = False) -> Callable[[H], H]:
+           timeout_seconds: Duration | None = None, backoff: Backoff | None = None, output: bool = False,
+           process: bool = False, max_attempts: int | None = None) -> Callable[[H], H]:
         """Decorates the handler of a kind, which takes the `Job` and may be async.
 
-        `decode` converts the payload; if it raises, the job is quarantined. `timeout_seconds` and `backoff` apply to jobs that have none
-        of their own. With `output`, the return value is kept as the job's output. With `process`, it runs in a child process.
+        `decode` converts the payload; if it raises anything but `Unsupported`, the job is quarantined. `max_attempts`, `timeout_seconds`
+        and `backoff` apply to jobs that have none of their own. With `output`, the return value is kept as the job's output. With
+        `process`, it runs in a child process.
         """
 
         def register(handler: H) -> H:
             _refuse_generator(handler)
-            self._handlers.append(Handler(kind, handler, is_async(handler), versions, decode, timeout_seconds, backoff, output, process))
+            limits = normalize({"max_attempts": max_attempts, "timeout_seconds": timeout_seconds, "backoff": backoff})
+            self._add(Handler(kind, handler, is_async(handler), versions, decode, output, process, **limits))
             return handler
 
         return register
@@ -86,12 +99,12 @@ class Worker:
 
     @overload
     def task(self, /, *, kind: str | None = None, queue: str | None = None, max_attempts: int | None = None,
-             timeout_seconds: int | None = None, backoff: Backoff | None = None, output: bool = False,
+             timeout_seconds: Duration | None = None, backoff: Backoff | None = None, output: bool = False,
              process: bool = False) -> Callable[[Callable[P, R]], Task[P, R]]: ...
 
     def task(self, function: Callable[..., Any] | None = None, /, *, kind: str | None = None, queue: str | None = None,
-             max_attempts: int | None = None, timeout_seconds: int | None = None, backoff: Backoff | None = None, output: bool = False,
-             process: bool = False) -> Any:
+             max_attempts: int | None = None, timeout_seconds: Duration | None = None, backoff: Backoff | None = None,
+             output: bool = False, process: bool = False) -> Any:
         """Decorates a function, so that `function.submit(...)` runs it as a job with those arguments.
 
         The kind is the function's name and the queue is the worker's first, unless given. The other options are those of `on`.
@@ -99,13 +112,11 @@ class Worker:
 
         def register(function: Callable[P, R]) -> Task[P, R]:
             _refuse_generator(function)
-            task = Task(function, self.client, queue or self._queues[0], kind or function.__name__, self._options["create_queues"])
-            if any(handler.kind == task.kind for handler in self._handlers):
-                raise ValueError(f"the kind {task.kind} has a handler already (try: pass another kind=)")
+            task = Task(function, self.client, queue or self._default_queue, kind or function.__name__, self._options["create_queues"])
             if max_attempts is not None:
                 task._options["max_attempts"] = max_attempts
-            call, decode = TaskHandler(function), task._decode
-            self._handlers.append(Handler(task.kind, call, is_async(function), (1,), decode, timeout_seconds, backoff, output, process))
+            limits = normalize({"max_attempts": max_attempts, "timeout_seconds": timeout_seconds, "backoff": backoff})
+            self._add(Handler(task.kind, TaskHandler(function), is_async(function), (1,), task._signature.check, output, process, **limits))
             return task
 
         return register(function) if function else register
@@ -163,11 +174,20 @@ class Worker:
         finally:
             self._is_stopped = False  # Another `with` starts it again.
 
+    def _add(self, handler: Handler) -> None:
+        for other in self._handlers:
+            if (version := handler.version_shared_with(other)) is not None:
+                raise ValueError(f"the kind {handler.kind} has a handler already, for version {version} (try: pass another kind=)")
+        self._handlers.append(handler)
+
     def _start(self, handler_loop: asyncio.AbstractEventLoop | None, on_end: Callable[[], object] | None = None) -> Run:
         if self._run and not self._run.ended.is_set():
             raise RuntimeError("the worker is running already")
         client = self.client._calls if isinstance(self.client, Client) else self.client
-        settings = Settings(client, self._queues, middleware=self._middleware, handlers=self._handlers, **self._options)
+        # A running worker stays with its server, even if a test's fixture redirects the client.
+        endpoint = client._transport.endpoint.pinned()
+        settings = Settings(client, endpoint, self._queues, self._module, middleware=self._middleware, handlers=self._handlers,
+                            **self._options)
         self._run = Run(settings, handler_loop, lambda: self._is_stopped)
         self._run.start(on_end)
         return self._run

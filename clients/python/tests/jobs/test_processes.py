@@ -24,6 +24,20 @@ def work(file):
         time.sleep(0.01)
     return "done"
 """
+SLOW_IMPORT = """
+import multiprocessing, os, time
+from holdfast import Client, Worker
+
+worker = Worker(Client(), "q")
+if multiprocessing.parent_process():
+    if os.path.exists("broken"):
+        raise ImportError
+    time.sleep(2.5)
+
+@worker.task(process=True, timeout_seconds=2, max_attempts=1)
+def quick():
+    pass
+"""
 
 
 def is_gone(pid):
@@ -107,3 +121,17 @@ def test_children_end_with_a_killed_worker(client, tmp_path):
 def test_the_command_says_what_it_cannot_find(target, says):
     command = subprocess.run([*COMMAND, target], capture_output=True, text=True)
     assert command.returncode == 2 and says in command.stderr
+
+
+@pytest.mark.parametrize("timeout", [None, 2])
+def test_w3_a_childs_imports_are_no_part_of_a_timeout_and_their_error_fails_a_job(client, tmp_path, timeout):
+    (tmp_path / "slow.py").write_text(SLOW_IMPORT)
+    (tmp_path / "broken").touch()
+    with subprocess.Popen([*COMMAND, "slow:worker"], cwd=tmp_path) as command:
+        try:
+            failed = client.submit("q", kind="quick", timeout_seconds=timeout).wait(LIMIT)
+            assert client.job("q", failed.id, payload=True)["error"]["error_type"] == "ImportError"
+            (tmp_path / "broken").unlink()
+            assert client.submit("q", kind="quick", timeout_seconds=timeout).wait(LIMIT)["state"] == "succeeded"
+        finally:
+            command.kill()

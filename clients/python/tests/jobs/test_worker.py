@@ -38,16 +38,14 @@ def test_the_breaker_slows_only_its_kind_and_costs_its_jobs_nothing(client, star
     for job in client.submit_many("q", [NewJob("crm", "fail") for _ in range(11)]):
         until_state(job, "waiting")
     assert caplog.text.count("circuit breaker opened for kind crm") == 1
-    held = client.submit_many("q", [NewJob("crm") for _ in range(20)])
+    backlog = client.submit_many("q", [NewJob("crm") for _ in range(150)])
     for job in client.submit_many("q", [NewJob("mail") for _ in range(3)]):
         until_state(job, "succeeded")
     assert len(running) == 1
-    # Its timeout would run while it is held.
-    timed = client.submit("q", kind="crm", timeout_seconds=5)
-    assert wait_of(timed) >= 30 and timed["attempt"] == 0
+    assert "snoozed" in events(backlog[-1])
     mended.set()
-    for job in held:
-        assert events(until_state(job, "succeeded")).count("delivered") == 1 and job["attempt"] == 1
+    for job in backlog:
+        assert until_state(job, "succeeded")["attempt"] == 1
     assert caplog.text.count("circuit breaker closed for kind crm") == 1
 
 
@@ -80,14 +78,14 @@ def test_a_bad_option_is_refused_at_registration(client, options):
 
 
 def test_an_output_that_cannot_be_kept_quarantines_the_job_at_once(client, start):
-    outputs = {"largest": "x" * 16_382, "large": "x" * 16_383, "set": {1}, "nan": float("nan"), "surrogate": "\ud800", "falsy": 0}
+    outputs = {"largest": "x" * 16_382, "large": "x" * 16_383, "object": object(), "nan": float("nan"), "key": {(1, 2): 3}, "falsy": 0}
     worker = Worker(client, "q")
     worker.on("give", output=True)(lambda job: outputs[job.id])
     start(worker)
     jobs = {name: client.submit("q", name, "give") for name in outputs}
     assert jobs["largest"].result(LIMIT) == outputs["largest"] and jobs["falsy"].result(LIMIT) == 0
     assert failure_of(jobs["large"]).startswith("invalid_output: the output has 16385 bytes, and the limit is 16384")
-    for name in ("set", "nan", "surrogate"):
+    for name in ("object", "nan", "key"):
         assert failure_of(jobs[name]).startswith("invalid_output: the output is not JSON")
 
 
@@ -173,7 +171,8 @@ def test_tasks_take_arguments_and_create_their_queue(account, start):
         return await (await greet.submit_async(greeting="Hi", name="Cy")).result(LIMIT)
 
     assert asyncio.run(from_asyncio())[:2] == ["Hi", "Cy"]
-    assert failure_of(worker.client.submit("new", kind="chain", payload={"nome": 1})).startswith("invalid_payload")
+    assert until_state(worker.client.submit("new", kind="chain", payload={"nome": 1}), "waiting")["error"]["class"] == "unsupported"
+    assert failure_of(worker.client.submit("new", kind="chain", payload=["Bo"])).startswith("invalid_payload")
     with pytest.raises(TypeError, match="name"):
         chain.submit()
 
@@ -275,3 +274,59 @@ def test_an_output_that_the_server_refuses_is_not_retried(client, start, front):
     worker.on("give", output=True)(lambda job: 1)
     start(worker)
     assert failure_of(client.submit("q", kind="give")).startswith("invalid_output: The body is not valid")
+
+
+def test_a_stack_keeps_the_cause_and_goes_only_to_a_server_that_takes_it(client, start, front):
+    worker = Worker(Client(front.url), "q")
+
+    @worker.on("fail", max_attempts=1)
+    def fail(job):
+        try:
+            {}["é" * 9000]
+        except KeyError as error:
+            raise Permanent("wrapped") from error
+
+    def without_level(path, body, ask):
+        status, answer = ask()
+        return status, answer.replace(b'"feature_level"', b'"unknown"') if b'"id":"older"' in answer else answer
+
+    front.rule = without_level
+    start(worker)
+    for id in ("newer", "older"):
+        client.submit("q", id, "fail").wait(LIMIT)
+    error = client.job("q", "newer", payload=True)["error"]
+    assert error["error_type"] == "holdfast.job.Permanent" and "KeyError: 'é" in error["stack"] and "* 9000]" in error["stack"]
+    assert dict(front.requests)["/jobs/q/older/fail"].keys() == {"lease", "class", "code", "message"}
+
+
+def test_w15_a_job_made_by_a_task_follows_up_in_that_tasks_queue(client, start):
+    worker = Worker(client, "q", create_queues=True)
+    mail = worker.task(kind="mail", queue="mail")(lambda to: None)
+    worker.on("order", output=True)(lambda job: job.follow_up(mail.new_job("ada")))
+    start(worker)
+    assert client.job("mail", client.submit("q", kind="order").result(LIMIT), payload=True)["payload"] == {"to": "ada"}
+
+
+def test_w18_a_key_that_is_unique_until_started_is_free_while_its_job_runs(client):
+    reindex = Worker(client, "q").task(kind="reindex")(lambda: None).options(unique_key=7, unique_until="started")
+    first = reindex.submit()
+    assert reindex.submit().id == first.id
+    client.call("POST", "/claims/q", {})
+    assert reindex.submit().id != first.id
+
+
+def test_w19_a_submission_that_a_quarantined_job_blocks_is_logged(client, start, caplog):
+    worker = Worker(client, "q")
+    worker.on("fail", max_attempts=1)(lambda job: 1 / 0)
+    start(worker)
+    for until_when in ("ended", "failed", "ended"):
+        client.submit("q", until_when, "fail", unique_key=until_when, unique_until=until_when).wait(LIMIT)
+    assert client.submit("q", "free", "fail", unique_key="failed").id == "free" and "unique key" not in caplog.text
+    client.submit("q", kind="fail", unique_key="ended")
+    client.submit_many("q", [NewJob("fail", unique_key="ended")])
+    assert caplog.text.count("the quarantined job ended holds its unique key") == 2
+
+
+def test_w21_the_servers_warning_about_a_schedule_is_logged(client, caplog):
+    schedule = client.set_schedule("q", "weekly", "report", cron="0 0 */1 * 1", paused=True)
+    assert schedule["warning"]["message"] in caplog.text

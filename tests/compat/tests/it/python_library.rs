@@ -34,6 +34,21 @@ fn handlers_run_in_child_processes() -> Result<()> {
 }
 
 #[test]
+fn values_arrive_as_they_were_meant() -> Result<()> {
+    pytest("test_values.py", &[])
+}
+
+#[test]
+fn a_blocked_loop_costs_other_jobs_nothing() -> Result<()> {
+    pytest("test_blocked_loop.py", &[])
+}
+
+#[test]
+fn the_command_loads_projects_and_clients_follow_the_fixture() -> Result<()> {
+    pytest("test_{command,following}.py", &[])
+}
+
+#[test]
 fn enqueue_joins_the_callers_transaction() -> Result<()> {
     let postgres = Postgres::start()?;
     pytest("test_outbox.py", &[("HOLDFAST_TEST_DATABASE", postgres.url())])

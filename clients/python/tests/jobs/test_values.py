@@ -1,0 +1,149 @@
+"""What is submitted arrives as it was meant, or is refused with its name."""
+
+import json
+import subprocess
+import sys
+from collections import Counter, deque
+from collections.abc import Sequence
+from datetime import date, datetime, time, timedelta, timezone
+from decimal import Decimal
+from ipaddress import IPv4Address
+from pathlib import Path
+from typing import Annotated, Any, Literal, NewType, Optional, Union
+from uuid import UUID
+from zoneinfo import ZoneInfo
+
+import pytest
+import shapes
+from holdfast import Client, NewJob, RetryAfter, Snooze, Worker
+from holdfast._signature import Signature
+from shapes import Color, Draft, Level, Login, Order, Part, Renamed, Row, RushOrder, Stay
+from waiting import LIMIT, until_state
+
+ID = UUID(int=7)
+DAY = date(2027, 10, 31)
+NOON = datetime(2027, 10, 31, 12, 0, 0, 500_000, timezone.utc)
+ORDER = Order(orderId=ID, total=Decimal("0.10"))
+CYCLE = []
+CYCLE.append(CYCLE)
+
+
+def arrived(hint, value):
+    def take(thing: hint):
+        pass
+
+    job = Worker(Client(), "q").task(take).new_job(value)
+    return Signature(take).decode(json.loads(json.dumps(job.payload)))["thing"]
+
+
+@pytest.mark.parametrize(("hint", "value"), [
+    *((type(value), value) for value in [
+        ID, DAY, NOON, datetime(2027, 1, 1), time(3, 4), timedelta(days=-400, microseconds=1), Decimal("1.10"), b"\xff\0", Color.RED,
+        Level.HIGH, IPv4Address("192.0.2.1"), Stay(DAY, 2), Part(Decimal(1), [Part(Decimal(2))]), ORDER, Renamed(name="a"), 2**70, 1.0,
+    ]),
+    (Path, Path("a/b")), (Row, {"id": ID}), (set[UUID], {ID}), (frozenset[int], frozenset({1})), (deque[date], deque([DAY])),
+    (tuple[UUID, date], (ID, DAY)), (tuple[UUID, ...], (ID, ID)), (Sequence["UUID"], [ID]), (Counter[int], Counter([1])),
+    (dict[int, list[Order]], {1: [ORDER]}), (dict[UUID, str], {ID: "a"}), (dict[Level, int], {Level.HIGH: 1}),
+    (Optional[UUID], None), (UUID, None), (Optional[list[UUID]], [ID]), (Union[UUID, str], "text"), (Union[UUID, Literal["all"]], "all"),
+    (Union[datetime, date], DAY), (Union[date, datetime], NOON), (Union[Order, RushOrder], RushOrder(orderId=ID, total=Decimal(1))),
+    (Annotated[UUID, "note"], ID), (NewType("UserId", UUID), ID), (Literal[Color.RED], Color.RED), (int, "not validated"),
+])
+def test_w23_an_argument_is_restored_by_its_annotation(hint, value):
+    assert repr(arrived(hint, value)) == repr(value)
+
+
+def test_w23_the_json_form_of_a_type_is_taken_and_a_time_keeps_its_offset():
+    assert arrived(UUID, str(ID)) == ID and arrived(Decimal, 0.1) == Decimal("0.1") and arrived(Any, (1, 2)) == [1, 2]
+    assert arrived(datetime, "2027-10-31T12:00:00.5Z") == NOON
+    repeated = datetime(2027, 10, 31, 2, 30, tzinfo=ZoneInfo("Europe/Berlin"), fold=1)
+    assert arrived(datetime, repeated).isoformat() == "2027-10-31T02:30:00+01:00"
+
+
+@pytest.mark.parametrize(("hint", "value", "says"), [
+    (Any, ID, " has the type UUID, but would arrive as str"), (dict, {"at": [NOON]}, ".at[0] has the type datetime"),
+    (Any, {1}, " has the type set"), (dict, {1: "a"}, " has the type int"), (dict, {1: "a", "1": "b"}, " has keys that are the same"),
+    (float, float("nan"), " is nan"), (list, [float("inf")], "[0] is inf"), (list, CYCLE, " contains itself"),
+    (Any, [object()], "[0] has the type object"), (UUID, "42", " is not a valid UUID"), (date, NOON, " is not a valid date"),
+    (datetime, DAY, " has the type date"), (bytes, "abcd", " has the type str"), (float, Decimal(1), " has the type Decimal"),
+    (Order, RushOrder(orderId=ID, total=Decimal(1)), " has the type RushOrder"), (Login, Login(password="x"), " has a secret field"),
+    (Draft, Draft(note="lost"), ".note has the type str"), ("NotImported", ID, " has the type UUID"),
+])
+def test_w24_an_argument_that_would_change_is_refused_by_name(hint, value, says):
+    with pytest.raises((TypeError, ValueError)) as refused:
+        arrived(hint, value)
+    assert f"the argument thing{says}" in str(refused.value)
+
+
+@pytest.mark.parametrize(("function", "process"), [(shapes.bill, False), (shapes.bill_async, False), (shapes.bill, True)])
+def test_w23_values_travel_as_plain_json_to_each_sort_of_handler_and_back(client, start, function, process):
+    worker = Worker(client, "q")
+    job = worker.task(kind="bill", output=True, process=process)(function).submit(ORDER, NOON, user=ID)
+    payload = client.job("q", job.id, payload=True)["payload"]
+    assert payload == {"order": {"orderId": str(ID), "total": "0.10"}, "at": "2027-10-31T12:00:00.500000+00:00", "user": str(ID)}
+    start(worker)
+    assert job.result(LIMIT) == (Decimal("0.20"), DAY, 7) and job["output"] == ["0.20", "2027-10-31", 7]
+    assert client.submit("q", kind="bill", payload={"order": ORDER, "at": NOON, "user": ID}).result(LIMIT) == job["output"]
+    # Another release may have changed the model.
+    other = until_state(client.submit("q", kind="bill", payload={**payload, "order": {}}), "waiting")
+    assert (other["error"]["class"], other["attempt"]) == ("unsupported", 0) and "the argument order" in other["error"]["message"]
+
+
+def test_w23_submit_middleware_may_convert_what_a_task_would_refuse(client):
+    @client.use
+    def convert(submission):
+        submission.payload = {name: str(value) if isinstance(value, complex) else value for name, value in submission.payload.items()}
+        yield
+
+    task = Worker(client, "q").task(kind="take")(lambda thing: None)
+    assert client.job("q", task.submit(1j).id, payload=True)["payload"] == {"thing": "1j"}
+    with pytest.raises(TypeError, match="the argument thing"):
+        task.submit(ID)
+
+
+def test_w23_the_library_does_not_import_pydantic():
+    subprocess.run([sys.executable, "-c", "import sys, holdfast; assert 'pydantic' not in sys.modules"], check=True)
+
+
+def test_w25_any_text_and_any_whole_number_arrive_as_sent(client, start):
+    worker, payload = Worker(client, "q"), ["cut \ud83d", "\\\ude00", "\0\uffff\U0001f600", 1234567890123456789, -(2**80)]
+    worker.on("echo", output=True)(lambda job: job.payload)
+    start(worker)
+    for job in [client.submit("q", kind="echo", payload=payload), *client.submit_many("q", [NewJob("echo", payload)])]:
+        assert job.result(LIMIT) == payload
+
+
+def test_w26_durations_are_rounded_up_and_numbers_and_uuids_become_text(front, client):
+    client = Client(front.url)
+    given = {"timeout_seconds": 0.2, "backoff": {"first_seconds": timedelta(minutes=1)}, "group": 42, "unique_key": ID, "max_attempts": 3.0}
+    sent = {"timeout_seconds": 1, "backoff": {"first_seconds": 60}, "group": "42", "unique_key": str(ID), "max_attempts": 3}
+    for delay in (300.0, 299.1, timedelta(minutes=5)):
+        assert client.submit("q", ID, "mail", delay_seconds=delay, metadata={"user": 1}, **given).id == str(ID)
+        assert front.requests[-1][1] == {"kind": "mail", "payload": None, "delay_seconds": 300, "metadata": {"user": "1"}, **sent}
+    assert client.cancel("q", ID)["state"] == client.job("q", ID, wait=0.5)["state"] == "cancelled"
+    assert Worker(client, "q").task(kind="mail")(lambda: None).options(id=0).submit().id == "0"
+    client.set_schedule("q", "daily", "mail", DAY, every_seconds=timedelta(days=1), paused=True, **given)
+    assert front.requests[-1][1] == {"kind": "mail", "payload": "2027-10-31", "every_seconds": 86_400, "paused": True, **sent}
+    assert client.set_limits("q", rate={"jobs": 1, "per_seconds": timedelta(hours=1)})["rate"]["per_seconds"] == 3600
+
+
+@pytest.mark.parametrize("option", [
+    {"delay_seconds": "5m"}, {"delay_seconds": float("nan")}, {"timeout_seconds": True}, {"max_attempts": 1.5}, {"group": [1]},
+    {"id": b"a"}, {"run_at": DAY}, {"metadata": {"a": None}}, {"backoff": 5}, {"payload": {"a": object()}},
+])
+def test_w26_an_option_without_a_clear_meaning_is_refused_by_name(front, option):
+    with pytest.raises((TypeError, ValueError), match=f"^{next(iter(option))}"):
+        Client(front.url).submit("q", kind="mail", **option)
+    assert not front.requests
+
+
+def test_w26_workers_and_handlers_take_durations(client, start):
+    minute = timedelta(minutes=1)
+    worker = Worker(client, "q", lease_seconds=minute, stop_seconds=minute)
+
+    @worker.on("wait", timeout_seconds=minute, backoff={"first_seconds": 0.5})
+    def wait(job):
+        raise {"snooze": Snooze, "retry": RetryAfter}[job.id](10 * minute)
+
+    start(worker)
+    for id in ("snooze", "retry"):
+        assert until_state(client.submit("q", id, "wait"), "waiting")["timeline"][-1]["seconds"] == 600
