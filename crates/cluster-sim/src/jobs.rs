@@ -171,6 +171,8 @@ fn work_step(work: Work, lease: String) -> WorkStep {
         failure: Failure::new(class, Word::known("boom"), ""),
         retry_after_seconds,
         backoff: None,
+        detail: None,
+        max_attempts: None,
     };
     match work {
         Work::Heartbeat => WorkStep::Heartbeat {
@@ -178,6 +180,7 @@ fn work_step(work: Work, lease: String) -> WorkStep {
             checkpoint: None,
             progress: None,
             timeout_seconds: None,
+            max_attempts: None,
         },
         Work::Succeed => WorkStep::Succeed(Some(ResultRef {
             key: lease.into(),

@@ -5,9 +5,9 @@
 use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use types::Slot;
+use types::{Slot, Timestamp};
 
-use crate::{Backoff, Word};
+use crate::{Backoff, ErrorDetail, Word};
 
 /// The optional fields of a job or of its submission.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -16,7 +16,7 @@ pub struct Extras {
     pub timeout_seconds: Option<u32>,
     /// How long it waits after a failed attempt.
     pub backoff: Option<Backoff>,
-    /// At most one unfinished job of a queue has it.
+    /// At most one job of a queue holds it.
     pub unique_key: Option<UniqueKey>,
     /// What its worker reported last.
     pub progress: Option<Progress>,
@@ -28,9 +28,43 @@ pub struct Extras {
     pub handler_timeout_seconds: Option<u32>,
     /// Only in a submission: the digest of the canonical form of its JSON payload, if that differs from the bytes sent.
     pub value_digest: Option<[u8; 8]>,
+    /// How long it holds its unique key. This and the fields below begin at feature level 18.
+    pub unique_until: UniqueUntil,
+    /// The type and stack trace of its last failure, until it ends.
+    pub error_detail: Option<Box<ErrorDetail>>,
+    /// Since when every worker has called it unsupported, by the state clock.
+    pub unsupported_since: Option<Timestamp>,
+    /// Submissions that its unique key has kept out during its present stay in quarantine.
+    pub blocked_submissions: u32,
 }
 
-/// A text that at most one unfinished job of a queue has. It may hold what the payload holds, so `Debug` never shows it.
+/// How long a job holds its unique key.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum UniqueUntil {
+    /// Until it succeeds, or is cancelled or discarded.
+    #[default]
+    Ended,
+    /// At most until its first delivery or its quarantine. It never takes the key again.
+    Started,
+    /// Until it ends or is quarantined. A replay takes the key again.
+    Failed,
+}
+
+impl UniqueUntil {
+    /// All values, in the order of their numbers.
+    pub const ALL: [Self; 3] = [Self::Ended, Self::Started, Self::Failed];
+
+    /// Returns the name that clients see.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Ended => "ended",
+            Self::Started => "started",
+            Self::Failed => "failed",
+        }
+    }
+}
+
+/// A text that at most one job of a queue holds. It may contain what the payload holds, so `Debug` never shows it.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UniqueKey(pub Box<str>);
 
@@ -76,12 +110,25 @@ enum Extra {
     HandlerTimeout(u32),
     ValueDigest([u8; 8]),
     OutputOverhead(u8),
+    UniqueUntil(UniqueUntil),
+    ErrorDetail(Box<ErrorDetail>),
+    UnsupportedSince(Timestamp),
+    BlockedSubmissions(u32),
 }
 
 impl Extras {
     /// Whether no field is set. A job or submission then has the bytes that it has below feature level 14.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Drops what only an unfinished job needs. One that has ended stays in memory for days.
+    pub(crate) fn trim_for_end(&mut self) {
+        (
+            self.error_detail,
+            self.unsupported_since,
+            self.blocked_submissions,
+        ) = (None, None, 0);
     }
 }
 
@@ -98,6 +145,10 @@ impl Serialize for Extras {
             self.handler_timeout_seconds.map(Extra::HandlerTimeout),
             self.value_digest.map(Extra::ValueDigest),
             overhead.filter(|bytes| *bytes > 0).map(Extra::OutputOverhead),
+            (self.unique_until != UniqueUntil::Ended).then_some(Extra::UniqueUntil(self.unique_until)),
+            self.error_detail.clone().map(Extra::ErrorDetail),
+            self.unsupported_since.map(Extra::UnsupportedSince),
+            (self.blocked_submissions > 0).then_some(Extra::BlockedSubmissions(self.blocked_submissions)),
         ];
         Vec::from_iter(fields.iter().flatten()).serialize(serializer)
     }
@@ -116,6 +167,10 @@ impl<'de> Deserialize<'de> for Extras {
                 Extra::Schedule(name) => extras.schedule = Some(name),
                 Extra::HandlerTimeout(seconds) => extras.handler_timeout_seconds = Some(seconds),
                 Extra::ValueDigest(digest) => extras.value_digest = Some(digest),
+                Extra::UniqueUntil(until) => extras.unique_until = until,
+                Extra::ErrorDetail(detail) => extras.error_detail = Some(detail),
+                Extra::UnsupportedSince(at) => extras.unsupported_since = Some(at),
+                Extra::BlockedSubmissions(count) => extras.blocked_submissions = count,
                 Extra::OutputOverhead(overhead_bytes) => {
                     extras.output = extras.output.map(|output| Output {
                         overhead_bytes,

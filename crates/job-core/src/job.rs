@@ -7,12 +7,18 @@ use serde::{Deserialize, Serialize};
 use types::{Timestamp, WallTime};
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::flags::Flags;
 use crate::limits::{
-    CRASHES_ALONE, CRASHES_MAX, DELIVERIES_MAX, ERROR_BYTES_MAX, UNSUPPORTED_MAX, UNSUPPORTED_SECONDS,
+    CRASHES_ALONE, CRASHES_MAX, DELIVERIES_MAX, UNSUPPORTED_MAX, UNSUPPORTED_PATIENCE_SECONDS,
+    UNSUPPORTED_SECONDS,
 };
 use crate::tail::{Lease, Tail};
 use crate::timeline::{Event, EventKind, Timeline};
-use crate::{Backoff, Extras, NewJob, Spec, Word};
+use crate::{Backoff, Extras, Failure, FailureClass, NewJob, Spec, UniqueKey, UniqueUntil, Word};
+
+/// The feature level from which on neither waiting nor a deploy ends a job, a unique key can be freed early, and a worker reports its
+/// handler's `max_attempts` and the stack trace of a failure.
+pub const WORKERS_LEVEL: u32 = 18;
 
 /// When something happens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -21,6 +27,8 @@ pub struct Moment {
     pub at: Timestamp,
     /// By the clock that people read. It decides nothing.
     pub wall: WallTime,
+    /// The feature level, which says what rules apply.
+    pub level: u32,
 }
 
 /// Where a job stands.
@@ -81,47 +89,6 @@ pub enum Verdict {
     Quarantine,
     /// It is deleted: the job has ended.
     Remove,
-}
-
-/// Whether another attempt can help.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum FailureClass {
-    /// It can.
-    Transient,
-    /// It cannot.
-    Permanent,
-    /// This worker does not know the kind or version; another one may.
-    Unsupported,
-}
-
-/// Why an attempt failed.
-#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Failure {
-    /// Whether another attempt can help.
-    pub class: FailureClass,
-    /// A word to group jobs by.
-    pub code: Word,
-    /// A text for people. It may hold what the payload holds, so it is never shown by `Debug`.
-    message: Box<str>,
-}
-
-impl Failure {
-    /// A text that is too long is cut.
-    pub fn new(class: FailureClass, code: Word, message: &str) -> Self {
-        let message = message[..message.floor_char_boundary(ERROR_BYTES_MAX)].into();
-        Self { class, code, message }
-    }
-
-    /// Returns the text for people.
-    pub fn message(&self) -> &str {
-        &self.message
-    }
-}
-
-impl std::fmt::Debug for Failure {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Failure({:?}, {})", self.class, self.code)
-    }
 }
 
 /// Where the result of a job is.
@@ -198,8 +165,7 @@ pub struct Job {
     deliveries: u32,
     failures: u16,
     unsupported: u8,
-    /// Whether the worker that has it, or had it last, claimed it.
-    is_claimed: bool,
+    flags: Flags,
     /// How the last worker lost it, if nobody has got it since.
     lost: Lost,
     tail: Tail,
@@ -258,7 +224,10 @@ impl Job {
             deliveries: 0,
             failures: 0,
             unsupported: 0,
-            is_claimed: false,
+            flags: Flags {
+                takes_handler_limit: new.max_attempts.is_none() && now.level >= WORKERS_LEVEL,
+                ..Flags::default()
+            },
             lost: Lost::No,
             tail: Tail {
                 settled_by: None,
@@ -281,6 +250,42 @@ impl Job {
     pub fn timeout_seconds(&self) -> Option<u32> {
         let extras = self.extras();
         extras.timeout_seconds.or(extras.handler_timeout_seconds)
+    }
+
+    /// Whether its submission named `max_attempts`. That is not stored below [`WORKERS_LEVEL`], so older jobs count as having done so.
+    pub const fn has_own_max_attempts(&self) -> bool {
+        !self.flags.takes_handler_limit
+    }
+
+    /// Takes the `max_attempts` of the handler that runs the job, unless the job has its own.
+    pub fn limit_attempts(&mut self, of_handler: Option<u16>) {
+        if self.state == State::Running && self.flags.takes_handler_limit {
+            self.max_attempts = of_handler.unwrap_or(self.max_attempts);
+        }
+    }
+
+    /// Returns the unique key that the job holds now.
+    pub fn held_key(&self) -> Option<&UniqueKey> {
+        let has_failed =
+            self.state == State::Quarantined && self.extras().unique_until == UniqueUntil::Failed;
+        self.needed_key().filter(|_| !self.has_ended() && !has_failed)
+    }
+
+    /// Returns the unique key that the job would hold after a replay.
+    pub fn needed_key(&self) -> Option<&UniqueKey> {
+        self.extras()
+            .unique_key
+            .as_ref()
+            .filter(|_| !self.flags.has_released_key)
+    }
+
+    /// Counts another job that was not accepted because this one holds its unique key.
+    pub fn stand_in(&mut self, now: Moment) {
+        self.repeat(now);
+        if self.state == State::Quarantined && now.level >= WORKERS_LEVEL {
+            let blocked = &mut self.tail.extras.blocked_submissions;
+            *blocked = blocked.saturating_add(1);
+        }
     }
 
     /// It was submitted again: it stays as it is.
@@ -361,10 +366,12 @@ impl Job {
         }
         self.state = State::Running;
         self.attempt += 1;
-        self.deliveries += 1;
-        (self.is_claimed, self.lost, self.tail.settled_by) = (is_claim, Lost::No, None);
+        self.deliveries = self.deliveries.saturating_add(1);
+        (self.flags.is_claimed, self.lost, self.tail.settled_by) = (is_claim, Lost::No, None);
         self.tail.extras.handler_timeout_seconds = None;
         self.is_confirmed = false;
+        // The key stays free if this delivery is taken back: another job may have it by then.
+        self.release_key_if_until_started();
         self.events
             .push(EventKind::Delivered, now.wall, u64::from(self.attempt), worker);
         Ok(())
@@ -463,25 +470,19 @@ impl Job {
             u64::from(self.attempt),
             Some(&failure.code),
         );
-        self.error = Some(failure);
+        (self.error, self.tail.extras.error_detail) = (Some(failure), None);
         self.crashes = 0;
         if self.is_cancel_requested {
             return Ok(self.end(State::Cancelled, EventKind::Cancelled, now));
         }
         Ok(match class {
             FailureClass::Permanent => self.quarantine(None, now),
-            FailureClass::Unsupported => {
-                self.attempt -= 1;
-                self.unsupported += 1;
-                match self.unsupported < UNSUPPORTED_MAX {
-                    true => self.wait(UNSUPPORTED_SECONDS, EventKind::RetryScheduled, now),
-                    false => self.quarantine(Some("unsupported"), now),
-                }
-            }
+            FailureClass::Unsupported => self.wait_for_other_worker(now),
             FailureClass::Transient => {
-                (self.unsupported, self.failures) = (0, self.failures + 1);
+                self.forget_unsupported();
+                self.failures += 1;
                 let seconds = retry_after_seconds.unwrap_or_else(|| self.backoff(of_handler));
-                self.wait(seconds, EventKind::RetryScheduled, now)
+                self.retry(seconds, EventKind::RetryScheduled, now)
             }
         })
     }
@@ -493,8 +494,12 @@ impl Job {
             return Ok(self.end(State::Cancelled, EventKind::Cancelled, now));
         }
         self.attempt -= 1;
-        (self.crashes, self.unsupported) = (0, 0);
-        Ok(self.wait(seconds, EventKind::Snoozed, now))
+        self.crashes = 0;
+        self.forget_unsupported();
+        Ok(match now.level >= WORKERS_LEVEL {
+            true => self.wait(seconds, EventKind::Snoozed, now),
+            false => self.retry(seconds, EventKind::Snoozed, now),
+        })
     }
 
     /// The lease of its worker ended without a word, or a plain client gave the message up.
@@ -505,14 +510,14 @@ impl Job {
         if self.is_cancel_requested {
             return Ok(self.end(State::Cancelled, EventKind::Cancelled, now));
         }
-        match self.is_claimed {
+        match self.flags.is_claimed {
             true => self.crashes += 1,
             false => self.failures += 1,
         }
         if self.crashes >= CRASHES_MAX {
             return Ok(self.quarantine(Some("worker_crashed"), now));
         }
-        if !self.may_try_again() {
+        if !self.may_try_again(now) {
             return Ok(self.quarantine(Some("max_attempts"), now));
         }
         (self.state, self.lost) = (State::Queued, Lost::Lapsed);
@@ -567,12 +572,13 @@ impl Job {
         {
             (self.spec.payload_version, self.spec.digest) = (payload_version, digest);
             // They describe work on the old payload.
-            (self.checkpoint, self.result) = (None, None);
+            (self.checkpoint, self.result, self.tail.extras.error_detail) = (None, None, None);
         }
         self.tail.extras.progress = None;
         self.epoch += 1;
         (self.attempt, self.deliveries, self.failures) = (0, 0, 0);
-        (self.crashes, self.unsupported) = (0, 0);
+        (self.crashes, self.tail.extras.blocked_submissions) = (0, 0);
+        self.forget_unsupported();
         (self.is_cancel_requested, self.lost) = (false, Lost::No);
         self.state = State::Queued;
         self.events
@@ -596,6 +602,7 @@ impl Job {
         self.events.push(EventKind::Discarded, now.wall, 0, Some(&code));
         self.error = Some(Failure::new(FailureClass::Permanent, code, ""));
         (self.state, self.lost) = (State::Discarded, Lost::No);
+        self.tail.extras.trim_for_end();
         Ok(Verdict::Remove)
     }
 
@@ -617,7 +624,7 @@ impl Job {
         if !self.take_loss_back() {
             return self.must_run();
         }
-        if self.is_claimed {
+        if self.flags.is_claimed {
             self.crashes = 0;
         }
         self.events.push(kind, now.wall, u64::from(self.attempt), None);
@@ -629,28 +636,65 @@ impl Job {
         if !matches!(self.state, State::Queued) {
             return false;
         }
-        match (self.lost, self.is_claimed) {
+        match (self.lost, self.flags.is_claimed) {
             (Lost::No, _) => return false,
             (Lost::Lapsed, true) => self.crashes -= 1,
             (Lost::Lapsed, false) => self.failures -= 1,
             (Lost::Undelivered, _) => {
                 self.attempt += 1;
-                self.deliveries += 1;
+                self.deliveries = self.deliveries.saturating_add(1);
             }
         }
         (self.state, self.lost) = (State::Running, Lost::No);
         true
     }
 
-    const fn may_try_again(&self) -> bool {
-        self.failures < self.max_attempts && self.deliveries < DELIVERIES_MAX
+    const fn may_try_again(&self, now: Moment) -> bool {
+        let deliveries = if now.level >= WORKERS_LEVEL {
+            self.attempt
+        } else {
+            self.deliveries
+        };
+        self.failures < self.max_attempts && deliveries < DELIVERIES_MAX
+    }
+
+    /// Lets a job wait whose worker does not support it.
+    fn wait_for_other_worker(&mut self, now: Moment) -> Verdict {
+        self.attempt -= 1;
+        self.unsupported = self.unsupported.saturating_add(1);
+        let has_asked_enough = self.unsupported >= UNSUPPORTED_MAX;
+        if now.level < WORKERS_LEVEL {
+            return match has_asked_enough {
+                true => self.quarantine(Some("unsupported"), now),
+                false => self.retry(UNSUPPORTED_SECONDS, EventKind::RetryScheduled, now),
+            };
+        }
+        let since = *self.tail.extras.unsupported_since.get_or_insert(now.at);
+        // Time alone is not enough: the job may have spent the day behind a pause or a backlog.
+        if has_asked_enough && since.plus_seconds(UNSUPPORTED_PATIENCE_SECONDS) <= now.at {
+            return self.quarantine(Some("unsupported"), now);
+        }
+        let seconds = Backoff::DEFAULT.seconds(self.unsupported.into(), 0);
+        self.wait(seconds, EventKind::RetryScheduled, now)
+    }
+
+    const fn forget_unsupported(&mut self) {
+        (self.unsupported, self.tail.extras.unsupported_since) = (0, None);
+    }
+
+    fn release_key_if_until_started(&mut self) {
+        self.flags.has_released_key |= self.extras().unique_until == UniqueUntil::Started;
     }
 
     /// Lets it wait for its next attempt, if there may be one.
-    fn wait(&mut self, seconds: u32, event: EventKind, now: Moment) -> Verdict {
-        if !self.may_try_again() {
+    fn retry(&mut self, seconds: u32, event: EventKind, now: Moment) -> Verdict {
+        if !self.may_try_again(now) {
             return self.quarantine(Some("max_attempts"), now);
         }
+        self.wait(seconds, event, now)
+    }
+
+    fn wait(&mut self, seconds: u32, event: EventKind, now: Moment) -> Verdict {
         self.state = State::Waiting;
         self.events.push(event, now.wall, u64::from(seconds), None);
         Verdict::Delay(seconds)
@@ -662,6 +706,8 @@ impl Job {
             self.error = Some(Failure::new(FailureClass::Permanent, Word::known(code), message));
         }
         self.state = State::Quarantined;
+        // A job that expired will not start, so it cannot do the work of later submissions.
+        self.release_key_if_until_started();
         self.lost = Lost::No;
         let code = self.error.as_ref().map(|error| &error.code);
         self.events.push(EventKind::Quarantined, now.wall, 0, code);
@@ -672,6 +718,7 @@ impl Job {
         self.state = state;
         self.lost = Lost::No;
         self.tail.extras.handler_timeout_seconds = None;
+        self.tail.extras.trim_for_end();
         self.events.push(event, now.wall, 0, None);
         Verdict::Remove
     }

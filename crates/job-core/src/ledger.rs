@@ -76,6 +76,7 @@ struct Tally {
     /// How many have an output, and the length of those.
     outputs: u64,
     output_bytes: u64,
+    blocked_submissions: u64,
 }
 
 /// All jobs of a partition. Everything but the tables is rebuilt from them.
@@ -91,7 +92,7 @@ pub struct Ledger {
     bytes: usize,
     scheduled: BTreeSet<(WallTime, RowId)>,
     quarantined: BTreeMap<(Home, u64), RowId>,
-    /// Unfinished jobs by the hash of their queue and unique key.
+    /// The holders of unique keys, by the hash of queue and key.
     keys: BTreeMap<[u8; 16], RowId>,
     /// Bulk replays by the time of their next step.
     due: BTreeSet<(Timestamp, Home)>,
@@ -118,7 +119,7 @@ impl Ledger {
         self.index.find(hash(home, id), is_it).map(RowId)
     }
 
-    /// Returns the unfinished job of a queue that has this unique key.
+    /// Returns the job of a queue that holds this unique key.
     pub fn key_holder(&self, home: Home, key: &UniqueKey) -> Option<RowId> {
         self.keys.get(&key_hash(home, key)).copied()
     }
@@ -191,6 +192,13 @@ impl Ledger {
     pub fn outputs_of(&self, home: Home) -> (u64, u64) {
         let tally = self.tallies.get(&home);
         tally.map_or((0, 0), |tally| (tally.outputs, tally.output_bytes))
+    }
+
+    /// Returns how many submissions the quarantined jobs of a queue have kept out with their unique keys.
+    pub fn blocked_submissions(&self, home: Home) -> u64 {
+        self.tallies
+            .get(&home)
+            .map_or(0, |tally| tally.blocked_submissions)
     }
 
     /// Returns how many rows have an output.
@@ -530,6 +538,7 @@ impl Ledger {
                 tally.bytes += length as u64;
                 tally.outputs += outputs;
                 tally.output_bytes += output_bytes;
+                tally.blocked_submissions += u64::from(row.job.extras().blocked_submissions);
             }
             None => self.stale += 1,
         }
@@ -555,6 +564,7 @@ impl Ledger {
                 tally.bytes -= bytes.len() as u64;
                 tally.outputs -= outputs;
                 tally.output_bytes -= output_bytes;
+                tally.blocked_submissions -= u64::from(row.job.extras().blocked_submissions);
             }
             None => self.stale -= 1,
         }
@@ -608,7 +618,7 @@ impl Ledger {
                 mark,
             } = Row::read(bytes);
             assert_eq!(self.find(home, &job.spec.id), Some(RowId(at)), "the index");
-            if let Some(key) = job.extras().unique_key.as_ref().filter(|_| !job.has_ended()) {
+            if let Some(key) = job.held_key() {
                 assert_eq!(self.key_holder(home, key), Some(RowId(at)), "the key of {job:?}");
             }
             let carried = slot.and_then(|slot| self.places.get(slot.0));
@@ -644,8 +654,7 @@ fn key_hash(home: Home, key: &UniqueKey) -> [u8; 16] {
 
 /// Returns the hash of the unique key that a row holds.
 fn held_key(row: &Row) -> Option<[u8; 16]> {
-    let key = row.job.extras().unique_key.as_ref()?;
-    (!row.job.has_ended()).then(|| key_hash(row.home, key))
+    row.job.held_key().map(|key| key_hash(row.home, key))
 }
 
 fn long_hash<const BYTES: usize>(home: Home, id: &[u8]) -> [u8; BYTES] {

@@ -10,6 +10,8 @@
 mod backoff;
 mod coverage;
 mod extras;
+mod failure;
+mod flags;
 mod job;
 mod ledger;
 pub mod limits;
@@ -27,8 +29,9 @@ mod timing;
 
 pub use backoff::Backoff;
 pub use coverage::{Advance, Coverage, Span};
-pub use extras::{Extras, Output, Progress, UniqueKey};
-pub use job::{Checkpoint, Failure, FailureClass, Job, Moment, Refused, ResultRef, State, Verdict};
+pub use extras::{Extras, Output, Progress, UniqueKey, UniqueUntil};
+pub use failure::{ErrorDetail, Failure, FailureClass};
+pub use job::{Checkpoint, Job, Moment, Refused, ResultRef, State, Verdict, WORKERS_LEVEL};
 pub use ledger::{Damaged, Ended, JobCounters, Ledger, Tables};
 pub use name::{JobId, Name, NotAName, Word};
 pub use outline::{Outline, Position, Selection};

@@ -10,11 +10,13 @@ pub const MAX_ATTEMPTS: RangeInclusive<u16> = 1..=1_000;
 pub const CRASHES_MAX: u8 = 3;
 /// Crashes in a row after which a job is claimed alone, so that it takes no neighbours with it.
 pub const CRASHES_ALONE: u8 = 2;
-/// Workers in a row that may say that they do not know the kind or version of a job.
+/// Workers in a row that have to call a job unsupported before it is quarantined.
 pub const UNSUPPORTED_MAX: u8 = 10;
-/// How long a job waits that a worker did not know.
+/// How long they have to go on doing so.
+pub const UNSUPPORTED_PATIENCE_SECONDS: u32 = 24 * 3_600;
+/// The pause after each of them below feature level 18. From there on it grows like the default backoff.
 pub const UNSUPPORTED_SECONDS: u32 = 30;
-/// Deliveries of a job in all, between two replays.
+/// Attempts of a job between two replays, crashes included. Below feature level 18, snoozed and unsupported deliveries count too.
 pub const DELIVERIES_MAX: u32 = 1_000;
 /// The first wait after a failed attempt; each further one is twice as long.
 pub const BACKOFF_SECONDS: u32 = 5;
@@ -58,6 +60,10 @@ pub const FIRST_EVENTS: usize = 8;
 pub const EVENTS_MAX: usize = 64;
 /// Longest text of a failure in bytes; a longer one is cut.
 pub const ERROR_BYTES_MAX: usize = 256;
+/// Longest type name of an error; a longer one is cut.
+pub const ERROR_TYPE_BYTES_MAX: usize = 128;
+/// Longest stack trace; a longer one is cut.
+pub const STACK_BYTES_MAX: usize = 4_096;
 /// Longest output of a job.
 pub const OUTPUT_BYTES_MAX: usize = 16 << 10;
 /// What an output takes in memory: its slot, and the location of its content.

@@ -22,7 +22,7 @@ use crate::schedule_table::ScheduleTable;
 use crate::snapshot::{group, put_group, read_queues, write_queues};
 use crate::topic_table::TopicTable;
 use crate::vectors::{RestoreError, read_vec, write_all};
-use crate::{MoveTask, PartitionSnapshot, PayloadId, Queue, SelectiveTask, stored_header};
+use crate::{MoveTask, PartitionSnapshot, PayloadId, Queue, SelectiveTask, job_holds, stored_header};
 
 const MAGIC: &[u8; 8] = b"HFACCNT\x01";
 
@@ -165,7 +165,13 @@ impl<'a> Cut<'a> {
             put_block(out, row);
         })?;
         state.topics.of_accounts(self.is_wanted).write(out)?;
-        state.schedules.of_queues(is_listed).write(out)
+        state.schedules.of_queues(is_listed).write(out)?;
+        let holds = job_holds::stored(self.records.values().copied());
+        // There are none below feature level 18, whose nodes expect the end here.
+        if !holds.is_empty() {
+            put_postcard(out, &holds);
+        }
+        Ok(())
     }
 
     fn root(&self) -> ImageRoot {
@@ -230,7 +236,7 @@ impl AccountImage {
             jobs.push((ended, row));
             Ok(())
         })?;
-        let image = Self {
+        let mut image = Self {
             root,
             queues,
             headers: headers.iter().copied().collect(),
@@ -240,7 +246,12 @@ impl AccountImage {
             topics: TopicTable::read(&mut input)?,
             schedules: ScheduleTable::read(&mut input)?,
         };
-        match input.is_empty() && image.is_consistent() {
+        if !input.is_empty() {
+            let mut decoder = Decoder::new(input);
+            job_holds::restore(&mut image.queues, postcard(&mut decoder)?)?;
+            decoder.finish()?;
+        }
+        match image.is_consistent() {
             true => Ok(image),
             false => Err(DecodeError::Invalid("state of an account").into()),
         }

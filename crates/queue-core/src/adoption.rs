@@ -162,6 +162,7 @@ impl Partition {
             }
             queue.adopted.until = queue.record.next_sequence;
             queue.record.purged_at = queue.record.purged_at.map(|at| shift.apply(at));
+            queue.record.held_until = queue.record.held_until.map(|at| shift.apply(at));
             queue.deduplication = shift.ids(&queue.deduplication);
             self.accounts.add_queue(&mut queue);
             self.names.insert(queue.key().clone(), id);
@@ -227,6 +228,8 @@ impl Partition {
         for (ended, mut row) in std::mem::take(&mut image.jobs) {
             let new_slot = |old: Slot| image.position(old).map(|at| slots[at]);
             row.slot = row.slot.and_then(new_slot);
+            let since = &mut row.job.extras_mut().unsupported_since;
+            *since = since.map(|at| shift.apply(at));
             if let Some(output) = &mut row.job.extras_mut().output {
                 output.slot = new_slot(output.slot).expect("an image has the outputs of its jobs");
             }

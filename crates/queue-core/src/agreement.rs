@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// The highest feature level of this version.
-pub const LEVEL: u32 = 17;
+pub const LEVEL: u32 = 18;
 
 /// The version that this process acts as.
 static UNDERSTOOD: AtomicU32 = AtomicU32::new(LEVEL);
@@ -82,6 +82,8 @@ pub const RECOVERY_LEVEL: u32 = 16;
 
 /// The feature level from which on contents can be encrypted, secrets can be sealed anew, and backups are reported.
 pub const KEYS_LEVEL: u32 = 17;
+
+pub use job_core::WORKERS_LEVEL;
 
 impl OperatorChange {
     /// Returns the feature level that it needs.

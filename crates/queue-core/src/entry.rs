@@ -447,21 +447,17 @@ impl Command {
         if let Self::Operate(change) = self {
             return change.level();
         }
-        match kind_of(self) {
+        let of_kind = match kind_of(self) {
             kind::PLACE | kind::HOST if self.is_recovery() => RECOVERY_LEVEL,
-            kind::ENQUEUE_JOBS | kind::JOB | kind::PUBLISH | kind::PUBLISH_DENIED
-                if self.has_job_extras() =>
-            {
-                JOBS_2_LEVEL
-            }
             kind::ENQUEUE_JOBS..=kind::REPLAY_JOBS => JOBS_LEVEL,
             kind::TOPIC | kind::PUBLISH => TOPICS_LEVEL,
             kind::PUBLISH_DENIED => DELIVERY_LEVEL,
             kind::DISPOSE => CONSOLE_LEVEL,
             kind::PLACE | kind::HOST => PARTITIONS_LEVEL,
             kind::SUCCEED | kind::LIMIT_JOBS | kind::SCHEDULE => JOBS_2_LEVEL,
-            _ => 0,
-        }
+            _ => return 0,
+        };
+        of_kind.max(self.job_level())
     }
 }
 

@@ -1,5 +1,6 @@
 //! Which commands can make jobs larger. An account whose jobs take too much memory is refused these, and can still end its jobs.
 
+use job_core::ErrorDetail;
 use types::{QueueId, TenantId};
 
 use crate::header::Delivery;
@@ -22,6 +23,27 @@ pub enum JobGrowth {
 impl JobGrowth {
     const fn net_if(grows: bool) -> Self {
         if grows { Self::Net } else { Self::None }
+    }
+}
+
+impl Command {
+    /// Whether it reports a failure with a stack trace.
+    pub fn has_stack(&self) -> bool {
+        let Self::Job { call, .. } = self else {
+            return false;
+        };
+        matches!(&call.step, JobStep::Work(_, WorkStep::Fail { detail: Some(detail), .. }) if detail.stack().is_some())
+    }
+
+    /// Takes the stack trace out of a failure report, for an account that has no room for it.
+    pub fn drop_stack(&mut self) {
+        if let Self::Job { call, .. } = self
+            && let JobStep::Work(_, WorkStep::Fail { detail, .. }) = &mut call.step
+        {
+            *detail = detail
+                .take()
+                .and_then(|detail| ErrorDetail::new(detail.error_type(), None));
+        }
     }
 }
 

@@ -1,4 +1,4 @@
-//! Unique keys: at most one unfinished job of a queue has a given key, and a further submission gets that job.
+//! Unique keys: at most one job of a queue holds a given key, and a further submission gets that job.
 
 use job_core::{Job, NewJob, RowId, UniqueKey};
 use types::QueueId;
@@ -12,7 +12,7 @@ impl Partition {
         self.job(queue, &new.spec.id).map(|(job, _)| job).or_else(by_key)
     }
 
-    /// Returns the unfinished job of a queue that has this key.
+    /// Returns the job of a queue that holds this key.
     pub(crate) fn key_holder(&self, queue: QueueId, key: &UniqueKey) -> Option<Job> {
         self.queue(queue)?;
         let row = self.jobs.read(self.jobs.key_holder(self.home(queue), key)?);
@@ -30,10 +30,10 @@ impl Partition {
         None
     }
 
-    /// Whether a job cannot run again, because another job has taken its key since it ended.
+    /// Whether a job cannot run again, because another job has taken its key since it ended or was quarantined.
     pub(crate) fn has_lost_key(&mut self, queue: QueueId, row: RowId) -> bool {
         let job = self.jobs.read(row).job;
-        let holder = self.settled_key_holder(queue, job.extras().unique_key.as_ref());
+        let holder = self.settled_key_holder(queue, job.needed_key());
         holder.is_some_and(|holder| holder != row)
     }
 }

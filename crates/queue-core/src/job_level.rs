@@ -1,11 +1,11 @@
 //! What keeps the newer fields of jobs from nodes that cannot read them.
 
-use job_core::NewJob;
+use job_core::{NewJob, UniqueUntil};
 
-use crate::{Command, JobStep};
+use crate::{Command, JOBS_2_LEVEL, JOBS_LEVEL, JobStep, ScheduleStep, WORKERS_LEVEL};
 
 impl Command {
-    /// Leaves its jobs with the digests of their bytes alone, as nodes below [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL) compare them.
+    /// Leaves its jobs with the digests of their bytes alone, as nodes below [`JOBS_2_LEVEL`] compare them.
     pub fn drop_value_digests(&mut self) {
         let drop_digest = |job: &mut Box<NewJob>| job.extras.value_digest = None;
         if let Self::Enqueue { entries, .. } = self {
@@ -22,20 +22,45 @@ impl Command {
         }
     }
 
-    /// Whether it says something about a job that nodes below [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL) cannot read.
-    pub(crate) fn has_job_extras(&self) -> bool {
-        let has_extras = |job: Option<&NewJob>| job.is_some_and(|job| !job.extras.is_empty());
+    /// Returns the feature level that the fields of its jobs need; 0 if it has no jobs.
+    pub(crate) fn job_level(&self) -> u32 {
         if let Self::Enqueue { entries, .. } = self {
-            entries.iter().any(|entry| has_extras(entry.job.as_deref()))
+            level_of(entries.iter().filter_map(|entry| entry.job.as_deref()))
         } else if let Self::Publish(publish) = self {
-            publish
-                .messages
-                .iter()
-                .any(|message| has_extras(message.job.as_deref()))
+            level_of(
+                publish
+                    .messages
+                    .iter()
+                    .filter_map(|message| message.job.as_deref()),
+            )
+        } else if let Self::Succeed { success, .. } = self {
+            level_of(
+                success
+                    .follow_ups
+                    .iter()
+                    .filter_map(|next| next.entry.job.as_deref()),
+            )
+        } else if let Self::Schedule { change, .. } = self
+            && let ScheduleStep::Put(definition) = &change.step
+        {
+            level_of([&definition.job.job])
         } else if let Self::Job { call, .. } = self {
-            call.step == JobStep::Run || matches!(&call.step, JobStep::Work(_, step) if step.has_extras())
+            match &call.step {
+                JobStep::Work(_, step) => step.level(),
+                JobStep::Run => JOBS_2_LEVEL,
+                JobStep::Cancel { .. } | JobStep::Replay | JobStep::Discard { .. } => JOBS_LEVEL,
+            }
         } else {
-            false
+            0
         }
     }
+}
+
+fn level_of<'a>(jobs: impl IntoIterator<Item = &'a NewJob>) -> u32 {
+    let level = |job: &NewJob| match job.extras.unique_until {
+        UniqueUntil::Ended if job.extras.is_empty() => JOBS_LEVEL,
+        UniqueUntil::Ended => JOBS_2_LEVEL,
+        UniqueUntil::Started | UniqueUntil::Failed => WORKERS_LEVEL,
+    };
+    jobs.into_iter().map(level).max().unwrap_or(0)
 }

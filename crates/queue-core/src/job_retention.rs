@@ -2,7 +2,7 @@
 //! retention of its queue, without a break.
 //!
 //! A job does not age while it is delayed, running, waiting or quarantined, and its age restarts when it is due again. In a FIFO queue,
-//! a job also does not expire while an earlier message of its group is there.
+//! a job also does not expire while an earlier message of its group is there. Limits and pauses are in `job_holds.rs`.
 
 use std::collections::BTreeMap;
 
@@ -29,13 +29,24 @@ impl Partition {
         }
     }
 
-    pub(crate) fn restart_age(&mut self, slot: Slot) {
-        let clock = self.clock;
+    /// Resets the age of a job that is older than the retention, but may not expire.
+    pub(crate) fn put_off_expiry(&mut self, slot: Slot) {
+        let held = self
+            .recent_hold(self.slab.header(slot).queue)
+            .filter(|_| !self.is_behind_in_group(slot));
+        self.count_age_from(slot, held.unwrap_or(self.clock));
+    }
+
+    fn restart_age(&mut self, slot: Slot) {
+        self.count_age_from(slot, self.clock);
+    }
+
+    fn count_age_from(&mut self, slot: Slot, from: Timestamp) {
         let header = self.slab.header_mut(slot);
-        (header.age_from, header.aging) = (clock, Aging::Restarted);
+        (header.age_from, header.aging) = (from, Aging::Restarted);
         let (id, sequence) = (header.queue, header.sequence);
         let queue = self.queues.get_mut(&id).expect("a live message has a queue");
-        queue.push_restarted(&self.slab, (clock, sequence, slot));
+        queue.push_restarted(&self.slab, (from, sequence, slot));
         self.schedule_expiry(id);
     }
 
@@ -45,8 +56,14 @@ impl Partition {
         if !header.is_job || self.level < JOBS_2_LEVEL {
             return true;
         }
-        let is_blocked = self.queues[&header.queue].is_fifo() && self.groups.head(header.group) != Some(slot);
-        header.aging != Aging::Paused && !is_blocked
+        header.aging != Aging::Paused
+            && !self.is_behind_in_group(slot)
+            && self.recent_hold(header.queue).is_none()
+    }
+
+    fn is_behind_in_group(&self, slot: Slot) -> bool {
+        let header = self.slab.header(slot);
+        self.queues[&header.queue].is_fifo() && self.groups.head(header.group) != Some(slot)
     }
 
     /// A message has left its FIFO group. If it was the first, a job behind it is due only from now on. An expired job is the

@@ -57,6 +57,7 @@ impl Partition {
                 return;
             };
             let row = self.jobs.replay_candidate(home);
+            let row = row.filter(|row| !self.has_lost_key(home.queue, *row));
             let slot = row
                 .and_then(|row| self.jobs.read(row).slot)
                 .filter(|slot| self.is_live(*slot));

@@ -11,7 +11,7 @@ use types::{LeaseToken, MessageId, QueueId, Slot, WallTime};
 
 use crate::codec::DecodeError;
 use crate::header::{Aging, Delivery};
-use crate::{Effect, EnqueueEntry, Enqueued, Handle, JOBS_2_LEVEL, Partition, QueueError};
+use crate::{Effect, EnqueueEntry, Enqueued, Handle, JOBS_2_LEVEL, Partition, QueueError, WORKERS_LEVEL};
 
 /// How long a job is held back that cannot go to a quarantine, until that is tried again.
 pub(crate) const HELD_SECONDS: u32 = 15 * 60;
@@ -37,6 +37,7 @@ impl Partition {
         Moment {
             at: self.clock,
             wall: self.wall,
+            level: self.level,
         }
     }
 
@@ -74,7 +75,7 @@ impl Partition {
         let new = entry.job.as_ref().filter(|new| new.via != Via::Replay);
         new.is_some_and(|new| {
             self.submitted_job(queue, new).is_some_and(|job| {
-                let key = job.extras().unique_key.as_ref();
+                let key = job.needed_key();
                 !is_moved_back(&job, new) || key.is_some_and(|key| self.key_holder(queue, key).is_some())
             })
         })
@@ -103,7 +104,7 @@ impl Partition {
         }
         let Some(row) = self.known_job(queue, &new.spec.id) else {
             let holder = self.settled_key_holder(queue, new.extras.unique_key.as_ref())?;
-            self.update_job(holder, Job::repeat);
+            self.update_job(holder, Job::stand_in);
             let holder = self.jobs.read(holder);
             let message_id = holder.job.spec.message_id(self.queues[&queue].key());
             return Some(Ok(self.repeated(message_id, holder.slot)));
@@ -120,7 +121,13 @@ impl Partition {
             header.queue != queue && header.delivery == Delivery::InFlight
         };
         match known.slot.filter(is_being_moved) {
-            Some(slot) if new.via == Via::Message => self.replay(slot, queue),
+            Some(slot) if new.via == Via::Message => {
+                // After any other answer, the tool would delete the job from its quarantine.
+                if self.has_lost_key(queue, row) {
+                    return Some(Err(QueueError::JobConflict));
+                }
+                self.replay(slot, queue);
+            }
             Some(_) | None => self.update_job(row, Job::repeat),
         }
         Some(Ok(self.repeated(entry.message_id, known.slot)))
@@ -141,8 +148,7 @@ impl Partition {
             return Some(QueueError::NoSuchJob);
         };
         match self.jobs.state(row) {
-            State::Quarantined => None,
-            State::Cancelled | State::Discarded => {
+            State::Quarantined | State::Cancelled | State::Discarded => {
                 self.has_lost_key(queue, row).then_some(QueueError::JobConflict)
             }
             State::Succeeded => Some(QueueError::NotReplayed(Refused::Ended)),
@@ -366,10 +372,11 @@ impl Partition {
         !is_over
     }
 
-    /// A message is too old for its queue. Returns whether it is gone; a job goes to its quarantine, if there is one.
+    /// A message is too old for its queue. Returns whether it is gone; a job is quarantined instead. Below [`WORKERS_LEVEL`] that
+    /// takes a dead-letter queue.
     pub(crate) fn expire(&mut self, slot: Slot) -> bool {
         if !self.may_expire(slot) {
-            self.restart_age(slot);
+            self.put_off_expiry(slot);
             return false;
         }
         let row = self.job_at_home(slot);
@@ -383,7 +390,7 @@ impl Partition {
             self.slab.header_mut(slot).aging = Aging::Expired;
         }
         let queue = self.slab.header(slot).queue;
-        if row.is_some() && !is_held && self.quarantine_of(queue).is_some() {
+        if row.is_some() && !is_held && (self.level >= WORKERS_LEVEL || self.quarantine_of(queue).is_some()) {
             self.tell_job(slot, Job::expire);
             return false;
         }
@@ -422,12 +429,21 @@ impl Partition {
             Some((_, home, State::Quarantined)) if home == from => {}
             // A move task may lead from a queue to itself.
             Some((_, home, _)) if home == from && home == target => {}
+            Some((row, home, _)) if home == target && self.has_lost_key(home, row) => {}
             Some((row, home, _)) if home == target => {
                 let replayed = self.update_job(row, |job, now| job.replay(None, now));
                 debug_assert!(replayed.is_ok(), "a job elsewhere is in quarantine");
             }
             Some((_, home, State::Quarantined)) if self.stays_quarantined(home, from, target) => {}
             Some(_) | None => self.discard_job(slot, "moved"),
+        }
+    }
+
+    /// Puts a message back into quarantine if a move has brought it to its job's queue without replaying the job.
+    pub(crate) fn keep_quarantined(&mut self, slot: Slot) {
+        let state = self.job_at_home(slot).map(|row| self.jobs.state(row));
+        if self.level >= WORKERS_LEVEL && state == Some(State::Quarantined) {
+            self.quarantine(slot);
         }
     }
 
@@ -472,6 +488,7 @@ impl Partition {
 
     /// Hides the message of a job that nobody has. In a FIFO queue its group waits with it.
     fn postpone(&mut self, slot: Slot, seconds: u32) {
+        self.note_hold(self.slab.header(slot).queue);
         self.slab.history_mut(slot).token = LeaseToken(0);
         let header = self.slab.header(slot);
         let is_fifo = self.queues[&header.queue].is_fifo();

@@ -48,6 +48,7 @@ mod hosting;
 mod invariants;
 mod job_call;
 mod job_growth;
+mod job_holds;
 mod job_keys;
 mod job_level;
 mod job_limits;
@@ -103,7 +104,8 @@ mod work_step;
 
 pub use agreement::{
     CONSOLE_LEVEL, DELIVERY_LEVEL, JOBS_2_LEVEL, JOBS_LEVEL, KEYS_LEVEL, LEVEL, NAMED_LEVEL,
-    PARTITIONS_LEVEL, RECOVERY_LEVEL, RunningHash, TOPICS_LEVEL, act_as_version_of, entry_hash, level_max,
+    PARTITIONS_LEVEL, RECOVERY_LEVEL, RunningHash, TOPICS_LEVEL, WORKERS_LEVEL, act_as_version_of,
+    entry_hash, level_max,
 };
 pub use attributes::{AttributeChange, AttributeName, QueueAttributes, RedrivePolicy};
 pub use command::{COMMAND_BYTES_MAX, CONTENT_BYTES_MAX, Command};

@@ -107,6 +107,7 @@ impl Partition {
 
     fn change_delivery(&mut self, slot: Slot, to: Delivery) {
         let header = *self.slab.header(slot);
+        self.note_hold_by(&header);
         self.slab.header_mut(slot).delivery = to;
         let queue = self
             .queues
@@ -144,6 +145,7 @@ impl Partition {
     /// Takes a live message out of the counters and lists of its queue.
     fn leave(&mut self, slot: Slot) {
         let header = *self.slab.header(slot);
+        self.note_hold_by(&header);
         self.shrink_lists(&header);
         let queue = self
             .queues
@@ -265,6 +267,9 @@ impl Partition {
         }
         if old.delivery == Delivery::Delayed {
             self.time_first_delay(old.queue);
+        }
+        if old.is_job {
+            self.keep_quarantined(slot);
         }
     }
 }

@@ -82,6 +82,8 @@ pub(crate) struct Record {
     pub(crate) moving: Option<Moving>,
     /// Its limits, if it has any. A snapshot has them in a section of their own.
     pub(crate) limiter: Option<Arc<Limiter>>,
+    /// Until when a limit or a pause last held its jobs back. A snapshot has it in a section of its own.
+    pub(crate) held_until: Option<Timestamp>,
 }
 
 impl Record {

@@ -17,6 +17,7 @@ use crate::codec::{
     DecodeError, Decoder, postcard, put_block, put_postcard, put_u32, put_u64, read_block, write_block,
 };
 use crate::hosting::StoredHosting;
+use crate::job_holds::Holds;
 use crate::limiter::{Limiter, Limiters};
 use crate::schedule_table::{ScheduleTable, StoredSchedules};
 use crate::topic_table::{TopicTable, TopicsSnapshot};
@@ -33,6 +34,7 @@ const SCHEDULES: u8 = 6;
 const HOSTING: u8 = 7;
 const SEALING: u8 = 8;
 const LAST_BACKUP: u8 = 9;
+const HOLDS: u8 = 10;
 
 /// What the sections hold. The selections of move tasks go by the numbers of the tasks.
 pub(crate) type Sections = (
@@ -51,7 +53,7 @@ pub(crate) fn write(
     topics: &TopicsSnapshot,
     (operations, hosting): (&Operations, Option<&StoredHosting>),
     selections: &BTreeMap<u64, &SelectiveTask>,
-    limiters: &BTreeMap<QueueId, &Limiter>,
+    (limiters, holds): (&BTreeMap<QueueId, &Limiter>, &Holds),
     schedules: &StoredSchedules,
 ) -> io::Result<()> {
     if !jobs.rows.is_empty() || jobs.last_number > 0 || jobs.forgotten_second.is_some() {
@@ -99,6 +101,9 @@ pub(crate) fn write(
     if let Some(report) = &operations.last_backup {
         write_value(out, LAST_BACKUP, report)?;
     }
+    if !holds.is_empty() {
+        write_value(out, HOLDS, holds)?;
+    }
     write_block(out, &[END])
 }
 
@@ -114,12 +119,12 @@ pub(crate) fn read(
     input: &mut dyn Read,
     operations: &mut Operations,
     is_there: impl Fn(Home) -> bool,
-) -> Result<Sections, RestoreError> {
+) -> Result<(Sections, Holds), RestoreError> {
     let (mut jobs, mut topics) = (Tables::default(), TopicTable::default());
     let mut hosting = None;
     let mut schedules = ScheduleTable::default();
     let mut selections = BTreeMap::new();
-    let mut limiters = Limiters::new();
+    let (mut limiters, mut holds) = (Limiters::new(), Holds::new());
     loop {
         let block = read_block(input)?;
         let mut decoder = Decoder::new(&block);
@@ -148,6 +153,10 @@ pub(crate) fn read(
                 limiters = postcard(&mut decoder)?;
                 decoder.finish()?;
             }
+            HOLDS => {
+                holds = postcard(&mut decoder)?;
+                decoder.finish()?;
+            }
             JOBS => {
                 jobs.ended_before = decoder.u64()?;
                 jobs.swept = decoder.u32()?;
@@ -170,5 +179,5 @@ pub(crate) fn read(
         }
     }
     let jobs = Ledger::restore(jobs, is_there).map_err(|_| DecodeError::Invalid("ledger of jobs"))?;
-    Ok((jobs, topics, selections, limiters, schedules, hosting))
+    Ok(((jobs, topics, selections, limiters, schedules, hosting), holds))
 }

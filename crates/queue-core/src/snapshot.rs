@@ -35,7 +35,7 @@ use crate::topic_table::TopicsSnapshot;
 use crate::usage::Accounts;
 use crate::vectors::{RestoreError, read_vec, write_all, write_vec};
 use crate::{JOBS_LEVEL, OPERATOR_LEVEL, Operations, Partition, PayloadId, RunningHash};
-use crate::{sections, stored_header};
+use crate::{job_holds, sections, stored_header};
 use cow::{CowDeque, CowVec};
 
 /// From [`JOBS_LEVEL`] on; a state of a lower level is written so that earlier versions can read it.
@@ -195,7 +195,7 @@ impl Partition {
         let mut queues = read_queues(input, in_flight_max, &paused)?;
         let accounts = Accounts::restore(&operations.tenants, level, queues.values_mut());
         let (jobs, topics, selections, limiters, schedules, hosting) = match &magic {
-            MAGIC => read_sections(input, &mut operations, &queues)?,
+            MAGIC => read_sections(input, &mut operations, &mut queues)?,
             _ => Default::default(),
         };
         let mut partition = Self {
@@ -374,12 +374,14 @@ fn names_of(queues: &BTreeMap<QueueId, Queue>) -> BTreeMap<QueueKey, QueueId> {
 fn read_sections(
     input: &mut dyn Read,
     operations: &mut Operations,
-    queues: &BTreeMap<QueueId, Queue>,
+    queues: &mut BTreeMap<QueueId, Queue>,
 ) -> Result<sections::Sections, RestoreError> {
-    sections::read(input, operations, |home| {
+    let (sections, holds) = sections::read(input, operations, |home| {
         let queue = queues.get(&home.queue);
         queue.is_some_and(|queue| queue.record.generation == home.generation)
-    })
+    })?;
+    job_holds::restore(queues, holds)?;
+    Ok(sections)
 }
 
 /// Returns when running tasks have something to do.
@@ -472,7 +474,10 @@ impl PartitionSnapshot {
                 &self.topics,
                 (&self.operations, self.hosting.as_ref()),
                 &self.selections(),
-                &self.limiters(),
+                (
+                    &self.limiters(),
+                    &job_holds::stored(self.queues.iter().map(|(record, ..)| record)),
+                ),
                 &self.schedules,
             ),
             _ => Ok(()),
@@ -533,6 +538,7 @@ impl From<StoredQueue> for Record {
             takes: stored.takes,
             moving: stored.moving,
             limiter: None,
+            held_until: None,
         }
     }
 }

@@ -42,8 +42,10 @@ pub struct QueueView {
     pub oldest: Option<Duration>,
     /// What that age is counted from.
     pub oldest_from: Option<Timestamp>,
-    /// The age of the message that expires first. Jobs count only while they are due and unclaimed.
+    /// The age of the message that expires first. Jobs count only while they are due, unclaimed and not held back.
     pub oldest_expiring: Option<Duration>,
+    /// How many submissions its quarantined jobs have kept out with their unique keys.
+    pub blocked_submissions: u64,
     /// How many receives wait for its messages. Only an owner that leads knows.
     pub listeners: Option<u32>,
     jobs: Counts,
@@ -180,41 +182,55 @@ impl Partition {
 
     /// Returns the first `max` of them that follow a key.
     pub fn queue_views_after(&mut self, after: Option<&QueueKey>, max: usize) -> Vec<QueueView> {
+        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let ids = Vec::from_iter(
+            self.names
+                .range((from, Bound::Unbounded))
+                .map(|(_, id)| *id)
+                .take(max),
+        );
+        ids.into_iter().filter_map(|id| self.view_of(id)).collect()
+    }
+
+    fn view_of(&mut self, id: QueueId) -> Option<QueueView> {
+        let held = self.recent_hold(id);
         let Self {
-            names,
             queues,
             slab,
             clock,
             jobs,
             ..
         } = self;
-        let view = |id: &QueueId| {
-            let queue = queues.get_mut(id)?;
-            let expiring = queue.oldest(slab).filter(|_| queue.counters.total() > 0);
-            let oldest = queue.oldest_of_all(slab).filter(|_| queue.counters.total() > 0);
-            Some(QueueView {
-                settings: Arc::clone(&queue.record.settings),
-                id: *id,
-                counters: queue.counters,
-                bytes: queue.bytes,
-                held_bytes: queue.held.bytes,
-                totals: queue.totals,
-                jobs: jobs.counts(Home {
-                    queue: *id,
-                    generation: queue.record.generation,
-                }),
-                is_paused: queue.is_paused,
-                limits: queue.limits(),
-                running: queue.running(),
-                oldest: oldest.map(|age_from| clock.since(age_from)),
-                oldest_from: oldest,
-                oldest_expiring: expiring.map(|(age_from, _)| clock.since(age_from)),
-                listeners: None,
-            })
+        let queue = queues.get_mut(&id)?;
+        let home = Home {
+            queue: id,
+            generation: queue.record.generation,
         };
-        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
-        let ids = names.range((from, Bound::Unbounded)).map(|(_, id)| id);
-        ids.filter_map(view).take(max).collect()
+        let expiring = queue.oldest(slab).filter(|_| queue.counters.total() > 0);
+        // A hold does not protect plain messages, which may stand right behind the oldest job.
+        let has_only_jobs = queue.counters.total() <= queue.open_jobs;
+        let expiring = expiring.map(|(age_from, slot)| match held {
+            Some(held) if has_only_jobs && slab.header(slot).is_job => age_from.max(held),
+            Some(_) | None => age_from,
+        });
+        let oldest = queue.oldest_of_all(slab).filter(|_| queue.counters.total() > 0);
+        Some(QueueView {
+            settings: Arc::clone(&queue.record.settings),
+            id,
+            counters: queue.counters,
+            bytes: queue.bytes,
+            held_bytes: queue.held.bytes,
+            totals: queue.totals,
+            jobs: jobs.counts(home),
+            is_paused: queue.is_paused,
+            limits: queue.limits(),
+            running: queue.running(),
+            oldest: oldest.map(|age_from| clock.since(age_from)),
+            oldest_from: oldest,
+            oldest_expiring: expiring.map(|age_from| clock.since(age_from)),
+            blocked_submissions: jobs.blocked_submissions(home),
+            listeners: None,
+        })
     }
 
     /// Returns what [`PartitionSnapshot::messages`] would, from the queue's own lists. `None` if the page is not among the first

@@ -1,7 +1,9 @@
-//! What a worker says of its job, and its stored form. A step without the fields of feature level 14 keeps the bytes that it has below that level.
+//! What a worker says of its job, and its stored form. A step without the fields of a feature level keeps the bytes that it has below that level.
 
-use job_core::{Backoff, Checkpoint, Failure, Progress, ResultRef};
+use job_core::{Backoff, Checkpoint, ErrorDetail, Failure, Progress, ResultRef};
 use serde::{Deserialize, Serialize};
+
+use crate::{JOBS_2_LEVEL, JOBS_LEVEL, WORKERS_LEVEL};
 
 /// What a worker says of its job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,10 +15,12 @@ pub enum WorkStep {
         seconds: Option<u32>,
         /// How far it got.
         checkpoint: Option<Checkpoint>,
-        /// How far it got, for people. From [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL) on.
+        /// How far it got, for people. From [`JOBS_2_LEVEL`] on.
         progress: Option<Progress>,
-        /// The timeout of its handler, from the delivery. From [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL) on.
+        /// The timeout of its handler, from the delivery. From [`JOBS_2_LEVEL`] on.
         timeout_seconds: Option<u32>,
+        /// The limit of its handler, which a timeout has to respect. From [`WORKERS_LEVEL`] on.
+        max_attempts: Option<u16>,
     },
     /// Where the result will be, or is.
     SetResult(ResultRef),
@@ -28,8 +32,12 @@ pub enum WorkStep {
         failure: Failure,
         /// When to try again, if the worker knows.
         retry_after_seconds: Option<u32>,
-        /// The backoff of its handler. From [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL) on.
+        /// The backoff of its handler. From [`JOBS_2_LEVEL`] on.
         backoff: Option<Backoff>,
+        /// The type and stack trace of the error. From [`WORKERS_LEVEL`] on.
+        detail: Option<Box<ErrorDetail>>,
+        /// The limit of its handler. From [`WORKERS_LEVEL`] on.
+        max_attempts: Option<u16>,
     },
     /// The worker puts the job off.
     Snooze {
@@ -39,16 +47,31 @@ pub enum WorkStep {
 }
 
 impl WorkStep {
-    /// Whether it has a field that nodes below [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL) cannot read.
-    pub(crate) const fn has_extras(&self) -> bool {
+    /// Returns the feature level that its fields need.
+    pub(crate) const fn level(&self) -> u32 {
         match self {
             Self::Heartbeat {
-                progress,
-                timeout_seconds,
+                max_attempts: Some(_),
                 ..
-            } => progress.is_some() || timeout_seconds.is_some(),
-            Self::Fail { backoff, .. } => backoff.is_some(),
-            Self::SetResult(_) | Self::Succeed(_) | Self::Snooze { .. } => false,
+            }
+            | Self::Fail {
+                max_attempts: Some(_),
+                ..
+            }
+            | Self::Fail { detail: Some(_), .. } => WORKERS_LEVEL,
+            Self::Heartbeat {
+                progress: Some(_), ..
+            }
+            | Self::Heartbeat {
+                timeout_seconds: Some(_),
+                ..
+            }
+            | Self::Fail { backoff: Some(_), .. } => JOBS_2_LEVEL,
+            Self::Heartbeat { .. }
+            | Self::Fail { .. }
+            | Self::SetResult(_)
+            | Self::Succeed(_)
+            | Self::Snooze { .. } => JOBS_LEVEL,
         }
     }
 }
@@ -63,20 +86,38 @@ enum StoredStep {
     Snooze(u32),
     FullHeartbeat(Option<u32>, Option<Checkpoint>, Option<Progress>, Option<u32>),
     FailWithBackoff(Failure, Option<u32>, Backoff),
+    HeartbeatWithLimit(
+        Option<u32>,
+        Option<Checkpoint>,
+        Option<Progress>,
+        Option<u32>,
+        u16,
+    ),
+    FullFail(
+        Failure,
+        Option<u32>,
+        Option<Backoff>,
+        Option<Box<ErrorDetail>>,
+        Option<u16>,
+    ),
 }
 
 impl From<WorkStep> for StoredStep {
     fn from(step: WorkStep) -> Self {
-        let has_extras = step.has_extras();
+        let level = step.level();
         match step {
             WorkStep::Heartbeat {
                 seconds,
                 checkpoint,
                 progress,
                 timeout_seconds,
-            } => match has_extras {
-                true => Self::FullHeartbeat(seconds, checkpoint, progress, timeout_seconds),
-                false => Self::Heartbeat(seconds, checkpoint),
+                max_attempts,
+            } => match max_attempts {
+                Some(most) => Self::HeartbeatWithLimit(seconds, checkpoint, progress, timeout_seconds, most),
+                None if level == JOBS_2_LEVEL => {
+                    Self::FullHeartbeat(seconds, checkpoint, progress, timeout_seconds)
+                }
+                None => Self::Heartbeat(seconds, checkpoint),
             },
             WorkStep::SetResult(result) => Self::SetResult(result),
             WorkStep::Succeed(result) => Self::Succeed(result),
@@ -84,7 +125,12 @@ impl From<WorkStep> for StoredStep {
                 failure,
                 retry_after_seconds,
                 backoff,
+                detail,
+                max_attempts,
             } => match backoff {
+                _ if level == WORKERS_LEVEL => {
+                    Self::FullFail(failure, retry_after_seconds, backoff, detail, max_attempts)
+                }
                 Some(backoff) => Self::FailWithBackoff(failure, retry_after_seconds, backoff),
                 None => Self::Fail(failure, retry_after_seconds),
             },
@@ -95,26 +141,37 @@ impl From<WorkStep> for StoredStep {
 
 impl From<StoredStep> for WorkStep {
     fn from(stored: StoredStep) -> Self {
-        let heartbeat = |seconds, checkpoint, progress, timeout_seconds| Self::Heartbeat {
+        let heartbeat = |seconds, checkpoint, progress, timeout_seconds, max_attempts| Self::Heartbeat {
             seconds,
             checkpoint,
             progress,
             timeout_seconds,
+            max_attempts,
         };
-        let fail = |failure, retry_after_seconds, backoff| Self::Fail {
+        let fail = |failure, retry_after_seconds, backoff, detail, max_attempts| Self::Fail {
             failure,
             retry_after_seconds,
             backoff,
+            detail,
+            max_attempts,
         };
         match stored {
-            StoredStep::Heartbeat(seconds, checkpoint) => heartbeat(seconds, checkpoint, None, None),
+            StoredStep::Heartbeat(seconds, checkpoint) => heartbeat(seconds, checkpoint, None, None, None),
             StoredStep::FullHeartbeat(seconds, checkpoint, progress, timeout) => {
-                heartbeat(seconds, checkpoint, progress, timeout)
+                heartbeat(seconds, checkpoint, progress, timeout, None)
+            }
+            StoredStep::HeartbeatWithLimit(seconds, checkpoint, progress, timeout, most) => {
+                heartbeat(seconds, checkpoint, progress, timeout, Some(most))
             }
             StoredStep::SetResult(result) => Self::SetResult(result),
             StoredStep::Succeed(result) => Self::Succeed(result),
-            StoredStep::Fail(failure, seconds) => fail(failure, seconds, None),
-            StoredStep::FailWithBackoff(failure, seconds, backoff) => fail(failure, seconds, Some(backoff)),
+            StoredStep::Fail(failure, seconds) => fail(failure, seconds, None, None, None),
+            StoredStep::FailWithBackoff(failure, seconds, backoff) => {
+                fail(failure, seconds, Some(backoff), None, None)
+            }
+            StoredStep::FullFail(failure, seconds, backoff, detail, most) => {
+                fail(failure, seconds, backoff, detail, most)
+            }
             StoredStep::Snooze(seconds) => Self::Snooze { seconds },
         }
     }

@@ -392,6 +392,8 @@ async fn jobs_that_outgrow_the_disk_are_not_handed_out(driver: Driver) {
         failure: Failure::new(FailureClass::Transient, code, &"m".repeat(256)),
         retry_after_seconds: Some(600),
         backoff: None,
+        detail: None,
+        max_attempts: None,
     };
     let refused = loop {
         match work(&served, &theirs, &step).await {

@@ -96,6 +96,7 @@ fn heartbeat(checkpoint_bytes: Option<usize>) -> WorkStep {
         checkpoint: checkpoint_bytes.map(|bytes| Checkpoint("c".repeat(bytes).into())),
         progress: None,
         timeout_seconds: None,
+        max_attempts: None,
     }
 }
 
@@ -111,6 +112,8 @@ fn fail(class: FailureClass) -> WorkStep {
         failure: Failure::new(class, "c".repeat(64).parse().unwrap(), &"m".repeat(256)),
         retry_after_seconds: None,
         backoff: None,
+        detail: None,
+        max_attempts: None,
     }
 }
 

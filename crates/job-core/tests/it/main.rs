@@ -11,10 +11,14 @@ use job_core::{EventKind, Job, Moment, NewJob, Spec, State, Verdict};
 use proptest::prelude::*;
 use types::{Timestamp, WallTime};
 
+/// With steps this far apart, only the number of refusals decides when an unsupported job is quarantined.
+const DAY_SECONDS: usize = 24 * 3_600;
+
 pub(crate) fn moment(step: usize) -> Moment {
     Moment {
         at: Timestamp::from_millis(step as u64 * 1_000),
         wall: WallTime::from_millis(1_700_000_000_000 + step as u64 * 1_000),
+        level: job_core::WORKERS_LEVEL,
     }
 }
 
@@ -51,7 +55,7 @@ proptest! {
         let mut history = History::new(max_attempts);
         for (number, step) in steps.into_iter().enumerate() {
             let before = job.clone();
-            let found = step.apply(&mut job, moment(number + 1));
+            let found = step.apply(&mut job, moment((number + 1) * DAY_SECONDS));
             let expected = history.expect(step);
             prop_assert_eq!(found.is_ok(), expected.is_some(), "{:?} {:?}", step, before);
             let Some(expected) = expected else {
@@ -94,11 +98,13 @@ fn waits_grow_and_differ() {
 }
 
 #[test]
-fn ten_workers_in_a_row_may_not_know_a_job() {
+fn ten_workers_in_a_row_may_not_know_a_job_however_long_they_take() {
     let mut job = job(10);
     for number in 1..=10 {
         job.deliver(true, None, moment(number)).unwrap();
-        Step::FailUnsupported.apply(&mut job, moment(number)).unwrap();
+        Step::FailUnsupported
+            .apply(&mut job, moment(number * DAY_SECONDS))
+            .unwrap();
         let expected = if number < 10 {
             State::Waiting
         } else {

@@ -42,6 +42,7 @@ pub(super) fn apply(
         takes: 0,
         moving: None,
         limiter: None,
+        held_until: None,
     };
     let mut queue = Queue::new(record);
     queue.in_flight_max = partition.in_flight_max();

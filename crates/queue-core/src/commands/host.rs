@@ -218,6 +218,7 @@ impl Partition {
             true => copies.remove(&account),
             false => copies.insert(account, quotas),
         };
+        self.note_holds_of(account);
         self.accounts.set_quotas(account, quotas);
     }
 }

@@ -45,6 +45,12 @@ fn decide(
     step: &JobStep,
 ) -> Result<JobAnswer, QueueError> {
     let row = partition.known_job(queue, id).ok_or(QueueError::NoSuchJob)?;
+    if *step == JobStep::Replay
+        && partition.jobs.state(row) == State::Quarantined
+        && partition.has_lost_key(queue, row)
+    {
+        return Err(QueueError::JobConflict);
+    }
     let refused = match step {
         JobStep::Replay => partition.replay_job(row, queue),
         JobStep::Cancel { is_forced } => partition.change_job(row, |job, now| job.cancel(*is_forced, now)),
@@ -126,9 +132,11 @@ fn hear(job: &mut Job, lease: Lease, step: &WorkStep, now: Moment) -> Result<Ver
             checkpoint,
             progress,
             timeout_seconds,
+            max_attempts,
             ..
         } => {
             job.heartbeat(checkpoint.clone(), now)?;
+            job.limit_attempts(*max_attempts);
             let extras = job.extras_mut();
             if progress.is_some() {
                 extras.progress.clone_from(progress);
@@ -144,8 +152,14 @@ fn hear(job: &mut Job, lease: Lease, step: &WorkStep, now: Moment) -> Result<Ver
             failure,
             retry_after_seconds,
             backoff,
+            detail,
+            max_attempts,
         } => settled(job, lease, |job| {
-            job.fail_with_backoff(failure.clone(), *retry_after_seconds, *backoff, now)
+            // A worker that does not support the job has no handler whose limit could count.
+            job.limit_attempts(max_attempts.filter(|_| failure.class != FailureClass::Unsupported));
+            let verdict = job.fail_with_backoff(failure.clone(), *retry_after_seconds, *backoff, now)?;
+            job.extras_mut().error_detail = detail.clone().filter(|_| !job.has_ended());
+            Ok(verdict)
         }),
         WorkStep::Snooze { seconds } => settled(job, lease, |job| job.snooze(*seconds, now)),
     }

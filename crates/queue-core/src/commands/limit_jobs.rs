@@ -12,6 +12,7 @@ pub(super) fn apply(
     id: QueueId,
     limits: JobLimits,
 ) -> Result<Outcome, QueueError> {
+    partition.note_hold(id);
     let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
     let before = queue
         .record
@@ -26,6 +27,8 @@ pub(super) fn apply(
             ..Limiter::default()
         }));
     }
+    // The old rate holds nothing back any more.
+    queue.record.held_until = queue.record.held_until.map(|until| until.min(partition.clock));
     partition.accounts.recount_own(queue);
     let generation = queue.record.generation;
     for index in before.held_groups {
@@ -35,6 +38,7 @@ pub(super) fn apply(
             partition.refresh_group(index);
         }
     }
+    partition.note_hold(id);
     if partition.has_available(id) {
         partition.effects.push(Effect::Available(id));
     }

@@ -26,10 +26,12 @@ pub(super) fn apply(
         OperatorChange::RestoreTenant { tenant, record } => restore(partition, *tenant, record)?,
         OperatorChange::DeleteTenant { tenant } => delete(partition, *tenant)?,
         OperatorChange::SuspendTenant { tenant, is_suspended } => {
+            partition.note_holds_of(*tenant);
             managed(partition, *tenant)?.is_suspended = *is_suspended;
         }
         OperatorChange::SetQuotas { tenant, quotas } => {
             managed(partition, *tenant)?.quotas = *quotas;
+            partition.note_holds_of(*tenant);
             partition.accounts.set_quotas(*tenant, *quotas);
         }
         OperatorChange::AddKey {
@@ -83,6 +85,7 @@ pub(super) fn apply(
 
 fn pause(partition: &mut Partition, key: &QueueKey, is_paused: bool) -> Result<(), QueueError> {
     let id = partition.queue_id(key).ok_or(QueueError::NoSuchQueue)?;
+    partition.note_hold(id);
     let queue = partition.queues.get_mut(&id).ok_or(QueueError::NoSuchQueue)?;
     queue.is_paused = is_paused;
     if queue.has_available() {

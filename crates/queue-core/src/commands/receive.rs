@@ -133,6 +133,9 @@ fn record(partition: &mut Partition, id: QueueId, taken: &[Delivery], timeout: u
             queue.attempts.remember_taken(key, clock, until, taken);
             partition.accounts.recount_ids(queue);
         }
+        if queue.live_jobs > 0 && !taken.is_empty() {
+            partition.note_hold(id);
+        }
     }
 }
 
@@ -429,8 +432,12 @@ impl Take<'_> {
         }
         let mut delivery = partition.delivery(self.id, slot);
         delivery.claim = worker.map(|_| {
+            let mut job = partition.job_in_hand(slot);
+            // A worker has no use for the last stack trace, and the answers between nodes have no room for it.
+            job.iter_mut()
+                .for_each(|job| job.extras_mut().error_detail = None);
             Box::new(Claim {
-                job: partition.job_in_hand(slot),
+                job,
                 lease_until: self.context.wall.plus_seconds(seconds),
                 rank: 0,
             })

@@ -304,6 +304,8 @@ impl Client {
                 failure: failure(step > 9),
                 retry_after_seconds: Some(seconds),
                 backoff: None,
+                detail: None,
+                max_attempts: None,
             },
         };
         let step = JobStep::Work(handle, step);

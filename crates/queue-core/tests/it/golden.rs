@@ -27,6 +27,7 @@ fn every_kind_of_entry_keeps_its_bytes() {
     let later = later.chain(crate::successes::examples());
     let later = later.chain(crate::job_limits::examples());
     let later = later.chain(crate::job_extras::examples());
+    let later = later.chain(crate::job_workers::examples());
     let later = later.chain(crate::placement::examples());
     let later = later.chain(crate::marks::examples());
     let later = later.chain(crate::recovery::examples());
@@ -111,6 +112,7 @@ fn a_snapshot_keeps_its_bytes() {
             crate::job_limits::node_with_limits().partition,
         ),
         ("snapshot-5-job-extras.hex", crate::job_extras::partition()),
+        ("snapshot-5-workers.hex", crate::job_workers::partition()),
         ("snapshot-5-placement.hex", crate::placement::partition()),
         ("snapshot-5-hosting.hex", crate::marks::partition()),
         ("snapshot-5-operators.hex", partition_with_operator()),

@@ -113,6 +113,8 @@ pub(crate) fn fail(class: FailureClass, retry_after_seconds: Option<u32>) -> Wor
         failure: Failure::new(class, Word::known("boom"), "it broke"),
         retry_after_seconds,
         backoff: None,
+        detail: None,
+        max_attempts: None,
     }
 }
 
@@ -128,6 +130,7 @@ const HEARTBEAT: WorkStep = WorkStep::Heartbeat {
     checkpoint: None,
     progress: None,
     timeout_seconds: None,
+    max_attempts: None,
 };
 
 #[test]
@@ -188,6 +191,7 @@ fn a_heartbeat_keeps_a_job_and_its_checkpoint() {
             checkpoint: Some(Checkpoint("page 7".into())),
             progress: None,
             timeout_seconds: None,
+            max_attempts: None,
         };
         let answer = workers.call(0, JobStep::Work(handle, step)).unwrap();
         assert!(answer.lease_until.is_some() && answer.refused.is_none());
@@ -209,7 +213,7 @@ fn what_a_worker_reports_decides_when_a_job_runs_again() {
     for (step, seconds, attempt) in [
         (WorkStep::Snooze { seconds: 7 }, 7, 0),
         (fail(FailureClass::Transient, Some(9)), 9, 1),
-        (fail(FailureClass::Unsupported, None), 30, 1),
+        (fail(FailureClass::Unsupported, None), 5, 1),
     ] {
         let handle = workers.claim_one();
         for _ in 0..2 {

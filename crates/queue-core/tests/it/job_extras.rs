@@ -11,7 +11,7 @@ use types::{LeaseToken, QueueId, Sequence, Slot};
 use crate::job_calls::{command, fail};
 use crate::job_queue::{JobQueue, entry, permanent};
 
-fn with(id: usize, change: impl FnOnce(&mut Extras)) -> EnqueueEntry {
+pub(crate) fn with(id: usize, change: impl FnOnce(&mut Extras)) -> EnqueueEntry {
     let mut entry = entry(id, |_| {});
     change(&mut entry.job.as_mut().unwrap().extras);
     entry
@@ -41,6 +41,7 @@ fn heartbeat() -> WorkStep {
             text: Some("pages".into()),
         }),
         timeout_seconds: Some(60),
+        max_attempts: None,
     }
 }
 

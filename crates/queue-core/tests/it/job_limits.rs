@@ -77,6 +77,7 @@ fn heartbeat() -> WorkStep {
         checkpoint: None,
         progress: None,
         timeout_seconds: None,
+        max_attempts: None,
     }
 }
 
@@ -85,6 +86,8 @@ fn failure(class: FailureClass) -> WorkStep {
         failure: Failure::new(class, Word::known("broken"), ""),
         retry_after_seconds: Some(2),
         backoff: None,
+        detail: None,
+        max_attempts: None,
     }
 }
 

@@ -1,7 +1,9 @@
 //! A queue with numbered jobs, for tests that need many of them.
 
 use job_core::{Failure, FailureClass, Job, Refused, Spec, State, Via, Word};
-use queue_core::{Command, EnqueueEntry, Handle, JobCall, JobStep, JobSummary, Outcome, WorkStep};
+use queue_core::{
+    Command, EnqueueEntry, Handle, JobCall, JobStep, JobSummary, OperatorChange, Outcome, WorkStep,
+};
 use types::QueueId;
 
 use crate::jobs::submission;
@@ -31,6 +33,8 @@ pub(crate) fn permanent(code: &'static str) -> WorkStep {
         failure: Failure::new(FailureClass::Permanent, Word::known(code), "it broke"),
         retry_after_seconds: None,
         backoff: None,
+        detail: None,
+        max_attempts: None,
     }
 }
 
@@ -71,6 +75,7 @@ impl JobQueue {
             .into_iter()
             .map(|taken| (taken.claim.unwrap().job.unwrap(), taken.handle));
         claimed
+            .inspect(|(job, _)| assert_eq!(job.extras().error_detail, None, "a claim brings no stack"))
             .map(|(job, handle)| (job.spec.id.parse().unwrap(), handle))
             .collect()
     }
@@ -115,6 +120,18 @@ impl JobQueue {
                 queue,
                 purge_wait_seconds: 0,
             })
+            .outcome
+            .unwrap();
+    }
+
+    pub(crate) fn pause(&mut self, is_paused: bool) {
+        let key = self.node.partition.queue(self.home).unwrap().key().clone();
+        self.operate(OperatorChange::PauseQueue { key, is_paused });
+    }
+
+    pub(crate) fn operate(&mut self, change: OperatorChange) {
+        self.node
+            .apply(&Command::Operate(Box::new(change)))
             .outcome
             .unwrap();
     }

@@ -3,6 +3,7 @@
 //! The seeded test watches what operators see after each step, and holds it against both halves of the rule.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use job_core::limits::DELAY_SECONDS_MAX;
 use job_core::{FailureClass, State};
@@ -42,7 +43,7 @@ fn messages(queue: &JobQueue, id: QueueId) -> Vec<MessageView> {
 /// What the watcher knows of a job in its own queue.
 struct Watched {
     id: usize,
-    /// Since when neither it nor an earlier message of its FIFO group was hidden.
+    /// Since when neither it nor an earlier message of its FIFO group was hidden, nor its queue paused.
     due_since: Option<u64>,
     /// Since when it has also been the first of that group.
     claimable_since: Option<u64>,
@@ -58,6 +59,9 @@ struct Run {
     leases: Vec<(usize, Handle)>,
     watched: BTreeMap<Sequence, Watched>,
     expired: usize,
+    /// When the queue was last seen paused.
+    paused_at: Option<u64>,
+    is_paused: bool,
 }
 
 impl Run {
@@ -94,6 +98,10 @@ impl Run {
             13 if self.submitted > 0 => _ = self.queue.call(id, JobStep::Run),
             14 if self.restarts => self.queue.restart(),
             14 => {}
+            15 => {
+                self.is_paused = self.rng.percent(30);
+                self.queue.pause(self.is_paused);
+            }
             _ => {
                 _ = self
                     .queue
@@ -102,6 +110,9 @@ impl Run {
             }
         }
         self.queue.node.tick(0);
+        if self.is_paused {
+            self.paused_at = Some(self.queue.node.at);
+        }
     }
 
     /// Returns the id of the job in a slot.
@@ -123,13 +134,17 @@ impl Run {
                 );
                 continue;
             }
+            // A job that is quarantined in place has left the line like one that was moved.
+            if self.queue.job(self.id_in(message)).unwrap().state == State::Quarantined {
+                continue;
+            }
             let ahead = Vec::from_iter(
                 home[..at]
                     .iter()
                     .filter(|other| self.is_fifo && other.group == message.group),
             );
             let is_visible = |message: &MessageView| message.state == MessageState::Visible;
-            let is_due = is_visible(message) && ahead.iter().copied().all(is_visible);
+            let is_due = !self.is_paused && is_visible(message) && ahead.iter().copied().all(is_visible);
             let old = before.remove(&message.sequence);
             let since = |holds: bool, old: Option<u64>| holds.then(|| old.unwrap_or(now));
             let watched = Watched {
@@ -157,19 +172,15 @@ impl Run {
                 return Err(format!("job {} has expired too early", left.id));
             }
         }
+        self.check_queues(&home)
+    }
+
+    /// Checks what both queues hold, and the ages that operators see.
+    fn check_queues(&mut self, home: &[MessageView]) -> Result<(), String> {
         let kept = messages(&self.queue, self.queue.dead);
         let discarded = self.queue.summary().counts[State::Discarded as usize];
-        let has_dead_letters = self
-            .queue
-            .node
-            .partition
-            .queue(self.queue.home)
-            .unwrap()
-            .attributes()
-            .redrive_policy
-            .is_some();
-        if has_dead_letters && discarded > 0 {
-            return Err("a quarantined job was discarded".into());
+        if discarded > 0 {
+            return Err("a job was discarded".into());
         }
         assert!(
             kept.iter()
@@ -181,7 +192,12 @@ impl Run {
         let views = self.queue.node.partition.queue_views();
         let view = views.iter().find(|view| view.id == self.queue.home).unwrap();
         assert_eq!(view.oldest, home.iter().map(|message| message.age).max());
-        match view.oldest_expiring == aging.map(|message| message.age).max() {
+        let oldest = aging.map(|message| message.age).max();
+        let since_pause = self
+            .paused_at
+            .map(|at| Duration::from_millis(self.queue.node.at - at));
+        let is_held = since_pause.is_some() && since_pause < oldest && view.oldest_expiring == since_pause;
+        match view.oldest_expiring == oldest || is_held {
             true => Ok(()),
             false => Err("the age of the message that expires first is wrong".into()),
         }
@@ -200,6 +216,8 @@ fn play(seed: u64, level: u32, restarts: bool) -> Result<(u64, usize), String> {
         leases: Vec::new(),
         watched: BTreeMap::new(),
         expired: 0,
+        paused_at: None,
+        is_paused: false,
     };
     for queue in [run.queue.home, run.queue.dead] {
         let attributes = vec![AttributeChange::MessageRetentionPeriod(60)];

@@ -37,6 +37,13 @@ impl Run {
         let mut still = Host::new(0, 3_000_000_000);
         let twin = Client::new(&mut still, account(1), seed);
         let mut hosts = Vec::from_iter((0..).zip(ORIGINS).map(|(space, origin)| Host::new(space, origin)));
+        if !seed.is_multiple_of(3) {
+            for host in hosts.iter_mut().chain([&mut still]) {
+                host.apply(&Command::RaiseLevel {
+                    level: queue_core::LEVEL,
+                });
+            }
+        }
         // A move has to cope with a source whose log is much longer than the target's.
         hosts[0].index += 1_000_000;
         let mut neighbours = Vec::new();

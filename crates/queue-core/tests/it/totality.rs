@@ -320,7 +320,8 @@ fn job_command(rng: &mut Rng, known: &[Handle]) -> Command {
             new.spec.run_at = rng.percent(30).then(|| WallTime::from_millis(rng.below(4)));
             job.delay_seconds = new.spec.run_at.map(|_| 100);
             new.extras.timeout_seconds = rng.pick(&[None, None, Some(0), Some(1), Some(u32::MAX)]);
-            new.extras.unique_key = rng.percent(20).then(|| job_core::UniqueKey("key".into()));
+            new.extras.unique_key = rng.percent(40).then(|| job_core::UniqueKey("key".into()));
+            new.extras.unique_until = rng.pick(&job_core::UniqueUntil::ALL);
             new.max_attempts = rng.pick(&[None, Some(1), Some(2)]);
             Command::Enqueue {
                 queue,
@@ -399,6 +400,7 @@ fn job_step(rng: &mut Rng, known: &[Handle]) -> JobStep {
                     checkpoint: rng.percent(50).then(|| Checkpoint("c".into())),
                     progress: None,
                     timeout_seconds: rng.pick(&[None, None, Some(0), Some(1), Some(u32::MAX)]),
+                    max_attempts: rng.pick(&[None, Some(0), Some(1), Some(u16::MAX)]),
                 },
                 5 => WorkStep::SetResult(result),
                 6 => WorkStep::Succeed(rng.percent(50).then_some(result)),
@@ -406,6 +408,8 @@ fn job_step(rng: &mut Rng, known: &[Handle]) -> JobStep {
                     failure: Failure::new(class, Word::known("boom"), ""),
                     retry_after_seconds: rng.percent(50).then_some(seconds),
                     backoff: None,
+                    detail: job_core::ErrorDetail::new(None, rng.pick(&[None, Some("at main")])),
+                    max_attempts: rng.pick(&[None, Some(0), Some(1), Some(u16::MAX)]),
                 },
                 _ => WorkStep::Snooze { seconds },
             },

@@ -1,6 +1,6 @@
 //! The model of one job and its message.
 
-use job_core::{Backoff, Extras, FailureClass, Refused, State, UniqueKey};
+use job_core::{Backoff, Extras, FailureClass, Refused, State, UniqueKey, UniqueUntil};
 use queue_core::{Handle, JobStep, PayloadId, WorkStep};
 
 use super::MAX_ATTEMPTS;
@@ -29,6 +29,10 @@ pub(super) struct Queue {
     /// Whether jobs and handlers have timeouts and backoffs.
     pub(super) has_timeouts: bool,
     pub(super) has_keys: bool,
+    /// How long jobs with even and with odd ids hold their keys.
+    pub(super) unique_until: [UniqueUntil; 2],
+    /// The limit of jobs that name none.
+    pub(super) max_attempts: u16,
     pub(super) now: u64,
     pub(super) last_place: u64,
 }
@@ -45,8 +49,14 @@ impl Queue {
             timeout_seconds: (self.has_timeouts && id.is_multiple_of(2)).then_some(2),
             backoff: (self.has_timeouts && id % 4 != 3).then_some(backoff),
             unique_key: (self.has_keys && id % 4 != 2).then(|| UniqueKey((id / 4).to_string().into())),
+            unique_until: self.unique_until[usize::from(id % 2)],
             ..Extras::default()
         }
+    }
+
+    /// Returns the limit that the submission of a job names.
+    pub(super) fn own_max_attempts(id: u8) -> Option<u16> {
+        (id % 3 != 1).then_some(MAX_ATTEMPTS)
     }
 
     fn next_place(&mut self) -> u64 {
@@ -79,10 +89,17 @@ pub(super) struct Known {
     pub(super) is_being_moved: bool,
     /// The units of work that its worker reported last.
     pub(super) done: Option<u64>,
+    /// Whether its last failure came with a stack trace.
+    pub(super) has_stack: bool,
+    /// Submissions that it has kept out since it was quarantined.
+    pub(super) blocked: u64,
+    has_started: bool,
+    max_attempts: u16,
     delivered_at: u64,
     handler_timeout: Option<u32>,
     failures: u16,
-    unsupported: u8,
+    /// When each of the last workers in a row called it unsupported.
+    unsupported: Vec<u64>,
     checkpoint: Option<Box<str>>,
     is_claimed: bool,
     is_confirmed: bool,
@@ -108,10 +125,14 @@ impl Known {
             is_cancel_requested: false,
             is_being_moved: false,
             done: None,
+            has_stack: false,
+            blocked: 0,
+            has_started: false,
+            max_attempts: id.and_then(Queue::own_max_attempts).unwrap_or(queue.max_attempts),
             delivered_at: 0,
             handler_timeout: None,
             failures: 0,
-            unsupported: 0,
+            unsupported: Vec::new(),
             checkpoint: None,
             is_claimed: false,
             is_confirmed: false,
@@ -122,6 +143,25 @@ impl Known {
 
     pub(super) fn has_ended(&self) -> bool {
         matches!(self.state, State::Succeeded | State::Cancelled | State::Discarded)
+    }
+
+    /// Whether it can run only while no other job holds its key.
+    pub(super) fn needs_key(&self, queue: &Queue) -> bool {
+        !self.has_started || self.extras(queue).unique_until != UniqueUntil::Started
+    }
+
+    pub(super) fn holds_key(&self, queue: &Queue) -> bool {
+        !self.has_ended()
+            && match self.extras(queue).unique_until {
+                UniqueUntil::Ended => true,
+                UniqueUntil::Started => !self.has_started,
+                UniqueUntil::Failed => self.state != State::Quarantined,
+            }
+    }
+
+    fn limit_attempts(&mut self, of_handler: Option<u16>) {
+        let own = self.id.and_then(Queue::own_max_attempts);
+        self.max_attempts = own.or(of_handler).unwrap_or(self.max_attempts);
     }
 
     pub(super) fn is_dead(&self, queue: &Queue) -> bool {
@@ -138,6 +178,7 @@ impl Known {
 
     pub(super) fn deliver(&mut self, queue: &Queue, handle: Handle, seconds: u32, is_claim: bool) {
         self.attempt += 1;
+        self.has_started = true;
         (self.state, self.delivered_at, self.handler_timeout) = (State::Running, queue.now, None);
         self.extend_lease(queue, seconds);
         (self.lease, self.settled_by) = (Some((handle, Lease::Running)), None);
@@ -163,7 +204,9 @@ impl Known {
     /// Returns the wait after one more failure: 1 and then 3 seconds by its own backoff, else that of the handler.
     fn backoff(&self, queue: &Queue) -> u32 {
         let own = self.extras(queue).backoff;
-        own.map_or(HANDLER_BACKOFF.first_seconds, |_| 3_u32.pow(self.failures.into()))
+        own.map_or(HANDLER_BACKOFF.first_seconds, |_| {
+            3_u32.pow(self.failures.into()).min(60)
+        })
     }
 
     /// The time for which it was hidden is over.
@@ -196,7 +239,7 @@ impl Known {
         (self.state, self.lease) = (State::Queued, Some((handle, Lease::Lapsed)));
         if self.crashes == 3 {
             self.quarantine(queue, "worker_crashed");
-        } else if self.failures == MAX_ATTEMPTS {
+        } else if self.failures >= self.max_attempts {
             self.quarantine(queue, "max_attempts");
         }
     }
@@ -260,6 +303,16 @@ impl Known {
             let is_repeated = is_final && fits && self.settled_by == Some(handle);
             return is_repeated.then_some(()).ok_or(Refused::LeaseLost);
         }
+        if let WorkStep::Fail {
+            failure,
+            max_attempts,
+            ..
+        } = step
+            && self.state == State::Running
+            && failure.class != FailureClass::Unsupported
+        {
+            self.limit_attempts(*max_attempts);
+        }
         match step {
             WorkStep::Succeed(_) => self.delete(queue, handle),
             WorkStep::Heartbeat {
@@ -267,7 +320,9 @@ impl Known {
                 checkpoint,
                 progress,
                 timeout_seconds,
+                max_attempts,
             } => {
+                self.limit_attempts(*max_attempts);
                 self.change_visibility(queue, handle, seconds.unwrap());
                 self.done = progress.as_ref().map_or(self.done, |progress| progress.done);
                 self.handler_timeout = timeout_seconds.or(self.handler_timeout);
@@ -288,13 +343,15 @@ impl Known {
             WorkStep::Fail {
                 failure,
                 retry_after_seconds,
+                detail,
                 ..
             } => {
                 let seconds = retry_after_seconds.unwrap_or_else(|| self.backoff(queue));
                 self.fail(queue, failure.class, seconds);
+                self.has_stack = detail.is_some();
             }
             WorkStep::Snooze { seconds } => {
-                (self.attempt, self.unsupported) = (self.attempt - 1, 0);
+                (self.attempt, self.unsupported) = (self.attempt - 1, Vec::new());
                 self.wait(queue, *seconds);
             }
         }
@@ -303,15 +360,19 @@ impl Known {
     }
 
     fn fail(&mut self, queue: &mut Queue, class: FailureClass, seconds: u32) {
+        self.has_stack = false;
         let (seconds, is_last, code) = match class {
             FailureClass::Permanent => (0, true, "boom"),
             FailureClass::Transient => {
-                (self.failures, self.unsupported) = (self.failures + 1, 0);
-                (seconds, self.failures == MAX_ATTEMPTS, "max_attempts")
+                (self.failures, self.unsupported) = (self.failures + 1, Vec::new());
+                (seconds, self.failures >= self.max_attempts, "max_attempts")
             }
             FailureClass::Unsupported => {
-                (self.attempt, self.unsupported) = (self.attempt - 1, self.unsupported + 1);
-                (30, self.unsupported == 10, "unsupported")
+                self.attempt -= 1;
+                self.unsupported.push(queue.now);
+                let (count, millis) = (self.unsupported.len(), queue.now - self.unsupported[0]);
+                let pause = [5, 10, 20, 40, 80, 160, 320, 640, 900][count.min(9) - 1];
+                (pause, count >= 10 && millis >= 86_400_000, "unsupported")
             }
         };
         self.wait(queue, seconds);
@@ -333,6 +394,9 @@ impl Known {
     pub(super) fn replay_with(&mut self, queue: &mut Queue, payload: u8, content: PayloadId) {
         *self = Self {
             epoch: self.epoch + 1,
+            has_started: self.has_started,
+            max_attempts: self.max_attempts,
+            has_stack: self.has_stack && payload == self.payload,
             settled_by: self.settled_by,
             checkpoint: self.checkpoint.take().filter(|_| payload == self.payload),
             ..Self::new(queue, self.id, payload, content)
@@ -342,6 +406,7 @@ impl Known {
     /// Moves it to a state in which no lease counts.
     pub(super) fn leave(&mut self, state: State, code: Option<&'static str>) {
         (self.state, self.code) = (state, code);
+        self.has_stack &= !self.has_ended();
         (self.lease, self.hidden_until, self.is_being_moved) = (None, None, false);
     }
 
@@ -350,7 +415,7 @@ impl Known {
         (self.crashes, self.hidden_until) = (0, queue.after(seconds));
     }
 
-    fn quarantine(&mut self, queue: &mut Queue, code: &'static str) {
+    pub(super) fn quarantine(&mut self, queue: &mut Queue, code: &'static str) {
         self.leave(State::Quarantined, Some(code));
         if queue.has_dead_letters {
             self.place = queue.next_place();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use job_core::{Checkpoint, FailureClass, Job, State, Via, Word};
+use job_core::{Checkpoint, FailureClass, Job, State, UniqueUntil, Via, Word};
 use queue_core::{Command, Enqueued, Handle, JobAnswer, JobStep, Outcome, QueueError, WorkStep};
 use types::{QueueId, Sequence, Timestamp};
 
@@ -42,10 +42,14 @@ pub(super) enum Bug {
     HandlerTimeoutIgnored,
     /// Two unfinished jobs can have one unique key.
     KeyIgnored,
+    /// Every job holds its key until it ends.
+    KeyKept,
+    /// A handler's `max_attempts` is ignored.
+    HandlerLimitIgnored,
 }
 
 impl Bug {
-    pub(super) const ALL: [Self; 15] = [
+    pub(super) const ALL: [Self; 17] = [
         Self::TerminalForgotten,
         Self::LateWorkerAccepted,
         Self::DuplicateRuns,
@@ -61,6 +65,8 @@ impl Bug {
         Self::TimeoutIgnored,
         Self::HandlerTimeoutIgnored,
         Self::KeyIgnored,
+        Self::KeyKept,
+        Self::HandlerLimitIgnored,
     ];
 }
 
@@ -145,6 +151,7 @@ impl Subject {
             }
             (Bug::TimeoutIgnored, _) => new.extras.timeout_seconds = None,
             (Bug::KeyIgnored, _) => new.extras.unique_key = None,
+            (Bug::KeyKept, _) => new.extras.unique_until = UniqueUntil::Ended,
             (Bug::PurgeKeepsJobs, None) if self.purged.contains(&id) => return Some(repeated),
             _ => {}
         }
@@ -172,6 +179,9 @@ impl Subject {
             }
             (Bug::HandlerTimeoutIgnored, JobStep::Work(_, WorkStep::Heartbeat { timeout_seconds, .. })) => {
                 *timeout_seconds = None;
+            }
+            (Bug::HandlerLimitIgnored, JobStep::Work(_, WorkStep::Fail { max_attempts, .. })) => {
+                *max_attempts = None
             }
             (Bug::ReplayKeepsAttempts, JobStep::Replay) if job.state == State::Quarantined => {
                 self.kept_attempts.insert(number(&call.id), job.attempt);
@@ -231,6 +241,7 @@ impl Subject {
                             checkpoint,
                             progress: None,
                             timeout_seconds: None,
+                            max_attempts: None,
                         },
                     );
                     self.node.apply(&call(self.home, number(&job.spec.id), step));

@@ -2,7 +2,9 @@
 
 use std::fmt::Debug;
 
-use job_core::{Checkpoint, FailureClass, Progress, Refused, ResultRef, State, Via, Word};
+use job_core::{
+    Checkpoint, ErrorDetail, FailureClass, Progress, Refused, ResultRef, State, UniqueUntil, Via, Word,
+};
 use queue_core::{Command, Delivery, Handle, JobStep, Outcome, QueueError, WorkStep};
 use types::QueueId;
 
@@ -58,6 +60,8 @@ pub(super) fn play(seed: u64, bug: Option<Bug>) -> Checked {
             has_dead_letters,
             has_timeouts: seed.is_multiple_of(2),
             has_keys: seed.is_multiple_of(3),
+            unique_until: [rng.pick(&UniqueUntil::ALL), rng.pick(&UniqueUntil::ALL)],
+            max_attempts: if has_dead_letters { 1 } else { 10 },
             ..Queue::default()
         },
         ids: rng.pick(&[2, 4, 8]),
@@ -132,6 +136,7 @@ impl Run {
         let mut entry = submission(id, payload);
         let new = entry.job.as_mut().unwrap();
         (new.via, new.extras) = (via, self.queue.extras(id));
+        new.max_attempts = Queue::own_max_attempts(id);
         entry.group = self.queue.is_fifo.then(|| "group".into());
         let (queue, entries) = (self.subject.home, vec![entry]);
         let slot = self
@@ -142,13 +147,16 @@ impl Run {
                 };
                 Ok(results.remove(0)?.slot)
             });
-        let is_key_taken = self.is_key_taken(id);
+        let rival = self.rival(id);
+        let is_key_taken = rival.is_some();
         let job = find(&mut self.known, id);
         let is_added = match (&job, via) {
             (None, Via::Replay) => Err(QueueError::NoSuchJob),
             (None, _) => Ok(!is_key_taken),
             (Some(job), Via::Replay) => match job.state {
-                State::Cancelled | State::Discarded if is_key_taken => Err(QueueError::JobConflict),
+                State::Quarantined | State::Cancelled | State::Discarded if is_key_taken => {
+                    Err(QueueError::JobConflict)
+                }
                 State::Quarantined | State::Cancelled | State::Discarded => Ok(true),
                 State::Succeeded => Err(QueueError::NotReplayed(Refused::Ended)),
                 State::Queued | State::Running | State::Waiting => {
@@ -156,6 +164,7 @@ impl Run {
                 }
             },
             (Some(job), _) if job.payload != payload => Err(QueueError::JobConflict),
+            (Some(job), Via::Message) if job.is_being_moved && is_key_taken => Err(QueueError::JobConflict),
             (Some(job), _) => Ok(via == Via::Message && job.code == Some("deleted") && !is_key_taken),
         };
         same(
@@ -171,20 +180,23 @@ impl Run {
                 .push(Known::new(&mut self.queue, Some(id), payload, content)),
             (Some(job), Some(content)) => job.replay_with(&mut self.queue, payload, content),
             (Some(job), None) if via == Via::Message && job.is_being_moved => job.replay(&mut self.queue),
-            (_, None) => {}
+            (Some(_), None) => {}
+            (None, None) => {
+                let holder = &mut self.known[rival.unwrap()];
+                holder.blocked += u64::from(holder.state == State::Quarantined);
+            }
         }
         Ok(())
     }
 
-    /// Whether another job that has not ended has the unique key of this one.
-    fn is_key_taken(&self, id: u8) -> bool {
+    /// Returns the place in `known` of another job that holds the unique key that this one needs.
+    fn rival(&self, id: u8) -> Option<usize> {
         let key_of = |id| self.queue.extras(id).unique_key;
-        let mut open = self
-            .known
-            .iter()
-            .filter(|job| !job.has_ended())
-            .filter_map(|job| job.id);
-        key_of(id).is_some() && open.any(|other| other != id && key_of(other) == key_of(id))
+        let own = self.known.iter().find(|job| job.id == Some(id));
+        let key = key_of(id).filter(|_| own.is_none_or(|job| job.needs_key(&self.queue)))?;
+        self.known.iter().position(|job| {
+            job.id != Some(id) && job.id.and_then(key_of).as_ref() == Some(&key) && job.holds_key(&self.queue)
+        })
     }
 
     fn take(&mut self, queue: QueueId, max: u32, seconds: u32, is_claim: bool) -> Vec<Delivery> {
@@ -268,7 +280,8 @@ impl Run {
         };
         let seconds = self.rng.below_u32(3);
         let has_backoff = self.queue.extras(id).backoff.is_some();
-        let step = match self.rng.below(12) {
+        let limit = self.rng.pick(&[None, Some(1), Some(2), Some(5)]);
+        let mut step = match self.rng.below(12) {
             0 => WorkStep::Succeed(None),
             1 => WorkStep::SetResult(ResultRef {
                 key: "key".into(),
@@ -296,8 +309,18 @@ impl Run {
                     ..Progress::default()
                 }),
                 timeout_seconds: self.rng.pick(&[None, Some(1), Some(3)]).filter(|_| has_backoff),
+                max_attempts: limit,
             },
         };
+        if let WorkStep::Fail {
+            detail, max_attempts, ..
+        } = &mut step
+        {
+            (*detail, *max_attempts) = (
+                ErrorDetail::new(None, self.rng.pick(&[None, Some("at main")])),
+                limit,
+            );
+        }
         self.call(id, &JobStep::Work(handle, step))
     }
 
@@ -323,6 +346,10 @@ impl Run {
                 };
                 (answer.refused, answer.job.map(|job| job.state))
             });
+        let is_quarantined = find(&mut self.known, id).is_some_and(|job| job.state == State::Quarantined);
+        if *step == JobStep::Replay && is_quarantined && self.rival(id).is_some() {
+            return same("answer", found, Err(QueueError::JobConflict));
+        }
         let expected =
             find(&mut self.known, id).map(|job| (job.call(&mut self.queue, step).err(), Some(job.state)));
         same("answer", found, expected.ok_or(QueueError::NoSuchJob))
@@ -388,7 +415,11 @@ impl Run {
             if let Some(id) = job.id.filter(|_| self.rng.percent(50)) {
                 job.is_being_moved = true;
                 let payload = job.payload;
-                return self.submit_as(id, payload, Via::Message);
+                self.submit_as(id, payload, Via::Message)?;
+                // A refused job is still in flight there, and is released.
+                if !std::mem::take(&mut find(&mut self.known, id).unwrap().is_being_moved) {
+                    return Ok(());
+                }
             }
             let entries = vec![(handle, 0)];
             return self.accept(Command::ChangeVisibility { queue, entries });
@@ -403,9 +434,13 @@ impl Run {
         if self.subject.node.counters(self.subject.dead).total() > 0 {
             self.subject.node.start(self.subject.dead, None, None);
         }
-        for job in &mut self.known {
-            if job.is_dead(&self.queue) {
-                job.replay(&mut self.queue);
+        for at in 0..self.known.len() {
+            let rival = self.known[at].id.and_then(|id| self.rival(id));
+            let job = &mut self.known[at];
+            match (job.is_dead(&self.queue), rival) {
+                (true, None) => job.replay(&mut self.queue),
+                (true, Some(_)) => job.quarantine(&mut self.queue, job.code.unwrap()),
+                (false, _) => {}
             }
         }
         self.accept(Command::Tick)
@@ -462,13 +497,35 @@ impl Run {
                 let code = job.error.as_ref().filter(|_| has_code).map(|error| &*error.code);
                 let live = (!job.has_ended()).then_some((job.crashes, job.is_cancel_requested));
                 let done = job.extras().progress.as_ref().and_then(|progress| progress.done);
-                (job.state, job.epoch, job.attempt, code, live, done)
+                let has_stack = job.extras().error_detail.is_some();
+                (job.state, job.epoch, job.attempt, code, live, done, has_stack)
             });
             let expected = known.map(|job| {
                 let live = (!job.has_ended()).then_some((job.crashes, job.is_cancel_requested));
-                (job.state, job.epoch, job.attempt, job.code, live, job.done)
+                (
+                    job.state,
+                    job.epoch,
+                    job.attempt,
+                    job.code,
+                    live,
+                    job.done,
+                    job.has_stack,
+                )
             });
             same((id, known), found, expected)?;
+        }
+        let summary = node.partition.job_summary(*home, node.partition.clock()).unwrap();
+        let holders = self
+            .known
+            .iter()
+            .filter(|job| job.id.is_some() && job.state == State::Quarantined);
+        // The jobs of a purged dead-letter queue leave the ledger's counts only when their slots are reclaimed.
+        if summary.counts[State::Quarantined as usize] == holders.clone().count() as u64 {
+            same(
+                "blocked submissions",
+                node.partition.ledger().blocked_submissions(summary.home),
+                holders.map(|job| job.blocked).sum(),
+            )?;
         }
         let count = |is_there: fn(&Known, &Queue) -> bool| {
             self.known.iter().filter(|job| is_there(job, &self.queue)).count() as u64

@@ -1,0 +1,87 @@
+//! What a worker reports about a failed attempt.
+
+use serde::{Deserialize, Serialize};
+
+use crate::Word;
+use crate::limits::{ERROR_BYTES_MAX, ERROR_TYPE_BYTES_MAX, STACK_BYTES_MAX};
+
+/// Whether another attempt can help.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FailureClass {
+    /// It can.
+    Transient,
+    /// It cannot.
+    Permanent,
+    /// This worker does not know the kind or version; another one may.
+    Unsupported,
+}
+
+/// Why an attempt failed.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Failure {
+    /// Whether another attempt can help.
+    pub class: FailureClass,
+    /// A word to group jobs by.
+    pub code: Word,
+    /// A text for people. It may hold what the payload holds, so it is never shown by `Debug`.
+    message: Box<str>,
+}
+
+impl Failure {
+    /// A text that is too long is cut.
+    pub fn new(class: FailureClass, code: Word, message: &str) -> Self {
+        let message = cut(message, ERROR_BYTES_MAX);
+        Self { class, code, message }
+    }
+
+    /// Returns the text for people.
+    pub fn message(&self) -> &str {
+        &self.message
+    }
+}
+
+impl std::fmt::Debug for Failure {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Failure({:?}, {})", self.class, self.code)
+    }
+}
+
+/// The type and stack trace of the error behind a failure. They may hold what the payload holds, so `Debug` never shows them.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ErrorDetail {
+    error_type: Box<str>,
+    stack: Box<str>,
+}
+
+impl ErrorDetail {
+    /// Cuts texts that are too long. Returns `None` if both are missing or empty.
+    pub fn new(error_type: Option<&str>, stack: Option<&str>) -> Option<Box<Self>> {
+        let error_type = cut(error_type.unwrap_or_default(), ERROR_TYPE_BYTES_MAX);
+        let stack = cut(stack.unwrap_or_default(), STACK_BYTES_MAX);
+        (!error_type.is_empty() || !stack.is_empty()).then(|| Box::new(Self { error_type, stack }))
+    }
+
+    /// Returns the name of the error's type in the worker's language.
+    pub fn error_type(&self) -> Option<&str> {
+        Some(&*self.error_type).filter(|text| !text.is_empty())
+    }
+
+    /// Returns the stack trace.
+    pub fn stack(&self) -> Option<&str> {
+        Some(&*self.stack).filter(|text| !text.is_empty())
+    }
+}
+
+impl std::fmt::Debug for ErrorDetail {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "ErrorDetail({} bytes)",
+            self.error_type.len() + self.stack.len()
+        )
+    }
+}
+
+fn cut(text: &str, bytes_max: usize) -> Box<str> {
+    text[..text.floor_char_boundary(bytes_max)].into()
+}

@@ -1,0 +1,38 @@
+//! The booleans of a job that share one stored byte.
+//!
+//! Below feature level 18 only the lowest bit is set, so the byte is the `bool` that older nodes read.
+
+use serde::{Deserialize, Serialize};
+
+const CLAIMED: u8 = 1;
+const TAKES_HANDLER_LIMIT: u8 = 2;
+const RELEASED_KEY: u8 = 4;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(from = "u8", into = "u8")]
+pub(crate) struct Flags {
+    /// Whether the worker that has the job, or had it last, claimed it.
+    pub(crate) is_claimed: bool,
+    /// Whether the submission named no `max_attempts`, so that a handler may.
+    pub(crate) takes_handler_limit: bool,
+    /// Whether the job has given up its unique key for good.
+    pub(crate) has_released_key: bool,
+}
+
+impl From<u8> for Flags {
+    fn from(bits: u8) -> Self {
+        Self {
+            is_claimed: bits & CLAIMED != 0,
+            takes_handler_limit: bits & TAKES_HANDLER_LIMIT != 0,
+            has_released_key: bits & RELEASED_KEY != 0,
+        }
+    }
+}
+
+impl From<Flags> for u8 {
+    fn from(flags: Flags) -> Self {
+        (Self::from(flags.is_claimed) * CLAIMED)
+            | (Self::from(flags.takes_handler_limit) * TAKES_HANDLER_LIMIT)
+            | (Self::from(flags.has_released_key) * RELEASED_KEY)
+    }
+}
