@@ -233,6 +233,9 @@ pub enum JobRefusal {
     /// Its id belongs to another one.
     #[error("A different job with this id already exists.")]
     Conflict,
+    /// It cannot be replayed while another job holds its unique key.
+    #[error("Another job holds the unique key of this job.")]
+    KeyTaken,
     /// It has ended.
     #[error("The job has ended.")]
     Ended,
@@ -534,7 +537,7 @@ impl ApiError {
             Self::TenantBusy | Self::TooManyStreams => Code::RequestThrottled,
             Self::NoSuchPath => Code::NoSuchPath,
             Self::Job(refusal, _) => match refusal {
-                JobRefusal::Conflict => Code::JobConflict,
+                JobRefusal::Conflict | JobRefusal::KeyTaken => Code::JobConflict,
                 JobRefusal::Ended => Code::JobEnded,
                 JobRefusal::LeaseLost => Code::LeaseLost,
                 JobRefusal::NotQuarantined => Code::NotQuarantined,

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::dry_run;
 use crate::failure::{Failure, Kind, advised};
 use crate::probe::NO_ANSWER;
+use crate::verbatim;
 
 /// A node may have to be brought up to date before it gets a vote.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
@@ -89,7 +90,7 @@ fn exchange(
 
 /// Returns the document of an answer, or the refusal that it is.
 pub(crate) fn document(url: &Endpoint, status: StatusCode, body: &[u8]) -> Result<Value, Failure> {
-    let document: Value = serde_json::from_slice(body).unwrap_or_default();
+    let document = verbatim::read(body);
     if status.is_success() {
         return Ok(document);
     }

@@ -110,6 +110,10 @@ fn of_account(finding: &Value) -> Option<String> {
             grouped(number("per_minute")?)
         ),
         "quarantine" => format!("{} in quarantine", some("count", "job")?),
+        "blocked_submissions" => format!(
+            "{} ran nothing: a quarantined job holds the unique key",
+            some("count", "submission")?
+        ),
         "webhook_failing" => {
             let cause = match finding["cause"].as_str()? {
                 "rejected" => "the endpoint answers with an error",

@@ -70,6 +70,7 @@ pub mod tmq;
 pub mod top;
 pub mod topics;
 pub mod transfer;
+mod verbatim;
 
 pub use cluster::{JoinFailure, ask_to_join, check_join_url};
 pub use dry_run::{begin_dry_run, dry_run_argument, is_dry_run, print_dry_run};

@@ -11,6 +11,7 @@ use crate::control::{PATIENCE, call, call_in, read};
 use crate::dry_run::is_dry_run;
 use crate::failure::{Failure, Kind};
 use crate::output::complain;
+use crate::verbatim;
 use crate::{outage, ports};
 
 /// Options of every verb that uses the admin API.
@@ -133,7 +134,7 @@ pub(crate) fn unless_away<T>(answer: Result<T, Failure>, as_json: bool) -> Resul
 /// Returns a document with its schema, as programs get it.
 pub(crate) fn with_schema(name: &str, mut document: Value) -> String {
     document["schema"] = format!("holdfast.{name}/v1").into();
-    format!("{document}\n")
+    verbatim::write(document) + "\n"
 }
 
 /// Returns a field as text; `-` if there is none.

@@ -10,6 +10,7 @@ use crate::failure::{Failure, finish};
 use crate::jobs::fields::{JobFields, given, random_id};
 use crate::jobs::printed::{backoff, labelled, state, text};
 use crate::operator::{items, part, with_schema};
+use crate::output::complain;
 use crate::queue_arg::split_job;
 use crate::session::{Common, Session, confirm};
 use crate::table::Table;
@@ -131,7 +132,10 @@ pub fn run(matches: &ArgMatches) -> ExitCode {
         }
         Ok(match common.json {
             true => with_schema(schema, document),
-            false => print(&document),
+            false => {
+                items(&document, "schedules").chain([&document]).for_each(warn);
+                print(&document)
+            }
         })
     });
     finish(printed, common.json)
@@ -233,6 +237,16 @@ fn all(session: &mut Session, given: &str) -> Result<Value, Failure> {
     }
 }
 
+fn warn(schedule: &Value) {
+    if let Some(warning) = schedule.get("warning") {
+        complain(format!(
+            "warning: {}: {}",
+            name(schedule),
+            text(warning, "message")
+        ));
+    }
+}
+
 fn list(page: &Value) -> String {
     let row = |schedule: &Value| {
         [
@@ -269,7 +283,17 @@ fn details(schedule: &Value) -> String {
         .map(field),
     );
     lines.push(("backoff", backoff(schedule)));
-    lines.extend(["unique_key", "metadata", "payload", "body", "skipped"].map(field));
+    lines.extend(
+        [
+            "unique_key",
+            "unique_until",
+            "metadata",
+            "payload",
+            "body",
+            "skipped",
+        ]
+        .map(field),
+    );
     lines.push(("last_job", text(&schedule["last"], "job_id")));
     lines.retain(|(name, value)| *name != "metadata" || value != "{}");
     let labels = std::iter::once("next").chain(std::iter::repeat(""));

@@ -1,5 +1,5 @@
 //! Drops the blanks between the tokens of a script or a style sheet that has no comments, and some punctuation that a script
-//! does not need. Line ends stay.
+//! does not need. `const` becomes `let`, as the type check has already refused assignments. Line ends stay.
 //!
 //! It knows strings, templates and regular expressions, and no grammar. So a regular expression must follow an operator, an opening
 //! bracket or `return`, or begin a line, and a division must not begin one. The head of a `for` must be on one line, and no statement may be
@@ -17,6 +17,7 @@ pub(crate) fn squeeze_style(source: &str) -> String {
         let is_idle = out.ends_with(['{', '}', ';', ',', ':']) || matches!(source.peek(), Some('{' | '}'));
         match next {
             ' ' if is_idle => {}
+            ';' if closes(source.clone()) => {}
             '"' | '\'' => copy_literal(next, &mut source, &mut out),
             _ => out.push(next),
         }
@@ -35,6 +36,12 @@ pub(crate) fn squeeze_script(source: &str) -> String {
 fn copy_code(source: &mut Source<'_>, out: &mut String) {
     let can_join = |it: char| matches!(it, '+' | '-' | '/' | '*');
     while let Some(next) = source.next() {
+        if next == ' '
+            && let Some(before) = out.strip_suffix("const")
+            && !before.ends_with(|it| is_word(it) || it == '.')
+        {
+            out.replace_range(before.len().., "let");
+        }
         let (before, after) = (out.chars().next_back(), source.peek().copied());
         let are_both = |kind: &dyn Fn(char) -> bool| before.is_some_and(kind) && after.is_some_and(kind);
         match next {
@@ -46,6 +53,7 @@ fn copy_code(source: &mut Source<'_>, out: &mut String) {
                 out.push(next);
             }
             ';' if after == Some('\n') && cannot_continue(source.clone()) => {}
+            ',' if after == Some('\n') && closes(source.clone()) => {}
             '{' => {
                 out.push(next);
                 copy_code(source, out);
@@ -75,6 +83,11 @@ fn unwrap_parameter(code: &mut String) {
 fn cannot_continue(mut rest: Source<'_>) -> bool {
     rest.find(|it| !it.is_whitespace())
         .is_none_or(|it| is_word(it) || it == '}')
+}
+
+/// Whether the next token closes a block or a list, so that no separator is needed before it.
+fn closes(mut rest: Source<'_>) -> bool {
+    matches!(rest.find(|it| !it.is_whitespace()), Some('}' | ']' | ')'))
 }
 
 fn expects_value(code: &str) -> bool {

@@ -166,8 +166,10 @@ pub(crate) fn read<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, ApiError
 
 /// serde says where a value has the wrong type, but not which field that is.
 fn unreadable_json(text: &str, error: &serde_json::Error) -> ApiError {
-    let reason = error.to_string();
-    if !error.is_data() || !(reason.starts_with("invalid ") || reason.starts_with("unknown variant")) {
+    let mut reason = error.to_string();
+    if reason.starts_with("lone leading surrogate") || reason.starts_with("unexpected end of hex escape") {
+        "it has half of a surrogate pair, which only a payload or an output can hold".clone_into(&mut reason);
+    } else if !error.is_data() || !(reason.starts_with("invalid ") || reason.starts_with("unknown variant")) {
         return unreadable("body", &reason);
     }
     let lines_before = text.split_inclusive('\n').take(error.line().saturating_sub(1));

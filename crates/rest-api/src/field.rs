@@ -25,6 +25,7 @@ fields! {
     DELAY: "delay_seconds", "whole seconds from 0 to 34560000 (400 days)", "3600";
     TIMEOUT: "timeout_seconds", "whole seconds from 1 to 2592000 (30 days)", "300";
     UNIQUE_KEY: "unique_key", "a text of 1 to 256 bytes", "\"report-42\"";
+    UNIQUE_UNTIL: "unique_until", "ended, or with a unique_key also started or failed", "\"started\"";
     METADATA: "metadata", "an object of up to 7 texts that are not empty", "{\"request_id\": \"r-1\"}";
     BACKOFF_FIRST: "backoff.first_seconds", WAIT, "5";
     BACKOFF_FACTOR: "backoff.factor", "a number from 1 to 100", "1.5";

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 
 use api_core::message::{are_allowed, check_attribute_name};
 use api_core::{ApiError, Context};
-use job_core::{Backoff, Progress, limits};
-use queue_core::JOBS_2_LEVEL;
+use job_core::{Backoff, Progress, UniqueUntil, limits};
+use queue_core::{JOBS_2_LEVEL, WORKERS_LEVEL};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::field::{self, Field};
+use crate::lossy_text::LossyText;
 
 /// Texts that go from the sender to the handler, as attributes of the job's message.
 pub(crate) type Metadata = BTreeMap<String, String>;
@@ -82,7 +83,8 @@ pub(crate) struct ProgressJson {
     total: Option<u64>,
     /// Up to 256 bytes
     #[serde(skip_serializing_if = "Option::is_none")]
-    text: Option<Box<str>>,
+    #[schemars(with = "Option<String>")]
+    text: Option<LossyText>,
 }
 
 impl ProgressJson {
@@ -92,18 +94,34 @@ impl ProgressJson {
             text.as_ref()
                 .is_none_or(|text| text.len() <= limits::PROGRESS_TEXT_BYTES_MAX),
         )?;
+        let text = text.map(|text| text.0);
         Ok(Progress { done, total, text })
     }
 }
 
 impl From<Progress> for ProgressJson {
     fn from(Progress { done, total, text }: Progress) -> Self {
+        let text = text.map(LossyText);
         Self { done, total, text }
     }
 }
 
 pub(crate) fn check_timeout(seconds: Option<u32>) -> Result<(), ApiError> {
     field::TIMEOUT.require(seconds.is_none_or(|seconds| limits::TIMEOUT_SECONDS.contains(&seconds)))
+}
+
+pub(crate) fn check_max_attempts(attempts: Option<u16>) -> Result<(), ApiError> {
+    field::MAX_ATTEMPTS.require(attempts.is_none_or(|attempts| limits::MAX_ATTEMPTS.contains(&attempts)))
+}
+
+/// Drops a field of a report until all nodes can read it. The rest of the report still counts.
+pub(crate) fn at_workers_level<T>(context: &Context<'_>, field: Option<T>) -> Option<T> {
+    field.filter(|_| context.broker.feature_level() >= WORKERS_LEVEL)
+}
+
+/// Returns `unique_until` as answers show it. They leave out the default, so that older servers can import exported definitions.
+pub(crate) fn shown_unique_until(until: UniqueUntil) -> Option<&'static str> {
+    (until != UniqueUntil::Ended).then(|| until.name())
 }
 
 /// Checks for how long a worker puts its job off.

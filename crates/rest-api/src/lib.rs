@@ -10,6 +10,7 @@ mod call;
 mod calls;
 mod field;
 mod job_fields;
+mod lossy_text;
 mod openapi;
 mod pictures;
 mod portable;

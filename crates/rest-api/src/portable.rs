@@ -1,58 +1,43 @@
 //! Checks that JSON can be embedded in an answer. Deep nesting or a huge number would make the whole answer unreadable for many parsers.
 
-use std::fmt;
+use serde_json::value::RawValue;
 
-use serde::de::{Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
+/// The most arrays and objects that may be open at once.
+const DEPTH_MAX: usize = 127;
 
-/// Accepts what `serde_json::Value` accepts, without building a tree. `IgnoredAny` checks neither depth nor numbers.
-pub(super) struct Portable;
-
-impl<'de> Deserialize<'de> for Portable {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Self)
+/// Whether the nesting is shallow enough, and each number is within the range of a double. Any string passes: JavaScript and Python
+/// write and read lone surrogates, which is why this check does not use serde's parser.
+pub(super) fn is_portable(json: &RawValue) -> bool {
+    let (text, bytes) = (json.get(), json.get().as_bytes());
+    let (mut at, mut depth) = (0, 0);
+    while let Some(byte) = bytes.get(at) {
+        let start = at;
+        at += 1;
+        match byte {
+            b'"' => {
+                while let Some(byte) = bytes.get(at).filter(|byte| **byte != b'"') {
+                    at += if *byte == b'\\' { 2 } else { 1 };
+                }
+                at += 1;
+            }
+            b'[' | b'{' if depth == DEPTH_MAX => return false,
+            b'[' | b'{' => depth += 1,
+            b']' | b'}' => depth -= 1,
+            b'0'..=b'9' => {
+                while matches!(
+                    bytes.get(at),
+                    Some(b'0'..=b'9' | b'.' | b'e' | b'E' | b'+' | b'-')
+                ) {
+                    at += 1;
+                }
+                if !text[start..at].parse().is_ok_and(f64::is_finite) {
+                    return false;
+                }
+            }
+            _ => {}
+        }
     }
-}
-
-impl<'de> Visitor<'de> for Portable {
-    type Value = Self;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("JSON")
-    }
-
-    fn visit_unit<E>(self) -> Result<Self, E> {
-        Ok(self)
-    }
-
-    fn visit_bool<E>(self, _: bool) -> Result<Self, E> {
-        Ok(self)
-    }
-
-    fn visit_i64<E>(self, _: i64) -> Result<Self, E> {
-        Ok(self)
-    }
-
-    fn visit_u64<E>(self, _: u64) -> Result<Self, E> {
-        Ok(self)
-    }
-
-    fn visit_f64<E>(self, _: f64) -> Result<Self, E> {
-        Ok(self)
-    }
-
-    fn visit_str<E>(self, _: &str) -> Result<Self, E> {
-        Ok(self)
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Self, A::Error> {
-        while items.next_element::<Self>()?.is_some() {}
-        Ok(self)
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut fields: A) -> Result<Self, A::Error> {
-        while fields.next_entry::<Self, Self>()?.is_some() {}
-        Ok(self)
-    }
+    true
 }
 
 #[cfg(test)]
@@ -61,10 +46,21 @@ mod tests {
 
     #[test]
     fn only_what_common_parsers_read_is_portable() {
-        let is_portable = |text: &str| serde_json::from_str::<Portable>(text).is_ok();
-        assert!(is_portable(r#"{"a":[null,true,1,-1,0.5,"\n",{}]}"#));
-        for text in ["1e999", r#""\ud800""#, "{", &("[".repeat(200) + &"]".repeat(200))] {
-            assert!(!is_portable(text), "{text}");
+        let nested = |depth| "[".repeat(depth) + &"]".repeat(depth);
+        for (text, expected) in [
+            (r#"{"a":[null,true,1,-1,0.5E-3,"\n",{}]}"#, true),
+            (r#"{"\udc00":"\ud800"}"#, true),
+            (r#"["\\","]]\"1e999"]"#, true),
+            (r#"["\\",-1e+999]"#, false),
+            ("1e999", false),
+            (&nested(127), true),
+            (&nested(128), false),
+        ] {
+            assert_eq!(
+                is_portable(serde_json::from_str(text).unwrap()),
+                expected,
+                "{text}"
+            );
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Why a call was refused, in the form of the control port.
 
-use api_core::{ApiError, Code};
+use api_core::{ApiError, Code, JobRefusal};
 use bytes::Bytes;
 use http::StatusCode;
 use schemars::JsonSchema;
@@ -24,7 +24,7 @@ pub(super) struct ErrorView {
 impl ErrorView {
     pub(super) fn new(family: Family, error: &ApiError) -> Self {
         let Words(code, cause, hint) = match family {
-            Family::Jobs => words(error.code()),
+            Family::Jobs => job_words(error),
             Family::Topics => topic_words(error),
         };
         let state = if let ApiError::Job(_, state) = error.innermost() {
@@ -157,6 +157,18 @@ static WORDS: &[(&[Code], Words)] = &[
         ),
     ),
 ];
+
+fn job_words(error: &ApiError) -> Words {
+    let general = words(error.code());
+    match matches!(error.innermost(), ApiError::Job(JobRefusal::KeyTaken, _)) {
+        true => Words(
+            general.0,
+            "the job had freed its key, and a later submission took it",
+            "replay it when the other job has ended, or leave the work to that job",
+        ),
+        false => general,
+    }
+}
 
 /// Returns the words for a call about topics: those for jobs, where they fit.
 fn topic_words(error: &ApiError) -> Words {

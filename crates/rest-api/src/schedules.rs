@@ -1,8 +1,9 @@
 //! Schedules that do not come by a call: those of the configuration file and of definitions. They are written as the body of a `PUT`.
 
 use api_core::{ApiError, Context};
-use job_core::Word;
+use job_core::{Rule, Word};
 use queue_core::ScheduleDefinition;
+use timetable::Ambiguity;
 use types::QueueKey;
 use wire::Protocol;
 
@@ -32,6 +33,12 @@ impl RestApi {
     ) -> Result<(Word, ScheduleDefinition), ApiError> {
         let (name, schedule) = checked(key, name, body)?;
         let context = Context::of_operator(&self.core, key.tenant, "", Protocol::Rest, "PutSchedule");
-        Ok((name, schedule.into_definition(&context, key).await?))
+        let definition = schedule.into_definition(&context, key).await?;
+        if let Rule::Cron(text) = &definition.timing.rule
+            && let Some(advice) = Ambiguity::of(text)
+        {
+            tracing::warn!(target: "jobs", queue = %key, schedule = %name, %advice, "a cron expression is ambiguous");
+        }
+        Ok((name, definition))
     }
 }

@@ -10,10 +10,11 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::ser::SerializeMap;
 use serde::{Serialize, Serializer};
 use serde_json::value::RawValue;
+use timetable::tick_of;
 use types::WallTime;
 
-use super::portable::Portable;
-use crate::job_fields::{BackoffJson, ProgressJson, RESERVED_PREFIX};
+use super::portable::is_portable;
+use crate::job_fields::{BackoffJson, ProgressJson, RESERVED_PREFIX, shown_unique_until};
 
 /// A job with what its state says.
 #[derive(Serialize, JsonSchema)]
@@ -45,6 +46,12 @@ pub(super) struct JobView<'a> {
     backoff: Option<BackoffJson>,
     #[serde(skip_serializing_if = "Option::is_none")]
     unique_key: Option<&'a str>,
+    /// `started` or `failed`; absent for `ended`
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unique_until: Option<&'static str>,
+    /// Submissions that ran nothing, because this job holds their unique key in quarantine
+    #[serde(skip_serializing_if = "Option::is_none")]
+    blocked_submissions: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     progress: Option<ProgressJson>,
     /// The length of its output, if it has one
@@ -53,6 +60,9 @@ pub(super) struct JobView<'a> {
     /// The name of the schedule that submitted it
     #[serde(skip_serializing_if = "Option::is_none")]
     schedule: Option<&'a str>,
+    /// The time of the tick that submitted it
+    #[serde(skip_serializing_if = "Option::is_none")]
+    scheduled_at: Option<Time>,
 }
 
 /// Returns the schema of a job's state.
@@ -88,6 +98,13 @@ impl<'a> TimelineView<'a> {
             last_repetition: job.repetitions.map(|(_, at)| Time(at)),
         }
     }
+
+    /// Adds the type and the stack trace of the job's last error, which can quote the payload.
+    pub(super) fn reveal_error(&mut self, job: &'a Job) {
+        if let (Some(error), Some(detail)) = (&mut self.job.error, &job.extras().error_detail) {
+            (error.error_type, error.stack) = (detail.error_type(), detail.stack());
+        }
+    }
 }
 
 /// A job in the hands of a worker. A message that is no job has only the required fields, and its payload.
@@ -111,6 +128,10 @@ pub(super) struct ClaimView<'a> {
     pub(super) cancel: bool,
     pub(super) metadata: BTreeMap<&'a str, &'a str>,
     pub(super) group: Option<&'a str>,
+    /// From 18 on, reports can have `error_type`, `stack` and `max_attempts`
+    pub(super) feature_level: u32,
+    /// Whether the submission or schedule set `max_attempts`, so that a handler's limit does not apply
+    pub(super) own_max_attempts: bool,
 }
 
 /// Returns the attributes of a message that are text, without those that make it a job.
@@ -175,9 +196,9 @@ impl JsonSchema for Payload<'_> {
 
 impl<'a> From<&'a str> for Payload<'a> {
     fn from(text: &'a str) -> Self {
-        match serde_json::from_str::<Portable>(text) {
-            Ok(_) => serde_json::from_str(text).map_or(Self::Body(text), Self::Payload),
-            Err(_) => Self::Body(text),
+        match serde_json::from_str(text) {
+            Ok(json) if is_portable(json) => Self::Payload(json),
+            Ok(_) | Err(_) => Self::Body(text),
         }
     }
 }
@@ -245,6 +266,12 @@ struct ErrorView<'a> {
     /// Null for an operator who may not read bodies
     #[schemars(with = "Option<String>")]
     message: &'a str,
+    /// The name of the error's type; only with `payload=true`
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error_type: Option<&'a str>,
+    /// The stack trace; only with `payload=true`
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stack: Option<&'a str>,
 }
 
 impl<'a> From<&'a Failure> for ErrorView<'a> {
@@ -257,6 +284,8 @@ impl<'a> From<&'a Failure> for ErrorView<'a> {
             },
             code: &failure.code,
             message: failure.message(),
+            error_type: None,
+            stack: None,
         }
     }
 }
@@ -349,10 +378,17 @@ impl<'a> JobView<'a> {
             crashes: job.crashes,
             repetitions: job.repetitions.map_or(0, |(count, _)| count),
             schedule: job.extras().schedule.as_deref(),
+            scheduled_at: extras
+                .schedule
+                .as_ref()
+                .and_then(|name| tick_of(name, &job.spec.id))
+                .map(Time),
             late_calls: job.late_calls,
             timeout_seconds: extras.timeout_seconds,
             backoff: extras.backoff.map(Into::into),
             unique_key: extras.unique_key.as_ref().map(|key| &*key.0),
+            unique_until: shown_unique_until(extras.unique_until),
+            blocked_submissions: Some(extras.blocked_submissions).filter(|count| *count > 0),
             progress: extras.progress.clone().map(Into::into),
             output_bytes: extras.output.map(|output| output.text_bytes()),
         }

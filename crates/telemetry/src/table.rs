@@ -205,7 +205,7 @@ metrics! {
         "holdfast_jobs_quarantined_total", "jobs", ["reason"],
         "Jobs that were quarantined, by reason: max_attempts, worker_crashed, unsupported, expired, or worker for a permanent error.";
     jobs_dropped: Counters(&["expired", "content_lost"]) as Counter, "holdfast_jobs_dropped_total", "jobs", ["reason"],
-        "Jobs that were discarded although nobody asked for it, by reason: expired (unclaimed for the whole retention, without a dead-letter queue) or content_lost.";
+        "Jobs that were discarded although nobody asked for it, by reason: expired (unclaimed for the whole retention, without a dead-letter queue; only below feature level 18) or content_lost.";
     jobs_timed_out: Counter as Counter, "holdfast_jobs_timed_out_total", "attempts", [],
         "Attempts of jobs that failed with the code timeout.";
     jobs_repeated: Counter as Counter, "holdfast_jobs_repeated_total", "submissions", [],

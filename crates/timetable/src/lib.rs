@@ -5,10 +5,12 @@
 
 #![forbid(unsafe_code)]
 
+mod ambiguity;
 mod expression;
 mod plan;
 mod timetable;
 mod zone;
 
-pub use plan::{Plan, has_jumped_back, tick_id};
+pub use ambiguity::Ambiguity;
+pub use plan::{Plan, has_jumped_back, tick_id, tick_of};
 pub use timetable::{Timetable, TimingError};

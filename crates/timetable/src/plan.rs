@@ -5,7 +5,7 @@ use job_core::limits::{CATCH_UP_SECONDS_MAX, CLOCK_JUMP_SECONDS, TICK_LATE_SECON
 use job_core::{Advance, Coverage, JobId, Missed, Span, Word};
 use types::WallTime;
 
-use crate::timetable::{Timetable, instant};
+use crate::timetable::{Timetable, instant, wall};
 
 /// What a schedule does next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,4 +84,10 @@ pub fn tick_id(schedule: &Word, tick: WallTime) -> Option<JobId> {
     format!("{schedule}-{year:04}{month:02}{day:02}T{hour:02}{minute:02}{second:02}Z")
         .parse()
         .ok()
+}
+
+/// Returns the tick that the id of a schedule's job names; none for a job that was run by hand under another id.
+pub fn tick_of(schedule: &Word, id: &JobId) -> Option<WallTime> {
+    let tick = wall(id.rsplit_once('-')?.1.parse().ok()?)?;
+    (tick_id(schedule, tick)? == *id).then_some(tick)
 }

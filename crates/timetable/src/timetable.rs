@@ -1,13 +1,14 @@
 //! The ticks of a timing, as instants.
 //!
-//! A local time that daylight saving skips ticks at the end of the gap, and several of them give one tick. A local time that it repeats
-//! ticks the first time. So later local times never give earlier ticks.
+//! [`Cadence`] decides what becomes of the local times that daylight saving skips or repeats. A search goes through local times, each at
+//! its first instant, so later ones never give earlier ticks. The second pass through a repeated hour is searched apart.
 
 use std::cell::Cell;
 use std::iter::successors;
+use std::ops::Range;
 
 use jiff::civil::DateTime;
-use jiff::tz::{AmbiguousOffset, TimeZone};
+use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 use jiff::{SignedDuration, Timestamp};
 use job_core::limits::{CATCH_UP_TICKS_MAX, CRON_BYTES_MAX, EVERY_SECONDS};
 use job_core::{Rule, Timing};
@@ -16,10 +17,13 @@ use types::WallTime;
 use crate::expression::Expression;
 use crate::zone;
 
+const SECOND: SignedDuration = SignedDuration::from_secs(1);
+
 /// When a schedule ticks.
 #[derive(Debug)]
 pub struct Timetable {
     ticks: Ticks,
+    cadence: Cadence,
     searches: Cell<u32>,
 }
 
@@ -28,6 +32,32 @@ enum Ticks {
     /// The period in milliseconds.
     Every(u64),
     Cron(Box<Expression>, TimeZone),
+}
+
+/// How a cron expression follows a change of the clocks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Cadence {
+    /// A repeated time ticks the first time. Skipped times give one tick at the end of the gap.
+    Fixed,
+    /// The minute or the hour starts with `*`. A repeated time ticks twice, and skipped times still give their one tick.
+    Periodic,
+    /// Every hour matches. A repeated time ticks twice, and a skipped one never: the next hour takes its place.
+    Hourly,
+}
+
+impl Cadence {
+    fn of(rule: &Rule) -> Self {
+        let Rule::Cron(text) = rule else {
+            return Self::Fixed;
+        };
+        let mut fields = text.split_whitespace();
+        match (fields.next(), fields.next()) {
+            (Some(name), None) if name.eq_ignore_ascii_case("@hourly") => Self::Hourly,
+            (_, Some("*" | "*/1")) => Self::Hourly,
+            (Some(minute), Some(hour)) if minute.starts_with('*') || hour.starts_with('*') => Self::Periodic,
+            _ => Self::Fixed,
+        }
+    }
 }
 
 /// Why a timing gives no ticks.
@@ -62,8 +92,20 @@ impl Timetable {
                 zone::find(&timing.timezone).ok_or(TimingError::Zone)?,
             ),
         };
-        let searches = Cell::new(0);
-        Ok(Self { ticks, searches })
+        Ok(Self {
+            ticks,
+            cadence: Cadence::of(&timing.rule),
+            searches: Cell::new(0),
+        })
+    }
+
+    /// With `true`, treats every expression as a fixed time. Nodes below feature level 18 do, and ticks must not depend on who leads.
+    #[must_use]
+    pub fn with_fixed_times(mut self, are_fixed: bool) -> Self {
+        if are_fixed {
+            self.cadence = Cadence::Fixed;
+        }
+        self
     }
 
     /// Checks a timing, with its zone even if its rule needs none.
@@ -90,12 +132,19 @@ impl Timetable {
         };
         let time = instant(time)?;
         let mut local = zone.to_datetime(time);
+        let repeated = self.second_pass(zone, local).and_then(|(pass, offset)| {
+            let from = time.max(pass.start.checked_sub(SECOND).ok()?);
+            let tick = offset
+                .to_timestamp(expression.after(offset.to_datetime(from))?)
+                .ok()?;
+            pass.contains(&tick).then_some(tick)
+        });
         loop {
             self.searches.update(|searches| searches.saturating_add(1));
             local = expression.after(local)?;
             let tick = resolve(zone, local)?;
-            if tick > time {
-                return wall(tick);
+            if tick > time && !self.leaves_out(zone, local) {
+                return wall(repeated.map_or(tick, |repeated| repeated.min(tick)));
             }
         }
     }
@@ -112,15 +161,44 @@ impl Timetable {
         if let AmbiguousOffset::Fold { before, .. } = zone.to_ambiguous_timestamp(local).offset() {
             local = before.to_datetime(time);
         }
-        local = local.checked_add(SignedDuration::from_secs(1)).ok()?;
+        local = local.checked_add(SECOND).ok()?;
         loop {
             self.searches.update(|searches| searches.saturating_add(1));
             local = expression.before(local)?;
             let tick = resolve(zone, local)?;
-            if tick <= time {
-                return wall(tick);
+            if tick <= time && !self.leaves_out(zone, local) {
+                let repeated = self.second_pass(zone, local).and_then(|(pass, offset)| {
+                    let end = pass.end.min(time.checked_add(SECOND).ok()?);
+                    let tick = offset
+                        .to_timestamp(expression.before(offset.to_datetime(end))?)
+                        .ok()?;
+                    pass.contains(&tick).then_some(tick)
+                });
+                return wall(repeated.unwrap_or(tick));
             }
         }
+    }
+
+    /// Returns the instants and the offset of the second pass through the repeated hour of a local time, if that pass has ticks.
+    fn second_pass(&self, zone: &TimeZone, local: DateTime) -> Option<(Range<Timestamp>, Offset)> {
+        let AmbiguousOffset::Fold { before, after } = zone.to_ambiguous_timestamp(local).offset() else {
+            return None;
+        };
+        let start = zone
+            .following(before.to_timestamp(local).ok()?)
+            .next()?
+            .timestamp();
+        let end = after.to_timestamp(before.to_datetime(start)).ok()?;
+        (self.cadence != Cadence::Fixed).then_some((start..end, after))
+    }
+
+    /// Whether daylight saving skips a local time, and no tick makes up for it.
+    fn leaves_out(&self, zone: &TimeZone, local: DateTime) -> bool {
+        self.cadence == Cadence::Hourly
+            && matches!(
+                zone.to_ambiguous_timestamp(local).offset(),
+                AmbiguousOffset::Gap { .. }
+            )
     }
 
     /// Returns the ticks after a time, in order.
@@ -166,7 +244,7 @@ impl Timetable {
     }
 }
 
-/// Returns the instant at which a local time ticks.
+/// Returns the instant at which a local time first ticks.
 fn resolve(zone: &TimeZone, local: DateTime) -> Option<Timestamp> {
     match zone.to_ambiguous_timestamp(local).offset() {
         AmbiguousOffset::Unambiguous { offset } | AmbiguousOffset::Fold { before: offset, .. } => {
@@ -185,7 +263,7 @@ pub(crate) fn instant(time: WallTime) -> Option<Timestamp> {
     Timestamp::from_second(i64::try_from(time.as_seconds()).ok()?).ok()
 }
 
-fn wall(time: Timestamp) -> Option<WallTime> {
+pub(crate) fn wall(time: Timestamp) -> Option<WallTime> {
     u64::try_from(time.as_millisecond())
         .ok()
         .map(WallTime::from_millis)

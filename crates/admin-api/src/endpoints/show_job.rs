@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use broker::BrokerError;
 use job_core::limits::REMEMBERED_SECONDS;
-use job_core::{Job, JobId, State};
+use job_core::{ErrorDetail, Job, JobId, State};
 use queue_core::{Content, QueueError};
 use rest_api::{BackoffJson, metadata_of};
 use schemars::JsonSchema;
@@ -32,7 +32,7 @@ pub(crate) struct JobPath {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct JobQuery {
-    /// Shows input, output, metadata, result, checkpoint, unique key, and the texts of error and progress; needs the right to read bodies, and the audit log records it
+    /// Shows input, output, metadata, result, checkpoint, unique key, error type, stack trace, and the texts of error and progress; needs the right to read bodies, and the audit log records it
     #[serde(default)]
     reveal: bool,
     /// Has no effect: a job is always read afresh
@@ -109,6 +109,10 @@ struct JobContents {
     unique_key: Option<String>,
     progress_text: Option<String>,
     error_message: Option<String>,
+    /// The type of the last error; null once the job has ended
+    error_type: Option<String>,
+    /// The stack trace of the last error; null once the job has ended
+    stack: Option<String>,
     checkpoint: Option<String>,
     result: Option<JobResult>,
 }
@@ -177,6 +181,7 @@ async fn reveal(api: &AdminApi, key: &QueueKey, job: &Job) -> Result<JobContents
         .as_ref()
         .and_then(|stored| Content::decode(&stored.bytes).ok());
     let message = job.error.as_ref().map(|error| error.message());
+    let detail = extras.error_detail.as_deref();
     let hex = |hash: [u8; 32]| hash.iter().map(|byte| format!("{byte:02x}")).collect();
     let metadata = content.iter().flat_map(metadata_of);
     Ok(JobContents {
@@ -193,6 +198,8 @@ async fn reveal(api: &AdminApi, key: &QueueKey, job: &Job) -> Result<JobContents
         input: content.as_ref().map(|content| content.body.to_owned()),
         group: content.and_then(|content| content.group).map(str::to_owned),
         error_message: message.filter(|message| !message.is_empty()).map(str::to_owned),
+        error_type: detail.and_then(ErrorDetail::error_type).map(str::to_owned),
+        stack: detail.and_then(ErrorDetail::stack).map(str::to_owned),
         checkpoint: job.checkpoint.as_ref().map(|checkpoint| checkpoint.0.to_string()),
         result: job.result.as_ref().map(|result| JobResult {
             key: result.key.to_string(),

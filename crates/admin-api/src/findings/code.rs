@@ -56,6 +56,7 @@ codes! {
     Growing: Some("HoldfastAgeRising"), "age-rising", "Consumers fall behind";
     NewDeadLetters: Some("HoldfastDeadLetters"), "dead-letters", "Dead letters arrived within 10 minutes";
     Quarantine: Some("HoldfastQuarantineGrows"), "quarantine-grows", "Jobs are quarantined";
+    BlockedSubmissions: None, "quarantine-grows", "Submissions ran nothing, because quarantined jobs hold their unique keys";
     WebhookFailing: Some("HoldfastWebhooksFailing"), "webhooks-failing", "Requests to a webhook of the topic fail";
     Paused: None, "age-rising", "Delivery is paused";
 }

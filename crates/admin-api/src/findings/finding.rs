@@ -78,7 +78,7 @@ pub(crate) struct Numbers {
     /// Growth of the visible messages
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) per_minute: Option<u64>,
-    /// New dead letters, quarantined jobs, failed requests in a row, throttled requests per second, dropped entries, or logs
+    /// New dead letters, quarantined jobs, blocked submissions, failed requests in a row, throttled requests per second, dropped entries, or logs
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) count: Option<u64>,
     /// The queue that dead letters came from, if it is only one

@@ -33,7 +33,7 @@ impl QueueFindings {
             sample
                 .queues()
                 .iter()
-                .filter_map(|queue| quarantine(queue, sample.wall)),
+                .flat_map(|queue| quarantine(queue, sample.wall)),
         );
         for (id, tenant) in tenants
             .iter()
@@ -138,17 +138,22 @@ fn outlook(queue: &SampledQueue, sample: &Sample) -> Option<Finding> {
     ))
 }
 
-fn quarantine(queue: &SampledQueue, now: WallTime) -> Option<Finding> {
-    let (_, count) = queue
-        .view
-        .jobs()
-        .find(|(state, count)| *state == "quarantined" && *count > 0)?;
-    let numbers = Numbers {
-        count: Some(count),
-        ..Numbers::default()
-    };
-    let kind = (FindingCode::Quarantine, FindingLevel::Warning);
-    Some(Finding::new(kind, subject(queue), now, numbers))
+fn quarantine(queue: &SampledQueue, now: WallTime) -> impl Iterator<Item = Finding> {
+    let quarantined = queue.view.jobs().find(|(state, _)| *state == "quarantined");
+    let counts = [
+        (FindingCode::Quarantine, quarantined.map_or(0, |(_, count)| count)),
+        (FindingCode::BlockedSubmissions, queue.view.blocked_submissions),
+    ];
+    counts
+        .into_iter()
+        .filter(|(_, count)| *count > 0)
+        .map(move |(code, count)| {
+            let numbers = Numbers {
+                count: Some(count),
+                ..Numbers::default()
+            };
+            Finding::new((code, FindingLevel::Warning), subject(queue), now, numbers)
+        })
 }
 
 fn limits(account: TenantId, quotas: Quotas, usage: Usage, now: WallTime) -> impl Iterator<Item = Finding> {

@@ -129,6 +129,28 @@ impl Capacity {
             .map_err(|why| self.refuse(why))
     }
 
+    /// Whether the stack trace of a failure may be kept. Traces stop well before any limit, so that a mass failure gets no submission,
+    /// claim or report refused.
+    pub(crate) fn has_room_for_stack(&mut self, state: State<'_>, command: &Command) -> bool {
+        let partition = state.partition;
+        let Some(tenant) = partition.changes_jobs_of(command) else {
+            return false;
+        };
+        let (held, by_jobs) = (partition.held(tenant), partition.held_by_jobs(tenant));
+        let [jobs, memory] =
+            [Resource::JobMemory, Resource::StateMemory].map(|of| self.shares.of(of, state, tenant));
+        let is_short = jobs.is_exceeded_by(4 * jobs.own)
+            || memory.is_exceeded_by(2 * memory.own)
+            || partition
+                .bytes_max(tenant)
+                .is_some_and(|max| held.bytes.max(by_jobs) > max / 2)
+            || self.memory.is_exceeded_by(2 * by_jobs)
+            || self.disk.is_full()
+            || self.disk.headroom().is_short_for_snapshot(by_jobs)
+            || self.disk.exceeds_share(state, &self.shares, tenant);
+        !is_short
+    }
+
     /// Refuses a long poll while so many wait in this partition, and so many for its account.
     pub(crate) fn admit_poll(&self, all: u64, own: u64) -> Result<(), Reply> {
         let verdict = self.shares.of_polls(all, own).admit(1);

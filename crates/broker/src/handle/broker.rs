@@ -1,6 +1,7 @@
 //! The handle that APIs call: one async function for each thing an owner can be asked.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::thread::JoinHandle;
 use std::time::Duration;
 use std::{fmt, io};
@@ -242,12 +243,14 @@ impl Broker {
         self.resources().ended.notified().await;
     }
 
-    /// Moves the state clock of every partition forward, for tests of time.
+    /// Moves the state clock and the schedules of every partition forward, for tests of time.
     pub async fn advance_clock(&self, by: Duration) -> Result<(), BrokerError> {
         let (broker, placement) = (self.for_operators(), self.placement());
         for id in Vec::from_iter(placement.ids().filter(|id| placement.is_ready(*id))) {
             <()>::of(Box::pin(broker.ask_owner(id, Request::AdvanceClock { by })).await?)?;
         }
+        let advanced = &self.resources().advanced_millis;
+        advanced.fetch_add(by.as_millis() as u64, Ordering::Relaxed);
         Ok(())
     }
 

@@ -251,6 +251,7 @@ impl<R> Owner<R> {
                 Effect::DeadLettered { .. } => turn.commit.dead_lettered += 1,
                 Effect::QueueDeleted(queue) => {
                     self.ticker.forget_queue(*queue);
+                    self.schedule_clock.forget_queue(*queue);
                     turn.policies
                         .extend(self.with_policy.remove(queue).map(|key| (key, None)));
                     while let Some(waiter) = self.deliveries.unpark(*queue) {

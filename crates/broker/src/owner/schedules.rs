@@ -10,7 +10,7 @@ use std::time::Duration;
 use job_core::{Advance, Overlap, Via, Word};
 use queue_core::{
     Command, EntryEncoder, KEYS_LEVEL, Outcome, Queue, QueueError, Schedule, ScheduleAnswer, ScheduleChange,
-    ScheduleError, ScheduleKey, ScheduleStep,
+    ScheduleError, ScheduleKey, ScheduleStep, WORKERS_LEVEL,
 };
 use timetable::{Plan, Timetable, tick_id};
 use tracing::{debug, field, info, warn};
@@ -33,7 +33,7 @@ impl<R> Owner<R> {
         if !self.partition.has_schedules() || self.deliveries.polls_ended() {
             return None;
         }
-        let clocks = (self.stepped.monotonic, self.stepped.wall);
+        let clocks = (self.stepped.monotonic, self.schedule_clock.now(self.stepped.wall));
         let wake = self.ticker.next_wake(clocks, || self.paused())?;
         Some(wake.max(self.quiet_until))
     }
@@ -49,6 +49,10 @@ impl<R> Owner<R> {
         if self.deliveries.polls_ended() || now.monotonic < self.quiet_until {
             return;
         }
+        let now = Now {
+            wall: self.schedule_clock.now(now.wall),
+            ..now
+        };
         self.ticker.find_due(&self.partition, (now.monotonic, now.wall));
         let (mut searches, mut commands) = (0, 0);
         while searches < SEARCHES_MAX
@@ -91,7 +95,11 @@ impl<R> Owner<R> {
             // It gets its place back when the account is opened.
             return Ok(None);
         }
+        if let Some(advance) = self.schedule_clock.step_to_start(key, schedule) {
+            return Ok(Some((tenant, step_without_job(schedule, advance))));
+        }
         let timetable = Timetable::new(&definition.timing).map_err(|error| error.to_string())?;
+        let timetable = timetable.with_fixed_times(self.partition.level() < WORKERS_LEVEL);
         let plan = timetable.plan(&schedule.coverage, schedule.revision, definition.missed, now.wall);
         *searches += timetable.searches();
         let command = match plan.ok_or(BEYOND_THE_CALENDAR)? {

@@ -22,6 +22,7 @@ use crate::owner::agreement::Checkpoint;
 use crate::owner::batch::{Batches, Origin};
 use crate::owner::job_log::JobLog;
 use crate::owner::observer::{Commit, JobCount};
+use crate::owner::schedule_clock::ScheduleClock;
 use crate::owner::shown::LastShown;
 use crate::owner::state_clock::OwnerClock;
 use crate::owner::ticker::Ticker;
@@ -138,6 +139,7 @@ pub struct Owner<R> {
     pub(super) shown: LastShown,
     pub(super) job_log: JobLog,
     pub(super) ticker: Ticker,
+    pub(super) schedule_clock: ScheduleClock,
     /// The accounts as the first partition has them; none in that one.
     pub(super) accounts: Option<Arc<Tenants>>,
     /// What encrypts the jobs of schedules.
@@ -185,6 +187,7 @@ impl<R> Owner<R> {
             shown: LastShown::default(),
             job_log: JobLog::default(),
             ticker: Ticker::default(),
+            schedule_clock: ScheduleClock::default(),
             accounts: None,
             keyring: Arc::new(Keyring::new(Encryption::default())),
             lacks_id_space: false,

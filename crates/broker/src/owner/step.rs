@@ -155,6 +155,7 @@ impl<R> Owner<R> {
             Request::Look(look) => self.look(look),
             Request::AdvanceClock { by } => {
                 self.clock.advance(by);
+                self.schedule_clock.advance(by);
                 Reply::Done
             }
             Request::EndPolls => {
@@ -234,7 +235,12 @@ impl<R> Owner<R> {
             return Err(Reply::Published(publish.messages.iter().map(result).collect()));
         }
         let (capacity, state) = self.capacity_mut();
+        if command.has_stack() && !capacity.has_room_for_stack(state, &command) {
+            command.drop_stack();
+        }
         capacity.admit(state, &command)?;
+        self.schedule_clock
+            .follow(&self.partition, &command, self.stepped.wall);
         Ok(command)
     }
 

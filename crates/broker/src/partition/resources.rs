@@ -1,6 +1,7 @@
 //! What exists once in a process, however many partitions it runs.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 
 use admission::{Meters, Permit, Pool, Resource};
 use tokio::sync::Notify;
@@ -41,6 +42,8 @@ pub(crate) struct Resources {
     pub(crate) drain: Drain,
     /// Notified when a partition has ended that was not released, in order or not.
     pub(crate) ended: Notify,
+    /// By how much tests have advanced the clock through this node.
+    pub(crate) advanced_millis: AtomicU64,
 }
 
 impl Resources {
@@ -59,6 +62,7 @@ impl Resources {
             right_changes: Arc::default(),
             drain: Drain::default(),
             ended: Notify::new(),
+            advanced_millis: AtomicU64::new(0),
         })
     }
 

@@ -26,9 +26,12 @@ pub(crate) struct JobFields {
     max_attempts: Option<u16>,
     #[command(flatten)]
     attempts: Attempts,
-    /// While an unfinished job of the queue has this key, no other is submitted.
+    /// While a job of the queue holds this key, no other is submitted.
     #[arg(long, value_name = "KEY")]
     unique_key: Option<String>,
+    /// When the job frees its key: at its end, at its first delivery, or also when it is quarantined [default: ended].
+    #[arg(long, value_name = "WHEN", value_parser = ["ended", "started", "failed"], requires = "unique_key")]
+    unique_until: Option<String>,
     /// An entry that the handler can read; up to 7.
     #[arg(long, value_name = "NAME=VALUE", value_parser = entry)]
     metadata: Vec<(String, String)>,
@@ -80,6 +83,7 @@ impl JobFields {
             "timeout_seconds": self.attempts.timeout,
             "backoff": self.attempts.backoff(),
             "unique_key": self.unique_key,
+            "unique_until": self.unique_until,
             "metadata": (!self.metadata.is_empty()).then_some(metadata),
         }))
     }

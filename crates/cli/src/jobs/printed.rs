@@ -8,6 +8,7 @@ use crate::output::counted;
 use crate::shell::quote;
 use crate::table::Table;
 use crate::terminal::blank;
+use crate::verbatim;
 
 /// The states of a job, in the order of its life.
 pub(super) const STATES: [&str; 7] = [
@@ -47,7 +48,7 @@ pub(super) fn holds_key(job: &Value) -> String {
 }
 
 pub(super) fn ended(job: &Value) -> String {
-    match job.get("output") {
+    match verbatim::field(job, "output").or_else(|| job.get("output").map(Value::to_string)) {
         Some(output) => format!("{}{output}\n", state(job)),
         None => state(job),
     }
@@ -71,7 +72,9 @@ pub(super) fn job(job: &Value) -> String {
         "created",
         "run_at",
         "schedule",
+        "scheduled_at",
         "unique_key",
+        "unique_until",
         "timeout_seconds",
     ]
     .map(|name| (name, text(job, name)))
@@ -80,11 +83,20 @@ pub(super) fn job(job: &Value) -> String {
     lines.push(("attempt", attempt(job)));
     lines.push(("progress", job_progress(&job["progress"])));
     lines.push(("replays", text(job, "epoch")));
+    lines.push(("blocked_submits", text(job, "blocked_submissions")));
     lines.push(("result", text(result, "key")));
     lines.push(("result_state", text(result, "state")));
     lines.push(("error_code", text(error, "code")));
+    lines.push(("error_type", text(error, "error_type")));
     lines.push(("error", text(error, "message")));
     lines.extend(["payload", "body", "output_bytes", "output"].map(|name| (name, text(job, name))));
+    let stack = error["stack"]
+        .as_str()
+        .unwrap_or_default()
+        .trim()
+        .lines()
+        .map(blank);
+    lines.extend(std::iter::once("stack").chain(std::iter::repeat("")).zip(stack));
     labelled(&lines)
 }
 
@@ -299,7 +311,7 @@ fn attempt(job: &Value) -> String {
 
 /// Returns a field without control characters: workers choose some texts, and must not steer a terminal with them.
 pub(crate) fn text(document: &Value, name: &str) -> String {
-    blank(&operator::text(document, name))
+    blank(&verbatim::field(document, name).unwrap_or_else(|| operator::text(document, name)))
 }
 
 fn time(value: &Value) -> Timestamp {

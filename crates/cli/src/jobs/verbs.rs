@@ -14,7 +14,7 @@ use super::wait::until_succeeded;
 use crate::dry_run;
 use crate::failure::{Failure, Kind};
 use crate::operator::{items, part, text, with_schema};
-use crate::output::counted;
+use crate::output::{complain, counted};
 use crate::queue_arg::split_job;
 use crate::session::{Session, account_of, confirm, name_of};
 use crate::time::{moment, seconds};
@@ -33,7 +33,7 @@ pub(super) enum Verb {
     Show {
         #[command(flatten)]
         job: OneJob,
-        /// Also shows the payload, which is kept until the job ends.
+        /// Also shows the payload, and the type and stack trace of the last error. They are kept until the job ends.
         #[arg(long)]
         payload: bool,
         /// Also shows the output of a job that has succeeded.
@@ -315,6 +315,11 @@ impl Submit {
             failure
         })?;
         let id = text(&job, "id");
+        if id != name.id && job["state"] == "quarantined" && !as_json {
+            complain(format!(
+                "warning: nothing will run until {id} is replayed or discarded; with --unique-until failed, a quarantined job frees its key"
+            ));
+        }
         let output: Output = match self.wait {
             Some(limit) => {
                 let job = until_succeeded(session, (&text(&job, "queue"), &id), limit, as_json)?;

@@ -123,7 +123,13 @@ pub(crate) static BACKOFF: Declared = field(
 static UNIQUE_KEY: Declared = field(
     "schedule.unique_key",
     Kind::Text("1 to 256 bytes"),
-    "While an unfinished job of the queue has this key, ticks are skipped.",
+    "While another job of the queue holds this key, ticks are skipped.",
+);
+
+static UNIQUE_UNTIL: Declared = field(
+    "schedule.unique_until",
+    Kind::Text("ended, started or failed"),
+    "When a job frees its unique key: at its end (the default), at its first delivery, or also when it is quarantined.",
 );
 
 pub(crate) static METADATA: Declared = field(
@@ -133,7 +139,7 @@ pub(crate) static METADATA: Declared = field(
 );
 
 /// The first three name the schedule; the others define it.
-pub(crate) static FIELDS: [&Declared; 19] = [
+pub(crate) static FIELDS: [&Declared; 20] = [
     &NAME,
     &QUEUE,
     &ACCOUNT,
@@ -152,6 +158,7 @@ pub(crate) static FIELDS: [&Declared; 19] = [
     &TIMEOUT,
     &BACKOFF,
     &UNIQUE_KEY,
+    &UNIQUE_UNTIL,
     &METADATA,
 ];
 

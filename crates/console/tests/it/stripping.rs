@@ -43,11 +43,15 @@ fn blanks_go_from_between_tokens_and_stay_in_literals() {
     for (source, expected) in [
         (
             "const a = b ? { c: 1 } : d;\nreturn a",
-            "const a=b?{c:1}:d\nreturn a",
+            "let a=b?{c:1}:d\nreturn a",
         ),
         ("f((a) => (b) => 1, async (c) => 2)", "f(a=>b=>1,async(c)=>2)"),
         ("() => (a, b) => (c = d(e)) => 1", "()=>(a,b)=>(c=d(e))=>1"),
         ("a;\n(b);\n[c];\n`d`; e;\n", "a;\n(b);\n[c];\n`d`;e\n"),
+        (
+            "[a.const + myconst ,\n`const b`,\n]",
+            "[a.const+myconst,\n`const b`\n]",
+        ),
         ("a + +b - -c / d / e", "a+ +b- -c/d/e"),
         (r#"f("a \" , b", 'c " d')"#, r#"f("a \" , b",'c " d')"#),
         (
@@ -63,6 +67,6 @@ fn blanks_go_from_between_tokens_and_stay_in_literals() {
     }
     assert_eq!(
         squeeze_style(r#"a :is(b, c) > d { top: calc(1px - 2px); content: ", "; }"#),
-        r#"a :is(b,c) > d{top:calc(1px - 2px);content:", ";}"#
+        r#"a :is(b,c) > d{top:calc(1px - 2px);content:", "}"#
     );
 }

@@ -10,8 +10,8 @@ export const outlook = (queue) => flagged(queue.outlook.level ?? "soft", say(w.o
 /** @type {(finding: Api.Finding) => View} */
 const show = (finding) => {
   const { code, level, limit, total, subject: { account, tenant = account, queue, topic, node, partition, shard } } = finding;
-  const [label, to] = total > 1 && queue && code != "quarantine" ? [w.lookAtThem, link("", [], { sort: "outlook" })]
-    : code == "quarantine" ? [w.lookAtThem, link("jobs", [], { state: "quarantined" })]
+  const [label, to] = code == "quarantine" || code == "blocked_submissions" ? [w.lookAtThem, link("jobs", [], { state: "quarantined" })]
+    : total > 1 && queue ? [w.lookAtThem, link("", [], { sort: "outlook" })]
     : queue ? [code == "new_dead_letters" ? w.lookAtThem : w.openQueue, link("queues", [`${tenant}`, queue])]
     : topic ? [w.open, link("topics", [], { text: topic })]
     : account ? [w.open, link("accounts", [])] : [w.openServer, link("server", [])];

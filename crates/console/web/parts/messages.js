@@ -1,11 +1,10 @@
 // The messages of a queue, and where its dead letters came from.
 import { html } from "../lit/lit-html.js";
 import { link, page, set } from "../page.js";
-import { body } from "./body.js";
 import { action, button, chip, copy, empty, facts, pager, search, section, tabs } from "./controls.js";
 import { handle, send } from "./queue-actions.js";
 import { table, unseen } from "./table.js";
-import { bytes, count, say, span, text, time, w } from "./words.js";
+import { body, bytes, count, say, span, text, time, w } from "./words.js";
 
 /** Where, and for whom, bodies are shown. It is not in the address: a link must not make its reader look. */
 let revealed = "";

@@ -1,10 +1,9 @@
 import { html, svg } from "../lit/lit-html.js";
 import { call, go, link, page, path, post } from "../page.js";
-import { body } from "../parts/body.js";
 import { action, button, copy, facts, flagged, heading, notify, section } from "../parts/controls.js";
 import { area, ask, edited, field } from "../parts/dialog.js";
 import { unseen } from "../parts/table.js";
-import { bytes, count, millis, period, reason, say, sentence, text, time, w } from "../parts/words.js";
+import { body, bytes, count, millis, period, reason, say, sentence, text, time, w } from "../parts/words.js";
 import { jobState, kindOf, SIGNS } from "./jobs.js";
 
 const STRETCHES = { waits: "visible", holds: "flight", silent: "flight dashed", delayed: "delayed", quarantined: "delayed dashed" };
@@ -79,14 +78,15 @@ const submitCopy = async ({ account, tenant, queue, id, kind, payload_version, m
 const contentsOf = (job) => {
   const contents = shown[0] == address() + page.session?.name && shown[1];
   if (!contents) return page.session?.reads_bodies ? html`<p class="soft note">${w.inputHidden}</p>${button(w.showInput, reveal)}` : html`<p class="soft">${w.needsBodies}</p>`;
-  const { input, output, metadata, error_message, checkpoint, result, unique_key, progress_text } = contents;
+  const { input, output, metadata, error_message, error_type, stack, checkpoint, result, unique_key, progress_text } = contents;
   const block = (/** @type {string} */ source) => html`${body(source)}<p class="note">${button(w.copy, () => copy(source))}</p>`;
   const texts = [[w.error, error_message], [w.jobProgress, progress_text], [w.checkpoint, checkpoint], [w.uniqueKey, unique_key],
     ...Object.entries(metadata), [w.result, result?.key]];
   return html`${input == null ? html`<p class="soft note">${w.inputDeleted}</p>` : block(input)}
     ${output && html`<h3 class="note">${w.output}</h3>${block(output)}`}
     ${facts([...texts.map(([name, value]) => /** @type {[View, View]} */ ([name, value && text(value)])),
-      [w.size, job.result_state == "saved" ? bytes(result?.size) : null], ["SHA-256", result?.sha256]])}`;
+      [w.size, job.result_state == "saved" ? bytes(result?.size) : null], ["SHA-256", result?.sha256]])}
+    ${error_type && html`<h3 class="note wrap">${text(error_type)}</h3>`}${stack && block(stack)}`;
 };
 
 /** @type {ScreenOf<{ job: Api.JobDetail }>} */

@@ -49,7 +49,8 @@ export const schedules = {
     const [tenant, queue] = page.params;
     return html`${heading([[w.tabs.jobs, link("jobs", [])], [queue, link("queues", [tenant, queue])]], html`<h1>${w.schedules}</h1>`, action(w.newSchedule, create))}
       ${list.schedules.length ? html`${table(w.schedules, list.schedules, [
-        [w.name, ({ name }) => html`<a href=${link("jobs", [], { tenant, queue, text: `${name}-` })}>${name}</a>`, "wrap"],
+        [w.name, ({ name, warning }) => html`<a href=${link("jobs", [], { tenant, queue, text: `${name}-` })}>${name}</a>
+          ${warning && html`<p>${flagged("warning", say(w.ambiguousCron, warning))}</p>`}`, "wrap"],
         [w.time, ({ cron, timezone, every_seconds }) => cron ? html`<span class="mono">${cron}</span><small>${timezone}</small>` : say(w.every, { period: period(every_seconds) }), "w3"],
         [w.kind, ({ kind }) => kind ?? "–", "w1"],
         [w.nextRuns, ({ paused, next }) => paused ? flagged("held", w.paused) : next.map((at, i) => html`<p class=${i ? "faint w3" : ""}>${tick(at)}</p>`), "wrap"],

@@ -49,6 +49,7 @@ export default {
     unread: "Nobody receives. {visible} {visible|message waits|messages wait}[, and the first will be deleted unread in {first_expires_in_seconds}].",
     undeleted: "Messages are received, but none is deleted.",
     growing: "Consumers fall behind. {visible} {visible|message waits|messages wait}, {per_minute} more each minute.",
+    blocked_submissions: "{count} {count|submission|submissions} ran nothing: a quarantined job holds the unique key.",
     quarantine: "{count} {count|job is|jobs are} quarantined.",
     webhook_failing: "The last {count} requests to a webhook failed.",
     account_limit: "{limit}: uses {used} of {max}.",
@@ -162,6 +163,7 @@ export default {
   output: "Output", jobProgress: "Progress", timeout: "Timeout", uniqueKey: "Unique key",
   jobLimits: { concurrency: "Running at once", concurrency_per_group: "At once in a group", jobs: "Starts in a period" }, ratePeriod: "Period, s",
   schedule: "Schedule", schedules: "Schedules", newSchedule: "New schedule", noSchedules: "No schedules yet", nameTaken: "This name is taken.",
+  ambiguousCron: "Runs when the day or the weekday matches: {either}. Debian's cron requires both[: {both}].",
   timezone: "Time zone", every: "every {period}", nextRuns: "Next runs", lastRun: "Last run", skippedRuns: "Skipped",
 
   // Topics

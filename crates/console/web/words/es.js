@@ -50,6 +50,7 @@ export default {
     unread: "Nadie recibe. {visible} {visible|mensaje espera|mensajes esperan}[, y el primero se eliminará sin leer en {first_expires_in_seconds}].",
     undeleted: "Los mensajes se reciben, pero no se eliminan.",
     growing: "Los consumidores se atrasan. {visible} {visible|mensaje espera|mensajes esperan}, {per_minute} más por minuto.",
+    blocked_submissions: "{count} {count|tarea|tareas} sin ejecutar: una tarea en cuarentena tiene la clave única.",
     quarantine: "{count} {count|tarea|tareas} en cuarentena.",
     webhook_failing: "Fallaron las últimas {count} peticiones a un webhook.",
     account_limit: "{limit}: usa {used} de {max}.",
@@ -163,6 +164,7 @@ export default {
   output: "Salida", jobProgress: "Progreso", timeout: "Tiempo límite", uniqueKey: "Clave única",
   jobLimits: { concurrency: "En curso a la vez", concurrency_per_group: "A la vez por grupo", jobs: "Inicios por periodo" }, ratePeriod: "Periodo, s",
   schedule: "Horario", schedules: "Horarios", newSchedule: "Nuevo horario", noSchedules: "Aún no hay horarios", nameTaken: "Este nombre ya existe.",
+  ambiguousCron: "Basta el día del mes o el de la semana: {either}. El cron de Debian exige ambos[: {both}].",
   timezone: "Zona horaria", every: "cada {period}", nextRuns: "Próximas", lastRun: "Última", skippedRuns: "Omitidas",
 
   // Topics

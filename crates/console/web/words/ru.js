@@ -50,6 +50,7 @@ export default {
     unread: "Никто не читает. Сообщений ждёт: {visible}.[ Первое будет удалено непрочитанным через {first_expires_in_seconds}.]",
     undeleted: "Сообщения получают, но не удаляют.",
     growing: "Получатели отстают. Сообщений ждёт: {visible}, +{per_minute} в минуту.",
+    blocked_submissions: "Пропущено задач: {count}. Уникальный ключ у задачи в карантине.",
     quarantine: "Задач в карантине: {count}.",
     webhook_failing: "Ошибок вебхука подряд: {count}.",
     account_limit: "{limit}: занято {used} из {max}.",
@@ -164,6 +165,7 @@ export default {
   output: "Ответ", jobProgress: "Прогресс", timeout: "Тайм-аут", uniqueKey: "Уникальный ключ",
   jobLimits: { concurrency: "Одновременно", concurrency_per_group: "Одновременно в группе", jobs: "Запусков за период" }, ratePeriod: "Период, с",
   schedule: "Расписание", schedules: "Расписания", newSchedule: "Новое расписание", noSchedules: "Расписаний пока нет", nameTaken: "Это имя занято.",
+  ambiguousCron: "Достаточно числа или дня недели: {either}. Cron в Debian требует оба[: {both}].",
   timezone: "Часовой пояс", every: "раз в {period}", nextRuns: "Следующие запуски", lastRun: "Последний запуск", skippedRuns: "Пропущено",
 
   // Topics

@@ -135,5 +135,7 @@ fn claimed<'a>(
         cancel: job.is_some_and(|job| job.is_cancel_requested),
         metadata: metadata_of(&content),
         group: content.group,
+        feature_level: context.broker.feature_level(),
+        own_max_attempts: job.is_some_and(|job| job.has_own_max_attempts()),
     })
 }

@@ -1,6 +1,6 @@
 //! Ends an attempt, and says why.
 
-use job_core::{Failure, FailureClass};
+use job_core::{ErrorDetail, Failure, FailureClass};
 use queue_core::WorkStep;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -8,7 +8,8 @@ use wire::Text;
 
 use super::{Access, ApiError, Call, Context, Place, Reply, Shape, WORKER, WorkedView, word, work};
 use crate::field;
-use crate::job_fields::{BackoffJson, check_wait};
+use crate::job_fields::{BackoffJson, at_workers_level, check_max_attempts, check_wait};
+use crate::lossy_text::LossyText;
 
 /// Says why an attempt failed.
 pub(crate) struct FailJob;
@@ -24,12 +25,20 @@ pub(crate) struct Body<'a> {
     #[schemars(with = "Option<String>")]
     code: Option<Text<'a>>,
     /// Its first 256 bytes are kept
-    #[serde(default)]
-    message: Box<str>,
+    #[schemars(with = "Option<String>")]
+    message: Option<LossyText>,
+    /// The name of the error's type; its first 128 bytes are kept
+    #[schemars(with = "Option<String>")]
+    error_type: Option<LossyText>,
+    /// The stack trace; its first 4096 bytes are kept
+    #[schemars(with = "Option<String>")]
+    stack: Option<LossyText>,
     /// The wait before the next attempt, up to 7 days, instead of any backoff
     retry_after_seconds: Option<u32>,
     /// The handler's own; that of the job wins
     backoff: Option<BackoffJson>,
+    /// The handler's own, from 1 to 1000; that of the job wins
+    max_attempts: Option<u16>,
 }
 
 #[derive(Debug, Clone, Copy, Deserialize, JsonSchema)]
@@ -45,8 +54,8 @@ impl Call for FailJob {
     const PATH: &'static str = "/jobs/{queue}/{id}/fail";
     const SUMMARY: &'static str = "Ends the attempt. A `transient` failure is tried again later, a `permanent` one puts the job into \
          quarantine, and `unsupported` leaves it to workers that know its kind and version.";
-    const TAKES: &'static str = "`lease`, `class`, `code`, `message` (256 bytes), `retry_after_seconds` (up to 7 days), \
-         `backoff` (for a job that has none)";
+    const TAKES: &'static str = "`lease`, `class`, `code`, `message` (256 bytes), `error_type` (128 bytes), `stack` (4 KiB), \
+         `retry_after_seconds` (up to 7 days), `backoff` and `max_attempts` (for a job that has none)";
     const ACCESS: Access = WORKER;
     const BODY_BYTES_MAX: usize = usize::MAX;
     const SHAPE: Option<Shape> = Shape::of::<Body<'_>, WorkedView<'_>>(&[200]);
@@ -68,10 +77,14 @@ impl<'a> Body<'a> {
             Class::Unsupported => (FailureClass::Unsupported, "unsupported"),
         };
         let code = word("code", self.code.as_deref().unwrap_or(name))?;
+        check_max_attempts(self.max_attempts)?;
+        let detail = ErrorDetail::new(self.error_type.as_deref(), self.stack.as_deref());
         let step = WorkStep::Fail {
-            failure: Failure::new(class, code, &self.message),
+            failure: Failure::new(class, code, self.message.as_deref().unwrap_or_default()),
             retry_after_seconds: self.retry_after_seconds,
             backoff: self.backoff.map(BackoffJson::check).transpose()?,
+            detail: at_workers_level(context, detail),
+            max_attempts: at_workers_level(context, self.max_attempts),
         };
         Ok((self.lease, step))
     }

@@ -8,7 +8,7 @@ use wire::Text;
 
 use super::{Access, ApiError, Call, Context, Kept, Place, Reply, Shape, WORKER, check_seconds, tell};
 use crate::field;
-use crate::job_fields::{ProgressJson, check_timeout};
+use crate::job_fields::{ProgressJson, at_workers_level, check_max_attempts, check_timeout};
 
 /// Keeps a job for its worker.
 pub(crate) struct HeartbeatJob;
@@ -28,6 +28,8 @@ pub(crate) struct Body<'a> {
     progress: Option<ProgressJson>,
     /// The handler's own, counted from the delivery; that of the job wins
     timeout_seconds: Option<u32>,
+    /// The handler's own, from 1 to 1000; that of the job wins
+    max_attempts: Option<u16>,
 }
 
 impl Call for HeartbeatJob {
@@ -36,13 +38,13 @@ impl Call for HeartbeatJob {
     const SUMMARY: &'static str = "Extends the lease, counted from now, but not beyond the timeout of the attempt. Answers with `lease_until`, and \
          `cancel` if the worker should stop.";
     const TAKES: &'static str = "`lease`, `lease_seconds`, `checkpoint` (1 KiB of text for the next worker), `progress` (with `done`, `total` and \
-         256 bytes of `text`), `timeout_seconds` (for a job that has none)";
+         256 bytes of `text`), `timeout_seconds` and `max_attempts` (for a job that has none)";
     const ACCESS: Access = WORKER;
     const SHAPE: Option<Shape> = Shape::of::<Body<'_>, Kept>(&[200]);
     type Body<'a> = Body<'a>;
 
     async fn run<'a>(context: &'a Context<'a>, path: Place<'a>, body: Body<'a>) -> Result<Reply, ApiError> {
-        let (lease, step) = body.into_step()?;
+        let (lease, step) = body.into_step(context)?;
         let (answer, _) = tell(context, path, &lease, step).await?;
         Ok(context.reply(&Kept::from(answer)))
     }
@@ -50,9 +52,10 @@ impl Call for HeartbeatJob {
 
 impl<'a> Body<'a> {
     /// Returns the lease, and what is asked with it.
-    pub(super) fn into_step(self) -> Result<(Text<'a>, WorkStep), ApiError> {
+    pub(super) fn into_step(self, context: &Context<'_>) -> Result<(Text<'a>, WorkStep), ApiError> {
         check_seconds("lease_seconds", self.lease_seconds, 1)?;
         check_timeout(self.timeout_seconds)?;
+        check_max_attempts(self.max_attempts)?;
         field::CHECKPOINT.require(
             self.checkpoint
                 .as_ref()
@@ -63,6 +66,7 @@ impl<'a> Body<'a> {
             checkpoint: self.checkpoint.map(Checkpoint),
             progress: self.progress.map(ProgressJson::check).transpose()?,
             timeout_seconds: self.timeout_seconds,
+            max_attempts: at_workers_level(context, self.max_attempts),
         };
         Ok((self.lease, step))
     }

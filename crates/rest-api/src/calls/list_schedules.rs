@@ -49,11 +49,10 @@ impl Call for ListSchedules {
         let after = query.after.map(|name| word("after", &name)).transpose()?;
         context.broker.require_level(JOBS_2_LEVEL)?;
         let page = context.broker.schedules(key, after, max).await?;
-        let now = context.broker.wall_now();
         let views = page
             .schedules
             .iter()
-            .map(|schedule| ScheduleView::new(path.queue, schedule, now));
+            .map(|schedule| ScheduleView::new(path.queue, schedule, context));
         Ok(context.reply(&Page {
             schedules: views.collect(),
             next: page

@@ -220,6 +220,10 @@ fn refused(error: BrokerError) -> ApiError {
     let refusal = match error {
         BrokerError::Queue(QueueError::NoSuchJob) => JobRefusal::Missing,
         BrokerError::Queue(QueueError::ForeignReceipt) => JobRefusal::LeaseLost,
+        // A call about an existing job conflicts only if it is a replay.
+        BrokerError::Queue(QueueError::JobConflict) => {
+            return ApiError::Job(JobRefusal::KeyTaken, Some(State::Quarantined));
+        }
         BrokerError::Queue(QueueError::TaskRunning) => {
             return ApiError::Job(JobRefusal::ReplayRunning, Some(State::Running));
         }

@@ -18,7 +18,7 @@ impl Call for PutSchedule {
          again changes nothing, and leaves a pause in place.";
     const TAKES: &'static str = "`cron` or `every_seconds`, `timezone`, `missed` (latest, all or none), `overlap` (allow or skip), `paused`, \
          and the job's `kind`, `payload` or `body` (16 KiB), `payload_version`, `max_attempts`, `group`, `timeout_seconds`, `backoff`, \
-         `unique_key`, `metadata`";
+         `unique_key`, `unique_until`, `metadata`";
     const ACCESS: Access = Access::Owner;
     /// In JSON, a character can take six bytes.
     const BODY_BYTES_MAX: usize = 128 * 1024;
@@ -38,7 +38,7 @@ impl Call for PutSchedule {
             .change_schedule(key, name, step)
             .await
             .map_err(refused)?;
-        let view = ScheduleView::new(path.queue, &answer.schedule, context.broker.wall_now());
+        let view = ScheduleView::new(path.queue, &answer.schedule, context);
         Ok(Reply {
             status: if answer.is_new {
                 StatusCode::CREATED

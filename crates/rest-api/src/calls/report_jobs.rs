@@ -145,7 +145,7 @@ async fn report(
         succeed(for_success, place, read(&fields)?).await?
     } else {
         let (lease, step) = match name.as_str() {
-            "heartbeat" => read::<heartbeat_job::Body<'_>>(&fields)?.into_step()?,
+            "heartbeat" => read::<heartbeat_job::Body<'_>>(&fields)?.into_step(context)?,
             "result" => read::<set_job_result::Body<'_>>(&fields)?.into_step()?,
             "fail" => read::<fail_job::Body<'_>>(&fields)?.into_step(context)?,
             "snooze" => read::<snooze_job::Body<'_>>(&fields)?.into_step(context)?,

@@ -5,19 +5,19 @@ use std::collections::BTreeMap;
 use api_core::message::PAYLOAD_VERSION;
 use job_core::limits::SCHEDULE_JOB_BYTES_MAX;
 use job_core::{Missed, Overlap, Rule, Timing, Via, Word};
-use queue_core::{JOBS_2_LEVEL, JobTemplate, Schedule, ScheduleDefinition, ScheduleStep};
+use queue_core::{JOBS_2_LEVEL, JobTemplate, Schedule, ScheduleDefinition, ScheduleStep, WORKERS_LEVEL};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use serde_json::value::RawValue;
-use timetable::{Timetable, TimingError};
-use types::{QueueKey, WallTime};
+use timetable::{Ambiguity, Timetable, TimingError};
+use types::QueueKey;
 use wire::Text;
 
 use super::submit_job::Submission;
 use super::{ApiError, Context, Place, Reply, Time, invalid, queue, word};
 use crate::field::{self, bad_field};
-use crate::job_fields::{BackoffJson, Metadata, RESERVED_PREFIX};
+use crate::job_fields::{BackoffJson, Metadata, RESERVED_PREFIX, shown_unique_until};
 use crate::view::Payload;
 
 /// How many of its next ticks a schedule shows.
@@ -67,10 +67,14 @@ pub(crate) struct ScheduleInput<'a> {
     /// The longest time for one attempt, from 1 second to 30 days
     timeout_seconds: Option<u32>,
     backoff: Option<BackoffJson>,
-    /// Up to 256 bytes. While an unfinished job of the queue has this key, ticks are skipped
+    /// Up to 256 bytes. While another job of the queue holds this key, ticks are skipped
     #[serde(borrow)]
     #[schemars(with = "Option<String>")]
     unique_key: Option<Text<'a>>,
+    /// When the job frees its `unique_key`: at its end (the default), at its first delivery, or also when it is quarantined
+    #[serde(borrow)]
+    #[schemars(with = "Option<String>", extend("enum" = ["ended", "started", "failed", null]))]
+    unique_until: Option<Text<'a>>,
     /// Up to 7 texts for the handler
     metadata: Option<Metadata>,
 }
@@ -108,6 +112,7 @@ impl<'a> ScheduleInput<'a> {
             timeout_seconds: self.timeout_seconds,
             backoff: self.backoff,
             unique_key: self.unique_key,
+            unique_until: self.unique_until,
             metadata: self.metadata,
             ..Submission::default()
         };
@@ -210,6 +215,9 @@ struct Settings<'a> {
     backoff: Option<BackoffJson>,
     #[serde(skip_serializing_if = "Option::is_none")]
     unique_key: Option<&'a str>,
+    /// `started` or `failed`; absent for `ended`
+    #[serde(skip_serializing_if = "Option::is_none")]
+    unique_until: Option<&'static str>,
     metadata: BTreeMap<&'a str, &'a str>,
 }
 
@@ -235,6 +243,7 @@ impl<'a> Settings<'a> {
             timeout_seconds: job.extras.timeout_seconds,
             backoff: job.extras.backoff.map(BackoffJson::from),
             unique_key: job.extras.unique_key.as_ref().map(|key| &*key.0),
+            unique_until: shown_unique_until(job.extras.unique_until),
             metadata: attributes
                 .filter(|(name, _)| !name.starts_with(RESERVED_PREFIX))
                 .collect(),
@@ -277,6 +286,28 @@ pub(super) struct ScheduleView<'a> {
     last: Option<LastJob<'a>>,
     /// Ticks that gave no job: they were missed, or another job was in the way
     skipped: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<CronWarning>,
+}
+
+/// Present if Debian's cron reads the days of the expression in another way.
+#[derive(Serialize, JsonSchema)]
+struct CronWarning {
+    message: String,
+    /// A spelling of what the schedule does: it ticks when the day or the weekday matches
+    either: String,
+    /// A spelling that requires both; null if no date matches both
+    both: Option<String>,
+}
+
+impl From<Ambiguity> for CronWarning {
+    fn from(ambiguity: Ambiguity) -> Self {
+        Self {
+            message: ambiguity.to_string(),
+            either: ambiguity.either,
+            both: ambiguity.both,
+        }
+    }
 }
 
 /// The last job of a schedule.
@@ -289,18 +320,22 @@ struct LastJob<'a> {
 
 impl<'a> ScheduleView<'a> {
     /// Shows it without its payload.
-    pub(super) fn new(queue: &'a str, schedule: &'a Schedule, now: WallTime) -> Self {
+    pub(super) fn new(queue: &'a str, schedule: &'a Schedule, context: &Context<'_>) -> Self {
+        let (now, level) = (context.broker.schedule_now(), context.broker.feature_level());
         let definition = &*schedule.definition;
         let timetable = Timetable::new(&definition.timing)
             .ok()
+            .map(|timetable| timetable.with_fixed_times(level < WORKERS_LEVEL))
             .filter(|_| !schedule.is_paused);
         let next = timetable
             .iter()
             .flat_map(|timetable| timetable.upcoming(&schedule.coverage, now));
+        let settings = Settings::new(definition, schedule.is_paused);
         Self {
             queue,
             name: &schedule.name,
-            settings: Settings::new(definition, schedule.is_paused),
+            warning: settings.cron.and_then(Ambiguity::of).map(Into::into),
+            settings,
             payload: None,
             next: next.take(NEXT_TICKS).map(Time).collect(),
             last: schedule.last.as_ref().map(|(at, id)| LastJob {
@@ -329,7 +364,7 @@ pub(super) async fn change(
     let (key, name) = named(context, place)?;
     let is_deletion = matches!(step, ScheduleStep::Delete);
     let answer = context.broker.change_schedule(key, name, step).await?;
-    let mut view = ScheduleView::new(place.queue, &answer.schedule, context.broker.wall_now());
+    let mut view = ScheduleView::new(place.queue, &answer.schedule, context);
     if is_deletion {
         view.next.clear();
     }

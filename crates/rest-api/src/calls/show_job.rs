@@ -21,7 +21,7 @@ pub(crate) struct ShowJob;
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct Query {
-    /// Adds the payload, which is kept until the job ends
+    /// Adds the payload, and the type and stack trace of the last error. They are kept until the job ends
     payload: bool,
     /// Adds the output, if the job has one
     output: bool,
@@ -33,7 +33,8 @@ impl Call for ShowJob {
     const METHOD: &'static str = "GET";
     const PATH: &'static str = "/jobs/{queue}/{id}";
     const SUMMARY: &'static str = "Shows the job with its `timeline`: the first 8 and the last 56 events. With `wait` it answers when the \
-         job has ended or is quarantined, or when the time is over. The payload is kept until the job ends.";
+         job has ended or is quarantined, or when the time is over. `payload=true` adds the payload, and `error_type` and `stack` in \
+         `error`; they are kept until the job ends.";
     const TAKES: &'static str = "`?payload=true`, `output=true`, `wait` (seconds, up to 20)";
     const ACCESS: Access = READER;
     const SHAPE: Option<Shape> = Shape::of::<Query, TimelineView<'_>>(&[200]);
@@ -72,7 +73,7 @@ impl Call for ShowJob {
         if reveals {
             receiver.authorise_again(&key)?;
         }
-        let show = || show(context, path, &job, content.as_ref(), output.as_ref());
+        let show = || show(context, path, &query, &job, content.as_ref(), output.as_ref());
         let bytes = content.iter().chain(&output).map(|content| content.bytes.len());
         context
             .long_work
@@ -118,6 +119,7 @@ async fn read_output(context: &Context<'_>, key: &QueueKey, id: &JobId) -> Resul
 fn show(
     context: &Context<'_>,
     path: Place<'_>,
+    query: &Query,
     job: &Job,
     content: Option<&JobContent>,
     output: Option<&JobContent>,
@@ -126,6 +128,9 @@ fn show(
     let content = content.map_err(|_| ApiError::Internal)?;
     let output = output.map(|output| serde_json::from_slice::<&RawValue>(&output.bytes));
     let mut view = TimelineView::new(path.queue, job, content.map(|content| content.body.into()));
+    if query.payload {
+        view.reveal_error(job);
+    }
     view.output = output.transpose().map_err(|_| ApiError::Internal)?;
     Ok(context.reply(&view))
 }

@@ -33,7 +33,7 @@ impl Call for ShowSchedule {
             queue_for(context, path.queue, Access::Policy("ReceiveMessage"))?;
         }
         let schedule = context.broker.schedule(key, name).await?;
-        let mut view = ScheduleView::new(path.queue, &schedule, context.broker.wall_now());
+        let mut view = ScheduleView::new(path.queue, &schedule, context);
         view.payload = payload.then(|| (&*schedule.definition.job.body).into());
         Ok(context.reply(&view))
     }

@@ -1,11 +1,13 @@
 //! Submits one job.
 
-use api_core::message::{AttributeInput, Draft, JOB_ID, JOB_KIND, PAYLOAD_VERSION};
+use std::borrow::Cow;
+
+use api_core::message::{AttributeInput, Draft, JOB_ID, JOB_KIND, PAYLOAD_VERSION, are_allowed};
 use broker::Submitted;
 use http::StatusCode;
-use job_core::limits::{DELAY_SECONDS_MAX, MAX_ATTEMPTS, UNIQUE_KEY_BYTES_MAX};
-use job_core::{Job, JobId, NewJob, UniqueKey, Via, Word};
-use queue_core::{EnqueueEntry, JOBS_2_LEVEL, QueueError};
+use job_core::limits::{DELAY_SECONDS_MAX, UNIQUE_KEY_BYTES_MAX};
+use job_core::{Job, JobId, NewJob, UniqueKey, UniqueUntil, Via, Word};
+use queue_core::{EnqueueEntry, JOBS_2_LEVEL, QueueError, WORKERS_LEVEL};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::value::RawValue;
@@ -17,7 +19,7 @@ use super::{
     word,
 };
 use crate::field;
-use crate::job_fields::{BackoffJson, Metadata, check_metadata, check_timeout};
+use crate::job_fields::{BackoffJson, Metadata, check_max_attempts, check_metadata, check_timeout};
 
 /// Submits one job.
 pub(crate) struct SubmitJob;
@@ -64,10 +66,14 @@ pub(crate) struct Submission<'a> {
     /// The longest time for one attempt, from 1 second to 30 days
     pub(super) timeout_seconds: Option<u32>,
     pub(super) backoff: Option<BackoffJson>,
-    /// Up to 256 bytes. While an unfinished job of the queue has this key, a submission returns that job
+    /// Up to 256 bytes. While another job of the queue holds this key, a submission returns that job
     #[serde(borrow)]
     #[schemars(with = "Option<String>")]
     pub(super) unique_key: Option<Text<'a>>,
+    /// When the job frees its `unique_key`: at its end (the default), at its first delivery, or also when it is quarantined
+    #[serde(borrow)]
+    #[schemars(with = "Option<String>", extend("enum" = ["ended", "started", "failed", null]))]
+    pub(super) unique_until: Option<Text<'a>>,
     /// Up to 7 texts for the handler
     pub(super) metadata: Option<Metadata>,
 }
@@ -75,11 +81,12 @@ pub(crate) struct Submission<'a> {
 impl Call for SubmitJob {
     const METHOD: &'static str = "PUT";
     const PATH: &'static str = "/jobs/{queue}/{id}";
-    const SUMMARY: &'static str = "Submits a job: 201, or 200 if it was submitted before. A repeated submission changes nothing. If an unfinished job \
-         has the `unique_key`, the answer is 200 with that job and its `id`.";
+    const SUMMARY: &'static str = "Submits a job: 201, or 200 if it was submitted before. A repeated submission changes nothing. If another job \
+         holds the `unique_key`, the answer is 200 with that job and its `id`.";
     const TAKES: &'static str = "`kind`, `payload` (any JSON) or `body` (text), `payload_version`, `max_attempts`, `run_at` or \
          `delay_seconds` (up to 400 days), `timeout_seconds` (of one attempt, up to 30 days), `backoff` (with `first_seconds`, `factor`, \
-         `max_seconds` and `jitter`), `unique_key` (256 bytes), `metadata` (up to 7 texts), `group`, `source`, `created`";
+         `max_seconds` and `jitter`), `unique_key` (256 bytes), `unique_until` (ended, started or failed), \
+         `metadata` (up to 7 texts), `group`, `source`, `created`";
     const ACCESS: Access = Access::Policy("SendMessage");
     const BODY_BYTES_MAX: usize = usize::MAX;
     const SHAPE: Option<Shape> = Shape::of::<Submission<'_>, JobView<'_>>(&[201, 200]);
@@ -126,7 +133,14 @@ impl Submission<'_> {
     ) -> Result<Reply, ApiError> {
         let entry = self.into_entry(context, &key, id, via).await?;
         let mut submitted = context.broker.submit_jobs(key.clone(), vec![entry]).await?;
-        let (status, job) = outcome(submitted.pop().ok_or(ApiError::Internal)?)?;
+        let submitted = submitted.pop().ok_or(ApiError::Internal)?;
+        if via == Via::Replay && matches!(submitted.result, Err(QueueError::JobConflict)) {
+            return Err(ApiError::Job(
+                JobRefusal::KeyTaken,
+                submitted.job.map(|job| job.state),
+            ));
+        }
+        let (status, job) = outcome(submitted)?;
         let status = if via == Via::Replay {
             StatusCode::OK
         } else {
@@ -156,10 +170,8 @@ impl Submission<'_> {
             .as_deref()
             .map(|kind| word::<Word>("kind", kind))
             .transpose()?;
-        field::MAX_ATTEMPTS.require(
-            self.max_attempts
-                .is_none_or(|attempts| MAX_ATTEMPTS.contains(&attempts)),
-        )?;
+        check_max_attempts(self.max_attempts)?;
+        self.unique_until()?;
         let fits = |key: &str| (1..=UNIQUE_KEY_BYTES_MAX).contains(&key.len());
         field::UNIQUE_KEY.require(self.unique_key.as_deref().is_none_or(fits))?;
         check_timeout(self.timeout_seconds)?;
@@ -168,6 +180,16 @@ impl Submission<'_> {
             return Err(invalid("A job of a FIFO queue needs a group."));
         }
         Ok(())
+    }
+
+    fn unique_until(&self) -> Result<UniqueUntil, ApiError> {
+        let Some(name) = self.unique_until.as_deref() else {
+            return Ok(UniqueUntil::Ended);
+        };
+        let until = UniqueUntil::ALL.into_iter().find(|until| until.name() == name);
+        until
+            .filter(|until| *until == UniqueUntil::Ended || self.unique_key.is_some())
+            .ok_or_else(|| field::UNIQUE_UNTIL.refusal())
     }
 
     /// Makes the message that carries the job: that of a client of SQS which names the same job.
@@ -179,9 +201,9 @@ impl Submission<'_> {
         via: Via,
     ) -> Result<EnqueueEntry, ApiError> {
         let payload = match (self.payload, &self.body) {
-            (Some(payload), None) => payload.get(),
-            (None, Some(body)) => body.as_str(),
-            (None, None) => "null",
+            (Some(payload), None) => message_body(payload),
+            (None, Some(body)) => body.as_str().into(),
+            (None, None) => "null".into(),
             (Some(_), Some(_)) => return Err(invalid("A job has either a payload or a body.")),
         };
         self.check(key, id)?;
@@ -207,7 +229,7 @@ impl Submission<'_> {
             .chain(metadata)
             .map(|(name, text)| (Text::from(name), string(text)));
         let draft = Draft {
-            body: Some(Text::from(payload)),
+            body: Some(Text::from(&*payload)),
             attributes: Pairs(attributes.collect()),
             group: self.group.as_deref().map(Text::from),
             ..Draft::default()
@@ -230,6 +252,7 @@ impl Submission<'_> {
         job.extras.timeout_seconds = self.timeout_seconds;
         job.extras.backoff = self.backoff.map(BackoffJson::check).transpose()?;
         job.extras.unique_key = self.unique_key.as_deref().map(|key| UniqueKey(key.into()));
+        job.extras.unique_until = self.unique_until()?;
         job.source = self
             .source
             .as_deref()
@@ -244,7 +267,21 @@ impl Submission<'_> {
             // The owner would refuse the whole command, and with it the other jobs of a batch.
             context.broker.require_level(JOBS_2_LEVEL)?;
         }
+        if job.extras.unique_until != UniqueUntil::Ended {
+            context.broker.require_level(WORKERS_LEVEL)?;
+        }
         Ok(())
+    }
+}
+
+/// Returns a payload as the body of a message. JSON allows two characters that SQS does not, so those are escaped.
+fn message_body(payload: &RawValue) -> Cow<'_, str> {
+    match payload.get() {
+        json if are_allowed(json) => json.into(),
+        json => json
+            .replace('\u{fffe}', r"\ufffe")
+            .replace('\u{ffff}', r"\uffff")
+            .into(),
     }
 }
 

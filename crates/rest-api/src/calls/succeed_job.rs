@@ -19,7 +19,7 @@ use super::{
     open_lease, queue, queue_for, refusal_of, refused, show, tell, word,
 };
 use crate::call::read;
-use crate::portable::Portable;
+use crate::portable::is_portable;
 
 /// Ends a job well.
 pub(crate) struct SucceedJob;
@@ -115,11 +115,11 @@ fn check_output(output: &RawValue) -> Result<Arc<[u8]>, ApiError> {
         )));
     }
     // It becomes part of answers, which every client has to be able to read.
-    match serde_json::from_str::<Portable>(text) {
-        Ok(_) => Ok(text.as_bytes().into()),
-        Err(_) => Err(bad_field(
+    match is_portable(output) {
+        true => Ok(text.as_bytes().into()),
+        false => Err(bad_field(
             "output",
-            "JSON with fewer than 128 levels, valid Unicode, and numbers that fit a double",
+            "JSON with fewer than 128 levels, and numbers that fit a double",
             r#"{"rows": 42}"#,
         )),
     }

@@ -131,6 +131,7 @@ async fn change(
         checkpoint: None,
         progress: None,
         timeout_seconds: None,
+        max_attempts: None,
     });
     // A random id names no job.
     let id = broker

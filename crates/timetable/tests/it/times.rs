@@ -1,7 +1,7 @@
 //! Which instants an expression or an interval means.
 
 use job_core::{Coverage, Rule, Timing, Word};
-use timetable::{Timetable, TimingError, tick_id};
+use timetable::{Ambiguity, Timetable, TimingError, tick_id, tick_of};
 use types::WallTime;
 
 use crate::{at, cron, every, timing};
@@ -70,7 +70,7 @@ fn a_time_that_daylight_saving_skips_ticks_once_at_the_end_of_the_gap() {
 }
 
 #[test]
-fn a_time_that_daylight_saving_repeats_ticks_once() {
+fn a_fixed_time_that_daylight_saving_repeats_ticks_once() {
     // At 01:00 UTC, Berlin goes from 03:00 back to 02:00.
     let berlin = |expression| cron(expression, "Europe/Berlin");
     check(
@@ -80,10 +80,64 @@ fn a_time_that_daylight_saving_repeats_ticks_once() {
     );
     check(&berlin("30 2 * * *"), "2026-10-25T01:10", &["2026-10-26T01:30"]);
     check(
-        &berlin("*/15 * * * *"),
+        &berlin("*/15 * * * *").with_fixed_times(true),
         "2026-10-25T00:30",
         &["2026-10-25T00:45", "2026-10-25T02:00"],
     );
+}
+
+#[test]
+fn w20_a_wildcard_keeps_its_pace_through_both_clock_changes() {
+    let cases = [
+        ("*/30 * * * *", "2027-10-31", ["00:30", "01:00", "01:30"]),
+        ("*/30 2 * * *", "2027-10-31", ["00:30", "01:00", "01:30"]),
+        ("@hourly", "2027-10-31", ["01:00", "02:00", "03:00"]),
+        ("0,30 0-23 * * *", "2027-10-31", ["00:30", "02:00", "02:30"]),
+        ("30 * * * *", "2027-03-28", ["00:30", "01:30", "02:30"]),
+    ];
+    for (expression, day, times) in cases {
+        let ticks = times.map(|time| format!("{day}T{time}"));
+        check(
+            &cron(expression, "Europe/Berlin"),
+            &format!("{day}T00:00"),
+            &ticks.each_ref().map(String::as_str),
+        );
+    }
+}
+
+#[test]
+fn w21_each_reading_of_ambiguous_days_has_a_spelling() {
+    let ticks = |expression: &str| {
+        let start = at("2026-01-01T00:00");
+        Vec::from_iter(
+            cron(expression, "UTC")
+                .upcoming(&Coverage::new(start), start)
+                .take(100),
+        )
+    };
+    for (text, either, both) in [
+        ("0 0 */1 * 1", "0 0 * * *", Some("0 0 * * 1")),
+        ("0 0 L * */1", "0 0 * * *", Some("0 0 L * *")),
+        ("0 0 1-7 * */7", "0 0 1-7 * 0", Some("0 0 1-7 * +0")),
+        ("0 0 */2 * mon", "0 0 1-31/2 * mon", Some("0 0 1-31/2 * +mon")),
+        ("0 0 */5 * */2", "0 0 1-31/5 * 0-6/2", Some("0 0 1-31/5 * +0-6/2")),
+        ("0 0 */30 * 1#3", "0 0 1-31/30 * 1#3", None),
+    ] {
+        let found = Ambiguity::of(text).unwrap();
+        assert_eq!((&*found.either, found.both.as_deref()), (either, both));
+        assert_eq!(ticks(text), ticks(either));
+        assert_eq!(Ambiguity::of(either).or(both.and_then(Ambiguity::of)), None);
+    }
+    for text in [
+        "@daily",
+        "0 0 */2 * *",
+        "0 0 ? * */2",
+        "0 0 */1 * */1",
+        "0 0 */2 * +1",
+        "*/5 0 1 * 1",
+    ] {
+        assert_eq!(Ambiguity::of(text), None, "{text}");
+    }
 }
 
 #[test]
@@ -95,7 +149,15 @@ fn a_search_backwards_finds_the_ticks_that_a_search_forwards_does() {
         ("Australia/Lord_Howe", "2026-10-03T12:00"),
         ("America/Havana", "2026-03-08T02:00"),
     ] {
-        for expression in ["*/15 * * * *", "10 2 * * *", "50 1 * * *", "@daily"] {
+        for expression in [
+            "*/15 * * * *",
+            "10 * * * *",
+            "*/20 2 * * *",
+            "40 */2 * * *",
+            "10 2 * * *",
+            "50 1 * * *",
+            "@daily",
+        ] {
             let timetable = cron(expression, zone);
             let mut last = timetable.at_or_before(at(eve)).unwrap();
             for now in (0..72).map(|step| at(eve).plus_seconds(step * 300)) {
@@ -202,6 +264,8 @@ fn every_bundled_zone_can_be_read() {
 fn the_id_of_a_tick_names_its_time_in_utc() {
     let id = tick_id(&Word::known("report"), at("2026-12-31T06:00")).unwrap();
     assert_eq!(&*id, "report-20261231T060000Z");
+    assert_eq!(tick_of(&Word::known("report"), &id), Some(at("2026-12-31T06:00")));
+    assert_eq!(tick_of(&Word::known("other"), &id), None);
     assert_eq!(id.len(), "report".len() + job_core::limits::TICK_SUFFIX_BYTES);
     assert_eq!(
         tick_id(&Word::known("report"), WallTime::from_millis(u64::MAX)),

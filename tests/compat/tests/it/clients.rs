@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use harness::{Client, Server, aws_cli, run_client};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 const IN_FLIGHT: &str = "ApproximateNumberOfMessagesNotVisible";
 
@@ -19,6 +19,13 @@ fn boto3_over_query() -> Result<()> {
 #[test]
 fn javascript_sdk() -> Result<()> {
     run_client(Client::JavaScript, "flows.cjs", &Server::dev()?, &[])
+}
+
+#[test]
+fn w20_ticks_agree_with_cronsim_through_both_clock_changes() -> Result<()> {
+    let server = Server::dev()?;
+    server.sqs().create_queue("ticks", json!({}))?;
+    run_client(Client::Boto3Json, "cron_ticks.py", &server, &[])
 }
 
 /// Runs a command of the CLI and reads the JSON that it prints.

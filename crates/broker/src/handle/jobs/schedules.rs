@@ -1,13 +1,21 @@
 //! What the APIs ask about schedules. They are read at the leader.
 
+use std::sync::atomic::Ordering;
+
 use job_core::Word;
 use queue_core::{Command, Schedule, ScheduleAnswer, ScheduleChange, SchedulePage, ScheduleStep};
-use types::QueueKey;
+use types::{QueueKey, WallTime};
 
 use crate::handle::broker::Broker;
 use crate::protocol::{BrokerError, Read, Request};
 
 impl Broker {
+    /// Returns the time that schedules go by: the wall clock, unless a test has advanced the clock.
+    pub fn schedule_now(&self) -> WallTime {
+        let advanced = self.resources().advanced_millis.load(Ordering::Relaxed);
+        WallTime::from_millis(self.wall_now().as_millis().saturating_add(advanced))
+    }
+
     /// Creates, changes or deletes a schedule.
     pub async fn change_schedule(
         &self,

@@ -50,12 +50,13 @@ visit("a quarantined job shows its input and error as text, and is replayed alon
   await shop.sqs("CreateQueue", { QueueName: "odd" });
   await shop.rest("PUT", "/jobs/odd/__proto__", { kind: "constructor", body: input });
   const { jobs: [{ lease }] } = await shop.rest("POST", "/claims/odd", { worker: "toString" });
-  await shop.rest("POST", "/jobs/odd/__proto__/fail", { lease, class: "permanent", code: "hasOwnProperty", message });
+  await shop.rest("POST", "/jobs/odd/__proto__/fail", { lease, class: "permanent", code: "hasOwnProperty", message,
+    error_type: "MailError", stack: "at <img src=y>\n  at mail.js:7" });
   await page.open("/jobs/shop/odd/__proto__");
   await page.role("heading", "__proto__").waitFor();
-  assert.doesNotMatch(await page.content(), /12345678901234567890123/);
+  assert.doesNotMatch(await page.content(), /12345678901234567890123|MailError|mail\.js/);
   await page.push("Show input");
-  for (const text of ['"id": 12345678901234567890123', "<img src=x>", "<b id=made>no</b>‹U+202E›"]) await page.sees(text);
+  for (const text of ['"id": 12345678901234567890123', "<img src=x>", "<b id=made>no</b>‹U+202E›", "MailError", "at <img src=y>"]) await page.sees(text);
   assert.equal(await page.locator("#made, img").count(), 0);
   await page.push("Replay…");
   await page.submit("Replay __proto__");
@@ -146,6 +147,13 @@ visit("a queue's limits are changed, and its schedules made, paused, run and del
   await page.submit("Delete");
   await page.sees("No schedules yet");
 }, { failing: /400|404/ });
+
+visit("w21: a schedule with ambiguous days shows a spelling for each meaning", async (page) => {
+  await shop.sqs("CreateQueue", { QueueName: "sundays" });
+  await shop.rest("PUT", "/schedules/sundays/first", { cron: "0 0 1-7 * */7" });
+  await page.open("/schedules/shop/sundays");
+  for (const text of ["matches: 0 0 1-7 * 0.", "requires both: 0 0 1-7 * +0."]) await page.sees(text, page.rows("Schedules"));
+});
 
 visit("a message is tried on a topic without being published", async (page) => {
   const topic = page.role("region", "order-events");

@@ -1,0 +1,47 @@
+//! A text that only people read, such as the message of a failure.
+
+use std::fmt;
+use std::ops::Deref;
+
+use serde::de::{Deserializer, Visitor};
+use serde::{Deserialize, Serialize};
+
+/// Any JSON string, with U+FFFD for each lone surrogate: a message that was cut inside an emoji must not make its report fail.
+#[derive(Serialize)]
+pub(crate) struct LossyText(pub(crate) Box<str>);
+
+impl Deref for LossyText {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        &self.0
+    }
+}
+
+impl<'de> Deserialize<'de> for LossyText {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_bytes(Wtf8Visitor)
+    }
+}
+
+/// Reads the bytes of a string. serde_json gives a lone surrogate as three bytes, of which the first is 0xED.
+struct Wtf8Visitor;
+
+impl Visitor<'_> for Wtf8Visitor {
+    type Value = LossyText;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a string")
+    }
+
+    fn visit_bytes<E>(self, bytes: &[u8]) -> Result<LossyText, E> {
+        let mut text = String::with_capacity(bytes.len());
+        for chunk in bytes.utf8_chunks() {
+            text.push_str(chunk.valid());
+            if chunk.invalid().starts_with(&[0xed]) {
+                text.push(char::REPLACEMENT_CHARACTER);
+            }
+        }
+        Ok(LossyText(text.into()))
+    }
+}
