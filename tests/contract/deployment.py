@@ -44,6 +44,10 @@ class Deployment:
     def events(self, id: str) -> list[str]:
         return [event["event"] for event in self.job(id)["timeline"]]
 
+    def failures(self, id: str) -> list[str]:
+        """Returns the code of each failed attempt."""
+        return [event["code"] for event in self.job(id)["timeline"] if event["event"] == "failed"]
+
     def count(self, state: str) -> int:
         return self.client.call("GET", "/jobs/jobs?max=1")["counts"][state]
 

@@ -19,7 +19,8 @@ def test_w2_a_handler_that_blocks_beyond_its_timeout_strands_no_other_job(deploy
     deployment.submit("bystander", action="wait", timeout_seconds=FOREVER, max_attempts=1)
     deployment.wait_for_run("bystander")
     deployment.submit("culprit", action="block", seconds=FOREVER, max_attempts=1)
-    assert deployment.wait_until("culprit", "quarantined")["error"]["code"] == "timeout"
+    deployment.wait_until("culprit", "quarantined")
+    assert deployment.failures("culprit") == ["timeout"]
     worker.wait_for_log("culprit")
 
     if deployment.subject in SHARE_A_LOOP:

@@ -45,8 +45,8 @@ def test_w14_the_handlers_limit_holds_when_an_attempt_times_out(deployment: Depl
     deployment.submit("own-timeout", action="wait", backoff=AT_ONCE, timeout_seconds=3)
     deployment.start(concurrency=2, max_attempts=1, timeout_seconds=3)
     for id in ("handlers-timeout", "own-timeout"):
-        assert deployment.wait_until(id, "quarantined")["error"]["code"] == "timeout"
-        assert deployment.runs().count(id) <= 1
+        deployment.wait_until(id, "quarantined")
+        assert deployment.failures(id) == ["timeout"]
 
 
 @pytest.mark.not_for(command=NO_FOLLOW_UPS)
