@@ -2,7 +2,7 @@
 
 use job_core::{NewJob, UniqueUntil};
 
-use crate::{Command, JOBS_2_LEVEL, JOBS_LEVEL, JobStep, ScheduleStep, WORKERS_LEVEL};
+use crate::{Command, JOBS_2_LEVEL, JOBS_LEVEL, JobStep, ScheduleStep, WORKERS_LEVEL, WorkStep};
 
 impl Command {
     /// Leaves its jobs with the digests of their bytes alone, as nodes below [`JOBS_2_LEVEL`] compare them.
@@ -52,6 +52,36 @@ impl Command {
             }
         } else {
             0
+        }
+    }
+}
+
+impl WorkStep {
+    /// Returns the feature level that its fields need.
+    const fn level(&self) -> u32 {
+        match self {
+            Self::Heartbeat {
+                max_attempts: Some(_),
+                ..
+            }
+            | Self::Fail {
+                max_attempts: Some(_),
+                ..
+            }
+            | Self::Fail { detail: Some(_), .. } => WORKERS_LEVEL,
+            Self::Heartbeat {
+                progress: Some(_), ..
+            }
+            | Self::Heartbeat {
+                timeout_seconds: Some(_),
+                ..
+            }
+            | Self::Fail { backoff: Some(_), .. } => JOBS_2_LEVEL,
+            Self::Heartbeat { .. }
+            | Self::Fail { .. }
+            | Self::SetResult(_)
+            | Self::Succeed(_)
+            | Self::Snooze { .. } => JOBS_LEVEL,
         }
     }
 }

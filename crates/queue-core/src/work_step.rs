@@ -3,8 +3,6 @@
 use job_core::{Backoff, Checkpoint, ErrorDetail, Failure, Progress, ResultRef};
 use serde::{Deserialize, Serialize};
 
-use crate::{JOBS_2_LEVEL, JOBS_LEVEL, WORKERS_LEVEL};
-
 /// What a worker says of its job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "StoredStep", into = "StoredStep")]
@@ -15,11 +13,11 @@ pub enum WorkStep {
         seconds: Option<u32>,
         /// How far it got.
         checkpoint: Option<Checkpoint>,
-        /// How far it got, for people. From [`JOBS_2_LEVEL`] on.
+        /// How far it got, for people. From [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL) on.
         progress: Option<Progress>,
-        /// The timeout of its handler, from the delivery. From [`JOBS_2_LEVEL`] on.
+        /// The timeout of its handler, from the delivery. From [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL) on.
         timeout_seconds: Option<u32>,
-        /// The limit of its handler, which a timeout has to respect. From [`WORKERS_LEVEL`] on.
+        /// The limit of its handler, which a timeout has to respect. From [`WORKERS_LEVEL`](crate::WORKERS_LEVEL) on.
         max_attempts: Option<u16>,
     },
     /// Where the result will be, or is.
@@ -32,11 +30,11 @@ pub enum WorkStep {
         failure: Failure,
         /// When to try again, if the worker knows.
         retry_after_seconds: Option<u32>,
-        /// The backoff of its handler. From [`JOBS_2_LEVEL`] on.
+        /// The backoff of its handler. From [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL) on.
         backoff: Option<Backoff>,
-        /// The type and stack trace of the error. From [`WORKERS_LEVEL`] on.
+        /// The type and stack trace of the error. From [`WORKERS_LEVEL`](crate::WORKERS_LEVEL) on.
         detail: Option<Box<ErrorDetail>>,
-        /// The limit of its handler. From [`WORKERS_LEVEL`] on.
+        /// The limit of its handler. From [`WORKERS_LEVEL`](crate::WORKERS_LEVEL) on.
         max_attempts: Option<u16>,
     },
     /// The worker puts the job off.
@@ -44,36 +42,6 @@ pub enum WorkStep {
         /// For so long.
         seconds: u32,
     },
-}
-
-impl WorkStep {
-    /// Returns the feature level that its fields need.
-    pub(crate) const fn level(&self) -> u32 {
-        match self {
-            Self::Heartbeat {
-                max_attempts: Some(_),
-                ..
-            }
-            | Self::Fail {
-                max_attempts: Some(_),
-                ..
-            }
-            | Self::Fail { detail: Some(_), .. } => WORKERS_LEVEL,
-            Self::Heartbeat {
-                progress: Some(_), ..
-            }
-            | Self::Heartbeat {
-                timeout_seconds: Some(_),
-                ..
-            }
-            | Self::Fail { backoff: Some(_), .. } => JOBS_2_LEVEL,
-            Self::Heartbeat { .. }
-            | Self::Fail { .. }
-            | Self::SetResult(_)
-            | Self::Succeed(_)
-            | Self::Snooze { .. } => JOBS_LEVEL,
-        }
-    }
 }
 
 /// New variants come at the end.
@@ -104,7 +72,6 @@ enum StoredStep {
 
 impl From<WorkStep> for StoredStep {
     fn from(step: WorkStep) -> Self {
-        let level = step.level();
         match step {
             WorkStep::Heartbeat {
                 seconds,
@@ -114,7 +81,7 @@ impl From<WorkStep> for StoredStep {
                 max_attempts,
             } => match max_attempts {
                 Some(most) => Self::HeartbeatWithLimit(seconds, checkpoint, progress, timeout_seconds, most),
-                None if level == JOBS_2_LEVEL => {
+                None if progress.is_some() || timeout_seconds.is_some() => {
                     Self::FullHeartbeat(seconds, checkpoint, progress, timeout_seconds)
                 }
                 None => Self::Heartbeat(seconds, checkpoint),
@@ -128,7 +95,7 @@ impl From<WorkStep> for StoredStep {
                 detail,
                 max_attempts,
             } => match backoff {
-                _ if level == WORKERS_LEVEL => {
+                _ if detail.is_some() || max_attempts.is_some() => {
                     Self::FullFail(failure, retry_after_seconds, backoff, detail, max_attempts)
                 }
                 Some(backoff) => Self::FailWithBackoff(failure, retry_after_seconds, backoff),

@@ -26,7 +26,7 @@ pub(crate) fn job() -> Job {
     let now = Moment {
         at: Timestamp::from_millis(1_000),
         wall: WallTime::from_millis(2_000),
-        level: job_core::WORKERS_LEVEL,
+        level: queue_core::JOBS_LEVEL,
     };
     let spec = Spec {
         id: job_core::JobId::known("job-1"),

@@ -25,10 +25,7 @@ pub(super) fn apply(
         OperatorChange::CreateTenant { tenant, name } => create(partition, context, *tenant, name)?,
         OperatorChange::RestoreTenant { tenant, record } => restore(partition, *tenant, record)?,
         OperatorChange::DeleteTenant { tenant } => delete(partition, *tenant)?,
-        OperatorChange::SuspendTenant { tenant, is_suspended } => {
-            partition.note_holds_of(*tenant);
-            managed(partition, *tenant)?.is_suspended = *is_suspended;
-        }
+        OperatorChange::SuspendTenant { tenant, is_suspended } => suspend(partition, *tenant, *is_suspended)?,
         OperatorChange::SetQuotas { tenant, quotas } => {
             managed(partition, *tenant)?.quotas = *quotas;
             partition.note_holds_of(*tenant);
@@ -81,6 +78,13 @@ pub(super) fn apply(
         }
     }
     Ok(Outcome::Done)
+}
+
+fn suspend(partition: &mut Partition, tenant: TenantId, is_suspended: bool) -> Result<(), QueueError> {
+    managed(partition, tenant)?;
+    partition.note_holds_of(tenant);
+    managed(partition, tenant)?.is_suspended = is_suspended;
+    Ok(())
 }
 
 fn pause(partition: &mut Partition, key: &QueueKey, is_paused: bool) -> Result<(), QueueError> {

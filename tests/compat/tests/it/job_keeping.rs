@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use harness::cluster::LIMIT;
 use harness::rest::call_as;
-use harness::{ACCESS_KEY_ID, SECRET_ACCESS_KEY, Server, Signer, wait_for};
+use harness::{ACCESS_KEY_ID, Launch, SECRET_ACCESS_KEY, Server, Signer, wait_for};
 use serde_json::{Value, json};
 
 use crate::job_api::{call, work};
@@ -44,8 +44,40 @@ fn a_job_that_is_read_while_it_is_submitted_comes_with_its_payload() -> Result<(
 }
 
 #[test]
-fn only_a_job_that_nobody_claims_expires_and_the_server_says_so() -> Result<()> {
-    let mut server = Server::dev()?;
+fn w4_a_backlog_behind_a_rate_runs_and_an_unclaimed_job_is_quarantined_with_its_payload() -> Result<()> {
+    let server = Server::dev()?;
+    for name in ["exports", "unserved"] {
+        sqs(&server, "CreateQueue", &json!({ "QueueName": name }))?;
+    }
+    call(
+        &server,
+        "PUT /limits/exports",
+        &json!({ "rate": { "jobs": 2, "per_seconds": DAY.as_secs() } }),
+    )?;
+    call(&server, "PUT /jobs/unserved/a", &json!({ "payload": 7 }))?;
+    for id in 0..20 {
+        call(&server, &format!("PUT /jobs/exports/{id}"), &json!({}))?;
+    }
+    for id in 0..20 {
+        ensure!(work(&server, None)? == id.to_string());
+        if id % 2 == 1 {
+            server.advance(DAY + Duration::from_secs(1))?;
+        }
+    }
+    let job = call(&server, "GET /jobs/unserved/a?payload=true", &Value::Null)?;
+    ensure!(
+        job["state"] == "quarantined" && job["error"]["code"] == "expired" && job["payload"] == 7,
+        "{job}"
+    );
+    Ok(())
+}
+
+#[test]
+fn below_level_18_only_a_job_that_nobody_claims_is_dropped_and_the_server_says_so() -> Result<()> {
+    let faults = tempfile::NamedTempFile::new()?;
+    std::fs::write(&faults, "feature_level = 17")?;
+    let mut server =
+        Server::start(Launch::dev().variable("HOLDFAST_FAULTS", &faults.path().display().to_string()))?;
     sqs(&server, "CreateQueue", &json!({ "QueueName": "exports" }))?;
     call(
         &server,
@@ -84,6 +116,7 @@ fn only_a_job_that_nobody_claims_expires_and_the_server_says_so() -> Result<()> 
     let lines = Vec::from_iter(log.lines().filter(|line| line.contains("nobody asked")));
     ensure!(lines.len() == 1 && lines[0].contains("unclaimed"), "{lines:?}");
 
+    faults.close()?;
     server.restart()?;
     server.advance(5 * DAY)?;
     let kept = call(&server, "GET /jobs/exports/failed?payload=true", &Value::Null)?;
