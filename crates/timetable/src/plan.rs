@@ -44,7 +44,12 @@ impl Timetable {
                 return Some(Plan::Move(step(now, is_jump(now), self.count(first, newest) + 1)));
             }
             Missed::All if now <= first.plus_seconds(CATCH_UP_SECONDS_MAX) => {
-                self.oldest_to_catch_up(first, newest)
+                // The newest ticks move on with the clock, so without a margin a failover would tear a hole into a catch-up.
+                let oldest = self.oldest_to_catch_up(first, newest);
+                match oldest > first.plus_seconds(TICK_LATE_SECONDS_MAX) {
+                    true => oldest,
+                    false => first,
+                }
             }
             Missed::Latest | Missed::None | Missed::All => newest,
         };

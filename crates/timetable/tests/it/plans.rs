@@ -91,6 +91,18 @@ fn only_the_newest_ticks_are_caught_up() {
 }
 
 #[test]
+fn a_catch_up_goes_on_after_a_failover_without_a_hole() {
+    let mut played = Played::new(every(2), Missed::All, "2026-01-01T00:00");
+    let now = at("2026-01-02T00:00");
+    let Some(Plan::Submit(first)) = played.timetable.plan(&played.coverage, 0, Missed::All, now) else {
+        panic!("no tick is due");
+    };
+    played.coverage.reach(first.to, first.is_jump);
+    let ticks = played.look(now.plus_seconds(8));
+    assert_eq!((ticks[0], played.missed), (first.to.plus_seconds(2), 0));
+}
+
+#[test]
 fn a_clock_that_was_years_ahead_gives_no_flood_and_no_silence() {
     for policy in POLICIES {
         let mut played = Played::new(cron("@hourly", "UTC"), policy, "2026-01-01T00:00");
