@@ -5,6 +5,7 @@ from __future__ import annotations
 import importlib
 import os
 import sys
+import threading
 from collections.abc import AsyncIterator, Callable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import asynccontextmanager, contextmanager, suppress
@@ -17,6 +18,7 @@ SETTINGS_VARIABLE = "DJANGO_SETTINGS_MODULE"
 
 # The modules that `holdfast-worker` imported before Django was set up. They may prepare the set-up, so a child keeps that order.
 early_modules: list[str] = []
+_thread = threading.local()
 
 
 def is_loaded() -> bool:
@@ -92,12 +94,29 @@ class Executor(ThreadPoolExecutor):
         return super().submit(attempt()(function), *args, **kwargs)
 
 
+class _Closer:
+    """Closes a thread's connections when the thread ends. Left open, they would keep a test runner from dropping its database."""
+
+    def __init__(self) -> None:
+        self.connections: list[Any] = []
+        self._pid = os.getpid()
+
+    def __del__(self) -> None:
+        with suppress(Exception):
+            if os.getpid() == self._pid:  # A forked child shares its parent's sockets.
+                for connection in self.connections:
+                    connection.close()
+
+
 def _close_old_connections(should_ping: bool) -> None:
     if not is_loaded():
         return
     from django.db import connections
 
-    for connection in connections.all():
+    if not hasattr(_thread, "closer"):
+        _thread.closer = _Closer()
+    _thread.closer.connections = connections.all()
+    for connection in _thread.closer.connections:
         connection.queries_log.clear()  # With DEBUG, Django records each query.
         try:
             connection.close_if_unusable_or_obsolete()

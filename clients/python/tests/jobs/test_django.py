@@ -16,7 +16,7 @@ from django.core.exceptions import ImproperlyConfigured
 from django.core.management import call_command
 from django.db import connection, connections, transaction
 from django.utils import timezone
-from holdfast import Client, HoldfastError, JobFailed, enqueue
+from holdfast import Client, HoldfastError, JobFailed, Worker, enqueue
 from waiting import LIMIT, until
 
 SITE = Path(__file__).with_name("django_site")
@@ -64,7 +64,8 @@ def finished(result):
 def test_w9_a_restart_of_postgresql_costs_no_attempt(tasks):
     sorts = [tasks.on_thread, tasks.on_loop, tasks.on_executor, tasks.in_child]
     assert [task.submit().result(LIMIT) for task in sorts] == [1] * 4
-    connection.ensure_connection()
+    id = tasks.echo.enqueue(connection, 0)
+    until(lambda: find(id))  # The dispatcher survives a restart only once it has started.
     request = Path(os.environ["RESTART_REQUEST"])
     request.touch()
     until(lambda: not request.exists())
@@ -76,6 +77,21 @@ def test_w9_a_restart_of_postgresql_costs_no_attempt(tasks):
 def test_w9_a_transaction_that_was_left_open_does_not_reach_the_next_job(tasks):
     tasks.leave_a_transaction_open.submit().wait(LIMIT)
     assert tasks.on_thread.submit().result(LIMIT) == 1
+
+
+def test_w9_a_worker_that_has_stopped_leaves_no_connection(client):
+    worker, opened = Worker(client, "q"), []
+
+    @worker.task
+    def connect():
+        connection.ensure_connection()
+        opened.append(connection.connection)
+
+    with worker:
+        for _ in range(2):
+            connect.submit().result(LIMIT)
+        assert opened[0] is opened[1] and not opened[0].closed
+    until(lambda: opened[0].closed)
 
 
 @pytest.mark.parametrize("module", ["models_first", "configures"])

@@ -111,14 +111,17 @@ def test_w11_psycopg2_and_cursors(client, dispatch):
 def test_w11_asyncpg_takes_a_task_on_a_connection_but_not_on_a_pool(client, dispatch):
     url = os.environ["HOLDFAST_TEST_DATABASE"]
     dispatch(url)
-    task = Worker(client, "q").task(kind="export", max_attempts=3)(lambda connection: None)
+
+    @Worker(client, "q").task(max_attempts=3)
+    def task(connection: UUID):
+        pass
 
     async def write():
         async with asyncpg.create_pool(url, min_size=1) as pool, pool.acquire() as connection:
             with pytest.raises(TypeError, match="not its Pool"):
-                await task.enqueue_async(pool, 1)
+                await task.enqueue_async(pool, UUID(int=1))
             with pytest.raises(TypeError, match="enqueue_async"):
-                task.enqueue(connection, 1)
+                task.enqueue(connection, UUID(int=1))
             with suppress(InterruptedError):
                 async with connection.transaction():
                     await enqueue_async(connection, "q", "undone", "export")
