@@ -1,4 +1,4 @@
-//! The Node and Python job libraries beside BullMQ and Celery, and the time from a submission to its result.
+//! The Node and Python job libraries beside BullMQ and Celery, the time from a submission to its result, and what a sick worker costs.
 //!
 //! The programs in `xtask/peers` do the measuring, and each prints its figures as one line of JSON. They also run by hand.
 
@@ -22,6 +22,7 @@ const CONCURRENCY: &str = "16";
 const BESIDE_BULLMQ: Bar = Bar::at_least(1.0, 2.0, "");
 const BESIDE_CELERY: Bar = Bar::at_least(2.0, 5.0, "");
 const BEYOND_SYNCS: Bar = Bar::bound(5.0, "ms");
+const BESIDE_SICK_WORKER: Bar = Bar::bound(1.5, "");
 /// Celery's default pool, and the one that is like our worker's. The faster one counts.
 const POOLS: [&str; 2] = ["prefork", "threads"];
 
@@ -107,6 +108,40 @@ pub(super) fn round_trip(bench: &Bench, report: &mut Report) -> Result<()> {
         beyond,
         &BEYOND_SYNCS,
     );
+    Ok(())
+}
+
+/// Times a backlog on a healthy worker, alone and beside one on which every job fails.
+pub(super) fn sick_worker(bench: &Bench, report: &mut Report) -> Result<()> {
+    let jobs = 300;
+    let server = Server::start(bench.signed())?;
+    let mut command = program("python3", "sick_worker.py", jobs);
+    command
+        .arg(&bench.binaries.holdfast)
+        .arg(install::node())
+        .env("PYTHONPATH", root().join("clients/python"))
+        .env("PYTHONDONTWRITEBYTECODE", "1");
+    let runs = (0..bench.effort.runs).map(|_| on_server(&mut command, &server));
+    let runs = runs.collect::<Result<Vec<_>>>()?;
+    for (library, name) in [("python", "Python"), ("node", "Node"), ("command", "`jobs work`")] {
+        let fields = ["beside", "alone"].map(|company| format!("{library}_{company}"));
+        let [beside, alone] = fields.each_ref().map(|field| median_of(&runs, field));
+        let slowest = runs
+            .iter()
+            .filter_map(|run| run[&fields[0]].as_f64())
+            .fold(0.0, f64::max);
+        report.bar(
+            &format!(
+                "{jobs} jobs of 0.2 s, concurrency 4, a healthy worker beside a sick one / alone, {name}"
+            ),
+            format!(
+                "{beside:.1} / {alone:.1} s = {:.2}; slowest run {slowest:.1} s",
+                beside / alone
+            ),
+            beside / alone,
+            &BESIDE_SICK_WORKER,
+        );
+    }
     Ok(())
 }
 

@@ -38,7 +38,7 @@ type Section = fn(&Bench, &mut Report) -> Result<()>;
 /// Takes more than half an hour and installs other brokers, so it runs only when `--only` asks for it.
 pub(crate) const RIVALS: &str = "rivals";
 
-pub(crate) const SECTIONS: [(&str, Section); 46] = [
+pub(crate) const SECTIONS: [(&str, Section); 47] = [
     ("micro-benchmarks", micro::run),
     ("start and idle", start::run),
     ("sends, 1 connection", |bench, report| {
@@ -71,6 +71,7 @@ pub(crate) const SECTIONS: [(&str, Section); 46] = [
     ("job-libraries, node", job_libraries::node),
     ("job-libraries, python", job_libraries::python),
     ("job-libraries, round trip", job_libraries::round_trip),
+    ("job-libraries, sick worker", job_libraries::sick_worker),
     ("jobs, schedules through failovers", schedules::failover),
     ("jobs, idle schedules", schedules::idle),
     ("topics", topics::run),
