@@ -29,6 +29,7 @@ def test_w1_a_sick_worker_leaves_its_backlog_to_a_healthy_one(deployment: Deploy
         return deployment.count("waiting") >= 11 + CONCURRENCY
 
     wait_for("the sick worker to give jobs back", has_given_jobs_back)
+    wait_for("the sick worker to try one job", lambda: len(deployment.runs("sick")) > 11)
     deployment.start("healthy", concurrency=4, processes=1)
     deployment.wait_for_successes(299)
     assert len(deployment.runs("sick")) == 11 + 1
