@@ -1,23 +1,27 @@
-// The circuit breaker of one kind: while most of its runs fail, its jobs run one at a time, so that an outage cannot use up their attempts.
-//
-// The others are held, with their leases but without a slot. To give them back would use one of a job's deliveries each time.
+// The circuit breaker of one kind. While most of its runs fail, single jobs probe whether the fault has passed, and the others go back to
+// the queue: an outage must not use up their attempts, and a healthy worker may be waiting for them.
 
-/** @typedef {import("./execution.js").Execution} Execution */
+import { WORKERS_LEVEL } from "./job.js";
+
+/** @typedef {import("./job.js").Claim} Claim */
 
 const RECENT_RUNS = 20;
-const HELD_JOBS_MAX = 1000;
-const HELD_CHARACTERS_MAX = 64 * 1024 * 1024;
-const SNOOZE_SECONDS = { min: 30, max: 900 };
+/** The pause after a failed probe, which doubles each time. */
+const REST_MILLIS = { min: 50, max: 1000 };
+/** Each failure lengthens a job's backoff, so a job that has failed before is a probe only if no other has come for so many rests. */
+const RESTS_BEFORE_RETRY = 5;
+const SNOOZE_SECONDS_MAX = 900;
+/** How much of the time spent on refusing jobs, and for older servers of the outage, is added to a snooze. */
+const SNOOZE_GROWTH = { refusing: 0.25, outage: 0.1 };
 
 export class Breaker {
   running = 0;
-  /** @type {Map<Execution, number>} In order of arrival, with the length of each payload. */
-  #held = new Map();
-  #heldCharacters = 0;
   /** @type {boolean[]} Whether each recent run failed. */
   #recent = [];
   /** @type {number | undefined} */
   #openedAt;
+  #failedAt = 0;
+  #restMillis = 0;
   #kind;
   #log;
 
@@ -30,61 +34,49 @@ export class Breaker {
     this.#log = log;
   }
 
-  /** Whether a job that arrives now has to wait. */
-  get isBusy() {
-    return this.#openedAt !== undefined && this.running + this.#held.size > 0;
+  get isOpen() {
+    return this.#openedAt !== undefined;
   }
 
-  /** @returns {Execution | undefined} The held job whose turn it is. */
-  get next() {
-    return this.running === 0 && this.#held.size > 0 ? this.#held.keys().next().value : undefined;
-  }
-
-  /** The wait of a job that cannot be held. It grows with the outage, so that a job's 1,000 deliveries last for more than ten days. */
-  get snoozeSeconds() {
-    const open = (performance.now() - (this.#openedAt ?? 0)) / 1000;
-    return Math.ceil(Math.min(Math.max(open, SNOOZE_SECONDS.min), SNOOZE_SECONDS.max) * (1 + Math.random()));
+  /** Returns whether a job in this attempt may start now. */
+  admits(attempt = 1) {
+    if (!this.isOpen) return true;
+    return this.running === 0 && performance.now() >= this.#failedAt + this.#restMillis * (attempt > 1 ? RESTS_BEFORE_RETRY : 1);
   }
 
   /**
-   * Holds a job, unless there is no room, or the wait would count against the job's own timeout.
-   * @param {Execution} execution
+   * Returns the wait of a job that was not admitted. A snoozed job returns to the front of its queue, so the wait grows until the worker
+   * gets through to other kinds. Older servers count a snooze towards a job's 1,000 deliveries, so there it also grows with the outage.
+   * @param {Claim} claim
+   * @param {number} refusingSince Since when claims have brought only jobs of open breakers.
    */
-  hold(execution) {
-    const { claim, job } = execution.attempt;
-    if (claim.timeout_seconds || this.#held.size >= HELD_JOBS_MAX || this.#heldCharacters >= HELD_CHARACTERS_MAX) return false;
-    const length = JSON.stringify(job.payload ?? null).length;
-    this.#held.set(execution, length);
-    this.#heldCharacters += length;
-    return true;
-  }
-
-  /** @param {Execution} execution */
-  remove(execution) {
-    this.#heldCharacters -= this.#held.get(execution) ?? 0;
-    this.#held.delete(execution);
+  snoozeSeconds({ feature_level = 0 }, refusingSince) {
+    const now = performance.now();
+    const outage = feature_level >= WORKERS_LEVEL ? 0 : now - (this.#openedAt ?? now);
+    const seconds = Math.min(1 + ((now - refusingSince) * SNOOZE_GROWTH.refusing + outage * SNOOZE_GROWTH.outage) / 1000, SNOOZE_SECONDS_MAX);
+    return Math.round(seconds * (1 + Math.random()));
   }
 
   /**
-   * Counts a run, and returns the jobs that are free to start because the breaker has closed.
+   * Counts a run. One that was snoozed, unsupported or cancelled says nothing about the handler's health.
    * @param {import("./outcome.js").Outcome | undefined} outcome
    */
   record(outcome) {
-    if (!outcome) return [];
-    if (this.#openedAt === undefined) {
-      this.#recent.push(outcome.fields.class === "transient" && outcome.fields.code !== "cancelled");
+    if (!outcome || outcome.step === "snooze" || outcome.fields.class === "unsupported" || outcome.fields.code === "cancelled") return;
+    const hasFailed = outcome.fields.class === "transient";
+    if (!this.isOpen) {
+      this.#recent.push(hasFailed);
       if (this.#recent.length > RECENT_RUNS) this.#recent.shift();
-      if (outcome.step === "fail" && this.#recent.filter(Boolean).length > RECENT_RUNS / 2) {
+      if (hasFailed && this.#recent.filter(Boolean).length > RECENT_RUNS / 2) {
         this.#openedAt = performance.now();
         this.#log(`circuit breaker opened for kind ${this.#kind}: most recent runs failed, so its jobs run one at a time until one succeeds`);
       }
+    } else if (hasFailed) {
+      this.#failedAt = performance.now();
+      this.#restMillis = Math.min(Math.max(2 * this.#restMillis, REST_MILLIS.min), REST_MILLIS.max);
     } else if (outcome.step === "succeed") {
-      const held = [...this.#held.keys()];
-      this.#held.clear();
-      [this.#openedAt, this.#recent, this.#heldCharacters] = [undefined, [], 0];
+      [this.#openedAt, this.#recent, this.#restMillis] = [undefined, [], 0];
       this.#log(`circuit breaker closed for kind ${this.#kind}`);
-      return held;
     }
-    return [];
   }
 }

@@ -1,15 +1,16 @@
 // The calls of the job API. The public API is documented in index.d.ts.
 
-import { newId, toFields } from "./fields.js";
+import { newId, toFields, toText } from "./fields.js";
 import { JobHandle } from "./handle.js";
 import { HoldfastError, pathOf, retry, send } from "./http.js";
+import { settingsFrom } from "./settings.js";
 import { BatchError, Submitter } from "./submitter.js";
 
 /** @typedef {import("./index.js").NewJob} NewJob */
 
 /**
  * Kept outside the client, so that logging a client cannot print its secret.
- * @type {WeakMap<Client, import("./http.js").Settings>}
+ * @type {WeakMap<Client, () => import("./http.js").Settings>}
  */
 const allSettings = new WeakMap();
 
@@ -17,31 +18,20 @@ const allSettings = new WeakMap();
 export function settingsOf(client) {
   const settings = allSettings.get(client);
   if (!settings) throw new TypeError("expected a Client");
-  return settings;
+  return settings();
 }
 
 export class Client {
   #submitter;
+  #log;
 
   /** @param {import("./index.js").ClientOptions} options */
   constructor(options = {}) {
-    // A file of variables that was saved on Windows leaves a CR at the end.
-    const env = Object.fromEntries(Object.entries(process.env).map(([name, value]) => [name, value?.trim()]));
-    const prefix = env.HOLDFAST_ACCESS_KEY_ID ? "HOLDFAST" : "AWS";
-    const {
-      endpoint = env.HOLDFAST_ENDPOINT || env.AWS_ENDPOINT_URL_SQS || "http://127.0.0.1:4100",
-      accessKeyId = env[`${prefix}_ACCESS_KEY_ID`],
-      secretAccessKey = env[`${prefix}_SECRET_ACCESS_KEY`],
-      region = env.HOLDFAST_REGION || env.AWS_REGION || env.AWS_DEFAULT_REGION || "us-east-1",
-      basic = false,
-      retrySeconds = 30,
-      tracing = true,
-      middleware = [],
-    } = options;
-    if (!/^https?:\/\/[^@]+$/.test(endpoint)) throw new TypeError("the endpoint must be a URL without credentials, such as http://127.0.0.1:4100");
-    if (!accessKeyId !== !secretAccessKey) throw new TypeError("the access key is incomplete: set both its id and its secret");
-    allSettings.set(this, { endpoint: endpoint.replace(/\/+$/, ""), accessKeyId, secretAccessKey, region, basic, retrySeconds, tracing });
-    this.#submitter = new Submitter(this, settingsOf(this));
+    const { middleware = [], log = (/** @type {string} */ line) => console.warn(line) } = options;
+    const settings = settingsFrom(options);
+    allSettings.set(this, settings);
+    this.#log = log;
+    this.#submitter = new Submitter(this, settings, log);
     this.#submitter.middleware.push(...middleware);
   }
 
@@ -60,7 +50,7 @@ export class Client {
    */
   async submit(queue, id, kind, payload = null, options = {}) {
     if (id && typeof id === "object" && kind === undefined) return new JobHandle(this, await this.#submitter.submit(queue, id));
-    const record = await this.#submitter.submit(queue, { kind: /** @type {string} */ (kind), payload, ...options, id: id?.toString() });
+    const record = await this.#submitter.submit(queue, { kind: /** @type {string} */ (kind), payload, ...options, id: toText("id", id)?.toString() });
     // Here `result` is the job's own field. The handle is hidden, so that the job compares and prints as a plain answer.
     return Object.defineProperty({ ...record }, "handle", { value: new JobHandle(this, record) });
   }
@@ -130,7 +120,9 @@ export class Client {
    * @param {import("./index.js").NewSchedule} schedule
    */
   async setSchedule(queue, name, { payload = null, ...fields }) {
-    return this.call("PUT", pathOf("schedules", queue, name), { payload, ...toFields(fields) }, { expect: "name" });
+    const schedule = await this.call("PUT", pathOf("schedules", queue, name), toFields({ payload, ...fields }), { expect: "name" });
+    if (schedule.warning) this.#log(`schedule ${queue}/${name}: ${schedule.warning.message}`);
+    return schedule;
   }
 
   /**
@@ -167,8 +159,10 @@ export class Client {
    * @param {string} queue
    * @param {string} name
    */
-  runSchedule(queue, name, { id = `${name}-${newId()}` } = {}) {
-    return this.#change(pathOf("schedules", queue, name, "run"), { id });
+  async runSchedule(queue, name, { id = `${name}-${newId()}` } = {}) {
+    const job = await this.#change(pathOf("schedules", queue, name, "run"), { id });
+    this.#submitter.warnIfBlocked(id, job.toJSON());
+    return job;
   }
 
   /**

@@ -31,3 +31,5 @@ export class Snooze extends Error {
 }
 
 export class Stopped extends Error {}
+
+export class Unsupported extends Error {}

@@ -1,9 +1,16 @@
 // Runs the handler of one attempt, within its timeout, and gives up on it when the attempt is over.
 
 import { clearTimeout, setTimeout } from "node:timers";
+import { setImmediate } from "node:timers/promises";
+import { runAs } from "./attribution.js";
+import { TIMED_OUT, UNKNOWN } from "./board.js";
 import { Stopped } from "./errors.js";
-import { failure, requested, snooze, success } from "./outcome.js";
+import { WORKERS_LEVEL } from "./job.js";
+import { findBigint, withBigints } from "./json.js";
 import { through } from "./middleware.js";
+import { failure, requested, snooze, success, undecodable } from "./outcome.js";
+import { describeError, framesOf } from "./stack.js";
+import { TIMEOUT_SECONDS_MAX, startMillisMax } from "./timeout.js";
 import { traceAttempt } from "./tracing.js";
 
 /** @typedef {import("./outcome.js").Outcome} Outcome */
@@ -16,6 +23,8 @@ import { traceAttempt } from "./tracing.js";
  * @property {import("./index.js").Handler<any>} handler
  * @property {(payload: unknown) => unknown} [decode]
  * @property {number} [timeoutSeconds]
+ * @property {number} [maxAttempts]
+ * @property {boolean} [bigints]
  * @property {object} [backoff] As the server takes it.
  * @property {boolean} output
  */
@@ -23,20 +32,23 @@ import { traceAttempt } from "./tracing.js";
 /**
  * What an execution needs of its worker.
  * @typedef {object} Host
- * @property {import("./job.js").Link} link
+ * @property {import("./thread.js").LeaseThread} link
  * @property {import("./index.js").AttemptMiddleware[]} middleware
  * @property {(line: string) => void} log
  * @property {(execution: Execution, ended: Promise<Outcome | undefined>) => void} abandon Takes a handler that nobody waits for.
  */
 
-export const TIMEOUT_SECONDS_MAX = 30 * 86_400;
 const TIMER_MILLIS_MAX = 2 ** 31 - 1;
 /** The server counts a timeout from a moment before the claim arrived, so it may end the lease before the timer here fires. */
 const TIMEOUT_SLACK_MILLIS = 250;
 
 export class Execution {
   #host;
-  #arrived = performance.now();
+  #arrived;
+  /** @type {import("./attribution.js").Owner} */
+  #owner;
+  /** @type {number | undefined} The handler's limit of attempts, if the server has to be told. */
+  #maxAttempts;
   #provenUntil;
   #deadline = Infinity;
   /** @type {NodeJS.Timeout | undefined} */
@@ -50,14 +62,40 @@ export class Execution {
    * @param {import("./job.js").Attempt} attempt
    * @param {Route | undefined} route
    * @param {Host} host
-   * @param {{ provenMillis: number, runsAlone: boolean }} claimed For how long the claim itself proves the lease.
+   * @param {{ arrived: number, provenUntil: number, runsAlone: boolean }} claimed Up to `provenUntil`, the claim itself proves the lease.
    */
-  constructor(attempt, route, host, { provenMillis, runsAlone }) {
+  constructor(attempt, route, host, { arrived, provenUntil, runsAlone }) {
     this.attempt = attempt;
     this.route = route;
     this.runsAlone = runsAlone;
     this.#host = host;
-    this.#provenUntil = this.#arrived + provenMillis;
+    this.#provenUntil = provenUntil;
+    this.#arrived = arrived;
+    const { row, feature_level = 0, own_max_attempts, max_attempts } = attempt.claim;
+    this.#owner = { row };
+    if (route?.maxAttempts && feature_level >= WORKERS_LEVEL && !own_max_attempts && route.maxAttempts !== max_attempts) {
+      this.#maxAttempts = attempt.job.maxAttempts = route.maxAttempts;
+    }
+  }
+
+  /** Whether the job has lost too much of its own timeout to start. */
+  get hasWaitedTooLong() {
+    const seconds = this.attempt.claim.timeout_seconds;
+    return Boolean(seconds) && performance.now() - this.#arrived > startMillisMax(seconds);
+  }
+
+  get #leftMillis() {
+    return this.#deadline === Infinity ? Infinity : this.#deadline + this.#host.link.board.extension(this.attempt.claim.row) - performance.now();
+  }
+
+  /**
+   * Returns the fields of an outcome's report. Older servers refuse the fields that they do not know.
+   * @param {Outcome} outcome
+   */
+  fieldsOf({ step, fields, thrown }) {
+    if (step !== "fail" || (this.attempt.claim.feature_level ?? 0) < WORKERS_LEVEL) return fields;
+    const max_attempts = fields.class === "transient" ? this.#maxAttempts : undefined;
+    return { ...fields, max_attempts, ...(thrown !== undefined && describeError(thrown)) };
   }
 
   /**
@@ -72,18 +110,20 @@ export class Execution {
       /** @param {Outcome | undefined} outcome */
       const end = (outcome) => {
         clearTimeout(this.#timer);
+        if (attempt.onStop) this.#owner.row = UNKNOWN;
         attempt.onStop = undefined;
         resolve(outcome);
       };
       attempt.onStop = (reason) => {
         // A cancelled handler still holds its lease, and may finish.
         if (reason === "cancelled") return;
-        if (reason === "lease_lost" && performance.now() > this.#deadline - TIMEOUT_SLACK_MILLIS) return attempt.stop("timeout");
+        if (reason === "lease_lost" && this.#leftMillis < TIMEOUT_SLACK_MILLIS) return attempt.stop("timeout");
         end(this.stopped(reason));
+        if (reason === "timeout") this.#blame();
         this.#interrupt?.(new Stopped(reason));
         if (this.#handling) this.#host.abandon(this, this.#lateOutcome(this.#handling, reason));
       };
-      this.#outcome(route).then(end, reject);
+      runAs(this.#host.link.board, this.#owner, () => this.#outcome(route)).then(end, reject);
     });
   }
 
@@ -99,29 +139,58 @@ export class Execution {
     return reason === "shutdown" ? snooze(0) : undefined;
   }
 
-  /** @param {Route} route */
+  /** Marks a handler that has timed out for as long as it goes on, so that the watchdog acts if it blocks the event loop later. */
+  async #blame() {
+    this.#owner.row = TIMED_OUT;
+    await this.#handling?.catch(() => {});
+    this.#owner.row = UNKNOWN;
+  }
+
+  /**
+   * @param {Route} route
+   * @returns {Promise<Outcome | undefined>}
+   */
   async #outcome(route) {
     const { attempt } = this;
     const { job, claim } = attempt;
+    if (job.timeoutSeconds) this.#startOwnTimeout(job.timeoutSeconds);
+    let hasAwaited;
     try {
-      if (route.decode) job.payload = await route.decode(job.payload);
-      else if (claim.body !== undefined) throw new Error("the payload is not JSON");
+      const payload = this.#decode(route);
+      hasAwaited = typeof payload?.then === "function";
+      job.payload = hasAwaited ? await payload : payload;
     } catch (error) {
-      return failure("permanent", "invalid_payload", error);
+      return undecodable(error);
     }
     try {
       // Another worker may have the job by now. After a crash, the server must also know of this delivery before the next one.
-      if (performance.now() > this.#provenUntil || claim.crashes) await attempt.renew();
+      const isUnproven = performance.now() > this.#provenUntil || claim.crashes;
+      if (isUnproven) await attempt.renew();
+      // Jobs that resume together would all start before the first one's report is written.
+      if (isUnproven || hasAwaited) await setImmediate();
       attempt.throwIfStopped();
-      this.#startTimeout(route);
+      if (!job.timeoutSeconds && route.timeoutSeconds) this.#startHandlerTimeout(route.timeoutSeconds);
       const { middleware, link } = this.#host;
       const output = await through(link.tracing ? [traceAttempt, ...middleware] : middleware, job, () => this.#handle(route));
       // A handler that blocked the event loop kept the timer from firing.
-      if (performance.now() > this.#deadline) return this.stopped("timeout");
+      if (this.#leftMillis < 0) return this.stopped("timeout");
       return success(attempt, route.output ? output : undefined);
     } catch (error) {
-      return requested(error) ?? this.#thrown(error);
+      return { ...(requested(error) ?? this.#thrown(error)), thrown: error };
     }
+  }
+
+  /**
+   * @param {Route} route
+   * @returns {any}
+   */
+  #decode({ decode, bigints }) {
+    const { job, claim } = this.attempt;
+    if (!decode && claim.body !== undefined) throw new Error("the payload is not JSON");
+    const path = bigints ? undefined : findBigint(job.payload);
+    if (path !== undefined) throw new RangeError(`payload${path} is an integer that a number cannot hold (try: the handler option bigints, or send a string)`);
+    const payload = bigints ? withBigints(job.payload) : job.payload;
+    return decode ? decode(payload) : payload;
   }
 
   /** @param {Route} route */
@@ -129,18 +198,14 @@ export class Execution {
     return new Promise((resolve, reject) => {
       if (!this.attempt.onStop) throw this.attempt.stopped ?? new Error("the attempt has ended");
       this.#interrupt = reject;
-      (this.#handling = this.attempt.run(handler)).then(resolve, reject);
+      (this.#handling = runAs(this.#host.link.board, this.#owner, () => this.attempt.run(handler))).then(resolve, reject);
     });
   }
 
   /** @param {any} error */
   #thrown(error) {
     const { job, stopped } = this.attempt;
-    if (!stopped && error instanceof Error) {
-      // Without the error's message, which may quote the payload.
-      const frames = String(error.stack).replace(error.message, "").match(/^ +at .*/gm) ?? [];
-      this.#host.log([`job ${job.key} threw:`, ...frames].join("\n"));
-    }
+    if (!stopped && error instanceof Error) this.#host.log([`job ${job.key} threw:`, ...framesOf(error)].join("\n"));
     return failure("transient", stopped?.message ?? error?.name ?? "error", error, { backoff: this.route?.backoff });
   }
 
@@ -155,22 +220,30 @@ export class Execution {
     return handling.then((output) => (counts ? success(this.attempt, this.route?.output ? output : undefined) : undefined), () => undefined);
   }
 
-  /** @param {Route} route */
-  #startTimeout({ timeoutSeconds }) {
+  /** @param {number} seconds */
+  #startOwnTimeout(seconds) {
+    // The server fails an attempt that times out without waiting for its report.
+    if (this.#maxAttempts) this.#host.link.note(this.attempt.claim, { max_attempts: this.#maxAttempts });
+    this.#timeOutAfter(seconds * 1000);
+  }
+
+  /** @param {number} seconds */
+  #startHandlerTimeout(seconds) {
     const { job, claim } = this.attempt;
-    if (job.timeoutSeconds) {
-      this.#deadline = this.#arrived + job.timeoutSeconds * 1000;
-    } else if (timeoutSeconds) {
-      job.timeoutSeconds = timeoutSeconds;
-      this.#deadline = performance.now() + timeoutSeconds * 1000;
-      // The server enforces it too, for a handler that blocks the event loop. It counts whole seconds from the delivery.
-      const seconds = Math.ceil((this.#deadline - this.#arrived) / 1000);
-      this.#host.link.note(claim, { timeout_seconds: Math.min(seconds, TIMEOUT_SECONDS_MAX) });
-    } else {
-      return;
-    }
+    job.timeoutSeconds = seconds;
+    const millis = performance.now() - this.#arrived + seconds * 1000;
+    // The server enforces it too, for a handler that blocks the event loop. It counts whole seconds from the delivery.
+    const timeout_seconds = Math.min(Math.ceil((millis + TIMEOUT_SLACK_MILLIS) / 1000), TIMEOUT_SECONDS_MAX);
+    this.#host.link.note(claim, this.#maxAttempts ? { timeout_seconds, max_attempts: this.#maxAttempts } : { timeout_seconds });
+    this.#timeOutAfter(millis);
+  }
+
+  /** @param {number} millis Counted from the job's arrival. */
+  #timeOutAfter(millis) {
+    this.#deadline = this.#arrived + millis;
+    this.#host.link.board.setDeadline(this.attempt.claim.row, millis);
     const check = () => {
-      const left = this.#deadline - performance.now();
+      const left = this.#leftMillis;
       if (left > 0) this.#timer = setTimeout(check, Math.min(left, TIMER_MILLIS_MAX));
       else this.attempt.stop("timeout");
     };

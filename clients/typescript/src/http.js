@@ -2,6 +2,7 @@
 
 import { createHash, createHmac } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
+import { escapeNoncharacters, parseExactly } from "./json.js";
 import { exchange } from "./transport.js";
 
 /**
@@ -74,6 +75,7 @@ export function refusal(status, answer, retryAfter = 0) {
  * @returns {Promise<any>}
  */
 export async function send(settings, method, path, body, { timeoutMillis = 10_000, signal, expect, served = false, action } = {}) {
+  body &&= escapeNoncharacters(body);
   const url = new URL(settings.endpoint + path);
   const target = action && `AmazonSQS.${action}`;
   /** @type {Record<string, string>} */
@@ -87,7 +89,7 @@ export async function send(settings, method, path, body, { timeoutMillis = 10_00
   });
   let answer;
   try {
-    answer = JSON.parse(text);
+    answer = parseExactly(text);
     if (status >= 200 && status < 300 && (!expect || expect in answer)) return answer;
   } catch {
     answer = undefined;

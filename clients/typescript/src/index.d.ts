@@ -1,4 +1,4 @@
-/** Settings that are left out come from the environment. */
+/** Settings that are left out come from the environment. Without `endpoint`, a client follows the fixture of a running test. */
 export interface ClientOptions {
   endpoint?: string;
   accessKeyId?: string;
@@ -11,6 +11,8 @@ export interface ClientOptions {
   /** Whether this client and its workers use `@opentelemetry/api` if it is installed. Default: true. */
   tracing?: boolean;
   middleware?: SubmitMiddleware[];
+  /** Takes warnings. Default: `console.warn`. */
+  log?(line: string): void;
 }
 
 /** The waits between attempts: `firstSeconds`, multiplied by `factor` after each failure, up to `maxSeconds`. */
@@ -38,6 +40,8 @@ export interface SubmitOptions {
   backoff?: Backoff;
   /** While an unfinished job of the queue has this key, a submission returns that job, with its id. */
   uniqueKey?: string;
+  /** When the job frees its key: at its end, at its first delivery, or at its end or quarantine. Default: ended. */
+  uniqueUntil?: "ended" | "started" | "failed";
   /** Up to 7 entries for the handler and its middleware. */
   metadata?: Record<string, string>;
 }
@@ -53,7 +57,7 @@ export interface NewJob<Payload = unknown> extends JobOptions {
 }
 
 export interface FollowUp<Payload = unknown> extends NewJob<Payload> {
-  /** Default: the queue of the running job. */
+  /** Default: the queue of the task that made it, else that of the running job. */
   queue?: string;
 }
 
@@ -82,7 +86,7 @@ export interface JobRecord {
   attempt: number;
   max_attempts: number;
   result: { key: string; state: "reserved" | "saved"; sha256?: string; size?: number } | null;
-  error: { class: "transient" | "permanent" | "unsupported"; code: string; message: string } | null;
+  error: { class: "transient" | "permanent" | "unsupported"; code: string; message: string; error_type?: string | null; stack?: string | null } | null;
   timeline?: { event: string; at: string; [detail: string]: unknown }[];
   timeout_seconds?: number | null;
   backoff?: BackoffRecord | null;
@@ -265,6 +269,16 @@ export interface Connection {
   query(text: string, values: unknown[]): Promise<{ rows: unknown[] }>;
 }
 
+/** An open PostgreSQL transaction: of `pg` or anything with such a `query`, or of Knex, Drizzle, postgres.js, Kysely or Sequelize. */
+export type Transaction =
+  | Connection
+  | { query(text: string, values: unknown[]): PromiseLike<unknown> }
+  | { raw: unknown; queryBuilder: unknown }
+  | { execute: unknown; transaction: unknown }
+  | { unsafe: unknown }
+  | { executeQuery: unknown }
+  | { afterCommit: unknown };
+
 export interface EnqueueOptions {
   /** Default: `holdfast_outbox`. It may name a schema, as in `shop.holdfast_outbox`. */
   table?: string;
@@ -273,7 +287,7 @@ export interface EnqueueOptions {
 }
 
 /** Inserts a job into the outbox table, and returns its id. The job is submitted if the caller's transaction commits. */
-export function enqueue(connection: Connection, queue: string, job: NewJob, options?: EnqueueOptions): Promise<string>;
+export function enqueue(connection: Transaction, queue: string, job: NewJob, options?: EnqueueOptions): Promise<string>;
 
 /** `probe` and `run` may return `{ sha256, size }` to record a checksum. */
 export interface Effect {
@@ -293,6 +307,12 @@ export interface Job<Payload = unknown> {
   /** `queue/id`: an idempotency key for calls to other services. */
   readonly key: string;
   readonly attempt: number;
+  /** The job's own limit, else the handler's, else the default. Null for a plain message. */
+  readonly maxAttempts: number | null;
+  /** The time of the tick, for a job of a schedule. */
+  readonly scheduledAt: Date | null;
+  /** True from SIGTERM, Ctrl-C or `worker.stop()` on. A long handler can then save a checkpoint and throw `new Snooze(0)`. */
+  readonly stopping: boolean;
   readonly payload: Payload;
   readonly payloadVersion: number;
   readonly group: string | null;
@@ -319,6 +339,10 @@ export interface HandlerOptions {
   timeoutSeconds?: number;
   /** The waits between attempts, unless the job has its own. */
   backoff?: Backoff;
+  /** The limit of attempts, unless the job has its own. */
+  maxAttempts?: number;
+  /** Gives the payload's integers beyond 2^53 as bigints. Without it, one that a number would change is an `invalid_payload`. */
+  bigints?: boolean;
   /** Stores what the handler returns as the job's output: JSON of up to 16 KiB. Default: false. */
   output?: boolean;
 }
@@ -330,13 +354,32 @@ export interface TaskOptions<Payload = unknown> extends HandlerOptions, Omit<Sub
   decode?(payload: unknown): Payload | Promise<Payload>;
 }
 
+type Decoding<Payload> = TaskOptions<Payload> & { decode(payload: unknown): Payload | Promise<Payload> };
+
+type Json = string | number | boolean | null | undefined | void | readonly Json[] | { readonly [key: string]: Json };
+
+/** Stands for a part of a payload that would not reach the handler with its type. No value fits it. */
+export interface NotJson {
+  "JSON cannot carry this type: use plain data, or give the task a decode option": never;
+}
+
+type Lossy = bigint | symbol | ReadonlySet<unknown> | ReadonlyMap<unknown, unknown> | { toJSON(): unknown } | ((...values: never[]) => unknown);
+
+/** The values of a type that arrive unchanged. */
+export type Sendable<T> = unknown extends T ? T : T extends Json ? T : T extends Lossy ? NotJson : { [Key in keyof T]: Sendable<T[Key]> };
+
+/** What JSON makes of a type: a `Date`, for one, is read as a string. */
+export type Received<T> = unknown extends T ? T : T extends Json ? T : T extends { toJSON(): infer Plain } ? Plain : { [Key in keyof T]: Received<T[Key]> };
+
 /** Submits jobs of one kind. The worker that defined it need not run in this process. */
 export interface Task<Payload = unknown, Output = unknown> {
   readonly queue: string;
   readonly kind: string;
   submit(payload: Payload, options?: JobOptions): Promise<JobHandle<Output>>;
   submitMany(payloads: Iterable<Payload>): Promise<JobHandle<Output>[]>;
-  /** Describes a job for `job.followUp`, `client.submitMany` or `enqueue`, which choose its queue. */
+  /** Inserts a job into the outbox table, and returns its id. The job is submitted if the transaction commits. */
+  enqueue(connection: Transaction, payload: Payload, options?: JobOptions & EnqueueOptions): Promise<string>;
+  /** Describes a job. `job.followUp` sends it to the task's queue; calls that take a queue send it there. */
   newJob(payload: Payload, options?: JobOptions): NewJob<Payload>;
 }
 
@@ -360,20 +403,32 @@ export interface WorkerOptions {
   /** With more handlers that still run after their attempt has ended, `run` rejects. Default: 10 times `concurrency`, at least 100. */
   maxAbandoned?: number;
   middleware?: AttemptMiddleware[];
+  /** Creates missing queues: the worker's when it starts, and those of its tasks and follow-ups when they get a job. Default: false. */
+  createQueues?: boolean;
+  /** Serves `GET /live` and `GET /ready` on `HOST:PORT` while the worker runs. Port 0 picks a free one. Default: off. */
+  health?: string;
+}
+
+export interface RunOptions {
+  /** Serves only these of the queues of the worker and its tasks: a list, or a text such as "urgent,bulk". */
+  queues?: string | readonly string[];
 }
 
 export class Worker {
   /** A list of queues is served in strict order, and an object by weight, such as `{ urgent: 3, bulk: 1 }`. At most 16. */
   constructor(client: Client, queue: string | readonly string[] | Record<string, number>, options?: WorkerOptions);
-  /** Adds the handler of a kind, by default for version 1. If `decode` throws, the job is quarantined. */
+  /** Adds the handler of a kind, by default for version 1. Throws if a version has a handler already. */
   on<Payload>(kind: string | null, handler: Handler<Payload>, options?: { versions?: number[]; decode?(payload: unknown): Payload } & HandlerOptions): this;
   /** Adds a handler that takes the payload, and returns the task that submits its jobs. */
-  task<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options: TaskOptions<Payload> & { output: true }): Task<Payload, Awaited<Output>>;
-  task<Payload = void>(kind: string, handler: (payload: Payload, job: Job<Payload>) => unknown, options?: TaskOptions<Payload> & { output?: false }): Task<Payload, undefined>;
-  task<Payload = void>(kind: string, handler: (payload: Payload, job: Job<Payload>) => unknown, options: TaskOptions<Payload>): Task<Payload>;
+  task<Payload, Output>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options: Decoding<Payload> & { output: true }): Task<Payload, Received<Awaited<Output>>>;
+  task<Payload>(kind: string, handler: (payload: Payload, job: Job<Payload>) => unknown, options: Decoding<Payload> & { output?: false }): Task<Payload, undefined>;
+  task<Payload>(kind: string, handler: (payload: Payload, job: Job<Payload>) => unknown, options: Decoding<Payload>): Task<Payload>;
+  task<Payload = void, Output = unknown>(kind: string, handler: (payload: Payload, job: Job<Payload>) => Output, options: TaskOptions<Payload> & { output: true }): Task<Payload & Sendable<Payload>, Received<Awaited<Output>>>;
+  task<Payload = void>(kind: string, handler: (payload: Payload, job: Job<Payload>) => unknown, options?: TaskOptions<Payload> & { output?: false }): Task<Payload & Sendable<Payload>, undefined>;
+  task<Payload = void>(kind: string, handler: (payload: Payload, job: Job<Payload>) => unknown, options: TaskOptions<Payload>): Task<Payload & Sendable<Payload>>;
   use(middleware: AttemptMiddleware): this;
-  /** Works until `stop()`, SIGTERM or Ctrl-C. Rejects if the queue does not exist or the key is refused. */
-  run(): Promise<void>;
+  /** Works until `stop()`, SIGTERM or Ctrl-C. Rejects if the queue does not exist or the key is refused. It can run again afterwards. */
+  run(options?: RunOptions): Promise<void>;
   /** Stops claiming. Running jobs get `stopSeconds` to finish, and then go back to the queue. */
   stop(): void;
 }
@@ -395,6 +450,9 @@ export class Snooze extends Error {
   constructor(seconds: number);
   seconds: number;
 }
+
+/** Leaves the job to a worker with other code, without using up an attempt. A handler or its `decode` can throw it. */
+export class Unsupported extends Error {}
 
 export class Stopped extends Error {
   message: "lease_lost" | "cancelled" | "shutdown" | "timeout";

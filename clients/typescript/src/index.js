@@ -1,5 +1,5 @@
 export { Client } from "./client.js";
-export { Permanent, RetryAfter, Snooze, Stopped } from "./errors.js";
+export { Permanent, RetryAfter, Snooze, Stopped, Unsupported } from "./errors.js";
 export { JobFailed, JobHandle } from "./handle.js";
 export { HoldfastError } from "./http.js";
 export { runTwice } from "./job.js";

@@ -2,8 +2,9 @@
 
 import { randomBytes } from "node:crypto";
 import { Permanent, Stopped } from "./errors.js";
-import { cut, newId, toFields } from "./fields.js";
+import { cut, newId, taskOf, toFields, toText } from "./fields.js";
 import { HoldfastError } from "./http.js";
+import { checkPayload } from "./json.js";
 import { withTrace } from "./tracing.js";
 
 /**
@@ -24,6 +25,11 @@ import { withTrace } from "./tracing.js";
  * @property {string | null} [group]
  * @property {Record<string, string>} [metadata]
  * @property {number | null} [timeout_seconds]
+ * @property {number | null} [max_attempts]
+ * @property {boolean} [own_max_attempts]
+ * @property {string | null} [scheduled_at]
+ * @property {number} [feature_level]
+ * @property {number} row Its row on the board, which the lease thread adds.
  */
 
 /**
@@ -33,7 +39,11 @@ import { withTrace } from "./tracing.js";
  * @property {(claim: Claim, fields: object) => void} note Adds fields to the next heartbeat, and brings it forward.
  * @property {number} [leaseSeconds]
  * @property {boolean} [tracing]
+ * @property {{ isStopping: boolean }} [board]
  */
+
+/** From this feature level on, reports take a handler's limit of attempts and an error's stack, and snoozes count towards no limit. */
+export const WORKERS_LEVEL = 18;
 
 const PROGRESS_TEXT_BYTES_MAX = 256;
 const ATTEMPT = Symbol("attempt");
@@ -53,12 +63,23 @@ const LAZY_SIGNAL = {
   },
 };
 
+/** @type {PropertyDescriptor & ThisType<{ [ATTEMPT]: Attempt }>} */
+const STOPPING = {
+  configurable: true,
+  enumerable: true,
+  get() {
+    return this[ATTEMPT].isStopping;
+  },
+};
+
 /** The worker's side of one attempt. The handler only sees `job`. */
 export class Attempt {
   /** @type {{ key: string, sha256?: string, size?: number } | undefined} */
   result;
-  /** @type {object[]} */
+  /** @type {{ queue?: string }[]} */
   followUps = [];
+  /** @type {Set<string> | undefined} The queues of follow-ups whose tasks create them. */
+  creatableQueues;
   /** @type {Promise<string> | undefined} */
   effect;
   /** @type {((reason: string) => void) | undefined} Hears of every stop, while the signal only keeps the first. */
@@ -76,13 +97,15 @@ export class Attempt {
   constructor(claim, link) {
     this.claim = claim;
     this.#link = link;
-    /** @type {Omit<import("./index.js").Job, "signal">} */
+    /** @type {Omit<import("./index.js").Job, "signal" | "stopping">} */
     const job = {
       id: claim.id,
       queue: claim.queue,
       kind: claim.kind,
       key: `${claim.queue}/${claim.id}`,
       attempt: claim.attempt,
+      maxAttempts: claim.max_attempts ?? null,
+      scheduledAt: claim.scheduled_at ? new Date(claim.scheduled_at) : null,
       payload: claim.body ?? claim.payload,
       payloadVersion: claim.payload_version ?? 1,
       group: claim.group ?? null,
@@ -98,6 +121,7 @@ export class Attempt {
       },
     };
     Object.defineProperty(job, ATTEMPT, { value: this });
+    Object.defineProperty(job, "stopping", STOPPING);
     this.job = /** @type {{ -readonly [Name in keyof import("./index.js").Job]: import("./index.js").Job[Name] }} */ (
       Object.defineProperty(job, "signal", LAZY_SIGNAL)
     );
@@ -119,6 +143,10 @@ export class Attempt {
 
   throwIfStopped() {
     if (this.stopped) throw this.stopped;
+  }
+
+  get isStopping() {
+    return this.#link.board?.isStopping ?? false;
   }
 
   get signal() {
@@ -144,9 +172,14 @@ export class Attempt {
   }
 
   /** @param {import("./index.js").FollowUp} job */
-  #followUp({ id, payload = null, metadata, ...options }) {
-    const fields = { id: id ?? newId(), payload, metadata: this.#link.tracing ? withTrace(metadata) : metadata, ...toFields(options) };
+  #followUp({ id, payload = null, ...options }) {
+    const task = taskOf(options);
+    const queue = options.queue ?? task?.queue;
+    const { metadata, ...rest } = toFields(options);
+    const fields = { ...rest, id: toText("id", id) ?? newId(), queue, payload, metadata: this.#link.tracing ? withTrace(metadata) : metadata };
+    if (queue && task?.createsQueue) (this.creatableQueues ??= new Set()).add(queue);
     try {
+      checkPayload(payload);
       // A copy, because the handler may change its objects before it returns.
       this.followUps.push(JSON.parse(JSON.stringify(fields)));
     } catch (error) {
@@ -203,7 +236,7 @@ export class Attempt {
  */
 export async function runTwice(handler, payload, { id = "test-1", payloadVersion = 1 } = {}) {
   /** @type {Claim} */
-  const claim = { id, queue: "test", kind: "test", attempt: 0, lease: "", payload, payload_version: payloadVersion };
+  const claim = { id, queue: "test", kind: "test", attempt: 0, lease: "", row: 0, max_attempts: 10, payload, payload_version: payloadVersion };
   /** @type {Link} */
   const link = {
     async tell(_, step, /** @type {any} */ { key, checkpoint }) {

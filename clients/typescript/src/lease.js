@@ -15,13 +15,13 @@ const CONFIRM_MILLIS = 25;
 const NOTE_INTERVAL_MILLIS = 500;
 
 export class Lease {
+  isReleased = false;
   #keeper;
   #millis;
   #expires;
   #lastSent = -Infinity;
   /** When the next heartbeat is due. */
   #due = Infinity;
-  #isReleased = false;
   /** @type {NodeJS.Timeout | undefined} */
   #timer;
   /** @type {Promise<void> | undefined} */
@@ -58,7 +58,7 @@ export class Lease {
   }
 
   release() {
-    this.#isReleased = true;
+    this.isReleased = true;
     clearTimeout(this.#timer);
   }
 
@@ -67,7 +67,7 @@ export class Lease {
     clearTimeout(this.#timer);
     this.#due = due;
     // Whole milliseconds, so that the jobs of one claim share a timer, and their heartbeats a request.
-    if (!this.#isReleased && !this.#renewal) this.#timer = setTimeout(() => this.#renew(), Math.round(due - performance.now()));
+    if (!this.isReleased && !this.#renewal) this.#timer = setTimeout(() => this.#renew(), Math.round(due - performance.now()));
   }
 
   #renew() {

@@ -1,12 +1,13 @@
 // Decides what to report to the server when an attempt has ended.
 
-import { Permanent, RetryAfter, Snooze } from "./errors.js";
-import { cut, word } from "./fields.js";
+import { Permanent, RetryAfter, Snooze, Unsupported } from "./errors.js";
+import { word } from "./fields.js";
+import { checkOutput } from "./json.js";
+import { messageOf } from "./stack.js";
 
-/** @typedef {{ step: "succeed" | "fail" | "snooze", fields: Record<string, any> }} Outcome */
+/** @typedef {{ step: "succeed" | "fail" | "snooze", fields: Record<string, any>, thrown?: unknown }} Outcome */
 
 const OUTPUT_BYTES_MAX = 16 * 1024;
-const MESSAGE_BYTES_MAX = 256;
 const DELAY_SECONDS_MAX = 7 * 86_400;
 /** The longest delay that older servers take. */
 const OLDER_DELAY_SECONDS_MAX = 43_200;
@@ -19,7 +20,8 @@ const OLDER_DELAY_SECONDS_MAX = 43_200;
 export function success({ result, followUps }, output) {
   if (output !== undefined) {
     try {
-      const text = JSON.stringify(output, refuseLoss);
+      checkOutput(output);
+      const text = JSON.stringify(output);
       if (text === undefined) return failure("permanent", "invalid_output", `the output is not JSON: it is a ${typeof output}`);
       const bytes = Buffer.byteLength(text);
       if (bytes > OUTPUT_BYTES_MAX) {
@@ -34,17 +36,6 @@ export function success({ result, followUps }, output) {
 }
 
 /**
- * Throws for the values that JSON would silently turn into `null` or `{}`.
- * @param {string} _key
- * @param {unknown} value
- */
-function refuseLoss(_key, value) {
-  if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`it contains ${value}`);
-  if (value instanceof Map || value instanceof Set) throw new TypeError(`it contains a ${value.constructor.name}`);
-  return value;
-}
-
-/**
  * @param {"transient" | "permanent" | "unsupported"} failureClass
  * @param {unknown} code
  * @param {any} [error]
@@ -52,8 +43,7 @@ function refuseLoss(_key, value) {
  * @returns {Outcome}
  */
 export function failure(failureClass, code, error, fields) {
-  const message = cut(String(error?.message ?? error ?? ""), MESSAGE_BYTES_MAX);
-  return { step: "fail", fields: { class: failureClass, code: word(code), message, ...fields } };
+  return { step: "fail", fields: { class: failureClass, code: word(code), message: messageOf(error), ...fields } };
 }
 
 /**
@@ -68,12 +58,24 @@ export const snooze = (seconds) => ({ step: "snooze", fields: { seconds } });
  */
 export function requested(error) {
   if (error instanceof Permanent) return failure("permanent", error.code, error);
+  if (error instanceof Unsupported) return failure("unsupported", "unsupported", error);
   if (!(error instanceof RetryAfter || error instanceof Snooze)) return undefined;
   const seconds = Math.ceil(Math.max(error.seconds, 0));
   if (seconds > DELAY_SECONDS_MAX) {
     return failure("permanent", "invalid_delay", `a delay of ${seconds} seconds is beyond the limit of 7 days (${DELAY_SECONDS_MAX} seconds)`);
   }
   return error instanceof Snooze ? snooze(seconds) : failure("transient", "retry_after", error, { retry_after_seconds: seconds });
+}
+
+/**
+ * Returns the outcome for a payload that could not be decoded. A key that a strict Zod schema does not know comes from newer code.
+ * @param {any} error
+ * @returns {Outcome}
+ */
+export function undecodable(error) {
+  const issues = Array.isArray(error?.issues) ? /** @type {{ code?: string }[]} */ (error.issues) : [];
+  const isNewer = error instanceof Unsupported || (issues.length > 0 && issues.every((issue) => issue?.code === "unrecognized_keys"));
+  return { ...(isNewer ? failure("unsupported", "unsupported", error) : failure("permanent", "invalid_payload", error)), thrown: error };
 }
 
 /**

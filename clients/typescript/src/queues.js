@@ -20,6 +20,21 @@ export function parseQueues(given) {
 }
 
 /**
+ * Returns the queues that one run serves, in the order of their names, and with their weights if the worker has any.
+ * @param {string | readonly string[]} chosen A list, or names with commas between them.
+ * @param {Queues} queues The worker's.
+ * @param {Iterable<string>} others Those of its tasks.
+ * @returns {Queues}
+ */
+export function chooseQueues(chosen, queues, others) {
+  const known = new Set([...queues.map(({ name }) => name), ...others]);
+  return parseQueues(typeof chosen === "string" ? chosen.split(",").map((name) => name.trim()) : chosen).map(({ name }) => {
+    if (!known.has(name)) throw new RangeError(`the worker has no queue "${name}" (try: ${[...known].join(", ")})`);
+    return queues.find((queue) => queue.name === name) ?? { name, weight: queues[0].weight && 1 };
+  });
+}
+
+/**
  * Returns the names, most urgent first. With weights, a queue's chance to come before another is proportional to its weight.
  * @param {Queues} queues
  */

@@ -8,6 +8,8 @@ import { Breaker } from "./breaker.js";
 /** @typedef {import("./execution.js").Execution} Execution */
 
 export class Slots {
+  /** @type {number | undefined} Since when claims have brought only jobs of open breakers. */
+  #refusingSince;
   #concurrency;
   #log;
   #handling = 0;
@@ -16,6 +18,8 @@ export class Slots {
   #ready = new Set();
   /** @type {Execution | undefined} A job that crashed two workers in a row runs alone, so that it cannot take others down with it. */
   #suspect;
+  /** The suspect was given back before its turn, and a claim would only fetch it again while others still run. */
+  #isDraining = false;
   /** @type {Map<string | null, Breaker>} Only of kinds that have a handler. */
   #breakers = new Map();
 
@@ -28,21 +32,37 @@ export class Slots {
     this.#log = log;
   }
 
-  /** How many jobs to claim. */
-  get wanted() {
-    if (this.#suspect) return 0;
-    let free = this.#concurrency - this.#handling - this.#ready.size;
-    for (const breaker of this.#breakers.values()) if (breaker.next) free--;
-    return Math.max(Math.floor(free), 0);
+  get hasOpenBreaker() {
+    for (const breaker of this.#breakers.values()) if (breaker.isOpen) return true;
+    return false;
   }
 
-  /** @returns {Execution | undefined} The job that can have a slot now. */
+  /**
+   * Returns how many jobs to claim. With the breakers of all kinds open, that is only the next probe.
+   * @param {import("./execution.js").Route[]} routes
+   */
+  wanted(routes) {
+    if (this.#suspect || (this.#isDraining &&= this.#taken > 0)) return 0;
+    const free = Math.max(Math.floor(this.#concurrency - this.#handling - this.#ready.size), 0);
+    if (routes.length === 0 || !routes.every(({ kind }) => this.#breakers.get(kind)?.isOpen)) return free;
+    // There is no other kind to get through to.
+    this.#refusingSince = undefined;
+    return [...this.#breakers.values()].some((breaker) => breaker.admits()) ? Math.min(free, 1) : 0;
+  }
+
+  /** How many jobs can have a slot now. */
+  get startable() {
+    if (this.#suspect) return this.#taken === 0 ? 1 : 0;
+    return Math.min(this.#ready.size, Math.floor(this.#concurrency - this.#taken));
+  }
+
+  /** @returns {Execution | undefined} The first of them. */
   get next() {
-    if (this.#suspect) return this.#taken === 0 ? this.#suspect : undefined;
-    if (this.#taken + 1 > this.#concurrency) return undefined;
-    for (const execution of this.#ready) return execution;
-    for (const { next } of this.#breakers.values()) if (next) return next;
-    return undefined;
+    return this.startable > 0 ? (this.#suspect ?? this.#ready.values().next().value) : undefined;
+  }
+
+  noteEmptyClaim() {
+    this.#refusingSince = undefined;
   }
 
   /** @param {Execution} execution */
@@ -56,20 +76,22 @@ export class Slots {
    * @param {Execution} execution
    */
   remove(execution) {
-    if (this.#suspect === execution) this.#suspect = undefined;
+    if (this.#suspect === execution) [this.#suspect, this.#isDraining] = [undefined, true];
     this.#ready.delete(execution);
-    this.#breakerOf(execution)?.remove(execution);
   }
 
   /**
-   * Gives the next job its slot, unless its breaker holds it, or asks for a snooze of so many seconds.
+   * Gives the next job its slot, unless its breaker asks for a snooze of so many seconds.
    * @param {Execution} execution
-   * @returns {"started" | "held" | number}
+   * @returns {"started" | number}
    */
   admit(execution) {
     const breaker = this.#breakerOf(execution);
-    if (this.#ready.delete(execution) && breaker?.isBusy) return breaker.hold(execution) ? "held" : breaker.snoozeSeconds;
-    breaker?.remove(execution);
+    const { claim } = execution.attempt;
+    if (this.#ready.delete(execution) && breaker && !breaker.admits(claim.attempt)) {
+      return breaker.snoozeSeconds(claim, (this.#refusingSince ??= performance.now()));
+    }
+    if (!breaker?.isOpen) this.#refusingSince = undefined;
     if (breaker) breaker.running++;
     this.#handling++;
     this.#taken++;
@@ -86,7 +108,7 @@ export class Slots {
     const breaker = this.#breakerOf(execution);
     if (!breaker) return;
     breaker.running--;
-    for (const held of breaker.record(outcome)) this.#ready.add(held);
+    breaker.record(outcome);
   }
 
   /** @param {Execution} execution */

@@ -1,8 +1,9 @@
 // Submits jobs, one by one or in batches, through the client's middleware.
 
 import { setImmediate } from "node:timers/promises";
-import { newId, toBatches, toFields } from "./fields.js";
+import { newId, taskOf, toBatches, toFields, toMetadata, toText } from "./fields.js";
 import { HoldfastError, pathOf, refusal, retry, send } from "./http.js";
+import { checkPayload } from "./json.js";
 import { through } from "./middleware.js";
 import { traceSubmission, withTrace } from "./tracing.js";
 
@@ -29,14 +30,19 @@ export class Submitter {
   middleware = [];
   #client;
   #settings;
+  #log;
+  /** @type {Map<string, Promise<void>>} The queues that are being created, so that the jobs of a batch share one call. */
+  #creations = new Map();
 
   /**
    * @param {import("./client.js").Client} client
-   * @param {import("./http.js").Settings} settings
+   * @param {() => import("./http.js").Settings} settings
+   * @param {(line: string) => void} log
    */
-  constructor(client, settings) {
+  constructor(client, settings, log) {
     this.#client = client;
     this.#settings = settings;
+    this.#log = log;
   }
 
   /**
@@ -79,21 +85,41 @@ export class Submitter {
    * @returns {Promise<JobRecord>}
    */
   async #prepare(queue, { id, kind, payload = null, metadata, ...options }, deliver) {
-    const submission = { queue, id: id ?? newId(), kind, payload, metadata: { ...metadata }, options };
-    const { tracing } = this.#settings;
+    const submission = { queue, id: toText("id", id) ?? newId(), kind, payload, metadata: toMetadata(metadata), options };
+    const { tracing } = this.#settings();
+    const createsQueue = taskOf(options)?.createsQueue;
     return through(tracing ? [traceSubmission, ...this.middleware] : this.middleware, submission, async () => {
       const { queue, id, kind, payload, options } = submission;
-      const fields = { kind, payload, ...toFields(options) };
+      const fields = { kind, payload: checkPayload(payload ?? null), ...toFields(options) };
       const own = Object.keys(submission.metadata).length > 0 ? submission.metadata : undefined;
       const metadata = tracing ? withTrace(own) : own;
-      try {
-        return await deliver(queue, id, { ...fields, metadata });
-      } catch (error) {
+      const record = await deliver(queue, id, { ...fields, metadata }).catch(async (error) => {
+        if (!(error instanceof HoldfastError)) throw error;
         // A server that is older than metadata takes the job without its trace.
-        if (own || !metadata || !(error instanceof HoldfastError) || !error.message.includes("unknown field `metadata`")) throw error;
-        return deliver(queue, id, fields);
-      }
+        if (!own && metadata && error.message.includes("unknown field `metadata`")) return deliver(queue, id, fields);
+        if (!createsQueue || error.code !== "not_found") throw error;
+        await this.#createQueue(queue);
+        return deliver(queue, id, { ...fields, metadata });
+      });
+      this.warnIfBlocked(id, record);
+      return record;
     });
+  }
+
+  /**
+   * Logs a submission that was answered with a quarantined holder of its unique key: nothing will run, and no error says so.
+   * @param {string} id
+   * @param {JobRecord} answer
+   */
+  warnIfBlocked(id, { queue, id: holder, state }) {
+    if (state !== "quarantined" || holder === String(id)) return;
+    this.#log(`job ${queue}/${id} was not submitted: the quarantined job ${holder} holds its unique key (try: replay or discard that job, or use uniqueUntil: "failed")`);
+  }
+
+  /** @param {string} queue */
+  #createQueue(queue) {
+    if (!this.#creations.has(queue)) this.#creations.set(queue, this.#client.createQueue(queue).finally(() => this.#creations.delete(queue)));
+    return this.#creations.get(queue);
   }
 
   /**
@@ -116,7 +142,7 @@ export class Submitter {
   async #sendBatch(queue, batch) {
     const call = async () => {
       const text = `{"jobs":[${batch.map((entry) => entry.text)}]}`;
-      const { results } = await send(this.#settings, "POST", pathOf("jobs", queue), text, { expect: "results" });
+      const { results } = await send(this.#settings(), "POST", pathOf("jobs", queue), text, { expect: "results" });
       let failure;
       batch = batch.filter((entry, at) => {
         const error = refusal(results[at].status, results[at]);
@@ -128,7 +154,7 @@ export class Submitter {
       if (failure) throw failure;
     };
     try {
-      await retry(this.#settings.retrySeconds, call);
+      await retry(this.#settings().retrySeconds, call);
     } catch (error) {
       if (!(error instanceof HoldfastError && error.status === 413)) throw error;
       for (const entry of batch) entry.reject(error);

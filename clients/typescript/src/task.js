@@ -1,5 +1,9 @@
 // A kind of job with its queue and its defaults, so that its submitters name only the payload.
 
+import { settingsOf } from "./client.js";
+import { TASK } from "./fields.js";
+import { enqueue } from "./outbox.js";
+
 export class Task {
   #client;
   #defaults;
@@ -9,12 +13,13 @@ export class Task {
    * @param {string} queue
    * @param {string} kind
    * @param {import("./index.js").SubmitOptions} defaults
+   * @param {boolean} createsQueue
    */
-  constructor(client, queue, kind, defaults) {
+  constructor(client, queue, kind, defaults, createsQueue) {
     this.queue = queue;
     this.kind = kind;
     this.#client = client;
-    this.#defaults = defaults;
+    this.#defaults = { ...defaults, [TASK]: { queue, createsQueue } };
   }
 
   /**
@@ -22,7 +27,9 @@ export class Task {
    * @param {import("./index.js").JobOptions} [options]
    */
   newJob(payload, options) {
-    return { ...this.#defaults, ...options, kind: this.kind, payload };
+    // An option that is undefined was not given, so the task's default holds.
+    const given = options && Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
+    return { ...this.#defaults, ...given, kind: this.kind, payload };
   }
 
   /**
@@ -31,6 +38,15 @@ export class Task {
    */
   submit(payload, options) {
     return this.#client.submit(this.queue, this.newJob(payload, options));
+  }
+
+  /**
+   * @param {import("./index.js").Transaction} connection
+   * @param {unknown} payload
+   * @param {import("./index.js").JobOptions & import("./index.js").EnqueueOptions} options
+   */
+  enqueue(connection, payload, { table, tracing = settingsOf(this.#client).tracing, ...options } = {}) {
+    return enqueue(connection, this.queue, this.newJob(payload, options), { table, tracing });
   }
 
   /** @param {Iterable<unknown>} payloads */

@@ -1,8 +1,12 @@
-// The main thread's end of the worker thread in leases.js. Steps are gathered, so that a round of jobs takes one message.
+// The main thread's end of the lease thread in leases.js. Steps are gathered, so that a round of jobs takes one message.
 
-import { setMaxListeners } from "node:events";
-import { Worker as Thread } from "node:worker_threads";
+import { once, setMaxListeners } from "node:events";
+import { clearInterval, setInterval } from "node:timers";
+import { MessageChannel, Worker as Thread } from "node:worker_threads";
+import { Board, PULSE_MILLIS } from "./board.js";
 import { HoldfastError, retry } from "./http.js";
+import { Leases } from "./leases.js";
+import { Mailbox } from "./mailbox.js";
 
 /** @typedef {import("./job.js").Claim} Claim */
 /** @typedef {import("./http.js").PackedError} PackedError */
@@ -13,17 +17,19 @@ import { HoldfastError, retry } from "./http.js";
  * @property {import("./queues.js").Queues} queues
  * @property {string} name
  * @property {number} leaseSeconds
+ * @property {number} stopSeconds
+ * @property {import("./health.js").Address} [health]
  */
 
-/** @typedef {{ ticket: number, queue: string, id: string, lease: string, step: string, body: string }} Step */
-/** @typedef {{ steps?: Step[], release?: string[], max?: number, note?: [lease: string, fields: object] }} ToThread */
-/** @typedef {{ jobs: Claim[], asked: number, error?: PackedError }} Claimed `asked` is when the request was sent, by `sharedClock`. */
+/** @typedef {{ step?: import("./mailbox.js").Step, release?: string[], max?: number, note?: [lease: string, fields: object], isStopping?: true }} ToThread */
+/** @typedef {{ jobs: Claim[], asked: number, arrived: number, error?: PackedError }} Claimed The times are by `sharedClock`. */
 /**
  * @typedef {object} FromThread
  * @property {[ticket: number, cancel: boolean, error?: PackedError][]} answers
  * @property {[lease: string, reason: string][]} stops
  * @property {string[]} lines
  * @property {Claimed} [claimed]
+ * @property {NodeJS.Signals} [signal]
  */
 
 /**
@@ -33,21 +39,24 @@ import { HoldfastError, retry } from "./http.js";
  * @property {(lease: string, reason: string) => void} stop
  * @property {(line: string) => void} log
  * @property {(error: Error) => void} crashed
+ * @property {(signal: NodeJS.Signals) => void} signalled
  */
 
-/** Returns milliseconds that all threads agree on. */
-export const sharedClock = () => Number(process.hrtime.bigint()) / 1e6;
-
 export class LeaseThread {
-  #thread;
+  board = new Board();
+  #mailbox = new Mailbox();
+  /** @type {Thread | import("node:worker_threads").MessagePort | undefined} */
+  #port;
+  /** @type {(() => unknown) | undefined} */
+  #end;
+  #pulse = setInterval(() => this.board.pulse++, PULSE_MILLIS).unref();
+  #setup;
   #listener;
-  #retrySeconds;
   #closed = new AbortController();
   #tickets = 0;
   /** @type {Map<number, { resolve(answer: { cancel: boolean }): void, reject(error: unknown): void }>} */
   #unanswered = new Map();
-  /** @type {Step[]} */
-  #steps = [];
+  #hasSteps = false;
   /** @type {string[]} */
   #release = [];
 
@@ -58,17 +67,47 @@ export class LeaseThread {
   constructor(setup, listener) {
     this.leaseSeconds = setup.leaseSeconds;
     this.tracing = setup.settings.tracing;
-    this.#retrySeconds = setup.settings.retrySeconds;
+    this.#setup = { ...setup, board: this.board.memory, mailbox: this.#mailbox.memory };
     this.#listener = listener;
     // Every step that waits to be repeated listens.
     setMaxListeners(0, this.#closed.signal);
-    const execArgv = process.execArgv.filter((flag) => flag === "--use-env-proxy");
-    this.#thread = new Thread(new URL("./leases.js", import.meta.url), { workerData: setup, execArgv });
-    this.#thread.on("message", (message) => this.#receive(message));
-    this.#thread.on("error", (error) => {
+  }
+
+  /** Resolves when claims can begin. */
+  async start() {
+    const [{ probe, error }] = await this.#startThread().catch((error) => this.#startWithoutThread(error));
+    if (error) throw new Error(error);
+    if (probe) this.#listener.log(`the health probe listens on ${probe}`);
+    this.#port?.on("message", (message) => this.#receive(message));
+    this.#port?.on("error", (error) => {
       this.#refuseAll();
-      listener.crashed(error);
+      this.#listener.crashed(error);
     });
+  }
+
+  async #startThread() {
+    const execArgv = process.execArgv.filter((flag) => flag === "--use-env-proxy");
+    const thread = new Thread(new URL("./holdfast-thread.js", import.meta.url), { workerData: this.#setup, execArgv });
+    [this.#port, this.#end] = [thread, () => thread.terminate()];
+    return once(thread, "message");
+  }
+
+  /**
+   * A bundle lacks the thread's file, so its leases are kept on the main thread.
+   * @param {NodeJS.ErrnoException} error
+   */
+  #startWithoutThread(error) {
+    const remedy = "mark the package as external in your bundler, as with esbuild --external:holdfast-queue";
+    this.#listener.log(`the heartbeat thread cannot start (${error.code ?? error}), so a handler that blocks the event loop can lose its lease (try: ${remedy})`);
+    const { port1, port2 } = new MessageChannel();
+    const leases = new Leases(port2, this.#setup);
+    [this.#port, this.#end] = [port1, () => leases.close()];
+    return once(port1, "message");
+  }
+
+  noteStop() {
+    this.board.isStopping = true;
+    this.#port?.postMessage({ isStopping: true });
   }
 
   /**
@@ -81,14 +120,16 @@ export class LeaseThread {
   tell({ queue, id, lease }, step, fields) {
     const body = JSON.stringify({ lease, ...fields });
     const { signal } = this.#closed;
-    const once = () =>
+    const send = () =>
       new Promise((resolve, reject) => {
         signal.throwIfAborted();
         this.#unanswered.set(++this.#tickets, { resolve, reject });
-        this.#steps.push({ ticket: this.#tickets, queue, id, lease, step, body });
+        const entry = { ticket: this.#tickets, queue, id, lease, step, body };
+        if (this.#mailbox.put(entry)) this.#hasSteps = true;
+        else this.#port?.postMessage({ step: entry });
         this.#listener.pending();
       });
-    return retry(this.#retrySeconds, once, signal);
+    return retry(this.#setup.settings.retrySeconds, send, signal);
   }
 
   /**
@@ -97,7 +138,7 @@ export class LeaseThread {
    * @param {object} fields
    */
   note({ lease }, fields) {
-    this.#thread.postMessage({ note: [lease, fields] });
+    this.#port?.postMessage({ note: [lease, fields] });
   }
 
   /**
@@ -114,13 +155,16 @@ export class LeaseThread {
    * @param {number} max
    */
   flush(max) {
-    if (max + this.#steps.length + this.#release.length === 0) return;
-    this.#thread.postMessage({ steps: this.#steps.splice(0), release: this.#release.splice(0), max });
+    this.board.pulse++;
+    if (max + this.#release.length === 0 && !this.#hasSteps) return;
+    this.#hasSteps = false;
+    this.#port?.postMessage({ release: this.#release.splice(0), max });
   }
 
   async close() {
     this.#refuseAll();
-    await this.#thread.terminate();
+    await this.#end?.();
+    clearInterval(this.#pulse);
   }
 
   #refuseAll() {
@@ -131,7 +175,8 @@ export class LeaseThread {
   }
 
   /** @param {FromThread} message */
-  #receive({ answers, stops, lines, claimed }) {
+  #receive({ answers, stops, lines, claimed, signal }) {
+    if (signal) this.#listener.signalled(signal);
     for (const [ticket, cancel, error] of answers) {
       const waiter = this.#unanswered.get(ticket);
       this.#unanswered.delete(ticket);

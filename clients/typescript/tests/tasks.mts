@@ -1,6 +1,6 @@
 // Must pass `tsc --strict`.
 
-import { BatchError, Client, type Connection, type Job, JobFailed, type JobRecord, Worker, enqueue } from "holdfast";
+import { BatchError, Client, type Connection, type Job, JobFailed, type JobRecord, type Task, Worker, enqueue } from "holdfast";
 
 const client = new Client().use((submission, next) => {
   submission.metadata.user = "ada";
@@ -36,3 +36,24 @@ await client.setLimits("q", { rate: { jobs: 10, perSeconds: 60 } });
 
 declare const connection: Connection;
 export const id: string = await enqueue(connection, add.queue, add.newJob({ a: 1, b: 2 }));
+export const queued: string = await add.enqueue(connection, { a: 1, b: 2 }, { table: "shop.outbox", uniqueKey: "k", uniqueUntil: "started" });
+await new Worker(client, "q", { createQueues: true, health: "127.0.0.1:0" }).on("k", (job) => job.stopping || job.scheduledAt?.getTime(), { maxAttempts: 1 }).run({ queues: "q" });
+
+// W24: a type that JSON would change does not compile.
+const remind = worker.task("remind", (payload: { at: Date }, job) => payload.at.getTime() + job.attempt);
+// @ts-expect-error: the handler would get a string.
+await remind.submit({ at: new Date() });
+// @ts-expect-error: the same holds at any depth.
+worker.task("tag", (payload: { rows: { tags?: Set<string> }[] }) => payload).newJob({ rows: [{ tags: new Set<string>() }] });
+await worker.task("decoded", (at: Date) => at.getTime(), { decode: (text) => new Date(String(text)) }).submit(new Date());
+export const now: { at: string } = await (await worker.task("now", () => ({ at: new Date() }), { output: true }).submit()).result();
+
+interface Tree {
+  name: string & { readonly brand: "name" };
+  children: readonly Tree[];
+  pair?: [number, string | null];
+  more: Record<string, unknown>;
+}
+declare const tree: Tree;
+export const same: Tree = await (await worker.task("tree", (payload: Tree) => payload, { output: true }).submit(tree)).result();
+export const define = <Payload,>(kind: string, handler: (payload: Payload) => void): Task<Payload> => worker.task(kind, handler);

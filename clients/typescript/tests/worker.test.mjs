@@ -24,7 +24,7 @@ async function withOpenBreaker(t) {
 describe("a worker", { concurrency: true }, () => {
   test("slows only the kind that fails, at no cost to its jobs", async (t) => {
     const { worker, crm, recovered, started, logged } = await withOpenBreaker(t);
-    const held = await crm.submitMany(numbers(12).map(() => false));
+    const delayed = await crm.submitMany(numbers(12).map(() => false));
     // These end only when all three run at once.
     const [together, arrived] = [gate(), []];
     const mail = worker.task("mail", (n) => (arrived.push(n) === 3 ? together.open() : together));
@@ -32,18 +32,25 @@ describe("a worker", { concurrency: true }, () => {
     assert.equal(started.length, 1);
     recovered.open();
     await logged("circuit breaker closed for kind crm");
-    for (const job of held) assert.deepEqual([(await job.wait(LIMIT)).state, job.attempt, events(job, "delivered").length], ["succeeded", 1, 1]);
+    for (const job of delayed) assert.deepEqual([(await job.wait(LIMIT)).state, job.attempt], ["succeeded", 1]);
   });
 
-  test("snoozes a job that its breaker cannot hold, and gives held ones back when it stops", async (t) => {
+  test("w1_claims_only_probes_while_it_can_run_nothing_else", async (t) => {
     const { worker, crm, started } = await withOpenBreaker(t);
-    const [, held] = await crm.submitMany([false, false]);
-    const timed = await crm.submit(false, { timeoutSeconds: 5 });
-    await inState(timed, "waiting");
-    assert.ok(timed.attempt === 0 && events(timed, "snoozed")[0].seconds >= 30);
-    worker.stop();
-    await until(async () => events(await held.refresh(), "snoozed").length === 1);
-    assert.deepEqual([held.attempt, held.crashes, started.length], [0, 0, 1]);
+    await crm.submit(false);
+    await until(() => started.length === 1);
+    const left = await crm.submit(false, { timeoutSeconds: 600 });
+    await assert.rejects(left.wait(0.5), { name: "TimeoutError" });
+    assert.deepEqual(events(await left.refresh(), "delivered"), []);
+    await (await worker.task("mail", () => {}).submit()).result(LIMIT);
+    await until(async () => events(await left.refresh(), "snoozed").some(({ seconds }) => seconds >= 1 && seconds <= 2) && left.attempt === 0);
+    assert.equal(started.length, 1);
+  });
+
+  test("w1_reaches_another_kind_behind_more_jobs_than_it_can_snooze_at_once", async (t) => {
+    const { worker, crm } = await withOpenBreaker(t);
+    await crm.submitMany(numbers(300).map(() => false));
+    await (await worker.task("mail", () => {}).submit()).result(LIMIT);
   });
 
   test("serves queues in strict order, and waits on all of them", async (t) => {

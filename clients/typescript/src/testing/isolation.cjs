@@ -50,8 +50,20 @@ function variables(endpoint, controlEndpoint, account) {
 function isolate(settings) {
   // Jest gives tests a copy of `process`, while child processes inherit the environment of the real one.
   const environments = new Set([process.env, runInThisContext("process").env]);
-  const undo = [...[...environments].map((environment) => override(environment, settings)), blockAws()];
+  const undo = [...[...environments].map((environment) => override(environment, settings)), blockAws(), announce(settings)];
   return () => undo.splice(0).forEach((step) => step());
+}
+
+/**
+ * Shows the account to the clients that were made before the test, which look for it in ../settings.js.
+ * @param {Record<string, string>} settings
+ */
+function announce(settings) {
+  const key = Symbol.for("holdfast.fixtures");
+  const active = Reflect.get(globalThis, key) ?? [];
+  Reflect.set(globalThis, key, active);
+  active.push(settings);
+  return () => void active.splice(active.lastIndexOf(settings), 1);
 }
 
 /**

@@ -17,6 +17,13 @@ fn run(file: &str, more: &[(&str, String)]) -> Result<()> {
     run_script(&folder, &script, &[&variables[..], more].concat()).map(drop)
 }
 
+fn run_with_postgres(file: &str) -> Result<()> {
+    let postgres = Postgres::start()?;
+    let socket = postgres.socket_directory().display().to_string();
+    let database = [("HOLDFAST_OUTBOX_DATABASE", postgres.url()), ("PGHOST", socket)];
+    run(file, &database)
+}
+
 #[test]
 fn the_client_makes_every_call() -> Result<()> {
     run("client", &[])
@@ -34,14 +41,36 @@ fn the_worker_shares_its_slots() -> Result<()> {
 
 #[test]
 fn traces_and_outbox_rows_reach_the_handler() -> Result<()> {
-    let postgres = Postgres::start()?;
-    let socket = postgres.socket_directory().display().to_string();
-    let database = [("HOLDFAST_OUTBOX_DATABASE", postgres.url()), ("PGHOST", socket)];
-    run("integrations", &database)
+    run_with_postgres("integrations")
 }
 
 #[test]
 fn tasks_carry_their_payload_and_output_types() -> Result<()> {
     let check = r#""$HOLDFAST_TEST_NODE_MODULES/.bin/tsc" --noEmit --strict --skipDefaultLibCheck --module nodenext tests/tasks.mts"#;
     run_script(&repository().join("clients/typescript"), check, &[]).map(drop)
+}
+
+#[test]
+fn w2_w3_w8_a_blocked_event_loop_harms_no_other_job() -> Result<()> {
+    run("blocking", &[])
+}
+
+#[test]
+fn w11_the_outbox_takes_the_transactions_of_common_drivers() -> Result<()> {
+    run_with_postgres("drivers")
+}
+
+#[test]
+fn w5_w12_w14_to_w19_declarations_hold() -> Result<()> {
+    run("declarations", &[])
+}
+
+#[test]
+fn w13_bundles_and_commonjs_projects_run() -> Result<()> {
+    run("builds", &[])
+}
+
+#[test]
+fn w24_to_w27_no_value_changes_silently() -> Result<()> {
+    run("values", &[])
 }

@@ -1,0 +1,88 @@
+// The state that a worker's two threads share. It is in shared memory, because a blocked event loop neither sends nor reads messages.
+
+/** @typedef {{ process: Int32Array, worker: Uint32Array, firstRow: number }} BoardMemory */
+
+export const PULSE_MILLIS = 50;
+/** Values of `running` other than the row of a job: code of unknown origin, and a handler that was abandoned after its timeout. */
+export const [UNKNOWN, TIMED_OUT] = [0, -1];
+/** Each claimed job has a row, so this limits the jobs of a worker. */
+export const ROWS = 2 ** 16;
+
+const [RUNNING, EXITING, PROCESS_CELLS] = [0, 1, 2];
+const [PULSE, STOPPING, BREAKER_OPEN, WORKER_CELLS] = [0, 1, 2, 3];
+const [DEADLINE, EXTENSION, ROW_CELLS] = [0, 1, 2];
+const WORKERS_MAX = 2 ** 31 / ROWS - 1;
+
+/** @type {Int32Array | undefined} All workers of a process share one event loop. */
+let processCells;
+let workers = 0;
+
+/** Returns milliseconds that all threads agree on. */
+export function sharedClock() {
+  const [seconds, nanos] = process.hrtime();
+  return seconds * 1e3 + nanos / 1e6;
+}
+
+export class Board {
+  /** @param {BoardMemory} [memory] That of the other thread's board. */
+  constructor(memory) {
+    this.memory = memory ?? {
+      process: (processCells ??= new Int32Array(new SharedArrayBuffer(4 * PROCESS_CELLS))),
+      worker: new Uint32Array(new SharedArrayBuffer(4 * (WORKER_CELLS + ROWS * ROW_CELLS))),
+      firstRow: (1 + (workers++ % WORKERS_MAX)) * ROWS,
+    };
+  }
+
+  /** The row of the job whose code the main thread is running. */
+  get running() { return Atomics.load(this.memory.process, RUNNING); }
+  set running(row) { this.memory.process[RUNNING] = row; }
+
+  /** Whether the watchdog of any worker is about to end the process. */
+  get isExiting() { return Atomics.load(this.memory.process, EXITING) === 1; }
+  set isExiting(value) { Atomics.store(this.memory.process, EXITING, Number(value)); }
+
+  /** A count that stands still while the event loop is blocked. */
+  get pulse() { return Atomics.load(this.memory.worker, PULSE); }
+  set pulse(value) { Atomics.store(this.memory.worker, PULSE, value); }
+
+  get isStopping() { return Atomics.load(this.memory.worker, STOPPING) === 1; }
+  set isStopping(value) { Atomics.store(this.memory.worker, STOPPING, Number(value)); }
+
+  get hasOpenBreaker() { return Atomics.load(this.memory.worker, BREAKER_OPEN) === 1; }
+  set hasOpenBreaker(value) { Atomics.store(this.memory.worker, BREAKER_OPEN, Number(value)); }
+
+  /**
+   * Returns when a job times out, in milliseconds after its arrival; 0 if it has not started or has no timeout.
+   * @param {number} row
+   */
+  deadline(row) {
+    return Atomics.load(this.memory.worker, cell(row, DEADLINE));
+  }
+
+  /**
+   * @param {number} row
+   * @param {number} millis
+   */
+  setDeadline(row, millis) {
+    this.memory.worker[cell(row, DEADLINE)] = Math.ceil(millis);
+  }
+
+  /**
+   * Returns the milliseconds that are added to a job's deadline, because other jobs blocked the event loop.
+   * @param {number} row
+   */
+  extension(row) {
+    return Atomics.load(this.memory.worker, cell(row, EXTENSION));
+  }
+
+  /**
+   * @param {number} row
+   * @param {number} millis
+   */
+  setExtension(row, millis) {
+    this.memory.worker[cell(row, EXTENSION)] = millis;
+  }
+}
+
+/** @type {(row: number, column: number) => number} */
+const cell = (row, column) => WORKER_CELLS + (row % ROWS) * ROW_CELLS + column;

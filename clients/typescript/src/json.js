@@ -1,0 +1,118 @@
+// JSON without silent changes: values that it cannot hold are refused, and integers that a number cannot hold are read exactly.
+
+import { randomUUID } from "node:crypto";
+import { types } from "node:util";
+
+const LONG_INTEGER = /[:,[]\s*-?\d{16}/;
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+/** From here on, numbers are written with an exponent. */
+const PLAIN_NUMBER_MAX = 1e21;
+/** The server hands deeper JSON to workers as text. */
+const DEPTH_MAX = 127;
+
+/**
+ * Throws a TypeError that names the first part of a payload that JSON would drop or empty.
+ * @template T
+ * @param {T} payload
+ */
+export function checkPayload(payload) {
+  const loss = findLoss(payload, () => false, []);
+  if (loss) throw new TypeError(`payload${loss}, which JSON cannot hold (try: plain objects, arrays, strings and finite numbers)`);
+  return payload;
+}
+
+/**
+ * The same for an output. The work is done by then, so what handlers return in passing, as from `Promise.allSettled`, is let through.
+ * @param {unknown} output
+ */
+export function checkOutput(output) {
+  const loss = findLoss(output, (value) => value === undefined || typeof value === "function" || types.isNativeError(value) || Buffer.isBuffer(value), []);
+  if (loss) throw new TypeError(`output${loss}`);
+}
+
+/**
+ * Returns the rest of a sentence, such as `.tags[0] is NaN`.
+ * @param {any} value
+ * @param {(value: unknown) => boolean} isTolerated
+ * @param {object[]} parents
+ * @returns {string | undefined}
+ */
+function findLoss(value, isTolerated, parents) {
+  if (typeof value === "string" || isTolerated(value)) return undefined;
+  if (typeof value?.toJSON === "function" && !Buffer.isBuffer(value)) {
+    if (types.isDate(value) && Number.isNaN(value.getTime())) return " is an invalid Date";
+    value = value.toJSON();
+  }
+  if (value === null || typeof value === "string" || typeof value === "boolean" || Number.isFinite(value)) return undefined;
+  if (typeof value !== "object") return value === undefined || typeof value === "number" ? ` is ${value}` : ` is a ${typeof value}`;
+  if (parents.includes(value)) return " is a circular reference";
+  if (parents.length >= DEPTH_MAX) return ` is nested more than ${DEPTH_MAX} levels deep`;
+  const isArray = Array.isArray(value);
+  if (!isArray && hidesItsData(value)) return ` is an instance of ${value.constructor?.name || "an iterator"}`;
+  parents.push(value);
+  for (const key of isArray ? value.keys() : Object.keys(value)) {
+    // A property that is left out still reads as undefined.
+    const loss = (isArray || value[key] !== undefined) && findLoss(value[key], isTolerated, parents);
+    if (loss) return (isArray ? `[${key}]` : `.${key}`) + loss;
+  }
+  parents.pop();
+  return undefined;
+}
+
+/**
+ * Returns whether an object keeps its data outside its enumerable properties.
+ * @param {object} value
+ */
+function hidesItsData(value) {
+  const prototype = Object.getPrototypeOf(value);
+  // Not compared with Object.prototype, of which each context has its own.
+  if (prototype === null || Object.getPrototypeOf(prototype) === null || types.isBoxedPrimitive(value)) return false;
+  if (Symbol.iterator in value || Symbol.asyncIterator in value || types.isNativeError(value)) return true;
+  if (Object.keys(value).length > 0) return false;
+  return Symbol.toStringTag in value || Object.values(Object.getOwnPropertyDescriptors(prototype)).some(({ get }) => get);
+}
+
+/**
+ * Escapes the two characters that `JSON.stringify` leaves as they are and a message cannot contain.
+ * @param {string} json
+ */
+export const escapeNoncharacters = (json) => json.replace(/[\ufffe\uffff]/g, (found) => `\\u${found.charCodeAt(0).toString(16)}`);
+
+/**
+ * Parses an answer of the server. An integer whose digits a number would change becomes a bigint.
+ * @param {string} text
+ */
+export function parseExactly(text) {
+  const parsed = JSON.parse(text);
+  if (!LONG_INTEGER.test(text)) return parsed;
+  // Node.js 20 does not show a reviver the source of a number, so such integers pass as marked strings.
+  const mark = randomUUID();
+  const marked = text.replace(STRING_OR_NUMBER, (token) => (/^-?\d{16,}$/.test(token) && String(Number(token)) !== token ? `"${mark}${token}"` : token));
+  if (marked.length === text.length) return parsed;
+  return JSON.parse(marked, (_, value) => (typeof value === "string" && value.startsWith(mark) ? BigInt(value.slice(mark.length)) : value));
+}
+
+/**
+ * Returns the path of the first bigint in parsed JSON.
+ * @param {any} value
+ * @returns {string | undefined}
+ */
+export function findBigint(value) {
+  if (typeof value !== "object" || value === null) return typeof value === "bigint" ? "" : undefined;
+  for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
+    const path = findBigint(value[key]);
+    if (path !== undefined) return (typeof key === "number" ? `[${key}]` : `.${key}`) + path;
+  }
+  return undefined;
+}
+
+/**
+ * Returns parsed JSON in which all unsafe integers are bigints, also those whose digits a number happens to keep.
+ * @param {unknown} value
+ * @returns {unknown}
+ */
+export function withBigints(value) {
+  if (typeof value === "number") return Math.abs(value) > Number.MAX_SAFE_INTEGER && Math.abs(value) < PLAIN_NUMBER_MAX ? BigInt(String(value)) : value;
+  if (typeof value !== "object" || value === null) return value;
+  return Array.isArray(value) ? value.map(withBigints) : Object.fromEntries(Object.entries(value).map(([key, item]) => [key, withBigints(item)]));
+}

@@ -1,0 +1,52 @@
+// Passes steps to the lease thread through shared memory. Unlike a message, a write wakes nobody, so each report can be left here before
+// the next handler starts, and a round of jobs still takes one message and one request.
+
+/** @typedef {{ ticket: number, queue: string, id: string, lease: string, step: string, body: string }} Step */
+
+const BYTES = 256 * 1024;
+const LOCKED = -1;
+/** The most UTF-8 bytes of one UTF-16 code unit. */
+const UNIT_BYTES_MAX = 3;
+
+export class Mailbox {
+  #length;
+  #text;
+
+  constructor(memory = new SharedArrayBuffer(BYTES)) {
+    this.memory = memory;
+    this.#length = new Int32Array(memory, 0, 1);
+    this.#text = Buffer.from(memory, this.#length.byteLength);
+  }
+
+  /**
+   * Returns false if there is no room.
+   * @param {Step} step
+   */
+  put({ ticket, queue, id, lease, step, body }) {
+    // Neither names nor compact JSON contain tabs or line ends.
+    const line = `${ticket}\t${queue}\t${id}\t${lease}\t${step}\t${body}\n`;
+    const length = this.#lock();
+    const fits = length + line.length * UNIT_BYTES_MAX <= this.#text.length;
+    Atomics.store(this.#length, 0, fits ? length + this.#text.write(line, length) : length);
+    return fits;
+  }
+
+  /** @returns {Step[]} */
+  takeAll() {
+    const text = this.#text.toString("utf8", 0, this.#lock());
+    Atomics.store(this.#length, 0, 0);
+    return text.split("\n").slice(0, -1).map((line) => {
+      const [ticket, queue, id, lease, step, body] = line.split("\t");
+      return { ticket: Number(ticket), queue, id, lease, step, body };
+    });
+  }
+
+  /** Returns the length of the text. Storing a length unlocks. */
+  #lock() {
+    for (;;) {
+      const length = Atomics.exchange(this.#length, 0, LOCKED);
+      if (length !== LOCKED) return length;
+      Atomics.wait(this.#length, 0, LOCKED, 0.1);
+    }
+  }
+}

@@ -1,0 +1,55 @@
+// The server's rules for the fields of a job. The outbox checks them itself: the server sees its jobs only after the caller has committed.
+
+/** @typedef {[holds: (value: any) => boolean, rule: string]} Rule */
+
+const DAY = 86_400;
+const MESSAGE_BYTES_MAX = 1024 * 1024;
+const METADATA_NAME = /^(?!aws\.|amazon\.|\.|.*\.\.|.*\.$)[\w.-]{1,256}$/i;
+const METADATA_TEXT = /^[\t\n\r -\ud7ff\ue000-\ufffd\u{10000}-\u{10ffff}]+$/u;
+
+/** @type {(pattern: RegExp) => Rule[0]} */
+const matches = (pattern) => (value) => typeof value === "string" && pattern.test(value);
+/** @type {(min: number, max: number) => Rule} */
+const whole = (min, max) => [(value) => Number.isInteger(value) && value >= min && value <= max, `a whole number from ${min} to ${max}`];
+/** @type {(min: number, max: number) => Rule} */
+const between = (min, max) => [(value) => typeof value === "number" && value >= min && value <= max, `a number from ${min} to ${max}`];
+/** @type {(entry: [string, unknown]) => boolean} */
+const isMetadata = ([name, text]) => METADATA_NAME.test(name) && !name.startsWith("Holdfast.") && matches(METADATA_TEXT)(text);
+
+/** @type {Record<string, Rule>} */
+const RULES = {
+  queue: [matches(/^(?=.{1,80}$)[\w-]+(\.fifo)?$/), 'the name of a queue, such as "exports"'],
+  id: [matches(/^(?!\.\.?$)[\w.-]{1,128}$/), '1 to 128 letters, digits, ".", "_" and "-", such as "export-42"'],
+  kind: [matches(/^(?!\.\.?$)[\w.-]{1,64}$/), '1 to 64 letters, digits, ".", "_" and "-", such as "export"'],
+  payload: [(json) => Buffer.byteLength(json) <= MESSAGE_BYTES_MAX, "at most 1 MiB of JSON"],
+  payload_version: whole(0, 2 ** 31 - 1),
+  run_at: [(time) => typeof time !== "number" && new Date(time).getTime() <= Date.now() + 400 * DAY * 1000, "a Date or a time in RFC 3339, at most 400 days ahead"],
+  delay_seconds: [(seconds) => Number(seconds) <= 400 * DAY, "a number of seconds, at most 400 days"],
+  max_attempts: whole(1, 1000),
+  timeout_seconds: whole(1, 30 * DAY),
+  group: [matches(/^[!-~]{1,128}$/), "1 to 128 ASCII letters, digits and punctuation marks"],
+  unique_key: [(key) => matches(/^\P{Surrogate}+$/u)(key) && Buffer.byteLength(key) <= 256, "a text of 1 to 256 bytes"],
+  unique_until: [matches(/^(ended|started|failed)$/), '"ended", "started" or "failed"'],
+  metadata: [(entries) => Object.keys(entries).length <= 7 && Object.entries(entries).every(isMetadata), "up to 7 texts that are not empty, named like message attributes"],
+  backoff: [({ first_seconds, max_seconds }) => !(first_seconds > (max_seconds ?? Infinity)), "one whose maxSeconds is not below its firstSeconds"],
+  "backoff.first_seconds": whole(0, 7 * DAY),
+  "backoff.max_seconds": whole(0, 7 * DAY),
+  "backoff.factor": between(1, 100),
+  "backoff.jitter": between(0, 1),
+};
+
+/**
+ * Throws a TypeError that names the first field that the server would refuse.
+ * @param {Record<string, any>} fields As the server takes them, but the payload as JSON text.
+ */
+export function checkFields(fields, prefix = "") {
+  for (const [key, value] of Object.entries(fields)) {
+    const name = (prefix + key).replace(/_(.)/g, (_, letter) => letter.toUpperCase());
+    if (!Object.hasOwn(RULES, prefix + key)) throw new TypeError(`the outbox has no option ${name}`);
+    if (value === undefined || value === null) continue;
+    const [holds, rule] = RULES[prefix + key];
+    if (!holds(value)) throw new TypeError(`${name} must be ${rule}`);
+    if (key === "backoff") checkFields(value, "backoff.");
+  }
+  if ((fields.unique_until ?? "ended") !== "ended" && !fields.unique_key) throw new TypeError("uniqueUntil needs a uniqueKey");
+}

@@ -1,0 +1,49 @@
+// Where a client connects, and with which key: its options, else the environment, else the defaults.
+
+/** @typedef {import("./http.js").Settings} Settings */
+/** @typedef {Record<string, string | undefined>} Variables */
+
+/** Where testing/isolation.cjs lists the variables of the active test accounts, the innermost last. */
+const FIXTURES = Symbol.for("holdfast.fixtures");
+
+/** @returns {Variables[]} */
+const fixtures = () => Reflect.get(globalThis, FIXTURES) ?? [];
+
+/**
+ * Returns a function that gives the current settings. A module often makes its client on import, before a test has an account, so a
+ * client without an explicit endpoint follows the fixture. One that was made in a test stays with that test while it runs.
+ * @param {import("./index.js").ClientOptions} options
+ * @returns {() => Settings}
+ */
+export function settingsFrom(options) {
+  const own = resolve(options, process.env);
+  if (options.endpoint !== undefined) return () => own;
+  const madeIn = fixtures().at(-1);
+  return () => {
+    const active = fixtures().at(-1);
+    return !active || (madeIn && fixtures().includes(madeIn)) ? own : resolve(options, active);
+  };
+}
+
+/**
+ * @param {import("./index.js").ClientOptions} options
+ * @param {Variables} variables
+ * @returns {Settings}
+ */
+function resolve(options, variables) {
+  // A file of variables that was saved on Windows leaves a CR at the end.
+  const env = Object.fromEntries(Object.entries(variables).map(([name, value]) => [name, value?.trim()]));
+  const prefix = env.HOLDFAST_ACCESS_KEY_ID ? "HOLDFAST" : "AWS";
+  const {
+    endpoint = env.HOLDFAST_ENDPOINT || env.AWS_ENDPOINT_URL_SQS || "http://127.0.0.1:4100",
+    accessKeyId = env[`${prefix}_ACCESS_KEY_ID`],
+    secretAccessKey = env[`${prefix}_SECRET_ACCESS_KEY`],
+    region = env.HOLDFAST_REGION || env.AWS_REGION || env.AWS_DEFAULT_REGION || "us-east-1",
+    basic = false,
+    retrySeconds = 30,
+    tracing = true,
+  } = options;
+  if (!/^https?:\/\/[^@]+$/.test(endpoint)) throw new TypeError("the endpoint must be a URL without credentials, such as http://127.0.0.1:4100");
+  if (!accessKeyId !== !secretAccessKey) throw new TypeError("the access key is incomplete: set both its id and its secret");
+  return { endpoint: endpoint.replace(/\/+$/, ""), accessKeyId, secretAccessKey, region, basic, retrySeconds, tracing };
+}

@@ -1,0 +1,75 @@
+// Ways to block the event loop that the scenarios in tests/contract lack. Each worker is a process of its own.
+
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { describe, test } from "node:test";
+import { LIMIT, client, events, newQueue, until } from "./harness.mjs";
+
+/** Submits jobs, and starts a worker with the handlers that `code` adds. */
+async function startWorker(t, jobs, code, leaseSeconds = 4) {
+  const queue = await newQueue();
+  const handles = await client.submitMany(queue, jobs.map((job) => ({ maxAttempts: 1, ...job })));
+  const program = `import { readFileSync, writeSync } from "node:fs";
+    import { setTimeout as sleep } from "node:timers/promises";
+    import { Client, Worker } from "holdfast";
+    const block = (millis) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, millis);
+    const worker = new Worker(new Client(), "${queue}", { concurrency: 8, leaseSeconds: ${leaseSeconds}, health: "127.0.0.1:0" });
+    worker.on("wait", () => sleep(600_000));
+    ${code};
+    await worker.run();`;
+  const child = spawn(process.execPath, ["--input-type=module", "-e", program]);
+  t.after(() => child.kill("SIGKILL"));
+  const worker = { child, handles, log: "", ended: once(child, "close") };
+  child.stderr.on("data", (text) => (worker.log += text));
+  return worker;
+}
+
+describe("a blocked event loop", { concurrency: true }, () => {
+  const culprits = {
+    after_an_await: ["() => sleep(100).then(() => block())", /timeout of job \S+\/culprit:/, [1, null]],
+    in_a_callback: ["() => new Promise(() => setTimeout(block, 100))", /timeout of job \S+\/culprit:/, [1, null]],
+    after_its_timeout: ["() => sleep(1500).then(() => block())", /blocked .* timeout/, [1, null]],
+    in_a_system_call: ["() => readFileSync(0)", /timeout of job \S+\/culprit:/, [null, "SIGKILL"]],
+  };
+  for (const [name, [handler, line, end]] of Object.entries(culprits)) {
+    test(`w2_a_handler_that_blocks_${name}_ends_the_worker`, async (t) => {
+      const worker = await startWorker(t, [{ kind: "wait" }, { id: "culprit", kind: "k" }], `worker.on("k", ${handler}, { timeoutSeconds: 1 })`);
+      const [url] = await until(() => worker.log.match(/http:\S+/));
+      await until(async () => (await fetch(`${url}/live`)).status === 503);
+      assert.deepEqual(await worker.ended, end);
+      assert.match(worker.log, line);
+      const [other, culprit] = await Promise.all(worker.handles.map((job) => job.refresh()));
+      assert.deepEqual([other.attempt, other.crashes, events(culprit, "failed")[0].code], [0, 0, "timeout"]);
+    });
+  }
+
+  test("w3_the_time_that_others_block_is_added_to_a_handlers_timeout", async (t) => {
+    const code = 'worker.on("k", () => sleep(100).then(() => block(1000)), { timeoutSeconds: 5 })';
+    const { handles } = await startWorker(t, Array(8).fill({ kind: "k" }), code, 30);
+    for (const job of handles) assert.deepEqual([(await job.wait(LIMIT)).state, job.attempt], ["succeeded", 1]);
+  });
+
+  test("w3_a_started_job_goes_back_before_another_uses_up_its_own_timeout", async (t) => {
+    const worker = await startWorker(t, [{ kind: "slow", timeoutSeconds: 8 }], 'worker.on("slow", () => (writeSync(2, "began"), sleep(600_000))).on("k", () => block())', 30);
+    const [job] = worker.handles;
+    await until(() => worker.log.includes("began"));
+    await client.submit(job.queue, { kind: "k" });
+    await until(async () => (await job.refresh()).state !== "running");
+    assert.deepEqual([job.attempt, job.error], [0, null]);
+  });
+
+  test("w3_the_report_of_an_instant_job_leaves_while_the_next_blocks", async (t) => {
+    const code = 'worker.on("k", (job) => job.payload && block(), { decode: async (payload) => payload })';
+    const { handles } = await startWorker(t, [{ kind: "k" }, { kind: "k", payload: true }], code, 30);
+    await handles[0].result(LIMIT);
+  });
+
+  test("w8_a_handler_that_never_yields_sees_the_signal", async (t) => {
+    const code = 'worker.on("k", async (job) => { writeSync(2, "began"); while (!job.stopping) block(20); })';
+    const worker = await startWorker(t, [{ kind: "k" }], code, 30);
+    await until(() => worker.log.includes("began"));
+    worker.child.kill("SIGINT");
+    assert.deepEqual([await worker.ended, (await worker.handles[0].refresh()).state], [[0, null], "succeeded"]);
+  });
+});

@@ -1,0 +1,134 @@
+// What tasks, workers and clients declare, beyond the scenarios in tests/contract that all workers share.
+
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { createRequire } from "node:module";
+import { describe, test } from "node:test";
+import { Client, Permanent, Unsupported, Worker } from "holdfast";
+import { startServer } from "holdfast/testing";
+import { LIMIT, behindProxy, client, inState, newQueue, setUp } from "./harness.mjs";
+
+const { z } = createRequire(import.meta.url)("zod");
+
+describe("declarations", { concurrency: true }, () => {
+  test("w5_a_payload_from_newer_code_waits_for_another_worker", async (t) => {
+    const { worker, start } = await setUp(t);
+    const refuse = () => Promise.reject(new Unsupported());
+    const strict = worker.task("strict", () => {}, { decode: z.strictObject({ to: z.string() }).parse });
+    const tasks = [strict, worker.task("decodes", () => {}, { decode: refuse }), worker.task("throws", refuse)];
+    start();
+    for (const task of tasks) {
+      const job = await task.submit({ to: "ada", locale: "de" }, { maxAttempts: 1 });
+      await inState(job, "waiting");
+      assert.deepEqual([job.error.class, job.attempt], ["unsupported", 0]);
+    }
+    await assert.rejects((await strict.submit({ to: 7 })).result(LIMIT), { code: "invalid_payload" });
+  });
+
+  test("w14_an_undefined_option_keeps_the_default_of_its_task", async (t) => {
+    const { worker } = await setUp(t);
+    assert.equal((await worker.task("k", () => {}, { maxAttempts: 2 }).submit(null, { maxAttempts: undefined })).max_attempts, 2);
+    assert.throws(() => worker.on("other", () => {}, { maxAttempts: 0 }), /maxAttempts/);
+  });
+
+  test("w15_w17_a_task_brings_its_queue_and_creates_it", async (t) => {
+    const creator = new Worker(client, "unused", { createQueues: true });
+    const [single, batch, child] = ["single", "batch", "child"].map((kind) => creator.task(kind, () => {}, { queue: randomUUID() }));
+    assert.equal((await single.submit()).queue, single.queue);
+    assert.equal((await batch.submitMany(Array(150).fill(1))).length, 150);
+    const { worker, start } = await setUp(t);
+    const parent = worker.task("parent", (_, job) => {
+      // Too large for the mailbox between the threads.
+      job.followUp({ ...child.newJob("x".repeat(200_000)), id: "copied" });
+      job.followUp({ ...child.newJob(), id: "moved", queue: single.queue });
+    });
+    start();
+    await (await parent.submit()).result(LIMIT);
+    for (const [{ queue }, id] of [[child, "copied"], [single, "moved"]]) assert.equal((await client.job(queue, id)).kind, "child");
+    await assert.rejects(worker.task("lost", () => {}, { queue: "missing" }).submit(), { code: "not_found" });
+    await assert.rejects(new Worker(client, "missing").run(), { code: "not_found" });
+  });
+
+  test("w16_overlapping_versions_are_refused_whole", () => {
+    const worker = new Worker(client, "q").on("sync", () => {}, { versions: [1, 2] });
+    assert.throws(() => worker.on("sync", () => {}, { versions: [3, 2] }), /kind sync .* version 2/);
+    assert.throws(() => worker.task("sync", () => {}, { queue: "other" }), /kind sync .* version 1/);
+    worker.task("sync", () => {}, { payloadVersion: 3 });
+  });
+
+  test("w18_a_key_is_free_once_its_job_has_started", async (t) => {
+    const { worker } = await setUp(t);
+    const task = worker.task("reindex", () => {}, { uniqueKey: "doc-7", uniqueUntil: "started" });
+    const { id, queue } = await task.submit();
+    assert.equal((await task.submit()).id, id);
+    await client.call("POST", `/claims/${queue}`, {});
+    assert.notEqual((await task.submit()).id, id);
+  });
+
+  test("w19_a_submission_that_a_quarantined_job_blocks_is_logged", async (t) => {
+    const lines = [];
+    const { worker, start } = await setUp(t, { client: new Client({ log: (line) => lines.push(line) }) });
+    const task = worker.task("k", () => Promise.reject(new Permanent("no")), { uniqueKey: "kept" });
+    start();
+    for (const id of ["a", "b"]) assert.equal((await (await task.submit(1, { id, uniqueKey: "freed", uniqueUntil: "failed" })).wait(LIMIT)).id, id);
+    for (const id of ["holder", "holder"]) await (await task.submit(1, { id })).wait(LIMIT);
+    assert.deepEqual(lines, []);
+    await Promise.all([task.submit(1), task.submitMany([1])]);
+    assert.deepEqual(lines.map((line) => line.includes("quarantined job holder")), [true, true]);
+  });
+
+  test("w21_the_warning_about_an_ambiguous_schedule_is_logged", async () => {
+    const lines = [];
+    const { warning } = await new Client({ log: (line) => lines.push(line) }).setSchedule(await newQueue(), "s", { kind: "k", cron: "0 0 */1 * 1" });
+    assert.ok(lines.length === 1 && lines[0].endsWith(warning.message));
+  });
+
+  test("a run serves only the chosen queues", async (t) => {
+    const { worker } = await setUp(t);
+    const left = await worker.task("left", () => {}).submit();
+    const chosen = await worker.task("chosen", worker.stop, { queue: await newQueue() }).submit();
+    await assert.rejects(worker.run({ queues: `${chosen.queue}, typo` }), /no queue "typo"/);
+    await worker.run({ queues: [chosen.queue] });
+    assert.deepEqual([(await left.refresh()).state, (await chosen.refresh()).state], ["queued", "succeeded"]);
+    for (const health of [8080, "host", "127.0.0.1:70000"]) assert.throws(() => new Worker(client, "q", { health }), /health must be/);
+  });
+
+  test("a failure keeps its frames and its cause behind a long message, and anything can be thrown", async (t) => {
+    const { queue, worker, start } = await setUp(t);
+    const thrown = [new TypeError("x".repeat(9000), { cause: new RangeError("root") }), "text", Object.create(null)];
+    const task = worker.task("k", (at) => Promise.reject(thrown[at]), { maxAttempts: 1 });
+    start();
+    const errors = [];
+    for (const job of await task.submitMany(thrown.keys())) errors.push((await client.job(queue, (await job.wait(LIMIT)).id, { payload: true })).error);
+    assert.deepEqual(errors.map((error) => error.error_type), ["TypeError", "String", "object"]);
+    assert.match(errors[0].stack, /^TypeError: x+\n +at .*declarations\.test[^]*\nCaused by: RangeError: root\n +at /);
+  });
+
+  test("a server below level 18 gets none of that level's fields", async (t) => {
+    const proxy = await behindProxy((_, forward) => forward().then(([status, page]) => [status, page.replace(/"feature_level":\d+/g, '"feature_level":17')]));
+    const { queue, worker, start } = await setUp(t, { client: proxy.client });
+    worker.on("k", (job) => (job.progress({ done: 1 }), assert.fail()), { maxAttempts: 1, timeoutSeconds: 600 });
+    start();
+    await inState(await client.submit(queue, { kind: "k" }), "waiting");
+    assert.doesNotMatch(JSON.stringify(proxy.calls), /"(max_attempts|error_type|stack)"/);
+  });
+});
+
+test("w12_a_client_and_a_worker_from_before_a_test_follow_its_fixture", async (t) => {
+  const { queue, worker } = await setUp(t, { createQueues: true });
+  const task = worker.task("k", worker.stop);
+  const explicit = new Client({ endpoint: process.env.HOLDFAST_ENDPOINT });
+  const server = await startServer();
+  t.after(() => server.stop());
+  let lazy;
+  for (const id of ["first", "second"]) {
+    const restore = server.account().activate();
+    lazy ??= new Client();
+    await task.submit(null, { id });
+    await worker.run();
+    assert.deepEqual((await lazy.call("GET", `/jobs/${queue}`)).jobs.map((job) => [job.id, job.state]), [[id, "succeeded"]]);
+    assert.deepEqual((await explicit.call("GET", `/jobs/${queue}`)).jobs, []);
+    restore();
+  }
+  assert.deepEqual((await client.call("GET", `/jobs/${queue}`)).jobs, []);
+});

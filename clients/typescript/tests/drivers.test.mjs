@@ -1,0 +1,64 @@
+// The outbox with real drivers, which NODE_PATH has. PGHOST and HOLDFAST_OUTBOX_DATABASE name an empty database.
+
+import assert from "node:assert/strict";
+import { execFileSync, spawn } from "node:child_process";
+import { createRequire } from "node:module";
+import { after, describe, test } from "node:test";
+import { pathToFileURL } from "node:url";
+import { enqueue } from "holdfast";
+import { LIMIT, client, setUp, until } from "./harness.mjs";
+
+const require = createRequire(import.meta.url);
+const { trace } = require("@opentelemetry/api");
+const { NodeTracerProvider } = require("@opentelemetry/sdk-trace-node");
+const { Kysely, PostgresDialect } = require("kysely");
+const { Pool } = require("pg");
+const { Sequelize } = require("sequelize");
+const { default: postgres } = await import(pathToFileURL(require.resolve("postgres")));
+
+new NodeTracerProvider().register();
+const database = { host: process.env.PGHOST, user: "postgres", database: "postgres" };
+const transaction = (db, work) => db.transaction(work);
+
+/** How each driver opens a pool, runs a transaction, and closes the pool. */
+const DRIVERS = {
+  knex: [() => require("knex")({ client: "pg", connection: database }), transaction, (db) => db.destroy()],
+  drizzle_on_pg: [() => require("drizzle-orm/node-postgres").drizzle(new Pool(database)), transaction, (db) => db.$client.end()],
+  drizzle_on_postgres_js: [() => require("drizzle-orm/postgres-js").drizzle(postgres(database)), transaction, (db) => db.$client.end()],
+  postgres_js: [() => postgres(database), (sql, work) => sql.begin(work), (sql) => sql.end()],
+  kysely: [() => new Kysely({ dialect: new PostgresDialect({ pool: new Pool(database) }) }), (db, work) => db.transaction().execute(work), (db) => db.destroy()],
+  sequelize: [() => new Sequelize({ ...database, username: "postgres", dialect: "postgres", logging: false }), transaction, (db) => db.close()],
+};
+
+describe("the outbox", { concurrency: true }, () => {
+  execFileSync("holdfast", ["outbox", "init"]);
+  const dispatcher = spawn("holdfast", ["outbox", "run"], { stdio: "ignore" });
+  after(() => dispatcher.kill("SIGKILL"));
+
+  for (const [name, [open, inTransaction, close]] of Object.entries(DRIVERS)) {
+    test(`w11_a_job_commits_with_a_transaction_of_${name}`, async (t) => {
+      const db = open();
+      t.after(() => close(db));
+      const { queue, worker, start } = await setUp(t);
+      const task = worker.task("k", (payload, job) => [payload, job.group, "traceparent" in job.metadata], { output: true });
+      const payload = ["it's $1? \\ :a \0 \ud83d \uffff"];
+      await assert.rejects(task.enqueue(db, payload, { id: "pooled" }), /not its pool/);
+      await assert.rejects(inTransaction(db, (tx) => task.enqueue(tx, payload, { id: "rolled-back" }).then(() => assert.fail("undone"))), /undone/);
+      await inTransaction(db, async (tx) => {
+        await task.enqueue(tx, payload, { id: "full", group: 42, runAt: new Date(), uniqueKey: "u", uniqueUntil: "started" });
+        await trace.getTracer("test").startActiveSpan("request", () => enqueue(tx, queue, { id: "traced", kind: "k" }));
+        await task.enqueue(tx, null, { id: "traced", table: "public.holdfast_outbox" });
+      });
+      start();
+      for (const [id, output] of [["full", [payload, "42", false]], ["traced", [null, null, true]]]) {
+        const job = await until(() => client.get(queue, id).catch(() => undefined));
+        assert.deepEqual(await job.result(LIMIT), output);
+      }
+      assert.equal((await client.call("GET", `/jobs/${queue}`)).jobs.length, 2);
+    });
+  }
+
+  test("w11_anything_else_is_told_what_is_taken", async () => {
+    for (const other of [undefined, "text", {}]) await assert.rejects(enqueue(other, "q", { kind: "k" }), /a transaction of Knex/);
+  });
+});

@@ -1,0 +1,110 @@
+// Values arrive as they were meant, or are refused by name.
+
+import assert from "node:assert/strict";
+import { describe, test } from "node:test";
+import { runInNewContext } from "node:vm";
+import { enqueue } from "holdfast";
+import { LIMIT, client, newQueue, setUp } from "./harness.mjs";
+
+const unused = { query: () => assert.fail("nothing may be inserted") };
+
+class Money {
+  #cents = 1;
+  get cents() {
+    return this.#cents;
+  }
+}
+
+describe("values", { concurrency: true }, () => {
+  test("w24_what_json_would_change_is_refused_on_every_way_in", async (t) => {
+    const { queue, worker, start } = await setUp(t);
+    const circular = {};
+    circular.self = circular;
+    const containers = [new Set([1]), new Map(), new Uint8Array(1), Buffer.from("a"), new ArrayBuffer(1), new URLSearchParams("a=1"), [1].values()];
+    const values = [...containers, NaN, -Infinity, undefined, 1n, Symbol(), () => {}, /a/, new Error(), Promise.resolve(), new Date(NaN), new Money(), circular];
+    const task = worker.task("k", (at, job) => job.followUp({ kind: "other", payload: { tags: [values[at]] } }));
+    const message = /payload\.tags\[0\]\S* is /;
+    for (const value of values) {
+      const payload = { tags: [value] };
+      await assert.rejects(task.submit(payload), message);
+      await assert.rejects(task.submitMany([payload]), message);
+      await assert.rejects(task.enqueue(unused, payload), message);
+      await assert.rejects(client.setSchedule(queue, "s", { kind: "k", payload, cron: "@daily" }), message);
+      await assert.rejects(client.replay(queue, "a", { payload }), message);
+    }
+    assert.deepEqual((await client.call("GET", `/jobs/${queue}`)).jobs, []);
+    start();
+    for (const job of await task.submitMany(values.keys())) assert.match((await job.wait(LIMIT)).error.message, message);
+  });
+
+  test("w24_plain_data_passes_in_any_wrapping", async () => {
+    const twice = { n: 1 };
+    const payload = [new (class { a = 1; })(), new (class {})(), Object.create(null), runInNewContext("({})"), { a: undefined }, new Date(0), twice, twice, 2 ** 60];
+    const { queue, id } = await client.submit(await newQueue(), { kind: "k", payload });
+    assert.deepEqual((await client.job(queue, id, { payload: true })).payload, JSON.parse(JSON.stringify(payload)));
+  });
+
+  test("w24_a_large_integer_is_exact_or_an_invalid_payload", async (t) => {
+    const { queue, worker, start } = await setUp(t, { concurrency: 3 });
+    const seen = {};
+    worker.on("plain", (job) => (seen[job.id] = job.payload)).on("exact", (job) => (seen[job.id] = job.payload), { bigints: true });
+    const large = '{"ids": [7, 1234567890123456789, -9007199254740993, 1234567890123456800]}';
+    const harmless = '["\\":1234567890123456789", 9007199254740991, 0.1234567890123456789, 1e300]';
+    const jobs = { refused: ["plain", large], exact: ["exact", large], harmless: ["plain", harmless] };
+    for (const [id, [kind, body]] of Object.entries(jobs)) await client.call("PUT", `/jobs/${queue}/${id}`, { kind, body });
+    start();
+    for (const id in jobs) await (await client.get(queue, id)).wait(LIMIT);
+    assert.deepEqual(seen, { exact: { ids: [7, 1234567890123456789n, -9007199254740993n, 1234567890123456800n] }, harmless: JSON.parse(harmless) });
+    const { error, payload } = await client.job(queue, "refused", { payload: true });
+    assert.deepEqual([error.code, error.message.split(" ")[0], payload.ids[1]], ["invalid_payload", "payload.ids[1]", 1234567890123456789n]);
+  });
+
+  test("w25_any_string_arrives_as_sent", async (t) => {
+    const { queue, worker, start } = await setUp(t);
+    const payload = { ["😀".slice(1)]: ["hi 😀".slice(0, 4), "\0\t\n\u2028\ufeff", "\ufffe\uffff"] };
+    const echo = worker.task("echo", (value) => value, { output: true });
+    const parent = worker.task("parent", (value, job) => job.followUp(echo.newJob(value)), { output: true });
+    start();
+    const child = await client.get(queue, await (await parent.submit(payload)).result(LIMIT));
+    for (const job of [await echo.submit(payload), ...(await echo.submitMany([payload])), child]) assert.deepEqual(await job.result(LIMIT), payload);
+  });
+
+  test("w26_durations_are_rounded_up_and_numbers_become_text", async (t) => {
+    const { worker, start } = await setUp(t, { leaseSeconds: 29.5 });
+    const task = worker.task("k", (_, job) => [job.id, job.group, job.metadata, job.timeoutSeconds], { output: true });
+    const options = { id: 7, group: 42, uniqueKey: 2n ** 64n, metadata: { user: 5 }, delaySeconds: 0.2, timeoutSeconds: 599.1, backoff: { firstSeconds: 0.5 } };
+    const [job] = await client.submitMany(task.queue, [task.newJob(null, options)]);
+    assert.deepEqual([job.unique_key, job.backoff.first_seconds], ["18446744073709551616", 1]);
+    start();
+    assert.deepEqual(await job.result(LIMIT), ["7", "42", { user: "5" }, 600]);
+    await assert.rejects(task.submit(null, { id: NaN }), /id is NaN/);
+    await assert.rejects(task.submit(null, { uniqueKey: 2 ** 60 }), /uniqueKey .* not exact/);
+    await assert.rejects(task.submit(null, { metadata: new Map([["a", "b"]]) }), /metadata must be/);
+  });
+
+  test("w27_the_outbox_refuses_before_the_insert_what_the_server_would_refuse", async () => {
+    const queue = await newQueue();
+    const mistakes = {
+      id: ["order:42", ""],
+      kind: ["a b", ""],
+      payload: ["x".repeat(1024 * 1024)],
+      payloadVersion: [-1, 1.5],
+      runAt: ["soon", 1_800_000_000, new Date("2999-01-01")],
+      delaySeconds: [401 * 86_400],
+      maxAttempts: [0, 1001, "3"],
+      timeoutSeconds: [0],
+      group: ["", "a b"],
+      uniqueKey: ["", "é".repeat(129), "\ud83d"],
+      uniqueUntil: ["never", "started"],
+      metadata: [{ a: "" }, { "a b": "c" }, { "Holdfast.Kind": "c" }, { a: "\0" }, { a: {} }],
+      backoff: [{ factor: 0 }, { delay: 1 }, { firstSeconds: 9, maxSeconds: 8 }],
+    };
+    for (const [name, values] of Object.entries(mistakes)) {
+      for (const job of values.map((value) => ({ kind: "k", [name]: value }))) {
+        await assert.rejects(enqueue(unused, queue, job), { name: "TypeError", message: new RegExp(name) });
+        await assert.rejects(client.submitMany(queue, [job]), { retryable: false }, name);
+      }
+    }
+    await assert.rejects(enqueue(unused, "a queue", { kind: "k" }), /queue must be/);
+  });
+});
