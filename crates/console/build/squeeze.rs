@@ -14,7 +14,8 @@ type Source<'a> = Peekable<Chars<'a>>;
 pub(crate) fn squeeze_style(source: &str) -> String {
     let (mut source, mut out) = (source.chars().peekable(), String::new());
     while let Some(next) = source.next() {
-        let is_idle = out.ends_with(['{', '}', ';', ',', ':']) || matches!(source.peek(), Some('{' | '}'));
+        let is_idle =
+            out.ends_with(['{', '}', ';', ',', ':', '>']) || matches!(source.peek(), Some('{' | '}' | '>'));
         match next {
             ' ' if is_idle => {}
             ';' if closes(source.clone()) => {}

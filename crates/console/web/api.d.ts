@@ -187,6 +187,8 @@ export type ClaimedJob = {
     /** The longest wait, up to 7 days; by default 900, or the first if that is longer */
     max_seconds: number | null;
   } | null;
+  /** Submissions that ran nothing, because this job holds their unique key in quarantine */
+  blocked_submissions?: number | null;
   /** The payload, if it is any other text */
   body?: string;
   /** Whether the worker should stop */
@@ -200,9 +202,15 @@ export type ClaimedJob = {
   error?: {
     class: "transient" | "permanent" | "unsupported";
     code: string;
+    /** The name of the error's type; only with `payload=true` */
+    error_type?: string | null;
     /** Null for an operator who may not read bodies */
     message: string | null;
+    /** The stack trace; only with `payload=true` */
+    stack?: string | null;
   } | null;
+  /** From 18 on, reports can have `error_type`, `stack` and `max_attempts` */
+  feature_level?: number;
   group: string | null;
   id: string;
   kind: string | null;
@@ -214,6 +222,8 @@ export type ClaimedJob = {
   metadata: { [key: string]: string };
   /** The length of its output, if it has one */
   output_bytes?: number | null;
+  /** Whether the submission or schedule set `max_attempts`, so that a handler's limit does not apply */
+  own_max_attempts?: boolean;
   /** The payload, if it is JSON */
   payload?: unknown;
   payload_version?: number;
@@ -236,9 +246,13 @@ export type ClaimedJob = {
   run_at?: string | null;
   /** The name of the schedule that submitted it */
   schedule?: string | null;
+  /** The time of the tick that submitted it */
+  scheduled_at?: string | null;
   state: "queued" | "running" | "waiting" | "quarantined" | "succeeded" | "cancelled" | "discarded";
   timeout_seconds?: number | null;
   unique_key?: string | null;
+  /** `started` or `failed`; absent for `ended` */
+  unique_until?: string | null;
 };
 
 export type ClaimedJobs = {
@@ -257,6 +271,15 @@ export type CopyChoice = {
   partition: number;
   /** Account number (12 digits) or name */
   tenant: string;
+};
+
+/** Present if Debian's cron reads the days of the expression in another way. */
+export type CronWarning = {
+  /** A spelling that requires both; null if no date matches both */
+  both: string | null;
+  /** A spelling of what the schedule does: it ticks when the day or the weekday matches */
+  either: string;
+  message: string;
 };
 
 export type DeadLetterSource = {
@@ -386,7 +409,7 @@ export type Finding = {
   /** The option that raises the limit of one account or address */
   client_option?: string | null;
   code: FindingCode;
-  /** New dead letters, quarantined jobs, failed requests in a row, throttled requests per second, dropped entries, or logs */
+  /** New dead letters, quarantined jobs, blocked submissions, failed requests in a row, throttled requests per second, dropped entries, or logs */
   count?: number | null;
   /** Where the node has saved dropped entries */
   file?: string | null;
@@ -425,7 +448,7 @@ export type Finding = {
 };
 
 /** What was found */
-export type FindingCode = "redis_down" | "partition_unavailable" | "no_leader" | "entries_dropped" | "no_majority" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "clock_skew" | "disk_full" | "disk_low" | "slow_disk" | "memory_low" | "seal_key" | "node_down" | "node_behind" | "no_vote" | "backup_overdue" | "certificate" | "account_limit" | "throttled" | "unread" | "undeleted" | "growing" | "new_dead_letters" | "quarantine" | "webhook_failing" | "paused";
+export type FindingCode = "redis_down" | "partition_unavailable" | "no_leader" | "entries_dropped" | "no_majority" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "clock_skew" | "disk_full" | "disk_low" | "slow_disk" | "memory_low" | "seal_key" | "node_down" | "node_behind" | "no_vote" | "backup_overdue" | "certificate" | "account_limit" | "throttled" | "unread" | "undeleted" | "growing" | "new_dead_letters" | "quarantine" | "blocked_submissions" | "webhook_failing" | "paused";
 
 /** critical: requests are refused, or messages are about to be lost; held: an operator has stopped something */
 export type FindingLevel = "critical" | "warning" | "held";
@@ -549,6 +572,8 @@ export type Job = {
     /** The longest wait, up to 7 days; by default 900, or the first if that is longer */
     max_seconds: number | null;
   } | null;
+  /** Submissions that ran nothing, because this job holds their unique key in quarantine */
+  blocked_submissions?: number | null;
   /** Leases that expired in a row */
   crashes: number;
   created: string | null;
@@ -557,8 +582,12 @@ export type Job = {
   error: {
     class: "transient" | "permanent" | "unsupported";
     code: string;
+    /** The name of the error's type; only with `payload=true` */
+    error_type?: string | null;
     /** Null for an operator who may not read bodies */
     message: string | null;
+    /** The stack trace; only with `payload=true` */
+    stack?: string | null;
   } | null;
   id: string;
   kind: string | null;
@@ -587,9 +616,13 @@ export type Job = {
   run_at: string | null;
   /** The name of the schedule that submitted it */
   schedule?: string | null;
+  /** The time of the tick that submitted it */
+  scheduled_at?: string | null;
   state: "queued" | "running" | "waiting" | "quarantined" | "succeeded" | "cancelled" | "discarded";
   timeout_seconds?: number | null;
   unique_key?: string | null;
+  /** `started` or `failed`; absent for `ended` */
+  unique_until?: string | null;
 };
 
 export type JobAction = "run" | "cancel" | "replay" | "discard";
@@ -610,6 +643,8 @@ export type JobAttempt = {
 export type JobContents = {
   checkpoint?: string | null;
   error_message?: string | null;
+  /** The type of the last error; null once the job has ended */
+  error_type?: string | null;
   /** Its message group */
   group?: string | null;
   /** The payload as text, exactly as it was submitted; submit a copy with it as `body` */
@@ -620,6 +655,8 @@ export type JobContents = {
   output?: string | null;
   progress_text?: string | null;
   result?: JobResult | null;
+  /** The stack trace of the last error; null once the job has ended */
+  stack?: string | null;
   unique_key?: string | null;
 };
 
@@ -822,6 +859,8 @@ export type JobWithTimeline = {
     /** The longest wait, up to 7 days; by default 900, or the first if that is longer */
     max_seconds: number | null;
   } | null;
+  /** Submissions that ran nothing, because this job holds their unique key in quarantine */
+  blocked_submissions?: number | null;
   /** The payload, if it is any other text */
   body?: string;
   /** Leases that expired in a row */
@@ -832,8 +871,12 @@ export type JobWithTimeline = {
   error: {
     class: "transient" | "permanent" | "unsupported";
     code: string;
+    /** The name of the error's type; only with `payload=true` */
+    error_type?: string | null;
     /** Null for an operator who may not read bodies */
     message: string | null;
+    /** The stack trace; only with `payload=true` */
+    stack?: string | null;
   } | null;
   events_left_out: number;
   id: string;
@@ -868,10 +911,14 @@ export type JobWithTimeline = {
   run_at: string | null;
   /** The name of the schedule that submitted it */
   schedule?: string | null;
+  /** The time of the tick that submitted it */
+  scheduled_at?: string | null;
   state: "queued" | "running" | "waiting" | "quarantined" | "succeeded" | "cancelled" | "discarded";
   timeline: TimelineEvent[];
   timeout_seconds?: number | null;
   unique_key?: string | null;
+  /** `started` or `failed`; absent for `ended` */
+  unique_until?: string | null;
 };
 
 export type JoinQuestion = {
@@ -1751,6 +1798,9 @@ export type Schedule = {
   timeout_seconds?: number | null;
   timezone: string;
   unique_key?: string | null;
+  /** `started` or `failed`; absent for `ended` */
+  unique_until?: string | null;
+  warning?: CronWarning | null;
 };
 
 export type SchedulePage = {

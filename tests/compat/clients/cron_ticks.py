@@ -26,7 +26,15 @@ from cronsim import CronSim
 
 SQS_URL, CONTROL_URL = sys.argv[1:3]
 # Among them are changes at midnight, at 02:45, by two hours and by half an hour.
-ZONES = ["Europe/Berlin", "America/New_York", "America/Havana", "America/Santiago", "Pacific/Chatham", "Antarctica/Troll", "Australia/Lord_Howe"]
+ZONES = [
+    "Europe/Berlin",
+    "America/New_York",
+    "America/Havana",
+    "America/Santiago",
+    "Pacific/Chatham",
+    "Antarctica/Troll",
+    "Australia/Lord_Howe",
+]
 # The server's clock only moves forward, so each zone has a year of its own.
 FIRST_YEAR = 2060
 SCHEDULES = 20

@@ -67,6 +67,6 @@ fn blanks_go_from_between_tokens_and_stay_in_literals() {
     }
     assert_eq!(
         squeeze_style(r#"a :is(b, c) > d { top: calc(1px - 2px); content: ", "; }"#),
-        r#"a :is(b,c) > d{top:calc(1px - 2px);content:", "}"#
+        r#"a :is(b,c)>d{top:calc(1px - 2px);content:", "}"#
     );
 }

@@ -44,7 +44,7 @@ export const time = (at, style = { month: "short", day: "numeric", hour: "2-digi
   at ? new Date(at).toLocaleString(language, { ...style, hourCycle: "h23", timeZone: stored("zone") || undefined }) : "–";
 
 /** Makes control characters visible, those that change the direction of text too. @type {(text: string) => string} */
-export const visible = (text) => text.replace(/(?![\n\t])[\p{Cc}\p{Bidi_Control}]/gu, (c) => `‹U+${c.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}›`);
+const visible = (text) => text.replace(/(?![\n\t])[\p{Cc}\p{Bidi_Control}]/gu, (c) => `‹U+${c.charCodeAt(0).toString(16).toUpperCase().padStart(4, "0")}›`);
 
 /** Shows somebody else's text in its own direction. @type {(value?: string | null) => View} */
 export const text = (value) => html`<bdi>${visible(value ?? "–")}</bdi>`;

@@ -164,7 +164,7 @@ export default {
   output: "Salida", jobProgress: "Progreso", timeout: "Tiempo límite", uniqueKey: "Clave única",
   jobLimits: { concurrency: "En curso a la vez", concurrency_per_group: "A la vez por grupo", jobs: "Inicios por periodo" }, ratePeriod: "Periodo, s",
   schedule: "Horario", schedules: "Horarios", newSchedule: "Nuevo horario", noSchedules: "Aún no hay horarios", nameTaken: "Este nombre ya existe.",
-  ambiguousCron: "Basta el día del mes o el de la semana: {either}. El cron de Debian exige ambos[: {both}].",
+  ambiguousCron: "Día del mes o de la semana: {either}. En Debian, ambos[: {both}].",
   timezone: "Zona horaria", every: "cada {period}", nextRuns: "Próximas", lastRun: "Última", skippedRuns: "Omitidas",
 
   // Topics

@@ -165,7 +165,7 @@ export default {
   output: "Ответ", jobProgress: "Прогресс", timeout: "Тайм-аут", uniqueKey: "Уникальный ключ",
   jobLimits: { concurrency: "Одновременно", concurrency_per_group: "Одновременно в группе", jobs: "Запусков за период" }, ratePeriod: "Период, с",
   schedule: "Расписание", schedules: "Расписания", newSchedule: "Новое расписание", noSchedules: "Расписаний пока нет", nameTaken: "Это имя занято.",
-  ambiguousCron: "Достаточно числа или дня недели: {either}. Cron в Debian требует оба[: {both}].",
+  ambiguousCron: "Число или день недели: {either}. В Debian нужны оба[: {both}].",
   timezone: "Часовой пояс", every: "раз в {period}", nextRuns: "Следующие запуски", lastRun: "Последний запуск", skippedRuns: "Пропущено",
 
   // Topics

@@ -110,8 +110,8 @@ fn only_those_who_may_read_bodies_see_a_stack_trace() -> Result<()> {
     let key = account(&server, "shop", 1)?;
     let sender = make_key(&server, "shop", json!({ "scopes": ["send:exports"] }))?;
     let (blind, reader) = (
-        token_of(&server, "blind", "operator", &[], false)?,
-        token_of(&server, "reader", "viewer", &[], true)?,
+        token_of(&server, "blind", "operator", &["shop"], false)?,
+        token_of(&server, "reader", "viewer", &["shop"], true)?,
     );
     let operate = |token: &str, method, path: &str, body: &Value| {
         operators::call_as(&server, Some(token), method, path, body)
