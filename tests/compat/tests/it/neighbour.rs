@@ -511,7 +511,6 @@ fn an_account_cannot_fragment_the_memory_with_tags() -> Result<()> {
     wait_for("the process to shrink", Duration::from_secs(30), || {
         Ok(is_small()?.then_some(()))
     })?;
-    let log = server.log_tail();
-    ensure!(log.contains("has reached its share of the memory"), "{log}");
+    ensure!(server.logged("has reached its share of the memory"));
     Ok(())
 }
