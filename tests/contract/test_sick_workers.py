@@ -39,11 +39,12 @@ def test_w1_a_sick_worker_leaves_its_backlog_to_a_healthy_one(deployment: Deploy
 def test_w1_other_kinds_pass_the_backlog_and_a_success_closes_the_breaker(deployment: Deployment) -> None:
     deployment.client.call("PUT", "/limits/jobs", {"concurrency": 2 * CONCURRENCY})
     sick = start_sick_worker(deployment)
-    deployment.submit(*numbered("job", 20), **PATIENT)
+    # A snoozed job returns to its old place, so short snoozes and slow claims would never get past this many.
+    deployment.submit(*numbered("job", 300), **PATIENT)
     deployment.submit("behind", kind="other")
     deployment.wait_until("behind", "succeeded")
 
     (deployment.folder / "sick.sick").unlink()
     (deployment.folder / "sick.slow").unlink()
-    deployment.wait_for_successes(21)
+    deployment.wait_for_successes(1 + CONCURRENCY)
     sick.wait_for_log("breaker.* closed")
