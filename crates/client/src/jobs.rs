@@ -6,15 +6,17 @@ use http::{Method, StatusCode};
 use serde::{Deserialize, Serialize};
 
 use crate::client::{CallError, Client};
+use crate::finite::Finite;
 
 /// Most jobs in one batch.
 pub const BATCH_JOBS_MAX: usize = 100;
 /// The fields of a submission that an outbox row has in its column `options`.
-pub const OUTBOX_OPTIONS: [&str; 6] = [
+pub const OUTBOX_OPTIONS: [&str; 7] = [
     "max_attempts",
     "timeout_seconds",
     "backoff",
     "unique_key",
+    "unique_until",
     "metadata",
     "group",
 ];
@@ -40,12 +42,12 @@ pub struct Submission {
 }
 
 impl Submission {
-    /// Describes a job with a JSON payload.
+    /// Describes a job with a JSON payload. Fails if the payload has a NaN or an infinity.
     pub fn new(id: &str, kind: &str, payload: &impl Serialize) -> serde_json::Result<Self> {
         Ok(Self {
             id: id.to_owned(),
             kind: Some(kind.to_owned()),
-            body: serde_json::to_string(payload)?,
+            body: serde_json::to_string(&Finite(payload))?,
             ..Self::default()
         })
     }
@@ -102,7 +104,22 @@ impl Refusal {
 pub struct Submitted {
     /// 201 for a new job, 200 for a known one, otherwise the status of the error.
     pub status: u16,
+    pub job: Option<Accepted>,
     pub error: Option<Refusal>,
+}
+
+/// The job that a submission is answered with: the submitted one, or the holder of its unique key.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub struct Accepted {
+    pub id: String,
+    pub state: String,
+}
+
+impl Accepted {
+    /// Whether this is another job than the submitted one, and will not run unless somebody steps in.
+    pub fn blocks(&self, submitted_id: &str) -> bool {
+        self.id != submitted_id && self.state == "quarantined"
+    }
 }
 
 /// Submits up to [`BATCH_JOBS_MAX`] jobs and returns one outcome for each, in order.

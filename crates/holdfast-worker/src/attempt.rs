@@ -1,13 +1,14 @@
 //! One attempt at a job, from the claim to the report. The worker and the test kit both run this code.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use job_core::{Failure, FailureClass, Word};
-use serde::de::DeserializeOwned;
 
 use crate::call::Call;
+use crate::completion::Completion;
 use crate::error::{Error, JobError, Reason};
 use crate::event::{Boundary, Event, Observer, Outcome};
 use crate::job::{Claimed, Job};
@@ -16,11 +17,14 @@ use crate::ledger::{Begun, Ledger};
 use crate::result::ResultRef;
 use crate::retry::Backoff;
 use crate::steps::{Progress, Steps};
+use crate::transport::{RETRY_LIMIT, Transport};
 
 pub(crate) struct Attempt<L> {
     pub(crate) job: Arc<Claimed>,
     pub(crate) ledger: Arc<L>,
     pub(crate) observer: Observer,
+    /// Set if the worker creates the queues of follow-ups.
+    pub(crate) queue_creator: Option<Transport>,
 }
 
 /// What there is to report.
@@ -29,6 +33,8 @@ pub(crate) enum Ending {
     Done(Option<ResultRef>),
     Failed(JobError),
     Halted(Halt),
+    /// A breaker kept the job from starting. It is snoozed for so many seconds.
+    TurnedAway(u32),
 }
 
 impl<L: Ledger> Attempt<L> {
@@ -104,6 +110,11 @@ impl<L: Ledger> Attempt<L> {
                 Err(error) => error,
             },
             Ending::Failed(error) => error,
+            // A backlog is turned away again and again, which must not flood the log and the observer.
+            Ending::TurnedAway(seconds) => {
+                let error = lease.call(&Call::Snooze(seconds)).await.err()?;
+                return self.announce(self.unconfirmed(&error));
+            }
             Ending::Halted(Halt::Stopping) => JobError::snooze(Duration::ZERO),
             // After a cancel request, the server ends a job that is returned to it.
             Ending::Halted(Halt::Cancelled) => return self.tell(&Call::Snooze(0), Outcome::Cancelled).await,
@@ -111,13 +122,23 @@ impl<L: Ledger> Attempt<L> {
             Ending::Halted(Halt::Lost) => return self.announce(Outcome::LeaseLost),
         };
         match &error.0 {
-            Reason::Failed(failure, delay) => {
+            Reason::Failed {
+                failure,
+                retry_after_seconds,
+                detail,
+            } => {
                 let outcome = match failure.class {
                     FailureClass::Permanent => Outcome::Quarantined(&failure.code),
                     FailureClass::Transient | FailureClass::Unsupported => Outcome::Failed(&failure.code),
                 };
-                let backoff = backoff.filter(|_| error.is_transient());
-                self.tell(&Call::Fail(failure, *delay, backoff), outcome).await
+                let call = Call::Fail {
+                    failure,
+                    retry_after_seconds: *retry_after_seconds,
+                    backoff: backoff.filter(|_| error.is_transient()),
+                    detail: detail.as_deref().filter(|_| self.job.claim.takes_details()),
+                    max_attempts: lease.max_attempts,
+                };
+                self.tell(&call, outcome).await
             }
             Reason::Snoozed(seconds) => self.tell(&Call::Snooze(*seconds), Outcome::Snoozed).await,
         }
@@ -126,17 +147,27 @@ impl<L: Ledger> Attempt<L> {
     /// Fails if the server refuses the output or the follow-ups. The job is still running then.
     async fn succeed(&self, result: Option<&ResultRef>) -> Result<Outcome<'static>, JobError> {
         let completion = self.job.draft().completion.clone();
-        match self.job.lease.call(&Call::Succeed(result, &completion)).await {
+        let call = Call::Succeed(result, &completion);
+        let mut told = self.job.lease.call(&call).await;
+        if let (Some(transport), Err(error)) = (&self.queue_creator, &told)
+            && error.code() == "not_found"
+        {
+            create_follow_up_queues(transport, &completion).await?;
+            told = self.job.lease.call(&call).await;
+        }
+        match told {
             Ok(()) => Ok(Outcome::Succeeded),
             Err(Error::Refused(refusal))
                 if !completion.is_empty()
                     && !["lease_lost", "job_ended"].contains(&refusal.code.as_str()) =>
             {
-                Err(match (refusal.retryable, completion.jobs.is_empty()) {
-                    (true, _) => JobError::transient(&refusal.code, refusal.message),
-                    (false, true) => JobError::permanent("invalid_output", refusal.message),
-                    (false, false) => JobError::permanent("invalid_follow_up", refusal.message),
-                })
+                let (class, code) = match (refusal.retryable, completion.jobs.is_empty()) {
+                    (true, _) => (FailureClass::Transient, refusal.code.as_str()),
+                    (false, true) => (FailureClass::Permanent, "invalid_output"),
+                    (false, false) => (FailureClass::Permanent, "invalid_follow_up"),
+                };
+                // This is the heartbeat thread, which must not spend its time on a backtrace.
+                Err(JobError::without_stack(class, code, &refusal.message, None))
             }
             Err(error) => Ok(self.unconfirmed(&error)),
         }
@@ -146,7 +177,14 @@ impl<L: Ledger> Attempt<L> {
     async fn time_out(&self, backoff: Option<Backoff>) -> Option<String> {
         let message = "the attempt took longer than its timeout";
         let failure = Failure::new(FailureClass::Transient, Word::known("timeout"), message);
-        match self.job.lease.call(&Call::Fail(&failure, None, backoff)).await {
+        let call = Call::Fail {
+            failure: &failure,
+            retry_after_seconds: None,
+            backoff,
+            detail: None,
+            max_attempts: self.job.lease.max_attempts,
+        };
+        match self.job.lease.call(&call).await {
             Err(error) if !is_loss(&error) => self.announce(self.unconfirmed(&error)),
             Ok(()) | Err(_) => self.announce(Outcome::Failed(&failure.code)),
         }
@@ -181,9 +219,22 @@ impl<L: Ledger> Attempt<L> {
     }
 }
 
-/// Decodes a JSON payload. One that does not fit now never will.
-pub(crate) fn decode<T: DeserializeOwned>(text: &str) -> Result<T, JobError> {
-    serde_json::from_str(text).map_err(|error| JobError::permanent("invalid_payload", error))
+async fn create_follow_up_queues(transport: &Transport, completion: &Completion) -> Result<(), JobError> {
+    let queues: BTreeSet<_> = completion
+        .jobs
+        .iter()
+        .filter_map(|job| job["queue"].as_str())
+        .collect();
+    for queue in queues {
+        if let Err(error) = transport.create_queue(queue, RETRY_LIMIT).await {
+            let (class, code) = match error.is_retryable() {
+                true => (FailureClass::Transient, error.code()),
+                false => (FailureClass::Permanent, "invalid_follow_up"),
+            };
+            return Err(JobError::without_stack(class, code, &error.to_string(), None));
+        }
+    }
+    Ok(())
 }
 
 /// Calls a handler with its decoded payload.

@@ -10,7 +10,7 @@ use crate::error::Error;
 use crate::job_handle::JobHandle;
 use crate::new_job::NewJob;
 use crate::submitting::{Middleware, Submitted, Submitting};
-use crate::transport::Transport;
+use crate::transport::{RETRY_LIMIT, Transport};
 
 /// A client of the job API. Clones share their connections. Calls are retried for 30 seconds while the server is unavailable.
 #[derive(Clone)]
@@ -58,6 +58,11 @@ impl Client {
         };
         let region = first(["HOLDFAST_REGION", "AWS_REGION", "AWS_DEFAULT_REGION"]);
         Self::new(endpoint, Credentials::new(key, region.map(|(_, region)| region)))
+    }
+
+    /// Creates a queue with default settings, unless it exists. A name that ends in `.fifo` makes a FIFO queue.
+    pub async fn create_queue(&self, queue: &str) -> Result<(), Error> {
+        self.transport.create_queue(queue, RETRY_LIMIT).await
     }
 
     /// Submits a job, retrying for 30 seconds while the server is unavailable.

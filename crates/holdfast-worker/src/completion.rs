@@ -4,6 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::error::JobError;
 use crate::result::ResultRef;
@@ -20,6 +21,9 @@ pub struct Completion {
     pub output: Value,
     /// Each has the fields of a submission, with its payload as text in `body`, and its `queue`.
     pub jobs: Vec<Value>,
+    /// The output as the handler wrote it, if it gave JSON text. A `Value` rounds long numbers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    output_text: Option<String>,
 }
 
 /// A completion while the handler builds it.
@@ -48,6 +52,11 @@ impl Completion {
         self.output.is_null() && self.jobs.is_empty()
     }
 
+    pub(crate) fn exact_output(&self) -> Option<&RawValue> {
+        let text = self.output_text.as_deref().filter(|_| !self.output.is_null())?;
+        serde_json::from_str(text).ok()
+    }
+
     /// Returns the text that a ledger stores for a finished job.
     pub(crate) fn record(self, result: Option<ResultRef>) -> Option<String> {
         let record = match self.is_empty() {
@@ -70,10 +79,17 @@ impl Completion {
 }
 
 impl Draft {
-    pub(crate) fn set_output(&mut self, output: serde_json::Result<Value>) -> Result<(), JobError> {
+    pub(crate) fn set_output(
+        &mut self,
+        output: serde_json::Result<Value>,
+        text: Option<&str>,
+    ) -> Result<(), JobError> {
         let invalid = |message: &dyn fmt::Display| JobError::permanent("invalid_output", message);
         let output = output.map_err(|error| invalid(&error))?;
-        let bytes = output.to_string().len();
+        let text = text.map(compact);
+        let bytes = text
+            .as_ref()
+            .map_or_else(|| output.to_string().len(), String::len);
         if bytes > OUTPUT_BYTES_MAX {
             return Err(invalid(&format!(
                 "the output has {bytes} bytes, and the limit is 16 KiB; store it elsewhere and return its name"
@@ -83,6 +99,7 @@ impl Draft {
             return Err(invalid(&"call `set_output` before or inside the transaction"));
         }
         self.completion.output = output;
+        self.completion.output_text = text;
         Ok(())
     }
 
@@ -107,6 +124,17 @@ impl fmt::Debug for Completion {
     }
 }
 
+/// Removes the whitespace between the tokens of valid JSON.
+fn compact(json: &str) -> String {
+    let (mut is_in_string, mut is_escaped) = (false, false);
+    let is_kept = |character: &char| {
+        is_in_string ^= *character == '"' && !is_escaped;
+        is_escaped = *character == '\\' && !is_escaped;
+        is_in_string || !character.is_ascii_whitespace()
+    };
+    json.chars().filter(is_kept).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -120,7 +148,7 @@ mod tests {
         };
         let whole = Completion {
             output: 42.into(),
-            jobs: Vec::new(),
+            ..Completion::default()
         };
         for completion in [Completion::default(), whole] {
             for result in [None, Some(result.clone())] {

@@ -1,12 +1,15 @@
 //! Errors of the client, and errors that a handler returns.
 
+use std::any::{Any, type_name};
 use std::fmt::Display;
 use std::time::Duration;
 
 use ::client::full_text;
 use ::client::jobs::Refusal;
-use job_core::{Failure, FailureClass, Word};
+use job_core::{ErrorDetail, Failure, FailureClass, Word};
 use types::limits::VISIBILITY_SECONDS_MAX;
+
+use crate::stack;
 
 /// The longest wait before another attempt: 7 days.
 pub(crate) const WAIT_SECONDS_MAX: u32 = 7 * 86_400;
@@ -54,38 +57,75 @@ impl Error {
 /// Why a handler did not finish its job. `?` turns any other error into a transient one.
 ///
 /// A code groups failures and appears in logs. It has up to 64 letters, digits, `.`, `_` and `-`; other characters become `_`.
-/// A message is stored with the job, cut to 256 bytes, and never logged.
+/// A message is stored with the job, cut to 256 bytes, and never logged. So are the error's type and 4 KiB of its [stack](Self::stack).
 #[derive(Debug)]
 pub struct JobError(pub(crate) Reason);
 
 #[derive(Debug)]
 pub(crate) enum Reason {
-    /// A failure, and the seconds until the retry if the handler chose them.
-    Failed(Failure, Option<u32>),
+    Failed {
+        failure: Failure,
+        retry_after_seconds: Option<u32>,
+        detail: Option<Box<ErrorDetail>>,
+    },
     Snoozed(u32),
 }
 
 impl JobError {
     /// Another attempt may help: the job is retried with backoff.
+    #[track_caller]
     pub fn transient(code: &str, message: impl Display) -> Self {
         Self::failed(FailureClass::Transient, code, message, None)
     }
 
     /// Like [`JobError::transient`], with a delay of your choice. One beyond 7 days quarantines the job as `invalid_delay`.
+    #[track_caller]
     pub fn retry_after(delay: Duration, code: &str, message: impl Display) -> Self {
-        Self::delayed(delay, |seconds| {
-            Self::failed(FailureClass::Transient, code, message, Some(seconds))
-        })
+        match Self::delay_seconds(delay) {
+            Ok(seconds) => Self::failed(FailureClass::Transient, code, message, Some(seconds)),
+            Err(error) => error,
+        }
     }
 
     /// No attempt can help: the job goes to quarantine.
+    #[track_caller]
     pub fn permanent(code: &str, message: impl Display) -> Self {
         Self::failed(FailureClass::Permanent, code, message, None)
     }
 
     /// Postpones the job without using an attempt. A delay beyond 7 days quarantines the job as `invalid_delay`.
+    #[track_caller]
     pub fn snooze(delay: Duration) -> Self {
-        Self::delayed(delay, |seconds| Self(Reason::Snoozed(seconds)))
+        Self::delay_seconds(delay).map_or_else(|error| error, |seconds| Self(Reason::Snoozed(seconds)))
+    }
+
+    /// Another release of the application may understand the job: it waits a day for such a worker, without using an attempt.
+    pub fn unsupported(message: impl Display) -> Self {
+        Self::without_stack(
+            FailureClass::Unsupported,
+            "unsupported",
+            &message.to_string(),
+            None,
+        )
+    }
+
+    /// Replaces the type and the stack, as for an error of another process. The first 128 and 4,096 bytes are kept.
+    #[must_use]
+    pub fn with_stack(mut self, error_type: &str, stack: &str) -> Self {
+        if let Reason::Failed { detail, .. } = &mut self.0 {
+            *detail = ErrorDetail::new(Some(error_type), Some(stack));
+        }
+        self
+    }
+
+    /// Returns the name of the type that `?` converted, or else `JobError` or `panic`.
+    pub fn error_type(&self) -> Option<&str> {
+        self.detail()?.error_type()
+    }
+
+    /// Returns the message, the line at which the error arose, its causes and, with `RUST_BACKTRACE=1`, a backtrace.
+    pub fn stack(&self) -> Option<&str> {
+        self.detail()?.stack()
     }
 
     /// Returns the code of the failure; none for a snooze.
@@ -106,45 +146,69 @@ impl JobError {
 
     const fn failure(&self) -> Option<&Failure> {
         match &self.0 {
-            Reason::Failed(failure, _) => Some(failure),
+            Reason::Failed { failure, .. } => Some(failure),
             Reason::Snoozed(_) => None,
         }
     }
 
-    fn delayed(delay: Duration, error: impl FnOnce(u32) -> Self) -> Self {
+    fn detail(&self) -> Option<&ErrorDetail> {
+        match &self.0 {
+            Reason::Failed { detail, .. } => detail.as_deref(),
+            Reason::Snoozed(_) => None,
+        }
+    }
+
+    #[track_caller]
+    fn delay_seconds(delay: Duration) -> Result<u32, Self> {
         let seconds = whole_seconds(delay);
         if seconds <= WAIT_SECONDS_MAX {
-            return error(seconds);
+            return Ok(seconds);
         }
         let message = format!(
             "the handler asked for a delay of {} seconds, and the limit is {WAIT_SECONDS_MAX} (7 days)",
             delay.as_secs()
         );
-        Self::permanent("invalid_delay", message)
+        Err(Self::permanent("invalid_delay", message))
     }
 
-    pub(crate) fn panicked() -> Self {
-        Self::transient("panic", "the handler panicked; see the worker's error output")
-    }
-
-    pub(crate) fn unsupported() -> Self {
-        let message = "this worker has no handler for the kind and payload version";
-        Self::failed(FailureClass::Unsupported, "unsupported", message, None)
+    pub(crate) fn panicked(payload: &(dyn Any + Send)) -> Self {
+        let message = "the handler panicked; see the stack or the worker's error output";
+        Self::without_stack(FailureClass::Transient, "panic", message, None)
+            .with_stack("panic", &stack::of_panic(payload))
     }
 
     pub(crate) fn is_transient(&self) -> bool {
-        matches!(&self.0, Reason::Failed(failure, _) if failure.class == FailureClass::Transient)
+        matches!(&self.0, Reason::Failed { failure, .. } if failure.class == FailureClass::Transient)
     }
 
+    #[track_caller]
     fn failed(class: FailureClass, code: &str, message: impl Display, delay_seconds: Option<u32>) -> Self {
-        let failure = Failure::new(class, word(code), &message.to_string());
-        Self(Reason::Failed(failure, delay_seconds))
+        let message = message.to_string();
+        Self::without_stack(class, code, &message, delay_seconds)
+            .with_stack("JobError", &stack::of_error(&message, None))
+    }
+
+    pub(crate) fn without_stack(
+        class: FailureClass,
+        code: &str,
+        message: &str,
+        retry_after_seconds: Option<u32>,
+    ) -> Self {
+        Self(Reason::Failed {
+            failure: Failure::new(class, word(code), message),
+            retry_after_seconds,
+            detail: None,
+        })
     }
 }
 
 impl<E: Into<Box<dyn std::error::Error + Send + Sync>>> From<E> for JobError {
+    #[track_caller]
     fn from(error: E) -> Self {
-        Self::transient("error", full_text(&*error.into()))
+        let error = error.into();
+        let stack = stack::of_error(&error.to_string(), error.source());
+        Self::without_stack(FailureClass::Transient, "error", &full_text(&*error), None)
+            .with_stack(type_name::<E>(), &stack)
     }
 }
 
@@ -168,7 +232,7 @@ pub(crate) fn seconds(duration: Duration) -> u32 {
 
 /// Rounds up to whole seconds. The largest result is beyond every limit.
 pub(crate) fn whole_seconds(duration: Duration) -> u32 {
-    u32::try_from(duration.as_millis().div_ceil(1_000)).unwrap_or(u32::MAX)
+    u32::try_from(duration.as_nanos().div_ceil(1_000_000_000)).unwrap_or(u32::MAX)
 }
 
 #[cfg(test)]

@@ -8,25 +8,28 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
+use job_core::limits::MAX_ATTEMPTS;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::attempt::{decode, invoke};
+use crate::attempt::invoke;
 use crate::error::{JobError, TIMEOUT_SECONDS_MAX, whole_seconds};
 use crate::job::{Claimed, Job};
 use crate::ledger::{HttpLedger, Ledger};
+use crate::payload::decode;
 use crate::retry::Backoff;
 use crate::steps::Steps;
 
 pub(crate) type Handling = Pin<Box<dyn Future<Output = Result<(), JobError>>>>;
 pub(crate) type Middleware = Arc<dyn Fn(Arc<Claimed>, Next) -> Handling + Send + Sync>;
 
-/// A handler with a timeout, a backoff or an output, for [`Worker::handle`](crate::Worker::handle).
+/// A handler with a timeout, a backoff, a limit of attempts or an output, for [`Worker::handle`](crate::Worker::handle).
 #[must_use = "a handler does nothing until a worker has it"]
 pub struct Handler<L = HttpLedger> {
     call: Box<dyn Fn(Steps<L>) -> Handling + Send + Sync>,
     pub(crate) timeout_seconds: Option<u32>,
     pub(crate) backoff: Option<Backoff>,
+    pub(crate) max_attempts: Option<u16>,
 }
 
 /// The rest of an attempt, as middleware gets it: later middleware and the handler.
@@ -65,7 +68,8 @@ impl<L: Ledger> Handler<L> {
     }
 
     pub(crate) fn unsupported() -> Self {
-        Self::of_call(|_| Box::pin(async { Err(JobError::unsupported()) }))
+        const MESSAGE: &str = "this worker has no handler for the kind and payload version";
+        Self::of_call(|_| Box::pin(async { Err(JobError::unsupported(MESSAGE)) }))
     }
 
     fn erased<T: 'static, H>(handler: H, decode: fn(&str) -> Result<T, JobError>) -> Self
@@ -84,6 +88,7 @@ impl<L: Ledger> Handler<L> {
             call: Box::new(call),
             timeout_seconds: None,
             backoff: None,
+            max_attempts: None,
         }
     }
 
@@ -99,7 +104,19 @@ impl<L: Ledger> Handler<L> {
         self
     }
 
+    /// Sets after how many failed attempts a job is quarantined, from 1 to 1,000, for jobs without a limit of their own.
+    pub const fn max_attempts(mut self, attempts: u16) -> Self {
+        self.max_attempts = Some(attempts);
+        self
+    }
+
     pub(crate) fn check(&self) -> Result<(), &'static str> {
+        if self
+            .max_attempts
+            .is_some_and(|attempts| !MAX_ATTEMPTS.contains(&attempts))
+        {
+            return Err("a handler's max_attempts must be from 1 to 1,000");
+        }
         match self.timeout_seconds {
             Some(1..=TIMEOUT_SECONDS_MAX) | None => self.backoff.as_ref().map_or(Ok(()), Backoff::check),
             Some(_) => Err("a handler's timeout must be from 1 second to 30 days"),
@@ -119,7 +136,7 @@ impl Next {
     pub async fn run(mut self) -> Result<(), JobError> {
         poll_fn(|context| {
             let polled = catch_unwind(AssertUnwindSafe(|| self.0.as_mut().poll(context)));
-            polled.unwrap_or_else(|_| Poll::Ready(Err(JobError::panicked())))
+            polled.unwrap_or_else(|panic| Poll::Ready(Err(JobError::panicked(&*panic))))
         })
         .await
     }

@@ -5,6 +5,8 @@ use std::fmt;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, MutexGuard};
 
+use ::client::Finite;
+use job_core::WORKERS_LEVEL;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use serde_json::value::RawValue;
@@ -13,6 +15,7 @@ use crate::completion::Draft;
 use crate::error::JobError;
 use crate::lease::Lease;
 use crate::new_job::{NewJob, without_nulls};
+use crate::phase::{CurrentPhase, Phase};
 use crate::result::ResultRef;
 use crate::trace::{self, Delivery};
 
@@ -29,6 +32,7 @@ pub struct Claimed {
     pub(crate) claim: Claim,
     pub(crate) lease: Lease,
     draft: Mutex<Draft>,
+    phase: CurrentPhase,
 }
 
 /// A job as the server delivers it. A plain message lacks most fields.
@@ -50,14 +54,36 @@ pub(crate) struct Claim {
     #[serde(default)]
     pub(crate) metadata: BTreeMap<String, String>,
     pub(crate) timeout_seconds: Option<u32>,
+    pub(crate) max_attempts: Option<u16>,
+    pub(crate) own_max_attempts: Option<bool>,
+    pub(crate) scheduled_at: Option<String>,
+    pub(crate) feature_level: Option<u32>,
+}
+
+impl Claim {
+    pub(crate) fn payload_version(&self) -> u32 {
+        self.payload_version.unwrap_or(1)
+    }
+
+    /// Whether reports may have an error's type and stack, and a handler's limit. Older servers refuse them.
+    pub(crate) fn takes_details(&self) -> bool {
+        self.feature_level >= Some(WORKERS_LEVEL)
+    }
+
+    /// Returns a handler's limit of attempts if it holds for this job.
+    pub(crate) fn attempt_limit_from(&self, of_handler: Option<u16>) -> Option<u16> {
+        let is_job = self.max_attempts.is_some();
+        of_handler.filter(|_| is_job && self.takes_details() && self.own_max_attempts != Some(true))
+    }
 }
 
 impl Claimed {
-    pub(crate) fn new(claim: Claim, lease: Lease) -> Arc<Self> {
+    pub(crate) fn new(claim: Claim, lease: Lease, phase: CurrentPhase) -> Arc<Self> {
         Arc::new(Self {
             claim,
             lease,
             draft: Mutex::default(),
+            phase,
         })
     }
 
@@ -78,12 +104,33 @@ impl Claimed {
 
     /// Returns the version of the payload.
     pub fn payload_version(&self) -> u32 {
-        self.claim.payload_version.unwrap_or(1)
+        self.claim.payload_version()
     }
 
     /// Returns the number of this attempt, starting at 1.
     pub const fn attempt(&self) -> u32 {
         self.claim.attempt
+    }
+
+    /// Returns after how many failed attempts the job is quarantined: its own limit, or else the handler's or the queue's.
+    /// A plain message has none.
+    pub fn max_attempts(&self) -> Option<u16> {
+        self.lease.max_attempts.or(self.claim.max_attempts)
+    }
+
+    /// Returns the time of the tick, in RFC 3339, if a schedule submitted the job. It is the same in every attempt.
+    pub fn scheduled_at(&self) -> Option<&str> {
+        self.claim.scheduled_at.as_deref()
+    }
+
+    /// Whether the worker was told to stop. A long handler then has the grace period to store a checkpoint and snooze.
+    pub fn stopping(&self) -> bool {
+        self.phase.has_reached(Phase::Stopping)
+    }
+
+    /// Waits until the worker is [stopping](Self::stopping).
+    pub async fn until_stopping(&self) {
+        self.phase.reached(Phase::Stopping).await;
     }
 
     /// Returns the last checkpoint of an earlier attempt.
@@ -119,8 +166,16 @@ impl Claimed {
 
     /// Sets up to 16 KiB of JSON that callers get as the job's result if this attempt succeeds.
     pub fn set_output(&self, output: &impl Serialize) -> Result<(), JobError> {
-        let output = serde_json::to_value(output);
-        self.draft().set_output(output)
+        let output = serde_json::to_value(Finite(output));
+        self.draft().set_output(output, None)
+    }
+
+    /// Does the same for text that is JSON already. Its numbers keep all their digits.
+    pub fn set_output_json(&self, json: &str) -> Result<(), JobError> {
+        // A `Value` cannot hold all JSON, such as half a surrogate pair. The server gets the text in any case.
+        let as_text = |_| serde_json::from_str::<&RawValue>(json).map(|_| json.into());
+        self.draft()
+            .set_output(serde_json::from_str(json).or_else(as_text), Some(json))
     }
 
     /// Adds one of up to 100 jobs that are submitted in the same commit as this attempt's success, and not if it fails.

@@ -50,6 +50,8 @@ pub(crate) struct Lease {
     /// The progress that the server does not have yet.
     progress: watch::Sender<Option<Value>>,
     timeout_seconds: OnceLock<u32>,
+    /// The handler's limit, if it holds for this job.
+    pub(crate) max_attempts: Option<u16>,
     has_warned: AtomicBool,
 }
 
@@ -66,13 +68,14 @@ struct Renewal {
 }
 
 impl Lease {
-    pub(crate) fn new(grantor: Grantor, seconds: u32) -> Self {
+    pub(crate) fn new(grantor: Grantor, seconds: u32, max_attempts: Option<u16>) -> Self {
         Self {
             grantor,
             seconds,
             halt: watch::Sender::new(None),
             progress: watch::Sender::new(None),
             timeout_seconds: OnceLock::new(),
+            max_attempts,
             has_warned: AtomicBool::new(false),
         }
     }
@@ -126,6 +129,7 @@ impl Lease {
             checkpoint,
             progress: self.progress.borrow().clone(),
             timeout_seconds: self.timeout_seconds.get().copied(),
+            max_attempts: self.max_attempts,
         }
     }
 
@@ -157,7 +161,12 @@ impl Lease {
                 Ok(Ok(())) => return Some(sent),
                 Ok(Err(error)) if is_loss(&error) => return None,
                 Ok(Err(error)) => tracing::debug!(%error, "heartbeat failed"),
-                Err(_) => tracing::debug!("heartbeat timed out"),
+                Err(_) => {
+                    tracing::debug!("heartbeat timed out");
+                    if let Grantor::Server { transport, .. } = &self.grantor {
+                        transport.set_reaches_server(false);
+                    }
+                }
             }
             sleep_until(sent + backoff.pause().min(interval / 2)).await;
         }
@@ -173,7 +182,8 @@ impl Lease {
         {
             result = self.send(call, limit).await;
         }
-        if result.as_ref().is_err_and(is_loss) {
+        // What a success does not find may be the queue of a follow-up. The lease has to last while that is created.
+        if result.as_ref().is_err_and(is_loss) && !matches!(call, Call::Succeed(..)) {
             self.halt(Halt::Lost);
         }
         result

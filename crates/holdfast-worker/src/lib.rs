@@ -18,6 +18,7 @@ mod effect;
 mod error;
 mod event;
 mod handler;
+mod health;
 mod job;
 mod job_handle;
 mod job_info;
@@ -29,6 +30,9 @@ mod new_job;
 mod notice;
 #[cfg(any(feature = "postgres", feature = "sqlite"))]
 pub mod outbox;
+mod pace;
+mod payload;
+mod phase;
 #[cfg(feature = "postgres")]
 mod postgres;
 mod queues;
@@ -36,14 +40,17 @@ mod result;
 mod retry;
 mod running;
 mod schedule;
+mod signal;
 #[cfg(feature = "sqlite")]
 mod sqlite;
+mod stack;
 mod steps;
 mod submitting;
 mod supervisor;
 pub mod testing;
 mod trace;
 mod transport;
+mod watchdog;
 mod worker;
 
 pub use ::client::jobs::{Refusal, Submission};
@@ -63,15 +70,16 @@ pub use crate::job_handle::{JobHandle, ResultError};
 pub use crate::job_info::{JobInfo, JobProgress, LastError};
 pub use crate::ledger::{Begun, HttpLedger, Ledger, LedgerError};
 pub use crate::limits::{Limits, LimitsInfo, Rate};
-pub use crate::new_job::NewJob;
+pub use crate::new_job::{NewJob, UniqueUntil};
 pub use crate::notice::Notice;
 #[cfg(feature = "postgres")]
 pub use crate::postgres::PgLedger;
 pub use crate::result::{ResultRef, Saved};
 pub use crate::retry::Backoff;
-pub use crate::schedule::{LastTick, Missed, Overlap, Schedule, ScheduleInfo};
+pub use crate::schedule::{CronWarning, LastTick, Missed, Overlap, Schedule, ScheduleInfo};
+pub use crate::signal::stop_signal;
 #[cfg(feature = "sqlite")]
 pub use crate::sqlite::SqliteLedger;
 pub use crate::steps::Steps;
 pub use crate::submitting::{Submitted, Submitting};
-pub use crate::worker::{Worker, stop_signal};
+pub use crate::worker::Worker;

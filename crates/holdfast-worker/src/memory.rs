@@ -13,6 +13,8 @@ use crate::result::{ResultRef, Saved};
 pub(crate) const NOW: Moment = Moment {
     at: Timestamp::ZERO,
     wall: WallTime::from_millis(0),
+    // From that level on, no number of deliveries ends a job that always snoozes or is unsupported, and the kit would never return.
+    level: job_core::WORKERS_LEVEL - 1,
 };
 
 #[derive(Debug, Clone)]
@@ -51,7 +53,11 @@ impl Memory {
                 .map(drop),
             Call::Result(result) => job.set_result(stored(result), NOW),
             Call::Succeed(result, _) => job.succeed(result.map(stored), NOW).map(drop),
-            Call::Fail(failure, seconds, _) => job.fail(failure.clone(), seconds, NOW).map(drop),
+            Call::Fail {
+                failure,
+                retry_after_seconds,
+                ..
+            } => job.fail(failure.clone(), retry_after_seconds, NOW).map(drop),
             Call::Snooze(seconds) => job.snooze(seconds, NOW).map(drop),
         }
     }

@@ -29,13 +29,29 @@ pub struct NewJob {
     pub timeout_seconds: Option<u32>,
     pub backoff: Option<Backoff>,
     pub unique_key: Option<String>,
+    #[serde(skip_serializing_if = "UniqueUntil::is_default")]
+    pub unique_until: UniqueUntil,
     pub metadata: BTreeMap<String, String>,
     source: Option<String>,
     created: Option<String>,
 }
 
+/// How long a job holds its unique key.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum UniqueUntil {
+    /// Until it succeeds, or is cancelled or discarded. It holds the key in quarantine too.
+    #[default]
+    Ended,
+    /// Until its first delivery, so that a change during the run gets a job of its own.
+    Started,
+    /// Until it ends or is quarantined.
+    Failed,
+}
+
 impl NewJob {
-    /// Describes a job with a JSON payload and a random id.
+    /// Describes a job with a JSON payload and a random id. Fails if the payload has a NaN or an infinity.
     pub fn new(kind: &str, payload: &impl Serialize) -> serde_json::Result<Self> {
         Submission::new(&random_id(), kind, payload).map(Self::from)
     }
@@ -94,6 +110,12 @@ impl NewJob {
         self
     }
 
+    /// Sets how long the job holds its unique key.
+    pub const fn unique_until(mut self, until: UniqueUntil) -> Self {
+        self.unique_until = until;
+        self
+    }
+
     /// Adds one of up to 7 entries that the handler can read.
     pub fn metadata(mut self, name: impl Into<String>, value: impl Into<String>) -> Self {
         self.metadata.insert(name.into(), value.into());
@@ -113,6 +135,12 @@ impl NewJob {
     }
 }
 
+impl UniqueUntil {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
 impl From<Submission> for NewJob {
     fn from(job: Submission) -> Self {
         Self {
@@ -127,6 +155,7 @@ impl From<Submission> for NewJob {
             timeout_seconds: None,
             backoff: None,
             unique_key: None,
+            unique_until: UniqueUntil::default(),
             metadata: BTreeMap::new(),
             source: job.source,
             created: job.created,

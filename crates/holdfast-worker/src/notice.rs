@@ -1,6 +1,7 @@
 //! Changes in how a worker runs its jobs, which whoever operates it should know.
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::job::Claimed;
@@ -9,7 +10,7 @@ use crate::job::Claimed;
 #[derive(Debug, Clone, Copy)]
 #[non_exhaustive]
 pub enum Notice<'a> {
-    /// Most recent jobs of this kind failed, so they run one at a time.
+    /// Most recent jobs of this kind failed, so they run one at a time, and the rest are left to other workers.
     BreakerOpened { kind: &'a str },
     /// A job of this kind succeeded again.
     BreakerClosed { kind: &'a str },
@@ -17,6 +18,10 @@ pub enum Notice<'a> {
     Abandoned { job: &'a Claimed, threads: usize },
     /// An abandoned handler has returned after all.
     AbandonedReturned { job: &'a Claimed, threads: usize },
+    /// The application's Tokio runtime has run no task for a lease, or for 30 seconds.
+    RuntimeBlocked,
+    /// The health probe answers at this address.
+    HealthListening { address: SocketAddr },
 }
 
 /// Where notices go besides the log.
@@ -32,6 +37,8 @@ impl Notices {
             Notice::BreakerClosed { kind } => tracing::info!(kind, "{notice}"),
             Notice::Abandoned { threads, .. } => tracing::warn!(threads, "{notice}"),
             Notice::AbandonedReturned { threads, .. } => tracing::info!(threads, "{notice}"),
+            Notice::RuntimeBlocked => tracing::warn!("{notice}"),
+            Notice::HealthListening { .. } => tracing::info!("{notice}"),
         }
         if let Some(listener) = &self.0 {
             listener(notice);
@@ -51,6 +58,8 @@ impl fmt::Display for Notice<'_> {
                 write!(f, "the handler of {job:?} does not stop; abandoning its thread")
             }
             Self::AbandonedReturned { job, .. } => write!(f, "the abandoned handler of {job:?} has returned"),
+            Self::RuntimeBlocked => f.write_str("the Tokio runtime is blocked, and handlers wait for it"),
+            Self::HealthListening { address } => write!(f, "health probe at http://{address}"),
         }
     }
 }

@@ -2,12 +2,18 @@
 //!
 //! The guide is `docs/guides/outbox.md`.
 
+use job_core::limits::{DELAY_SECONDS_MAX, MAX_ATTEMPTS, TIMEOUT_SECONDS, UNIQUE_KEY_BYTES_MAX};
+use job_core::{JobId, Word};
 use serde_json::{Value, json};
+use types::QueueName;
 
 use crate::error::Error;
-use crate::new_job::{NewJob, without_nulls};
+use crate::new_job::{NewJob, UniqueUntil, without_nulls};
+use crate::submitting::CALL_BYTES_MAX;
 use crate::trace;
 
+const METADATA_ENTRIES_MAX: usize = 7;
+const GROUP_BYTES_MAX: usize = 128;
 const INSERT: &str =
     "insert into holdfast_outbox (queue, job_id, kind, payload, order_key, payload_version, run_at";
 
@@ -66,6 +72,7 @@ fn statement(
         let text = "a job in the outbox needs a kind, and takes either run_at or a delay";
         return Err(Error::Setup(text.to_owned()));
     }
+    check(queue, job).map_err(Error::Setup)?;
     let mut job = job.clone();
     trace::inject_current(&mut job);
     let order_key = job.group.take_if(|_| queue.ends_with(".fifo"));
@@ -90,4 +97,46 @@ fn statement(
         parameters.push(Some(options.to_string()));
     }
     Ok((sql + " on conflict do nothing", parameters))
+}
+
+/// Finds what the server would refuse. By then the transaction has committed, and the caller no longer hears of it.
+fn check(queue: &str, job: &NewJob) -> Result<(), String> {
+    let (id, kind) = (&job.id, job.kind.as_deref().unwrap_or_default());
+    queue
+        .parse::<QueueName>()
+        .map_err(|error| format!("queue {queue:?} is not valid: {error}"))?;
+    id.parse::<JobId>()
+        .map_err(|error| format!("id {id:?} {error}"))?;
+    kind.parse::<Word>()
+        .map_err(|error| format!("kind {kind:?} {error}"))?;
+    let fits = |text: &str, bytes_max| (1..=bytes_max).contains(&text.len());
+    let is_group =
+        |text: &str| fits(text, GROUP_BYTES_MAX) && text.bytes().all(|byte| byte.is_ascii_graphic());
+    let unique_key = job.unique_key.as_deref();
+    let mistake = if !fits(&job.body, CALL_BYTES_MAX) {
+        "body must have from 1 byte to 1 MiB"
+    } else if job
+        .max_attempts
+        .is_some_and(|limit| !MAX_ATTEMPTS.contains(&limit))
+    {
+        "max_attempts must be from 1 to 1,000"
+    } else if job
+        .timeout_seconds
+        .is_some_and(|limit| !TIMEOUT_SECONDS.contains(&limit))
+    {
+        "timeout must be from 1 second to 30 days"
+    } else if job.delay_seconds > Some(DELAY_SECONDS_MAX) {
+        "delay is limited to 400 days"
+    } else if !job.group.as_deref().is_none_or(is_group) {
+        "group must have 1 to 128 ASCII letters, digits and punctuation marks"
+    } else if unique_key.is_some_and(|key| !fits(key, UNIQUE_KEY_BYTES_MAX)) {
+        "unique_key must have 1 to 256 bytes"
+    } else if unique_key.is_none() && job.unique_until != UniqueUntil::Ended {
+        "unique_until needs a unique_key"
+    } else if job.metadata.len() > METADATA_ENTRIES_MAX {
+        "metadata is limited to 7 entries"
+    } else {
+        return Ok(());
+    };
+    Err(mistake.to_owned())
 }

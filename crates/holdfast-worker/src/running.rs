@@ -1,29 +1,38 @@
 //! An attempt as the heartbeat thread sees it: it waits for its turn, gets a thread, and is stopped or abandoned when it must end.
 
 use std::future::pending;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::thread;
 use std::time::Duration;
 
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::attempt::{Attempt, Ending};
-use crate::breaker::Breaker;
+use crate::breaker::{Breaker, Breakers, Turn};
 use crate::error::{JobError, TIMEOUT_SECONDS_MAX, whole_seconds};
 use crate::handler::{Handler, Middleware};
 use crate::lease::Halt;
 use crate::ledger::Ledger;
 use crate::notice::{Notice, Notices};
+use crate::phase::{CurrentPhase, Phase};
+use crate::stack;
 use crate::trace::Span;
 
 /// How long a dropped handler may take to clean up.
-pub(crate) const CLEANUP_LIMIT: Duration = Duration::from_secs(2);
+const CLEANUP_LIMIT: Duration = Duration::from_secs(2);
+/// How long a stopping worker may take to drop its handlers and return their jobs to the server.
+pub(crate) const RETURN_LIMIT: Duration = CLEANUP_LIMIT.saturating_add(Duration::from_secs(2));
 /// The server counts a timeout from the delivery, so it may end the lease this much before the worker's own timer fires.
 const DELIVERY_DELAY_MAX: Duration = Duration::from_millis(500);
 /// How long a job is postponed that would use up its timeout while it waits for its turn.
 const POSTPONEMENT: Duration = Duration::from_secs(30);
+
+/// The turn of a job, or why it does not start.
+pub(crate) type Admission = Result<Turn, Ending>;
 
 /// What the attempts of a worker share.
 pub(crate) struct Shared {
@@ -31,10 +40,12 @@ pub(crate) struct Shared {
     pub(crate) application: Handle,
     pub(crate) middleware: Vec<Middleware>,
     pub(crate) notices: Notices,
-    /// Claims leave room for the jobs that they bring. This also holds back the jobs that a breaker releases.
-    pub(crate) slots: Semaphore,
-    /// The jobs that wait for a breaker.
-    pub(crate) held: watch::Sender<usize>,
+    pub(crate) phase: CurrentPhase,
+    pub(crate) breakers: Breakers,
+    /// Changes whenever an attempt times out.
+    pub(crate) timeouts: watch::Sender<()>,
+    /// Whether the application's runtime has run no task for a long time.
+    pub(crate) is_stuck: AtomicBool,
     pub(crate) abandoned: watch::Sender<usize>,
 }
 
@@ -46,48 +57,34 @@ pub(crate) struct Running<L> {
     pub(crate) claimed_at: Instant,
 }
 
-/// Counts a job as held until it is dropped.
-struct Held<'a>(&'a watch::Sender<usize>);
-
 impl<L: Ledger> Running<L> {
     /// Runs the attempt and reports it.
-    pub(crate) async fn work(&self, may_start: impl Future<Output = bool>, time_up: watch::Receiver<()>) {
+    pub(crate) async fn work(&self, admitted: impl Future<Output = Admission>) {
         let span = Span::of_attempt(&self.attempt.job.delivery());
-        let ending = self.run(may_start, time_up, &span).await;
+        let ending = self.run(admitted, &span).await;
         let code = self.attempt.report(ending, self.handler.backoff).await;
         span.end(code.as_deref());
     }
 
-    async fn run(
-        &self,
-        may_start: impl Future<Output = bool>,
-        mut time_up: watch::Receiver<()>,
-        span: &Span,
-    ) -> Ending {
+    async fn run(&self, admitted: impl Future<Output = Admission>, span: &Span) -> Ending {
         let lease = &self.attempt.job.lease;
-        let admitted = async {
-            may_start.await.then_some(())?;
-            let held = self.breaker.is_open().then(|| Held::new(&self.shared.held));
-            let turn = self.breaker.admit().await;
-            drop(held);
-            Some((turn, self.shared.slots.acquire().await))
-        };
         let own_timeout = self.attempt.job.claim.timeout_seconds.map(duration);
         let turn = tokio::select! {
             biased;
             halt = lease.halted() => return Ending::Halted(halt),
-            _ = time_up.changed() => None,
+            () = self.shared.phase.reached(Phase::Stopping) => Err(Ending::Halted(Halt::Stopping)),
             turn = admitted => turn,
             () = until(own_timeout.map(|timeout| self.claimed_at + timeout / 10)) => {
-                return Ending::Failed(JobError::snooze(POSTPONEMENT));
+                Err(Ending::Failed(JobError::snooze(POSTPONEMENT)))
             }
         };
-        let Some(_turn) = turn else {
-            return Ending::Halted(Halt::Stopping);
+        let _turn = match turn {
+            Ok(turn) => turn,
+            Err(ending) => return ending,
         };
         let deadline = own_timeout.map(|timeout| self.claimed_at + timeout);
         let deadline = deadline.or_else(|| self.start_handler_timeout());
-        let ending = self.supervise(deadline, time_up, span).await;
+        let ending = self.supervise(deadline, span).await;
         self.record(&ending);
         ending
     }
@@ -101,12 +98,7 @@ impl<L: Ledger> Running<L> {
         Some(Instant::now() + duration(seconds))
     }
 
-    async fn supervise(
-        &self,
-        deadline: Option<Instant>,
-        mut time_up: watch::Receiver<()>,
-        span: &Span,
-    ) -> Ending {
+    async fn supervise(&self, deadline: Option<Instant>, span: &Span) -> Ending {
         let lease = &self.attempt.job.lease;
         let mut thread = match self.start_thread(span.clone()) {
             Ok(thread) => thread,
@@ -116,7 +108,7 @@ impl<L: Ledger> Running<L> {
             tokio::select! {
                 () = until(deadline) => Halt::TimedOut,
                 () = lease.lost() => Halt::Lost,
-                _ = time_up.changed() => Halt::Stopping,
+                () = self.shared.phase.reached(Phase::Returning) => Halt::Stopping,
             }
         };
         let ended = tokio::select! {
@@ -133,7 +125,7 @@ impl<L: Ledger> Running<L> {
             None => timeout(CLEANUP_LIMIT, &mut thread).await,
         };
         let ending = match ended {
-            Ok(ended) => ended.unwrap_or_else(|_| Ending::Failed(JobError::panicked())),
+            Ok(ended) => ended.unwrap_or_else(|_| Ending::Failed(JobError::panicked(&()))),
             Err(_) => {
                 self.abandon(thread);
                 Ending::Halted(lease.halted().await)
@@ -152,7 +144,11 @@ impl<L: Ledger> Running<L> {
         let (sender, ending) = oneshot::channel();
         let run = move || {
             let run = attempt.run(|steps| handler.start(steps, &shared.middleware));
-            drop(sender.send(span.enter(|| shared.application.block_on(run))));
+            stack::record_panics();
+            let ended = catch_unwind(AssertUnwindSafe(|| {
+                span.enter(|| shared.application.block_on(run))
+            }));
+            drop(sender.send(ended.unwrap_or_else(|panic| Ending::Failed(JobError::panicked(&*panic)))));
         };
         thread::Builder::new().name("job".to_owned()).spawn(run)?;
         Ok(ending)
@@ -177,10 +173,13 @@ impl<L: Ledger> Running<L> {
         let has_failed = match ending {
             Ending::Done(_) => false,
             Ending::Failed(error) if error.is_transient() => true,
-            Ending::Halted(Halt::TimedOut) => true,
-            Ending::Failed(_) | Ending::Halted(_) => return,
+            Ending::Halted(Halt::TimedOut) => {
+                self.shared.timeouts.send_replace(());
+                true
+            }
+            Ending::Failed(_) | Ending::Halted(_) | Ending::TurnedAway(_) => return,
         };
-        if self.breaker.record(has_failed) {
+        if self.breaker.record(has_failed, Instant::now()) {
             let kind = self.attempt.job.kind().unwrap_or_default();
             self.shared.notices.send(match has_failed {
                 true => Notice::BreakerOpened { kind },
@@ -194,19 +193,6 @@ impl<L> Drop for Running<L> {
     /// A handler must not outlive its heartbeats.
     fn drop(&mut self) {
         self.attempt.job.lease.halt(Halt::Lost);
-    }
-}
-
-impl<'a> Held<'a> {
-    fn new(held: &'a watch::Sender<usize>) -> Self {
-        held.send_modify(|jobs| *jobs += 1);
-        Self(held)
-    }
-}
-
-impl Drop for Held<'_> {
-    fn drop(&mut self) {
-        self.0.send_modify(|jobs| *jobs -= 1);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ::client::jobs::encode;
+use ::client::jobs::{Accepted, encode};
 use http::Method;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use crate::client::Client;
 use crate::error::{Error, whole_seconds};
 use crate::job_handle::JobHandle;
-use crate::job_info::JobInfo;
 use crate::new_job::{NewJob, random_id, without_nulls};
+use crate::submitting::warn_if_blocked;
 
 /// When to submit which job. Each tick gets its own id, so that of the job is not used.
 #[derive(Debug, Clone, Serialize)]
@@ -64,6 +64,14 @@ pub struct ScheduleInfo {
     pub last: Option<LastTick>,
     /// How many ticks `missed` and `overlap` have left out.
     pub skipped: u64,
+    pub warning: Option<CronWarning>,
+}
+
+/// Says that other cron programs read the days of a schedule's expression differently.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct CronWarning {
+    pub message: String,
 }
 
 /// The latest tick that submitted a job.
@@ -139,7 +147,11 @@ impl Client {
         schedule: &Schedule,
     ) -> Result<ScheduleInfo, Error> {
         let (path, body) = (path(queue, name, ""), schedule.encode()?);
-        self.transport.ask(Method::PUT, &path, &body).await
+        let stored: ScheduleInfo = self.transport.ask(Method::PUT, &path, &body).await?;
+        if let Some(warning) = &stored.warning {
+            tracing::warn!(queue, schedule = name, "{}", warning.message);
+        }
+        Ok(stored)
     }
 
     /// Returns a schedule with its next times.
@@ -177,7 +189,8 @@ impl Client {
         // With an id, a retry adds no second job.
         let id = format!("{name}-{}", random_id());
         let (path, body) = (path(queue, name, "/run"), json!({ "id": id }));
-        let job: JobInfo = self.transport.ask(Method::POST, &path, &body).await?;
+        let job: Accepted = self.transport.ask(Method::POST, &path, &body).await?;
+        warn_if_blocked(queue, &id, &job);
         Ok(JobHandle {
             is_new: job.id == id,
             ..self.job(queue, &job.id)

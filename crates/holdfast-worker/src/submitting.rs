@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::{fmt, mem};
 
-use ::client::jobs::{BATCH_JOBS_MAX, Refusal, encode};
+use ::client::jobs::{Accepted, BATCH_JOBS_MAX, Refusal, encode};
 use http::{Method, StatusCode};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -33,14 +33,6 @@ pub struct Submitting {
     pub(crate) transport: Transport,
     /// What is still to come, the next one last.
     pub(crate) middleware: Vec<Middleware>,
-}
-
-/// The `state` tells a job from a proxy's page with the status 200.
-#[derive(Deserialize)]
-struct Accepted {
-    id: String,
-    #[serde(rename = "state")]
-    _state: String,
 }
 
 #[derive(Deserialize)]
@@ -87,7 +79,7 @@ impl Submitting {
         let id = job["id"].as_str().unwrap_or_default();
         let path = format!("/jobs/{}/{}", encode(&self.queue), encode(id));
         match self.transport.call(Method::PUT, &path, job, RETRY_LIMIT).await {
-            Ok((status, job)) => Ok(Ok(self.handle(status.as_u16(), job))),
+            Ok((status, job)) => Ok(Ok(self.handle(id, status.as_u16(), job))),
             Err(error) if ["invalid", "job_conflict", "too_large"].contains(&error.code()) => Ok(Err(error)),
             Err(error) => Err(error),
         }
@@ -99,14 +91,15 @@ impl Submitting {
         if results.len() != jobs.len() {
             return Err(Error::Unavailable("the answer lacks some jobs".to_owned()));
         }
-        let result = |OneResult { status, job, error }| match job {
-            Some(job) => Ok(self.handle(status, job)),
+        let result = |(OneResult { status, job, error }, sent): (_, &Value)| match job {
+            Some(job) => Ok(self.handle(sent["id"].as_str().unwrap_or_default(), status, job)),
             None => Err(Error::Refused(Box::new(error.unwrap_or_default()))),
         };
-        Ok(results.into_iter().map(result).collect())
+        Ok(results.into_iter().zip(jobs).map(result).collect())
     }
 
-    fn handle(&self, status: u16, job: Accepted) -> JobHandle {
+    fn handle(&self, submitted_id: &str, status: u16, job: Accepted) -> JobHandle {
+        warn_if_blocked(&self.queue, submitted_id, &job);
         JobHandle {
             transport: self.transport.clone(),
             queue: self.queue.clone(),
@@ -119,6 +112,19 @@ impl Submitting {
 impl fmt::Debug for Submitting {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Submitting({}, {} jobs)", self.queue, self.jobs.len())
+    }
+}
+
+/// Warns about a submission that has no error, although nothing will run.
+pub(crate) fn warn_if_blocked(queue: &str, job_id: &str, answer: &Accepted) {
+    if answer.blocks(job_id) {
+        let text = "the job was not added, because a quarantined job holds its unique key";
+        tracing::warn!(
+            queue,
+            job_id,
+            holder = answer.id,
+            "{text}; replay or discard that job, or set unique_until"
+        );
     }
 }
 

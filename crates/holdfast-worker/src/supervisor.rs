@@ -2,107 +2,106 @@
 //! heartbeats nor other jobs, and its future need not be `Send`.
 
 use std::io;
+use std::net::{self, SocketAddr};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::thread;
 use std::time::Duration;
 
+use tokio::net::TcpListener;
 use tokio::runtime::{Builder, Handle};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout};
 
 use crate::attempt::Attempt;
-use crate::breaker::Breakers;
+use crate::breaker::{Breaker, Breakers};
 use crate::handler::{Handler, Middleware};
+use crate::health::Health;
 use crate::ledger::Ledger;
 use crate::notice::Notices;
-use crate::running::{CLEANUP_LIMIT, Running, Shared};
-
-/// After the cleanup: how long it may take to return the jobs to the server.
-const RETURN_LIMIT: Duration = Duration::from_secs(2);
-/// Jobs that may wait for a breaker without taking a slot. Other workers cannot have them meanwhile, so the number is small.
-const HELD_MAX: usize = 100;
+use crate::phase::{CurrentPhase, Phase};
+use crate::running::{Admission, RETURN_LIMIT, Running, Shared};
+use crate::transport::Transport;
+use crate::watchdog::Watchdog;
 
 /// The running attempts of a worker. Dropping it halts them and ends the heartbeat thread.
 pub(crate) struct Supervisor {
     attempts: JoinSet<()>,
+    /// The watchdog and the health probe.
+    services: JoinSet<()>,
     heartbeats: Handle,
-    /// Changes once, when the grace period is over.
-    time_up: watch::Sender<()>,
-    concurrency: usize,
-    breakers: Breakers,
-    shared: Arc<Shared>,
+    _keeps_thread: oneshot::Sender<()>,
+    pub(crate) shared: Arc<Shared>,
 }
 
 impl Supervisor {
-    pub(crate) fn new(concurrency: usize, middleware: Vec<Middleware>, notices: Notices) -> io::Result<Self> {
+    pub(crate) fn new(middleware: Vec<Middleware>, notices: Notices) -> io::Result<Self> {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let heartbeats = runtime.handle().clone();
-        let (time_up, mut alive) = watch::channel(());
-        let until_dropped = async move { while alive.changed().await.is_ok() {} };
+        let (_keeps_thread, dropped) = oneshot::channel();
         let thread = thread::Builder::new().name("job-heartbeats".to_owned());
-        thread.spawn(move || runtime.block_on(until_dropped))?;
+        thread.spawn(move || runtime.block_on(dropped))?;
         let shared = Shared {
             application: Handle::current(),
             middleware,
             notices,
-            slots: Semaphore::new(concurrency.min(Semaphore::MAX_PERMITS)),
-            held: watch::Sender::new(0),
+            phase: CurrentPhase::default(),
+            breakers: Breakers::default(),
+            timeouts: watch::Sender::new(()),
+            is_stuck: AtomicBool::new(false),
             abandoned: watch::Sender::new(0),
         };
         Ok(Self {
             attempts: JoinSet::new(),
+            services: JoinSet::new(),
             heartbeats,
-            time_up,
-            concurrency,
-            breakers: Breakers::default(),
+            _keeps_thread,
             shared: Arc::new(shared),
         })
     }
 
-    /// Starts the heartbeats of a job now, and its handler when `may_start` yields true. On false the job is returned.
+    /// Starts the health probe, and returns the address that it has bound.
+    pub(crate) fn serve_health(&mut self, address: &str, transport: Transport) -> io::Result<SocketAddr> {
+        let listener = net::TcpListener::bind(address)?;
+        listener.set_nonblocking(true)?;
+        let bound = listener.local_addr()?;
+        // A socket is driven by the runtime in which it is registered.
+        let _entered = self.heartbeats.enter();
+        let shared = Arc::clone(&self.shared);
+        self.services
+            .spawn(Health { shared, transport }.serve(TcpListener::from_std(listener)?));
+        Ok(bound)
+    }
+
+    pub(crate) fn start_watchdog(&mut self, lease: Duration, grace: Duration) {
+        let shared = Arc::clone(&self.shared);
+        self.services
+            .spawn_on(Watchdog { shared, lease, grace }.watch(), &self.heartbeats);
+    }
+
+    /// Starts the heartbeats of a job now, and its handler once it is admitted.
     pub(crate) fn start<L: Ledger>(
         &mut self,
         attempt: Attempt<L>,
-        (route, handler): (Option<usize>, Arc<Handler<L>>),
-        may_start: impl Future<Output = bool> + Send + 'static,
+        handler: Arc<Handler<L>>,
+        breaker: Arc<Breaker>,
+        admitted: impl Future<Output = Admission> + Send + 'static,
     ) {
         let running = Running {
-            breaker: self.breakers.of(route, attempt.job.kind().unwrap_or_default()),
+            breaker,
             attempt: Arc::new(attempt),
             handler,
             shared: Arc::clone(&self.shared),
             claimed_at: Instant::now(),
         };
-        let time_up = self.time_up.subscribe();
         let task = async move {
             tokio::select! {
-                () = Box::pin(running.work(may_start, time_up)) => {}
+                () = Box::pin(running.work(admitted)) => {}
                 never = running.attempt.job.lease.keep() => match never {},
             }
         };
         self.attempts.spawn_on(task, &self.heartbeats);
-    }
-
-    /// Returns the number of threads that were abandoned and still run.
-    pub(crate) fn abandoned(&self) -> watch::Receiver<usize> {
-        self.shared.abandoned.subscribe()
-    }
-
-    /// Waits until there is room for a job. Returns for how many, and the number of attempts.
-    pub(crate) async fn free_slots(&mut self) -> (usize, usize) {
-        let mut held = self.shared.held.subscribe();
-        loop {
-            let attempts = self.at_most(usize::MAX).await;
-            let busy = attempts.saturating_sub(HELD_MAX.min(*held.borrow_and_update()));
-            if busy < self.concurrency {
-                return (self.concurrency - busy, attempts);
-            }
-            tokio::select! {
-                _ = self.at_most(attempts - 1) => {}
-                _ = held.changed() => {}
-            }
-        }
     }
 
     /// Waits until at most `count` attempts are running, and returns how many are.
@@ -122,16 +121,14 @@ impl Supervisor {
 
     /// Lets attempts finish within the grace period, and returns the other jobs to the queue.
     pub(crate) async fn stop(mut self, grace: Duration) {
-        if timeout(grace, self.at_most(0)).await.is_ok() {
-            return;
-        }
-        self.time_up.send_replace(());
-        if timeout(CLEANUP_LIMIT + RETURN_LIMIT, self.at_most(0))
-            .await
-            .is_err()
-        {
+        self.shared.phase.advance(Phase::Stopping);
+        let _grace_is_over = timeout(grace, self.at_most(0)).await;
+        self.shared.phase.advance(Phase::Returning);
+        if timeout(RETURN_LIMIT, self.at_most(0)).await.is_err() {
             let jobs = self.attempts.len();
             tracing::warn!(jobs, "cannot return jobs; they run again when their leases end");
         }
+        // The next worker of this process may want the probe's port.
+        let _is_closed = timeout(RETURN_LIMIT, self.services.shutdown()).await;
     }
 }

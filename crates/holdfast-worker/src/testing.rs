@@ -4,11 +4,12 @@
 
 use std::sync::Arc;
 
+use ::client::Finite;
 pub use job_core::State;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::attempt::{Attempt, decode, invoke};
+use crate::attempt::{Attempt, invoke};
 pub use crate::completion::Completion;
 use crate::error::JobError;
 use crate::event::{Boundary, Event, Observer};
@@ -16,6 +17,8 @@ use crate::job::{Claim, Claimed, Job};
 use crate::lease::{Grantor, Halt, Lease};
 use crate::ledger::{HttpLedger, Ledger};
 use crate::memory::{Memory, NOW, result_of};
+use crate::payload::decode;
+use crate::phase::CurrentPhase;
 use crate::result::ResultRef;
 use crate::steps::Steps;
 
@@ -62,7 +65,7 @@ pub async fn kill_at_every_step_with_completions<T: DeserializeOwned, L: Ledger>
     payload: impl Serialize,
     handler: impl AsyncFn(Job<T>, Steps<L>) -> Result<(), JobError>,
 ) -> Vec<(Run, Completion)> {
-    let payload = serde_json::to_string(&payload).expect("the payload must be JSON");
+    let payload = serde_json::to_string(&Finite(&payload)).expect("the payload must be JSON");
     let (ledger, mut runs) = (Arc::new(ledger), Vec::new());
     for boundary in Boundary::ALL {
         let id = format!("killed-when-{boundary:?}").to_lowercase();
@@ -73,6 +76,7 @@ pub async fn kill_at_every_step_with_completions<T: DeserializeOwned, L: Ledger>
                 job,
                 ledger: Arc::clone(&ledger),
                 observer: killer((!was_killed).then_some(boundary)),
+                queue_creator: None,
             };
             let is_killed = || attempt.job.lease.halt_reason().is_some();
             let ending = attempt
@@ -110,6 +114,7 @@ fn claim(memory: &Memory, payload: &str) -> Option<Arc<Claimed>> {
         id: job.spec.id.to_string(),
         queue: "test".to_owned(),
         attempt: job.attempt,
+        max_attempts: Some(job.max_attempts),
         result: result_of(&job),
         checkpoint: job.checkpoint.as_ref().map(|text| text.0.to_string()),
         body: Some(payload.to_owned()),
@@ -117,7 +122,8 @@ fn claim(memory: &Memory, payload: &str) -> Option<Arc<Claimed>> {
     };
     Some(Claimed::new(
         claim,
-        Lease::new(Grantor::Memory(memory.clone()), u32::MAX),
+        Lease::new(Grantor::Memory(memory.clone()), u32::MAX, None),
+        CurrentPhase::default(),
     ))
 }
 

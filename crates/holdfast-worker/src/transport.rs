@@ -1,17 +1,20 @@
 //! Signed calls over a pool of connections, with retries.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ::client::jobs::Refusal;
 use ::client::{Action, CallError, Credentials, Endpoint};
 use bytes::Bytes;
 use http::{Method, StatusCode};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::runtime::{self, Handle};
 use tokio::sync::Mutex;
 use tokio::time::Instant;
+use types::QueueName;
 
 use crate::backoff::Backoff;
 use crate::error::Error;
@@ -29,6 +32,8 @@ pub(crate) struct Transport {
     idle: Arc<Mutex<Vec<(runtime::Id, ::client::Client)>>>,
     /// Whether Holdfast has answered at this endpoint, so that an answer from anything else is an outage and not a wrong URL.
     was_served: bool,
+    /// Whether a working server answered the latest call.
+    reaches_server: Arc<AtomicBool>,
 }
 
 impl Transport {
@@ -38,7 +43,24 @@ impl Transport {
             credentials,
             idle: Arc::default(),
             was_served: false,
+            reaches_server: Arc::default(),
         }
+    }
+
+    /// Returns a transport whose health does not depend on the calls of the application or of other workers.
+    pub(crate) fn for_worker(self) -> Self {
+        Self {
+            reaches_server: Arc::default(),
+            ..self
+        }
+    }
+
+    pub(crate) fn reaches_server(&self) -> bool {
+        self.reaches_server.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn set_reaches_server(&self, reaches_server: bool) {
+        self.reaches_server.store(reaches_server, Ordering::Relaxed);
     }
 
     /// Returns the transport for a worker that has been served, or not yet.
@@ -63,7 +85,7 @@ impl Transport {
     pub(crate) async fn post<T: DeserializeOwned>(
         &self,
         path: &str,
-        body: &Value,
+        body: &impl Serialize,
         retry_limit: Duration,
     ) -> Result<T, Error> {
         let (_, answer) = self.call(Method::POST, path, body, retry_limit).await?;
@@ -89,16 +111,40 @@ impl Transport {
         }
     }
 
+    /// Creates a queue with default settings, unless it exists.
+    pub(crate) async fn create_queue(&self, queue: &str, retry_limit: Duration) -> Result<(), Error> {
+        let mut input = json!({ "QueueName": queue });
+        if queue.ends_with(QueueName::FIFO_SUFFIX) {
+            input["Attributes"] = json!({ "FifoQueue": "true" });
+        }
+        let (began, mut backoff) = (Instant::now(), Backoff::default());
+        loop {
+            let created = Box::pin(self.connect().call(Action::CreateQueue, input.to_string().into())).await;
+            match created {
+                Ok(_) => return Ok(()),
+                Err(error) if is_final(&error) => {
+                    return Err(Error::Setup(format!(
+                        "cannot create the queue {queue}: {error}; check its name, and that the key may create queues"
+                    )));
+                }
+                Err(error) if began.elapsed() >= retry_limit => return Err(self.unavailable(&error)),
+                Err(_) => backoff.wait().await,
+            }
+        }
+    }
+
     pub(crate) async fn call<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,
-        body: &Value,
+        body: &impl Serialize,
         retry_limit: Duration,
     ) -> Result<(StatusCode, T), Error> {
-        let body = match body.is_null() {
-            true => Bytes::new(),
-            false => Bytes::from(body.to_string()),
+        let body = serde_json::to_vec(body).expect("a request is JSON");
+        let body = if body == b"null" {
+            Bytes::new()
+        } else {
+            Bytes::from(body)
         };
         let (began, mut backoff) = (Instant::now(), Backoff::default());
         loop {
@@ -123,10 +169,13 @@ impl Transport {
         if status.is_success()
             && let Ok(answer) = serde_json::from_slice(body)
         {
+            self.set_reaches_server(true);
             return Ok(answer);
         }
         let mut refusal = Refusal::of(status, body);
-        if self.was_served && Refusal::parse(body).is_none() {
+        let is_foreign = Refusal::parse(body).is_none();
+        self.set_reaches_server(!is_foreign && !status.is_server_error());
+        if self.was_served && is_foreign {
             refusal.retryable = true;
             refusal.hint = "check the proxy in front of the server".to_owned();
         }
@@ -156,6 +205,13 @@ impl Transport {
     }
 
     fn unavailable(&self, error: &CallError) -> Error {
+        self.set_reaches_server(false);
         Error::Unavailable(format!("{} is unavailable: {error}", self.endpoint))
     }
+}
+
+/// Whether repeating an SQS action cannot help.
+fn is_final(error: &CallError) -> bool {
+    let passes = |code: &str| code.contains("Throttl") || code.ends_with("QueueDeletedRecently");
+    matches!(error, CallError::Refused { status: ..500, code, .. } if !passes(code))
 }

@@ -4,7 +4,7 @@ use std::future::ready;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
-use std::{env, fmt, io, process};
+use std::{env, fmt, process};
 
 use ::client::jobs::encode;
 use job_core::Word;
@@ -12,24 +12,27 @@ use job_core::limits::CRASHES_ALONE;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{oneshot, watch};
+use tokio::time::{Instant, sleep_until};
 use types::limits::{RECEIVE_MESSAGES_MAX, WAIT_SECONDS};
 
-use crate::attempt::Attempt;
+use crate::attempt::{Attempt, Ending};
 use crate::backoff::Backoff;
 use crate::client::Client;
 use crate::error::{Error, JobError, seconds, word};
 use crate::event::{Event, Observer};
 use crate::handler::{Handler, Middleware, Next};
 use crate::job::{Claim, Claimed, Job};
-use crate::lease::{Grantor, Lease};
+use crate::lease::{Grantor, Halt, Lease};
 use crate::ledger::{HttpLedger, Ledger};
 use crate::notice::{Notice, Notices};
+use crate::pace::Pace;
+use crate::phase::Phase;
 use crate::queues::Queues;
 use crate::steps::Steps;
 use crate::supervisor::Supervisor;
 use crate::transport::Transport;
+use crate::watchdog::GIVING_UP;
 
 /// Leaves time to return jobs before Kubernetes kills the process after 30 seconds.
 const GRACE: Duration = Duration::from_secs(25);
@@ -56,6 +59,8 @@ pub struct Worker<L = HttpLedger> {
     lease_seconds: Option<u32>,
     grace: Duration,
     stops_when_empty: bool,
+    creates_queues: bool,
+    health_address: Option<String>,
 }
 
 struct Route<L> {
@@ -81,7 +86,7 @@ impl<L: Ledger> Worker<L> {
     pub fn with_ledger(client: Client, queue: &str, ledger: L) -> Self {
         let host = env::var("HOSTNAME").unwrap_or_else(|_| "worker".to_owned());
         Self {
-            transport: client.transport,
+            transport: client.transport.for_worker(),
             queues: Queues {
                 names: vec![queue.to_owned()],
                 weights: Vec::new(),
@@ -98,10 +103,12 @@ impl<L: Ledger> Worker<L> {
             lease_seconds: None,
             grace: GRACE,
             stops_when_empty: false,
+            creates_queues: false,
+            health_address: None,
         }
     }
 
-    /// Adds the handler for a kind and a range of payload versions. The first one that matches gets the job.
+    /// Adds the handler for a kind and a range of payload versions. A worker with two for the same kind and version does not start.
     pub fn on<T, H>(self, kind: &str, versions: RangeInclusive<u32>, handler: H) -> Self
     where
         T: DeserializeOwned + 'static,
@@ -164,6 +171,18 @@ impl<L: Ledger> Worker<L> {
         self
     }
 
+    /// Creates the worker's queues when it starts, and the queue of a follow-up when it is missing, with default settings.
+    pub fn create_queues(mut self) -> Self {
+        self.creates_queues = true;
+        self
+    }
+
+    /// Answers `GET /live` and `GET /ready` at `HOST:PORT`. With port 0, [`Notice::HealthListening`] tells the port.
+    pub fn health(mut self, address: &str) -> Self {
+        self.health_address = Some(address.to_owned());
+        self
+    }
+
     /// Sets how many blocked handlers may run on after their attempts have ended. With more, the worker stops with an error,
     /// because only a restart ends their threads. The default is four times the concurrency, and at least 32.
     pub fn max_abandoned(mut self, threads: usize) -> Self {
@@ -213,36 +232,58 @@ impl<L: Ledger> Worker<L> {
         self
     }
 
-    /// Fails if a timeout, a backoff, a weight or the number of queues is out of range. `run_until` checks this first.
+    /// Fails if a setting is out of range, or if two handlers share a kind and version. `run_until` checks this first.
     pub fn check(&self) -> Result<(), Error> {
         let handlers = self.routes.iter().map(|route| &route.handler);
         let checked = handlers
             .chain([&self.fallback])
             .try_for_each(|handler| handler.check());
         checked.map_err(|text| Error::Setup(text.to_owned()))?;
+        for (position, route) in self.routes.iter().enumerate() {
+            self.routes[..position]
+                .iter()
+                .try_for_each(|earlier| route.check_apart_from(earlier))?;
+        }
         self.queues.check().map_err(Error::Setup)
     }
 
     /// Works until `stop` completes, then stops gracefully.
     ///
     /// It waits for a server that is unavailable, and fails if the queue does not exist or the key is refused.
+    ///
+    /// It cannot return while the runtime is blocked. If that lasts for a lease beyond a job's timeout or the grace period, the worker
+    /// gives its jobs back and ends the process with exit code 1.
     pub async fn run_until(self, stop: impl Future) -> Result<(), Error> {
         self.check()?;
-        let supervisor = Supervisor::new(self.concurrency, self.middleware.clone(), self.notices.clone());
+        let supervisor = Supervisor::new(self.middleware.clone(), self.notices.clone());
         let mut supervisor = supervisor.map_err(|error| {
             Error::Setup(format!(
                 "cannot start the heartbeat thread: {error}; check `ulimit -a`"
             ))
         })?;
-        let abandoned = supervisor.abandoned();
+        if let Some(address) = &self.health_address {
+            let bound = supervisor.serve_health(address, self.transport.clone());
+            let address = bound.map_err(|error| {
+                Error::Setup(format!(
+                    "the health probe cannot listen on {address}: {error}; choose a free HOST:PORT"
+                ))
+            })?;
+            self.notices.send(Notice::HealthListening { address });
+        }
+        let abandoned = supervisor.shared.abandoned.subscribe();
+        let phase = supervisor.shared.phase.clone();
         let result = tokio::select! {
             biased;
             _ = stop => Ok(()),
+            () = phase.reached(Phase::Stopping) => Ok(()),
             error = self.too_many_abandoned(abandoned) => Err(error),
             result = Box::pin(self.claim_jobs(&mut supervisor)) => result,
         };
         supervisor.stop(self.grace).await;
-        result
+        match phase.has_reached(Phase::GivingUp) {
+            true => Err(Error::Setup(GIVING_UP.to_owned())),
+            false => result,
+        }
     }
 
     async fn too_many_abandoned(&self, mut abandoned: watch::Receiver<usize>) -> Error {
@@ -258,6 +299,12 @@ impl<L: Ledger> Worker<L> {
     }
 
     async fn claim_jobs(&self, supervisor: &mut Supervisor) -> Result<(), Error> {
+        if self.creates_queues {
+            for queue in &self.queues.names {
+                self.retry(|| self.transport.create_queue(queue, Duration::ZERO))
+                    .await?;
+            }
+        }
         let lease_seconds = match self.lease_seconds {
             Some(seconds) => Some(seconds),
             None => {
@@ -271,27 +318,16 @@ impl<L: Ledger> Worker<L> {
         let lease_seconds = lease_seconds
             .filter(|seconds| *seconds > 0)
             .unwrap_or(LEASE_SECONDS);
+        supervisor.start_watchdog(Duration::from_secs(lease_seconds.into()), self.grace);
+        let mut pace = Pace::default();
         loop {
-            let (free, running) = supervisor.free_slots().await;
-            // The first call does not wait, so that the worker knows at once that the endpoint is right.
-            let waits = was_served && !self.stops_when_empty;
-            let mut body = json!({
-                "worker": self.name,
-                "max": free.min(RECEIVE_MESSAGES_MAX as usize),
-                "wait_seconds": if waits { *WAIT_SECONDS.end() } else { 0 },
-                "lease_seconds": lease_seconds,
-            });
-            let path = match self.queues.order().as_slice() {
-                [queue] => format!("/claims/{}", encode(queue)),
-                queues => {
-                    body["queues"] = queues.into();
-                    "/claims".to_owned()
-                }
-            };
-            let transport = self.transport.served(was_served);
-            let Claims { jobs } = self
-                .retry(|| transport.post(&path, &body, Duration::ZERO))
-                .await?;
+            let running = supervisor.at_most(self.concurrency - 1).await;
+            if pace.has_met_failures() && supervisor.shared.breakers.open_kinds().is_empty() {
+                pace = Pace::default();
+            }
+            let may_wait = !self.stops_when_empty && !pace.is_yielding(Instant::now());
+            let claim = || self.claim(self.concurrency - running, lease_seconds, was_served, may_wait);
+            let Claims { jobs } = self.retry(claim).await?;
             was_served = true;
             if jobs.is_empty() && self.stops_when_empty {
                 match running {
@@ -299,37 +335,91 @@ impl<L: Ledger> Worker<L> {
                     _ => supervisor.at_most(running - 1).await,
                 };
             }
+            let was_empty = jobs.is_empty();
             for claim in jobs {
-                self.start(supervisor, claim, lease_seconds).await;
+                self.start(supervisor, &mut pace, claim, lease_seconds).await;
+            }
+            if let Some(pause) = pace.end_claim(was_empty, Instant::now()) {
+                sleep_until(Instant::now() + pause).await;
             }
         }
     }
 
-    async fn start(&self, supervisor: &mut Supervisor, claim: Claim, lease_seconds: u32) {
+    async fn claim(
+        &self,
+        free_slots: usize,
+        lease_seconds: u32,
+        was_served: bool,
+        may_wait: bool,
+    ) -> Result<Claims, Error> {
+        // The first call and one after an outage do not wait, so that the worker knows at once that the server is there.
+        let waits = may_wait && was_served && self.transport.reaches_server();
+        let mut body = json!({
+            "worker": self.name,
+            "max": free_slots.min(RECEIVE_MESSAGES_MAX as usize),
+            "wait_seconds": if waits { *WAIT_SECONDS.end() } else { 0 },
+            "lease_seconds": lease_seconds,
+        });
+        let path = match self.queues.order().as_slice() {
+            [queue] => format!("/claims/{}", encode(queue)),
+            queues => {
+                body["queues"] = queues.into();
+                "/claims".to_owned()
+            }
+        };
+        self.transport
+            .served(was_served)
+            .post(&path, &body, Duration::ZERO)
+            .await
+    }
+
+    async fn start(&self, supervisor: &mut Supervisor, pace: &mut Pace, claim: Claim, lease_seconds: u32) {
         let runs_alone = claim.crashes >= CRASHES_ALONE;
         let grantor = Grantor::Server {
             transport: self.transport.served(true),
             path: format!("/jobs/{}/{}", encode(&claim.queue), encode(&claim.id)),
             token: claim.lease.clone(),
         };
-        let job = Claimed::new(claim, Lease::new(grantor, lease_seconds));
         let fits = |route: &Route<L>| {
-            job.kind() == Some(&route.kind) && route.versions.contains(&job.payload_version())
+            claim.kind.as_ref() == Some(&route.kind) && route.versions.contains(&claim.payload_version())
         };
         let route = self.routes.iter().position(fits);
         let handler = route.map_or(&self.fallback, |route| &self.routes[route].handler);
-        let handler = (route, Arc::clone(handler));
+        let lease = Lease::new(
+            grantor,
+            lease_seconds,
+            claim.attempt_limit_from(handler.max_attempts),
+        );
+        let job = Claimed::new(claim, lease, supervisor.shared.phase.clone());
+        let breaker = supervisor
+            .shared
+            .breakers
+            .of(route, job.kind().unwrap_or_default());
+        let handler = Arc::clone(handler);
         let attempt = Attempt {
             job,
             ledger: Arc::clone(&self.ledger),
             observer: Arc::clone(&self.observer),
+            queue_creator: self.creates_queues.then(|| self.transport.clone()),
         };
+        // A worker that stops at an empty queue would leave snoozed jobs undone, so its jobs wait for a breaker in their slots.
+        if !runs_alone && !self.stops_when_empty {
+            let (job, now) = (&attempt.job, Instant::now());
+            pace.note(job.id(), breaker.is_open(), now);
+            let turn = breaker.try_admit(job.attempt(), now);
+            let admission = turn.ok_or_else(|| Ending::TurnedAway(seconds(pace.give_back(job.id(), now))));
+            return supervisor.start(attempt, handler, breaker, ready(admission));
+        }
+        let turn = Arc::clone(&breaker).admit();
         if !runs_alone {
-            return supervisor.start(attempt, handler, ready(true));
+            return supervisor.start(attempt, handler, breaker, async { Ok(turn.await) });
         }
         // This job may be what kills workers. The server delivers it without others, and it must not take any with it.
         let (go, may_start) = oneshot::channel();
-        supervisor.start(attempt, handler, async { may_start.await.is_ok() });
+        supervisor.start(attempt, handler, breaker, async {
+            may_start.await.map_err(|_| Ending::Halted(Halt::Stopping))?;
+            Ok(turn.await)
+        });
         supervisor.at_most(1).await;
         if go.send(()).is_ok() {
             supervisor.at_most(0).await;
@@ -351,19 +441,21 @@ impl<L: Ledger> Worker<L> {
     }
 }
 
+impl<L> Route<L> {
+    fn check_apart_from(&self, other: &Self) -> Result<(), Error> {
+        let version = self.versions.start().max(other.versions.start());
+        if self.kind == other.kind && self.versions.contains(version) && other.versions.contains(version) {
+            let kind = &self.kind;
+            return Err(Error::Setup(format!(
+                "kind {kind:?} has two handlers for payload version {version}; remove one, or give them separate versions"
+            )));
+        }
+        Ok(())
+    }
+}
+
 impl<L> fmt::Debug for Worker<L> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Worker({}, queue {})", self.name, self.queues.names.join(","))
     }
-}
-
-/// Returns a future that completes on Ctrl-C or SIGTERM. Call it inside a Tokio runtime.
-pub fn stop_signal() -> io::Result<impl Future<Output = ()>> {
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
-    Ok(async move {
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-        }
-    })
 }

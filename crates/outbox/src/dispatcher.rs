@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::jobs::submit_objects;
+use client::jobs::{Accepted, submit_objects};
 use client::{CallError, Client};
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
@@ -296,7 +296,7 @@ impl Dispatcher {
         for (row, result) in rows.iter().zip(results) {
             let error = result.error.unwrap_or_default();
             match result.status {
-                200 | 201 => round.published.push(row.id),
+                200 | 201 => self.accept(round, row, result.job),
                 400 | 409 | 413 => self.refuse(round, row, &error.code, &error.message),
                 _ => failure = Some(error),
             }
@@ -305,6 +305,17 @@ impl Dispatcher {
             self.pause(round, queue, &error.code, error.to_string());
         } else if self.paused.remove(&queue).is_some() {
             self.events.push(Event::QueueRecovered { queue });
+        }
+    }
+
+    fn accept(&mut self, round: &mut Round, row: &Row, answer: Option<Accepted>) {
+        round.published.push(row.id);
+        if let Some(holder) = answer.filter(|job| job.blocks(&row.job_id)) {
+            self.events.push(Event::KeyHeld {
+                queue: row.queue.clone(),
+                job_id: row.job_id.clone(),
+                holder: holder.id,
+            });
         }
     }
 

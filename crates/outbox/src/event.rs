@@ -14,6 +14,12 @@ pub enum Event {
         job_id: String,
         code: String,
     },
+    /// A row counts as published but added no job, because a quarantined job holds its unique key.
+    KeyHeld {
+        queue: String,
+        job_id: String,
+        holder: String,
+    },
     /// The server or one queue does not accept jobs at the moment. The rows stay pending.
     QueueFailed {
         queue: String,
@@ -35,6 +41,15 @@ impl fmt::Display for Event {
                 let job = format!("{queue}/{job_id}");
                 write!(f, "{job:?} was refused ({code}); see `holdfast outbox status`")
             }
+            Self::KeyHeld {
+                queue,
+                job_id,
+                holder,
+            } => write!(
+                f,
+                "warning: {queue}/{job_id} was not added, because the quarantined job {holder} holds its unique key; \
+                 replay or discard that job, or set unique_until"
+            ),
             Self::QueueFailed { queue, reason } => {
                 write!(f, "cannot publish to {queue:?}, will retry: {reason}")
             }

@@ -113,11 +113,13 @@ impl Row {
         let options = options.map_err(|_| ("invalid", "options must be a JSON object of at most 64 KiB."))?;
         let mut options = options.unwrap_or_default();
         options.retain(|_, value| !value.is_null());
+        // Older servers do not know this field, and its default is what they do.
+        options.retain(|name, value| name != "unique_until" || value != "ended");
         match options.keys().all(|name| OUTBOX_OPTIONS.contains(&name.as_str())) {
             true => Ok(options),
             false => Err((
                 "invalid",
-                "options can have max_attempts, timeout_seconds, backoff, unique_key, metadata and group.",
+                "options can have max_attempts, timeout_seconds, backoff, unique_key, unique_until, metadata and group.",
             )),
         }
     }

@@ -4,6 +4,8 @@ pub(crate) mod fields;
 mod limits;
 pub(crate) mod printed;
 mod process_group;
+mod program;
+mod stopping_file;
 mod verbs;
 mod wait;
 mod work;

@@ -1,24 +1,24 @@
 //! `holdfast jobs work`: runs a command for each job, so that any program can be a worker.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::process::ExitStatusExt;
-use std::process::{ExitCode, ExitStatus, Stdio};
+use std::io;
+use std::process::ExitCode;
 use std::time::Duration;
 
+use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, value_parser};
 use client::Method;
-use holdfast_worker::{Client, Error, Event, Handler, Job, JobError, Steps, Worker, stop_signal};
-use serde_json::{Value, json};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
-use tokio::process::{ChildStdout, Command};
+use holdfast_worker::{Client, Error, Event, Handler, Worker, stop_signal};
+use serde_json::json;
 use tokio::runtime::Builder;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use types::QueueName;
 use types::limits::VISIBILITY_SECONDS_MAX;
 
 use super::fields::{Attempts, entry};
-use super::process_group::ProcessGroup;
+use super::program::{ExitCodes, Program};
+use super::stopping_file::StoppingFile;
 use crate::failure::{Failure, Kind, advised};
 use crate::output::complain;
 use crate::queue_arg::queue_name;
@@ -28,32 +28,36 @@ use crate::time::seconds;
 
 const AFTER_HELP: &str = "\
 The command gets the payload on standard input, and HOLDFAST_JOB_ID, HOLDFAST_JOB_KEY (queue/id), HOLDFAST_JOB_ATTEMPT,
-HOLDFAST_JOB_KIND, HOLDFAST_JOB_PAYLOAD_VERSION, HOLDFAST_JOB_QUEUE and HOLDFAST_JOB_METADATA (JSON) in its environment.
+HOLDFAST_JOB_MAX_ATTEMPTS, HOLDFAST_JOB_KIND, HOLDFAST_JOB_PAYLOAD_VERSION, HOLDFAST_JOB_QUEUE, HOLDFAST_JOB_METADATA (JSON)
+and HOLDFAST_JOB_SCHEDULED_AT in its environment. The file that HOLDFAST_JOB_STOPPING_FILE names exists once the worker is stopping.
 Exit code 0 means success, 65 quarantines the job, and any other code retries it. The last line of standard error is stored as
-the error message. A job's own timeout and backoff override those given here.
+the error message, and its last 4 KiB as the stack. A job's own timeout, backoff and limit of attempts override those given here.
 
 Examples:
   holdfast jobs work exports -- ./export.sh
   holdfast jobs work exports --concurrency 8 --until-empty -- python3 export.py
   holdfast jobs work urgent bulk --timeout 10m --output -- ./run.sh";
 
-/// `EX_DATAERR` of sysexits.h.
-const PERMANENT: i32 = 65;
-/// How much of the command's error output is kept to find its last line.
-const TAIL_BYTES: usize = 8 * 1_024;
-/// How much of its standard output is kept with `--output`: far more than a job's output may have, even when it is indented.
-const OUTPUT_BYTES_MAX: usize = 1 << 20;
-/// Larger metadata is left out: Linux starts no command with a variable of 128 KiB, which would stop the worker.
-const METADATA_BYTES_MAX: usize = 64 * 1_024;
-/// How long to read on after the command has ended: a daemon that it started may keep the pipe open.
-const DRAIN_LIMIT: Duration = Duration::from_secs(1);
-
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Arguments {
     /// The queues to work on, the most urgent first.
-    #[arg(required = true, value_name = "QUEUE")]
+    #[arg(required_unless_present = "queue_list", value_name = "QUEUE")]
     queues: Vec<String>,
+    /// The same, separated by commas.
+    #[arg(
+        long = "queues",
+        value_name = "A,B",
+        value_delimiter = ',',
+        conflicts_with = "queues"
+    )]
+    queue_list: Vec<String>,
+    /// Creates the queues that are given by name and do not exist, with default settings.
+    #[arg(long)]
+    create_queues: bool,
+    /// Runs only jobs of these kinds; others wait a day for another worker [default: all].
+    #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
+    kind: Vec<String>,
     /// Serves the queues by weight instead of in strict order; the others have the weight 1.
     #[arg(long, value_name = "QUEUE=N", value_parser = weight)]
     weight: Vec<(String, u32)>,
@@ -71,6 +75,14 @@ pub(super) struct Arguments {
     name: Option<String>,
     #[command(flatten)]
     attempts: Attempts,
+    /// Failed attempts until a job is quarantined [default: the queue's max receives, or 10].
+    #[arg(long, value_name = "N")]
+    max_attempts: Option<u16>,
+    #[command(flatten)]
+    exit_codes: ExitCodes,
+    /// Answers GET /live and GET /ready at this address.
+    #[arg(long, value_name = "HOST:PORT")]
+    health: Option<String>,
     /// Stores the command's standard output, JSON or else text, as the job's output; up to 16 KiB.
     #[arg(long)]
     output: bool,
@@ -97,7 +109,7 @@ fn weight(text: &str) -> Result<(String, u32), &'static str> {
 }
 
 pub(super) fn run(arguments: &Arguments, common: &Common) -> ExitCode {
-    let worked = connect(&arguments.queues, common).and_then(|(client, queues)| {
+    let worked = connect(arguments, common).and_then(|(client, queues)| {
         let runtime = Builder::new_current_thread().enable_all().build();
         runtime
             .map_err(cannot_start)?
@@ -107,9 +119,16 @@ pub(super) fn run(arguments: &Arguments, common: &Common) -> ExitCode {
 }
 
 /// Finds the server and checks the queues, with the same errors as other verbs.
-fn connect(queues: &[String], common: &Common) -> Result<(Client, Vec<String>), Failure> {
+fn connect(arguments: &Arguments, common: &Common) -> Result<(Client, Vec<String>), Failure> {
+    arguments.exit_codes.check().map_err(wrong_options)?;
     let mut session = Session::open(common)?;
-    let queues = queues.iter().map(|queue| session.own_queue(queue));
+    let queues = arguments.queues.iter().chain(&arguments.queue_list);
+    let queues = queues.map(
+        |queue| match arguments.create_queues && queue.parse::<QueueName>().is_ok() {
+            true => Ok(queue.clone()),
+            false => session.own_queue(queue),
+        },
+    );
     let queues = queues.collect::<Result<Vec<_>, _>>()?;
     if session.tenant().is_some() {
         return Err(Failure::new(
@@ -137,29 +156,47 @@ async fn work(
     as_json: bool,
 ) -> Result<(), Failure> {
     let (unusable, mut failure) = watch::channel(None);
+    let stopping_file = StoppingFile::new()?;
     let program = Program {
         words: arguments.command.clone(),
         keeps_output: arguments.output,
+        exit_codes: arguments.exit_codes,
+        stopping_file: stopping_file.path().to_owned(),
         unusable,
     };
-    let mut handler = Handler::of_text(async move |job, steps| program.run(&job, &steps).await);
-    if let Some(seconds) = arguments.attempts.timeout {
-        handler = handler.timeout(Duration::from_secs(seconds));
-    }
-    if let Some(backoff) = arguments.attempts.backoff() {
-        handler = handler.backoff(backoff);
-    }
-    let mut worker = Worker::new(client, &queues[0])
-        .concurrency(arguments.concurrency.into())
-        .grace(Duration::from_secs(arguments.grace))
+    let mut worker = worker(client, queues, arguments)
         .observe(move |event| show(event, as_json))
         .on_notice(move |notice| match as_json {
             true => {
                 complain(json!({ "schema": "holdfast.jobs.work_notice/v1", "notice": notice.to_string() }))
             }
             false => complain(notice),
-        })
-        .handle_any(handler);
+        });
+    for kind in BTreeSet::from_iter(&arguments.kind) {
+        worker = worker.handle(kind, 0..=u32::MAX, handler(program.clone(), arguments));
+    }
+    if arguments.kind.is_empty() {
+        worker = worker.handle_any(handler(program, arguments));
+    }
+    worker.check().map_err(wrong_options)?;
+    let signal = stop_signal().map_err(cannot_start)?;
+    let stop = async {
+        tokio::select! {
+            () = signal => if !as_json {
+                complain(format!("stopping; running jobs have {} s to finish", arguments.grace));
+            },
+            _ = failure.changed() => {}
+        }
+        stopping_file.create();
+    };
+    worker.run_until(stop).await.map_err(cannot_work)?;
+    failure.borrow().clone().map_or(Ok(()), Err)
+}
+
+fn worker(client: Client, queues: &[String], arguments: &Arguments) -> Worker {
+    let mut worker = Worker::new(client, &queues[0])
+        .concurrency(arguments.concurrency.into())
+        .grace(Duration::from_secs(arguments.grace));
     for queue in &queues[1..] {
         worker = worker.add_queue(queue);
     }
@@ -175,21 +212,27 @@ async fn work(
     if arguments.until_empty {
         worker = worker.until_empty();
     }
-    worker.check().map_err(|error| {
-        let hint = "see `holdfast jobs work --help`";
-        Failure::new(Kind::Usage, "cannot use these options", error.to_string(), hint)
-    })?;
-    let signal = stop_signal().map_err(cannot_start)?;
-    let stop = async {
-        tokio::select! {
-            () = signal => if !as_json {
-                complain(format!("stopping; running jobs have {} s to finish", arguments.grace));
-            },
-            _ = failure.changed() => {}
-        }
-    };
-    worker.run_until(stop).await.map_err(cannot_work)?;
-    failure.borrow().clone().map_or(Ok(()), Err)
+    if arguments.create_queues {
+        worker = worker.create_queues();
+    }
+    if let Some(address) = &arguments.health {
+        worker = worker.health(address);
+    }
+    worker
+}
+
+fn handler(program: Program, arguments: &Arguments) -> Handler {
+    let mut handler = Handler::of_text(async move |job, steps| program.run(&job, &steps).await);
+    if let Some(seconds) = arguments.attempts.timeout {
+        handler = handler.timeout(Duration::from_secs(seconds));
+    }
+    if let Some(backoff) = arguments.attempts.backoff() {
+        handler = handler.backoff(backoff);
+    }
+    if let Some(attempts) = arguments.max_attempts {
+        handler = handler.max_attempts(attempts);
+    }
+    handler
 }
 
 /// Reports on standard error, because standard output belongs to the command.
@@ -220,124 +263,9 @@ fn show(event: Event<'_>, as_json: bool) {
     }
 }
 
-struct Program {
-    words: Vec<OsString>,
-    keeps_output: bool,
-    /// Stops the worker: a mistyped command must not use up the attempts of every job.
-    unusable: watch::Sender<Option<Failure>>,
-}
-
-impl Program {
-    async fn run(&self, job: &Job<String>, steps: &Steps) -> Result<(), JobError> {
-        let mut command = Command::new(&self.words[0]);
-        command
-            .args(&self.words[1..])
-            .env("HOLDFAST_JOB_ID", job.id())
-            .env("HOLDFAST_JOB_KEY", steps.key())
-            .env("HOLDFAST_JOB_ATTEMPT", job.attempt().to_string())
-            .env("HOLDFAST_JOB_KIND", job.kind().unwrap_or_default())
-            .env("HOLDFAST_JOB_PAYLOAD_VERSION", job.payload_version().to_string())
-            .env("HOLDFAST_JOB_QUEUE", job.queue())
-            .stdin(Stdio::piped())
-            .stderr(Stdio::piped());
-        let metadata = json!(job.metadata()).to_string();
-        if metadata.len() <= METADATA_BYTES_MAX {
-            command.env("HOLDFAST_JOB_METADATA", metadata);
-        } else {
-            command.env_remove("HOLDFAST_JOB_METADATA");
-        }
-        if self.keeps_output {
-            command.stdout(Stdio::piped());
-        }
-        let group = ProcessGroup::spawn(&mut command).map_err(|error| self.give_up(&error))?;
-        let (status, tail, output) = communicate(group, &job.payload).await?;
-        let tail = String::from_utf8_lossy(&tail);
-        let message = tail.trim_end().lines().next_back().unwrap_or_default();
-        match status.code() {
-            Some(0) => keep_output(job, &output),
-            Some(PERMANENT) => Err(JobError::permanent(&format!("exit_{PERMANENT}"), message)),
-            Some(code) => Err(JobError::transient(&format!("exit_{code}"), message)),
-            None => Err(JobError::transient(
-                &format!("signal_{}", status.signal().unwrap_or_default()),
-                message,
-            )),
-        }
-    }
-
-    fn give_up(&self, error: &io::Error) -> JobError {
-        let what = format!("cannot run {}", self.words[0].display());
-        let hint = "write ./NAME for a file in this directory; check that it is executable, and that a script starts with a #! line";
-        self.unusable
-            .send_replace(Some(Failure::new(Kind::Failed, what, error.to_string(), hint)));
-        JobError::snooze(Duration::ZERO)
-    }
-}
-
-fn keep_output(job: &Job<String>, output: &[u8]) -> Result<(), JobError> {
-    let invalid = |message| JobError::permanent("invalid_output", message);
-    if output.len() >= OUTPUT_BYTES_MAX {
-        return Err(invalid("the output is larger than the limit of 16 KiB"));
-    }
-    match str::from_utf8(output)
-        .map_err(|_| invalid("the output is not UTF-8"))?
-        .trim_end()
-    {
-        "" => Ok(()),
-        text => job.set_output(&serde_json::from_str(text).unwrap_or_else(|_| Value::from(text))),
-    }
-}
-
-/// Feeds the payload to the command. Returns its exit status, the end of its error output, and its standard output if that is a pipe.
-async fn communicate(mut group: ProcessGroup, payload: &str) -> io::Result<(ExitStatus, Vec<u8>, Vec<u8>)> {
-    let mut input = group.child.stdin.take().expect("it is a pipe");
-    let mut errors = group.child.stderr.take().expect("it is a pipe");
-    let mut printed = group.child.stdout.take();
-    let (mut tail, mut output) = (Vec::new(), Vec::new());
-    let feed = async move {
-        match input.write_all(payload.as_bytes()).await {
-            // A command need not read its input.
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
-            written => written,
-        }
-    };
-    let status = tokio::select! {
-        status = group.child.wait() => status?,
-        Err(error) = feed => return Err(error),
-        Err(error) = relay(&mut errors, &mut tail) => return Err(error),
-        Err(error) = collect(printed.as_mut(), &mut output) => return Err(error),
-    };
-    drop(group);
-    timeout(DRAIN_LIMIT, relay(&mut errors, &mut tail))
-        .await
-        .unwrap_or(Ok(()))?;
-    timeout(DRAIN_LIMIT, collect(printed.as_mut(), &mut output))
-        .await
-        .unwrap_or(Ok(()))?;
-    Ok((status, tail, output))
-}
-
-/// Keeps the start of the command's standard output. It reads the rest too, so that the command does not block.
-async fn collect(printed: Option<&mut ChildStdout>, output: &mut Vec<u8>) -> io::Result<()> {
-    let Some(printed) = printed else { return Ok(()) };
-    while printed.read_buf(output).await? > 0 {
-        output.truncate(OUTPUT_BYTES_MAX);
-    }
-    Ok(())
-}
-
-/// Copies the command's error output to ours, and keeps the end of it.
-async fn relay(errors: &mut (impl AsyncRead + Unpin), tail: &mut Vec<u8>) -> io::Result<()> {
-    let mut is_open = true;
-    loop {
-        tail.drain(..tail.len().saturating_sub(TAIL_BYTES));
-        let start = tail.len();
-        tail.reserve(TAIL_BYTES);
-        if errors.read_buf(tail).await? == 0 {
-            return Ok(());
-        }
-        // A job must not fail because nobody reads our output.
-        is_open = is_open && io::stderr().write_all(&tail[start..]).is_ok();
-    }
+fn wrong_options(error: impl ToString) -> Failure {
+    let hint = "see `holdfast jobs work --help`";
+    Failure::new(Kind::Usage, "cannot use these options", error.to_string(), hint)
 }
 
 fn cannot_start(error: io::Error) -> Failure {

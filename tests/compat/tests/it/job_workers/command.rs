@@ -291,3 +291,68 @@ fn the_rust_snippets_of_the_guides_are_code_that_tests_run() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn w5_w17_w24_a_command_gets_its_queues_declines_jobs_and_keeps_its_digits() -> Result<()> {
+    let server = Server::dev()?;
+    server
+        .sqs()
+        .create_queue("exports", json!({ "VisibilityTimeout": "77" }))?;
+    for id in ["newer", "later", "digits", "checksum"] {
+        submit(&server, id, json!(0))?;
+    }
+    let script = r#"case $HOLDFAST_JOB_ID in
+        newer) exit 69;;
+        later) exit 75;;
+        digits) printf %s '[ 123456789012345678901234, "a \" b\\", 0.10 ]';;
+        checksum) echo 12e4567;;
+    esac"#;
+    let line = "jobs work --queues=new.fifo,exports --create-queues --until-empty --output \
+        --unsupported-exit-code=69 --snooze-exit-code=75 --snooze=1h -- sh -c";
+    ensure!(
+        Process::start(holdfast()?.args(line.split(' ')).arg(script), &server)?
+            .wait()?
+            .success()
+    );
+    call(&server, "GET", "/jobs/new.fifo", &json!({}))?;
+    for (id, says) in [
+        ("newer", r#""class":"unsupported""#),
+        ("later", r#""seconds":3600"#),
+        ("digits", r#""output":[123456789012345678901234,"a \" b\\",0.10]"#),
+        ("checksum", r#""output":"12e4567""#),
+    ] {
+        let path = format!("/jobs/exports/{id}?output=true");
+        let reply = server.connect()?.request("GET", &path, &[], &[])?;
+        ensure!(reply.text().contains(says), "{}", reply.text());
+    }
+    for wrong in [
+        "--max-attempts=0",
+        "--queues=exports",
+        "--snooze-exit-code=65",
+        "--snooze-exit-code=3 --snooze=8d",
+        "--snooze-exit-code=3 --unsupported-exit-code=3",
+    ] {
+        let mut command = work(&Vec::from_iter(wrong.split(' ')), "true")?;
+        ensure!(
+            Process::start(&mut command, &server)?.wait()?.code() == Some(2),
+            "{wrong}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn w8_sigterm_for_the_worker_and_its_command_costs_no_attempt() -> Result<()> {
+    let (server, scratch) = (server()?, Scratch::new("work")?);
+    submit(&server, "a", json!(0))?;
+    let script = r#"kill $PPID; until [ -e "$HOLDFAST_JOB_STOPPING_FILE" ]; do sleep 0.02; done; kill $$"#;
+    let mut command = work(&["--grace=1h"], script)?;
+    ensure!(
+        Process::start(command.env("TMPDIR", scratch.path()), &server)?
+            .wait()?
+            .success()
+    );
+    ensure!(show(&server, "exports", "a")?["attempt"] == 0);
+    ensure!(fs::read_dir(scratch.path())?.count() == 0);
+    Ok(())
+}

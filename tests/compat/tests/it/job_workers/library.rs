@@ -260,3 +260,47 @@ async fn a_failing_kind_runs_one_job_at_a_time_until_one_succeeds() -> Result<()
     ensure!((STARTED.load(SeqCst), RUNNING.load(SeqCst)) == (25, 0));
     Ok(())
 }
+
+#[tokio::test]
+async fn a_stack_has_the_place_and_the_causes_of_an_error_or_a_panic() -> Result<()> {
+    let server = server()?;
+    let worker = || {
+        let handler = async |job: Job<String>, _| match job.id() {
+            "chain" => Err(anyhow::anyhow!("disk full").context("ä".repeat(5_000)))?,
+            id => panic!("asked by {id}"),
+        };
+        anyhow::Ok(Worker::new(client(&server)?, "exports").on_any(handler))
+    };
+    let wrapped = worker()?.middleware(async |_, next| next.run().await);
+    for (id, worker, error_type, says) in [
+        ("chain", worker()?, "anyhow::Error", "caused by: disk full"),
+        ("panic", worker()?, "panic", "asked by panic"),
+        ("wrapped", wrapped, "panic", "asked by wrapped"),
+    ] {
+        submit(&server, id, json!(null))?;
+        drain(worker).await?;
+        let error = &show(&server, "exports", &format!("{id}?payload=true"))?["error"];
+        let stack = error["stack"].as_str().unwrap_or_default();
+        ensure!(
+            error["error_type"] == error_type && stack.contains(says) && stack.contains(file!()),
+            "{error}"
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn w16_the_versions_of_two_handlers_may_touch_but_not_overlap() -> Result<()> {
+    let client = client(&server()?)?;
+    let handler = async |_: Job<()>, _: Steps| Ok(());
+    for (kind, versions, is_valid) in [
+        ("a", 4..=5, true),
+        ("b", 2..=3, true),
+        ("a", 1..=2, false),
+        ("a", 3..=9, false),
+    ] {
+        let worker = Worker::new(client.clone(), "exports").on("a", 2..=3, handler);
+        assert_eq!(worker.on(kind, versions, handler).check().is_ok(), is_valid);
+    }
+    Ok(())
+}

@@ -1,5 +1,6 @@
 //! Workers against a real server: the Rust library, `holdfast jobs work`, and the kill matrix.
 
+mod blocked_runtime;
 mod command;
 mod harness;
 mod kill_matrix;
@@ -11,4 +12,6 @@ mod results;
 mod retries;
 mod spans;
 mod timeouts;
+mod unique_keys;
+mod values;
 mod verbs;

@@ -84,7 +84,7 @@ async fn the_breaker_slows_only_the_failing_kind_and_says_so() -> Result<()> {
     submit("crm", 11).await?;
     says("circuit breaker opened for kind \"crm\"").await?;
 
-    // One of these hangs in its slot. The others wait for it, and must leave the other three slots to the mail.
+    // One of these hangs in its slot. The others are given back, and must leave the other three slots to the mail.
     let waiting = submit("crm", 6).await?;
     for mail in submit("mail", 3).await? {
         mail.result::<()>(LIMIT).await?;
@@ -96,7 +96,7 @@ async fn the_breaker_slows_only_the_failing_kind_and_says_so() -> Result<()> {
         .id("timed")
         .timeout(Duration::from_secs(10));
     client.submit_job("exports", &timed).await?;
-    let is_snoozed = |job: &_| events(job).contains(&"snoozed");
+    let is_snoozed = |job: &_| events(job).ends_with(&["snoozed"]);
     let job = until("the snooze", async || {
         Ok(Some(show(&server, "exports", "timed")?).filter(is_snoozed))
     })

@@ -1,0 +1,230 @@
+//! The command of `holdfast jobs work`: what it is told about a job, and what its exit makes of the attempt.
+
+use std::ffi::OsString;
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::process::ExitStatusExt;
+use std::path::PathBuf;
+use std::process::{ExitStatus, Stdio};
+use std::time::Duration;
+
+use clap::Args;
+use holdfast_worker::{Job, JobError, Steps};
+use rustix::process::Signal;
+use serde::de::IgnoredAny;
+use serde_json::{Value, json};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
+use tokio::process::{ChildStdout, Command};
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::process_group::ProcessGroup;
+use crate::failure::{Failure, Kind};
+use crate::time::seconds;
+
+/// `EX_DATAERR` of sysexits.h.
+const PERMANENT: i32 = 65;
+/// How much of the command's error output is kept to find its last line.
+const TAIL_BYTES: usize = 8 * 1_024;
+/// How much of that the server keeps as the stack. It would keep the start, and the error is at the end.
+const STACK_BYTES_MAX: usize = 4_096;
+/// How much later than its command the worker may notice a signal that was sent to both.
+const SIGNAL_DELAY_MAX: Duration = Duration::from_millis(250);
+const SNOOZE_SECONDS_MAX: u64 = 7 * 86_400;
+/// How much of its standard output is kept with `--output`: far more than a job's output may have, even when it is indented.
+const OUTPUT_BYTES_MAX: usize = 1 << 20;
+/// Larger metadata is left out: Linux starts no command with a variable of 128 KiB, which would stop the worker.
+const METADATA_BYTES_MAX: usize = 64 * 1_024;
+/// How long to read on after the command has ended: a daemon that it started may keep the pipe open.
+const DRAIN_LIMIT: Duration = Duration::from_secs(1);
+
+#[derive(Clone)]
+pub(super) struct Program {
+    pub(super) words: Vec<OsString>,
+    pub(super) keeps_output: bool,
+    pub(super) exit_codes: ExitCodes,
+    pub(super) stopping_file: PathBuf,
+    /// Stops the worker: a mistyped command must not use up the attempts of every job.
+    pub(super) unusable: watch::Sender<Option<Failure>>,
+}
+
+// These codes have no defaults, because existing commands may use any code to ask for a retry.
+#[derive(Debug, Clone, Copy, Args)]
+pub(super) struct ExitCodes {
+    /// Exit code that postpones the job without using an attempt, such as 75.
+    #[arg(long, value_name = "CODE", value_parser = free_exit_code)]
+    snooze_exit_code: Option<i32>,
+    /// How long that code postpones the job, up to 7d; a stopping worker returns it at once.
+    #[arg(long, value_name = "TIME", default_value = "5s", value_parser = seconds, requires = "snooze_exit_code")]
+    snooze: u64,
+    /// Exit code that lets the job wait a day for a worker that understands it, such as 69.
+    #[arg(long, value_name = "CODE", value_parser = free_exit_code)]
+    unsupported_exit_code: Option<i32>,
+}
+
+impl Program {
+    pub(super) async fn run(&self, job: &Job<String>, steps: &Steps) -> Result<(), JobError> {
+        let max_attempts = job.max_attempts().map(|attempts| attempts.to_string());
+        let mut command = Command::new(&self.words[0]);
+        command
+            .args(&self.words[1..])
+            .env("HOLDFAST_JOB_ID", job.id())
+            .env("HOLDFAST_JOB_KEY", steps.key())
+            .env("HOLDFAST_JOB_ATTEMPT", job.attempt().to_string())
+            .env("HOLDFAST_JOB_KIND", job.kind().unwrap_or_default())
+            .env("HOLDFAST_JOB_PAYLOAD_VERSION", job.payload_version().to_string())
+            .env("HOLDFAST_JOB_QUEUE", job.queue())
+            .env("HOLDFAST_JOB_MAX_ATTEMPTS", max_attempts.unwrap_or_default())
+            .env(
+                "HOLDFAST_JOB_SCHEDULED_AT",
+                job.scheduled_at().unwrap_or_default(),
+            )
+            .env("HOLDFAST_JOB_STOPPING_FILE", &self.stopping_file)
+            .stdin(Stdio::piped())
+            .stderr(Stdio::piped());
+        let metadata = json!(job.metadata()).to_string();
+        if metadata.len() <= METADATA_BYTES_MAX {
+            command.env("HOLDFAST_JOB_METADATA", metadata);
+        } else {
+            command.env_remove("HOLDFAST_JOB_METADATA");
+        }
+        if self.keeps_output {
+            command.stdout(Stdio::piped());
+        }
+        let group = ProcessGroup::spawn(&mut command).map_err(|error| self.give_up(&error))?;
+        let (status, tail, output) = communicate(group, &job.payload).await?;
+        if status.success() {
+            return keep_output(job, &output);
+        }
+        if status.signal() == Some(Signal::TERM.as_raw())
+            && timeout(SIGNAL_DELAY_MAX, job.until_stopping()).await.is_ok()
+        {
+            // By default, systemd sends SIGTERM to every process of a service. That is no failure of the job.
+            return Err(JobError::snooze(Duration::ZERO));
+        }
+        Err(self
+            .exit_codes
+            .error(status, String::from_utf8_lossy(&tail).trim_end(), job.stopping()))
+    }
+
+    fn give_up(&self, error: &io::Error) -> JobError {
+        let what = format!("cannot run {}", self.words[0].display());
+        let hint = "write ./NAME for a file in this directory; check that it is executable, and that a script starts with a #! line";
+        self.unusable
+            .send_replace(Some(Failure::new(Kind::Failed, what, error.to_string(), hint)));
+        JobError::snooze(Duration::ZERO)
+    }
+}
+
+impl ExitCodes {
+    pub(super) fn check(self) -> Result<(), &'static str> {
+        if self.snooze_exit_code.is_some() && self.snooze_exit_code == self.unsupported_exit_code {
+            return Err("--snooze-exit-code and --unsupported-exit-code must differ");
+        }
+        if self.snooze > SNOOZE_SECONDS_MAX {
+            return Err("--snooze is limited to 7 days");
+        }
+        Ok(())
+    }
+
+    fn error(self, status: ExitStatus, tail: &str, is_stopping: bool) -> JobError {
+        let message = tail.lines().next_back().unwrap_or_default();
+        let name = match status.code() {
+            Some(code) => format!("exit_{code}"),
+            None => format!("signal_{}", status.signal().unwrap_or_default()),
+        };
+        let error = match status.code() {
+            Some(PERMANENT) => JobError::permanent(&name, message),
+            code @ Some(_) if code == self.unsupported_exit_code => JobError::unsupported(message),
+            code @ Some(_) if code == self.snooze_exit_code => {
+                JobError::snooze(Duration::from_secs(if is_stopping { 0 } else { self.snooze }))
+            }
+            Some(_) | None => JobError::transient(&name, message),
+        };
+        let start = tail.ceil_char_boundary(tail.len().saturating_sub(STACK_BYTES_MAX));
+        error.with_stack(&name, &tail[start..])
+    }
+}
+
+fn free_exit_code(text: &str) -> Result<i32, &'static str> {
+    let code = text
+        .parse()
+        .ok()
+        .filter(|code| (1..=255).contains(code) && *code != PERMANENT);
+    code.ok_or("must be from 1 to 255, and not 65")
+}
+
+fn keep_output(job: &Job<String>, output: &[u8]) -> Result<(), JobError> {
+    let invalid = |message| JobError::permanent("invalid_output", message);
+    if output.len() >= OUTPUT_BYTES_MAX {
+        return Err(invalid("the output is larger than the limit of 16 KiB"));
+    }
+    match str::from_utf8(output)
+        .map_err(|_| invalid("the output is not UTF-8"))?
+        .trim_end()
+    {
+        "" => Ok(()),
+        text if is_json(text) => job.set_output_json(text),
+        text => job.set_output(&text),
+    }
+}
+
+fn is_json(text: &str) -> bool {
+    match text.trim_start().starts_with(['{', '[', '"']) {
+        true => serde_json::from_str::<IgnoredAny>(text).is_ok(),
+        // This is stricter, so that a checksum such as 12e4567 stays text.
+        false => serde_json::from_str::<Value>(text).is_ok(),
+    }
+}
+
+/// Feeds the payload to the command. Returns its exit status, the end of its error output, and its standard output if that is a pipe.
+async fn communicate(mut group: ProcessGroup, payload: &str) -> io::Result<(ExitStatus, Vec<u8>, Vec<u8>)> {
+    let mut input = group.child.stdin.take().expect("it is a pipe");
+    let mut errors = group.child.stderr.take().expect("it is a pipe");
+    let mut printed = group.child.stdout.take();
+    let (mut tail, mut output) = (Vec::new(), Vec::new());
+    let feed = async move {
+        match input.write_all(payload.as_bytes()).await {
+            // A command need not read its input.
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
+            written => written,
+        }
+    };
+    let status = tokio::select! {
+        status = group.child.wait() => status?,
+        Err(error) = feed => return Err(error),
+        Err(error) = relay(&mut errors, &mut tail) => return Err(error),
+        Err(error) = collect(printed.as_mut(), &mut output) => return Err(error),
+    };
+    drop(group);
+    timeout(DRAIN_LIMIT, relay(&mut errors, &mut tail))
+        .await
+        .unwrap_or(Ok(()))?;
+    timeout(DRAIN_LIMIT, collect(printed.as_mut(), &mut output))
+        .await
+        .unwrap_or(Ok(()))?;
+    Ok((status, tail, output))
+}
+
+/// Keeps the start of the command's standard output. It reads the rest too, so that the command does not block.
+async fn collect(printed: Option<&mut ChildStdout>, output: &mut Vec<u8>) -> io::Result<()> {
+    let Some(printed) = printed else { return Ok(()) };
+    while printed.read_buf(output).await? > 0 {
+        output.truncate(OUTPUT_BYTES_MAX);
+    }
+    Ok(())
+}
+
+/// Copies the command's error output to ours, and keeps the end of it.
+async fn relay(errors: &mut (impl AsyncRead + Unpin), tail: &mut Vec<u8>) -> io::Result<()> {
+    let mut is_open = true;
+    loop {
+        tail.drain(..tail.len().saturating_sub(TAIL_BYTES));
+        let start = tail.len();
+        tail.reserve(TAIL_BYTES);
+        if errors.read_buf(tail).await? == 0 {
+            return Ok(());
+        }
+        // A job must not fail because nobody reads our output.
+        is_open = is_open && io::stderr().write_all(&tail[start..]).is_ok();
+    }
+}

@@ -1,0 +1,29 @@
+//! The signals that stop a worker.
+
+use std::future::pending;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tokio::signal::unix::{SignalKind, signal};
+
+static IS_HANDLED: AtomicBool = AtomicBool::new(false);
+
+/// Returns a future that completes on Ctrl-C or SIGTERM. Call it inside a Tokio runtime.
+pub fn stop_signal() -> io::Result<impl Future<Output = ()>> {
+    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
+    IS_HANDLED.store(true, Ordering::Relaxed);
+    Ok(async move {
+        tokio::select! {
+            _ = interrupt.recv() => {}
+            _ = terminate.recv() => {}
+        }
+    })
+}
+
+/// Waits for the same signals, but only if the application uses [`stop_signal`]: listening keeps them from ending the process.
+pub(crate) async fn overhear_stop_signal() {
+    match IS_HANDLED.load(Ordering::Relaxed).then(stop_signal) {
+        Some(Ok(signal)) => signal.await,
+        Some(Err(_)) | None => pending().await,
+    }
+}

@@ -1,0 +1,75 @@
+//! The stack of a failure report: where an error arose, its causes, and a backtrace if `RUST_BACKTRACE` asks for one.
+//!
+//! The parts are in that order because a stack that is too long loses its end.
+
+use std::any::Any;
+use std::backtrace::{Backtrace, BacktraceStatus};
+use std::cell::Cell;
+use std::error::Error;
+use std::iter::successors;
+use std::panic::{self, Location};
+use std::sync::Once;
+
+/// A long message must leave room for its causes.
+const MESSAGE_BYTES_MAX: usize = 512;
+const CAUSES_MAX: usize = 32;
+
+thread_local! {
+    static RECORDS_PANICS: Cell<bool> = const { Cell::new(false) };
+    static LAST_PANIC: Cell<Option<String>> = const { Cell::new(None) };
+}
+
+#[track_caller]
+pub(crate) fn of_error(message: &str, cause: Option<&dyn Error>) -> String {
+    let mut stack = format!("{}\n  at {}", cut(message), Location::caller());
+    for cause in successors(cause, |&cause| cause.source()).take(CAUSES_MAX) {
+        stack += &format!("\ncaused by: {}", cut(&cause.to_string()));
+    }
+    stack + &backtrace()
+}
+
+/// Describes a panic that this thread has just caught.
+pub(crate) fn of_panic(payload: &(dyn Any + Send)) -> String {
+    let message = panic_message(payload);
+    // `resume_unwind` calls no hook, so the record may be that of an earlier panic.
+    let recorded = LAST_PANIC.take().filter(|stack| stack.starts_with(message));
+    recorded.unwrap_or_else(|| message.to_owned())
+}
+
+/// Records where this thread panics, which only a panic hook can see. The application's own hook still runs.
+pub(crate) fn record_panics() {
+    static HOOK: Once = Once::new();
+    RECORDS_PANICS.set(true);
+    HOOK.call_once(|| {
+        let previous = panic::take_hook();
+        panic::set_hook(Box::new(move |panic| {
+            if let (true, Some(location)) = (RECORDS_PANICS.get(), panic.location()) {
+                let stack = format!(
+                    "{}\n  at {location}{}",
+                    panic_message(panic.payload()),
+                    backtrace()
+                );
+                let _thread_is_ending = LAST_PANIC.try_with(|last| last.set(Some(stack)));
+            }
+            previous(panic);
+        }));
+    });
+}
+
+fn panic_message(payload: &(dyn Any + Send)) -> &str {
+    let formatted = payload.downcast_ref::<String>().map(String::as_str);
+    let literal = payload.downcast_ref::<&str>().copied();
+    cut(formatted.or(literal).unwrap_or("a panic without a message"))
+}
+
+fn backtrace() -> String {
+    let backtrace = Backtrace::capture();
+    match backtrace.status() == BacktraceStatus::Captured {
+        true => format!("\n{backtrace}"),
+        false => String::new(),
+    }
+}
+
+fn cut(message: &str) -> &str {
+    &message[..message.floor_char_boundary(MESSAGE_BYTES_MAX)]
+}
