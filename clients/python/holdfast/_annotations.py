@@ -1,6 +1,7 @@
 """Restores Python values from JSON data, by their annotations.
 
-It converts and does not validate: data stays as it is if its annotation is a JSON type, is unknown, or cannot be resolved.
+It converts and does not validate: data stays as it is if its annotation is a JSON type, is unknown or cannot be resolved, and
+if it is not the JSON form of its annotation. Python does not enforce annotations, so working programs have wrong ones.
 """
 
 from __future__ import annotations
@@ -33,7 +34,7 @@ _COLLECTIONS: dict[Any, Any] = {
 
 
 class Mismatch(ValueError):
-    """The data does not fit its annotation."""
+    """The data has other fields than its class, or is no member of its enum. Another release of the application may know it."""
 
 
 def restore(data: Any, hint: Any, module: str, path: str) -> Any:
@@ -52,7 +53,9 @@ def restore(data: Any, hint: Any, module: str, path: str) -> Any:
         return _instance(data, origin, arguments, module, path)
     except Mismatch:
         raise
-    except (TypeError, ValueError, ArithmeticError, LookupError) as error:
+    except Exception as error:  # A constructor is the application's code.
+        if not _may_be_newer(data, origin):
+            return data
         raise Mismatch(f"{path} is not a valid {origin.__name__}: {error}") from error
 
 
@@ -61,11 +64,16 @@ def resolve(hint: Any, module: str) -> Any:
     if isinstance(hint, type):
         return hint
     if isinstance(hint, str):
-        return resolve(_evaluate(hint, module), module)
+        # `typing.get_type_hints` fails for a whole function if one name is imported only under `TYPE_CHECKING`.
+        with suppress(Exception):
+            return resolve(eval(_compile(hint), vars(sys.modules[module]), {"_Union": Union}), module)
+        return Any
     if isinstance(hint, ForwardRef):
         return resolve(hint.__forward_arg__, getattr(hint, "__forward_module__", None) or module)
     if type(hint).__name__ == "TypeAliasType":
-        return resolve(hint.__value__, hint.__module__)
+        with suppress(Exception):  # The alias is evaluated only now.
+            return resolve(hint.__value__, hint.__module__)
+        return Any
     if hasattr(hint, "__supertype__"):  # A `NewType`.
         return resolve(hint.__supertype__, module)
     origin = get_origin(hint)
@@ -83,13 +91,18 @@ class _Unions(ast.NodeTransformer):
 
 
 @lru_cache(maxsize=4096)
-def _evaluate(annotation: str, module: str) -> Any:
-    # `typing.get_type_hints` fails for a whole function if one name is imported only under `TYPE_CHECKING`.
-    try:
-        tree = ast.fix_missing_locations(_Unions().visit(ast.parse(annotation, mode="eval")))
-        return eval(compile(tree, "<annotation>", "eval"), vars(sys.modules[module]), {"_Union": Union})
-    except Exception:
-        return Any
+def _compile(annotation: str) -> types.CodeType:
+    # Only the code is cached, because a reloaded module has new classes under the same names.
+    tree: ast.Expression = ast.fix_missing_locations(_Unions().visit(ast.parse(annotation, mode="eval")))
+    return compile(tree, "<annotation>", "eval")
+
+
+def _may_be_newer(data: Any, cls: Any) -> bool:
+    if issubclass(cls, Enum):
+        return any(type(member.value) is type(data) for member in cls)
+    if isinstance(data, dict):
+        return is_model(cls) or dataclasses.is_dataclass(cls)
+    return isinstance(data, list) and hasattr(cls, "_fields")
 
 
 def _union(data: Any, members: list[Any], module: str, path: str) -> Any:
@@ -99,6 +112,8 @@ def _union(data: Any, members: list[Any], module: str, path: str) -> Any:
     for member in members:
         try:
             if (value := restore(data, member, module, path)) is not data:
+                if type(value) is type(data) and value == data:  # The member is a JSON type, such as `dict[str, int]`.
+                    return value
                 values.append(value)
             elif get_origin(member) is Literal and data in get_args(member):
                 return data
@@ -127,8 +142,8 @@ def _instance(data: Any, cls: Any, arguments: tuple[Any, ...], module: str, path
         return cls(next((member for member in cls if plain(member, path) == data), data))
     if hasattr(cls, "__dataclass_fields__"):
         return _dataclass(data, cls, path)
-    if isinstance(data, (list, dict)) and hasattr(cls, "_fields") and tuple in cls.__mro__:
-        return cls(**_fields(data if isinstance(data, dict) else cls(*data)._asdict(), cls, path))
+    if isinstance(data, list) and hasattr(cls, "_fields") and tuple in cls.__mro__:
+        return cls(**_fields(cls(*data)._asdict(), cls, path))
     if isinstance(data, dict) and hasattr(cls, "__total__"):  # A `TypedDict`.
         return _fields(data, cls, path)
     if isinstance(data, dict) and issubclass(cls, abc.Mapping):
@@ -140,9 +155,8 @@ def _instance(data: Any, cls: Any, arguments: tuple[Any, ...], module: str, path
 
 def _scalar(data: Any, cls: Any) -> Any:
     if issubclass(cls, TEXT_TYPES):
-        if isinstance(data, (list, dict, bool)):
-            raise TypeError("expected text")
-        return cls(str(data))
+        is_url = isinstance(data, str) and "://" in data  # A `Path` would drop a slash.
+        return data if is_url or isinstance(data, (list, dict, bool)) else cls(str(data))
     if issubclass(cls, (datetime, time)):
         # Before Python 3.11, `fromisoformat` reads no `Z`, and only fractions of three or six digits.
         return cls.fromisoformat(re.sub(r"\.\d+", lambda fraction: fraction[0].ljust(7, "0")[:7], data).replace("Z", "+00:00"))
@@ -157,14 +171,16 @@ def _scalar(data: Any, cls: Any) -> Any:
 
 def _key(key: str, hint: Any, module: str, path: str) -> Any:
     hint, path = resolve(hint, module), f"a key of {path}"
-    if hint in (int, float, bool):
-        with suppress(ValueError):
-            if isinstance(number := json.loads(key), (int, float)):
-                return number
-    try:
-        return restore(key, hint, module, path)
-    except Mismatch:  # The key may be a number in quotes, such as an `IntEnum`'s.
-        return restore(json.loads(key), hint, module, path)
+    if hint in (str, Any):
+        return key
+    if (restored := restore(key, hint, module, path)) is not key:
+        return restored
+    with suppress(json.JSONDecodeError):  # The key may be a number in quotes, such as an `IntEnum`'s.
+        if isinstance(number := json.loads(key), (int, float)) and json.dumps(number) == key:
+            restored = restore(number, hint, module, path)
+            if restored is not number or hint in (int, float, bool):
+                return restored
+    return key
 
 
 def _dataclass(data: Any, cls: Any, path: str) -> Any:

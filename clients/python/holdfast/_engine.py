@@ -224,7 +224,8 @@ class Engine:
             failures, served = 0, True
             await asyncio.sleep(0)  # Lets them take their slots.
             if self._open_kinds:
-                await self._pace(len(claims) < count or self.loop.time() - asked_at > DRAINED_SECONDS)
+                # A short answer does not show the end of the queue: the queue's limits may have cut it.
+                await self._pace(not claims or self.loop.time() - asked_at > DRAINED_SECONDS)
 
     async def _pace(self, is_drained: bool) -> None:
         pacing = self.pacing

@@ -5,9 +5,8 @@ This part runs on the handler's own thread or event loop, never on the engine's.
 
 from __future__ import annotations
 
-import itertools
 import logging
-from collections.abc import Callable, Container, Iterable, Sequence
+from collections.abc import Callable, Container, Sequence
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
 from typing import Any
@@ -25,7 +24,6 @@ log = logging.getLogger("holdfast")
 
 TIMEOUT_SECONDS_MAX = 30 * 86_400
 ATTEMPTS_MAX = 1000
-_VERSIONS_COMPARED = 65_536
 FOLLOW_UP_BYTES_MAX = 1024 * 1024
 _BACKOFF_RANGES = {
     "first_seconds": (0, _outcome.DELAY_SECONDS_MAX),
@@ -65,16 +63,6 @@ class Handler:
             raise ValueError("backoff's max_seconds must be at least its first_seconds")
         if self.process and (self.is_async or "<" in getattr(self.function, "__qualname__", "")):
             raise TypeError("a handler with process=True must be a plain function at the top level of a module")
-
-    def version_shared_with(self, other: Handler) -> int | None:
-        if self.kind != other.kind:
-            return None
-        for versions in (self.versions, other.versions):
-            # A container may be a huge range, or may only answer `in`.
-            for version in itertools.islice(versions if isinstance(versions, Iterable) else itertools.count(1), _VERSIONS_COMPARED):
-                if version in self.versions and version in other.versions:
-                    return int(version)
-        return None
 
 
 @dataclass(frozen=True)

@@ -17,9 +17,12 @@ POLL_SECONDS = 0.5
 SWEEP_PAUSE_SECONDS = 0.002
 # Groups take turns, so their jobs may not come back for long. After this many pauses, the worker sweeps anyway.
 OFFERS_MAX = 8
-# Snoozes grow with the backlog, so that its jobs come back more slowly than a sweep passes them.
+# Snoozes grow with the backlog and with the time that a sweep has taken, so that jobs come back more slowly than it passes them.
 RETURNS_PER_SECOND = 100
-SNOOZE_SECONDS_MAX = 60
+OFFERED_MAX = 6000
+SNOOZE_SECONDS_MAX = 900
+# A longer gap between two claims is a wait for a slot, and does not count as sweeping.
+SWEEP_STEP_SECONDS_MAX = 0.5
 # How long the worker goes by having seen that nobody takes its jobs, or that other kinds have work.
 MEMORY_SECONDS = 3
 
@@ -30,6 +33,7 @@ class Pacing:
         self._offers = 0
         self._is_sweeping = self._has_given_back = self._has_other_work = False
         self._alone_until = self._busy_until = -math.inf
+        self._swept_seconds = self._claimed_at = 0.0
 
     def may_probe(self, job: Job) -> bool:
         """Takes a job whose breaker is open. A retry is offered to other workers first, because each failure doubles its backoff."""
@@ -41,10 +45,10 @@ class Pacing:
     def give_back(self, job: Job) -> int:
         """Returns the seconds of the job's snooze."""
         self._has_given_back = True
-        if len(self._offered) >= RETURNS_PER_SECOND * SNOOZE_SECONDS_MAX:
+        if len(self._offered) >= OFFERED_MAX:
             self._offered.pop()
         self._offered.add((job.key, job.attempt))
-        return math.ceil(len(self._offered) / RETURNS_PER_SECOND)
+        return min(math.ceil(max(len(self._offered) / RETURNS_PER_SECOND, 2 * self._swept_seconds)), SNOOZE_SECONDS_MAX)
 
     def note_other_work(self) -> None:
         """Notes that a job of a healthy kind has started."""
@@ -55,9 +59,12 @@ class Pacing:
         now, has_given_back = time.monotonic(), self._has_given_back
         if self._has_other_work:
             self._busy_until = now + MEMORY_SECONDS
+        elif self._is_sweeping and has_given_back and now >= self._busy_until:
+            self._swept_seconds += min(now - self._claimed_at, SWEEP_STEP_SECONDS_MAX)
+        self._claimed_at = now
         self._has_given_back = self._has_other_work = False
         if is_drained and self._is_sweeping:
-            self._is_sweeping, self._offers = False, 0
+            self._is_sweeping, self._offers, self._swept_seconds = False, 0, 0
             self._offered.clear()
         elif has_given_back and has_healthy_kinds and not is_drained:
             self._offers += 1

@@ -86,7 +86,8 @@ def _require_same(sent: Any, arrived: Any, path: str) -> None:
         return
     if isinstance(sent, Mapping) and isinstance(arrived, Mapping) and len(sent) == len(arrived):
         for (key, item), (arrived_key, arrived_item) in zip(sent.items(), arrived.items()):
-            _require_same(key, arrived_key, f"a key of {path}")
+            if not (isinstance(key, str) and isinstance(arrived_key, (int, float))):  # Text is the JSON form of a numeric key.
+                _require_same(key, arrived_key, f"a key of {path}")
             _require_same(item, arrived_item, f"{path}.{key}")
     elif isinstance(sent, (list, tuple, deque)) and isinstance(arrived, (list, tuple, deque)) and len(sent) == len(arrived):
         for index, (item, arrived_item) in enumerate(zip(sent, arrived)):
@@ -106,6 +107,6 @@ def _is_equivalent(sent: Any, arrived: Any) -> bool:
     if isinstance(sent, (datetime, time)):
         # In the hour that a clock change repeats, times in different zones never compare equal.
         return isinstance(arrived, (datetime, time)) and sent.isoformat() == arrived.isoformat()
-    if type(sent) in (str, int, float, list, tuple, dict) and type(arrived) not in (*SCALARS, type(sent), bytes, bytearray):
+    if isinstance(sent, (str, int, float, list, tuple, dict)) and type(arrived) not in (*SCALARS, type(sent), bytes, bytearray):
         return True  # The caller has passed the JSON form of the annotated type, such as a UUID's text.
     return bool(sent == arrived)

@@ -19,6 +19,7 @@ from ._health import parse_address
 from ._middleware import as_context_manager
 from ._options import Duration, normalize, seconds, whole_seconds
 from ._outcome import word
+from ._routes import Routes
 from ._run import Run, wait_for
 from .async_client import AsyncClient
 from .client import Client
@@ -73,6 +74,7 @@ class Worker:
         self._module: str | None = module if module != "__main__" and module in sys.modules else None
         self._middleware = [as_context_manager(layer) for layer in middleware]
         self._handlers: list[Handler] = []
+        self._routes = Routes(self._handlers)
         self._is_stopped = False
         self._run: Run | None = None
 
@@ -89,7 +91,7 @@ class Worker:
         def register(handler: H) -> H:
             _refuse_generator(handler)
             limits = normalize({"max_attempts": max_attempts, "timeout_seconds": timeout_seconds, "backoff": backoff})
-            self._add(Handler(kind, handler, is_async(handler), versions, decode, output, process, **limits))
+            self._routes.add(Handler(kind, handler, is_async(handler), versions, decode, output, process, **limits))
             return handler
 
         return register
@@ -116,7 +118,8 @@ class Worker:
             if max_attempts is not None:
                 task._options["max_attempts"] = max_attempts
             limits = normalize({"max_attempts": max_attempts, "timeout_seconds": timeout_seconds, "backoff": backoff})
-            self._add(Handler(task.kind, TaskHandler(function), is_async(function), (1,), task._signature.check, output, process, **limits))
+            call, check = TaskHandler(function), task._signature.check
+            self._routes.add(Handler(task.kind, call, is_async(function), (1,), check, output, process, **limits))
             return task
 
         return register(function) if function else register
@@ -173,12 +176,6 @@ class Worker:
                 self._run.join()
         finally:
             self._is_stopped = False  # Another `with` starts it again.
-
-    def _add(self, handler: Handler) -> None:
-        for other in self._handlers:
-            if (version := handler.version_shared_with(other)) is not None:
-                raise ValueError(f"the kind {handler.kind} has a handler already, for version {version} (try: pass another kind=)")
-        self._handlers.append(handler)
 
     def _start(self, handler_loop: asyncio.AbstractEventLoop | None, on_end: Callable[[], object] | None = None) -> Run:
         if self._run and not self._run.ended.is_set():

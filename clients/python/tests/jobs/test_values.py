@@ -63,7 +63,7 @@ def test_w23_the_json_form_of_a_type_is_taken_and_a_time_keeps_its_offset():
     (Any, ID, " has the type UUID, but would arrive as str"), (dict, {"at": [NOON]}, ".at[0] has the type datetime"),
     (Any, {1}, " has the type set"), (dict, {1: "a"}, " has the type int"), (dict, {1: "a", "1": "b"}, " has keys that are the same"),
     (float, float("nan"), " is nan"), (list, [float("inf")], "[0] is inf"), (list, CYCLE, " contains itself"),
-    (Any, [object()], "[0] has the type object"), (UUID, "42", " is not a valid UUID"), (date, NOON, " is not a valid date"),
+    (Any, [object()], "[0] has the type object"), (Color, "blue", " is not a valid Color"), (date, NOON, " has the type datetime"),
     (datetime, DAY, " has the type date"), (bytes, "abcd", " has the type str"), (float, Decimal(1), " has the type Decimal"),
     (Order, RushOrder(orderId=ID, total=Decimal(1)), " has the type RushOrder"), (Login, Login(password="x"), " has a secret field"),
     (Draft, Draft(note="lost"), ".note has the type str"), ("NotImported", ID, " has the type UUID"),
