@@ -6,7 +6,7 @@ import { runAs } from "./attribution.js";
 import { TIMED_OUT, UNKNOWN } from "./board.js";
 import { Stopped } from "./errors.js";
 import { WORKERS_LEVEL } from "./job.js";
-import { findBigint, withBigints } from "./json.js";
+import { findBigint, findLoss, withBigints } from "./json.js";
 import { through } from "./middleware.js";
 import { failure, requested, snooze, success, undecodable } from "./outcome.js";
 import { describeError, framesOf } from "./stack.js";
@@ -174,7 +174,11 @@ export class Execution {
       const output = await through(link.tracing ? [traceAttempt, ...middleware] : middleware, job, () => this.#handle(route));
       // A handler that blocked the event loop kept the timer from firing.
       if (this.#leftMillis < 0) return this.stopped("timeout");
-      return success(attempt, route.output ? output : undefined);
+      const outcome = success(attempt, route.output ? output : undefined);
+      // The work is done, so what a handler returns in passing, such as a promise in a response, does not fail its job.
+      const loss = outcome.fields.output !== undefined && findLoss(output);
+      if (loss) this.#host.log(`job ${job.key}: output${loss}, which JSON does not keep as it is`);
+      return outcome;
     } catch (error) {
       return { ...(requested(error) ?? this.#thrown(error)), thrown: error };
     }

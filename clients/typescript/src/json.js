@@ -16,33 +16,27 @@ const DEPTH_MAX = 127;
  * @param {T} payload
  */
 export function checkPayload(payload) {
-  const loss = findLoss(payload, () => false, []);
+  const loss = findLoss(payload);
   if (loss) throw new TypeError(`payload${loss}, which JSON cannot hold (try: plain objects, arrays, strings and finite numbers)`);
   return payload;
 }
 
 /**
- * The same for an output. The work is done by then, so what handlers return in passing, as from `Promise.allSettled`, is let through.
- * @param {unknown} output
- */
-export function checkOutput(output) {
-  const loss = findLoss(output, (value) => value === undefined || typeof value === "function" || types.isNativeError(value) || Buffer.isBuffer(value), []);
-  if (loss) throw new TypeError(`output${loss}`);
-}
-
-/**
- * Returns the rest of a sentence, such as `.tags[0] is NaN`.
+ * Returns the first part that JSON would drop or empty, as the rest of a sentence, such as `.tags[0] is NaN`.
  * @param {any} value
- * @param {(value: unknown) => boolean} isTolerated
  * @param {object[]} parents
+ * @param {string | number} name The value's key or index in its parent.
  * @returns {string | undefined}
  */
-function findLoss(value, isTolerated, parents) {
-  if (typeof value === "string" || isTolerated(value)) return undefined;
-  if (typeof value?.toJSON === "function" && !Buffer.isBuffer(value)) {
+export function findLoss(value, parents = [], name = "") {
+  if (typeof value === "string") return undefined;
+  if (typeof value?.toJSON === "function") {
     if (types.isDate(value) && Number.isNaN(value.getTime())) return " is an invalid Date";
-    value = value.toJSON();
+    value = value.toJSON(String(name));
   }
+  // A property that is left out still reads as undefined, and a function on an instance is a method, not data.
+  const owner = typeof name === "string" && parents.at(-1);
+  if (owner && (value === undefined || (typeof value === "function" && !isPlain(owner)))) return undefined;
   if (value === null || typeof value === "string" || typeof value === "boolean" || Number.isFinite(value)) return undefined;
   if (typeof value !== "object") return value === undefined || typeof value === "number" ? ` is ${value}` : ` is a ${typeof value}`;
   if (parents.includes(value)) return " is a circular reference";
@@ -51,8 +45,7 @@ function findLoss(value, isTolerated, parents) {
   if (!isArray && hidesItsData(value)) return ` is an instance of ${value.constructor?.name || "an iterator"}`;
   parents.push(value);
   for (const key of isArray ? value.keys() : Object.keys(value)) {
-    // A property that is left out still reads as undefined.
-    const loss = (isArray || value[key] !== undefined) && findLoss(value[key], isTolerated, parents);
+    const loss = findLoss(value[key], parents, key);
     if (loss) return (isArray ? `[${key}]` : `.${key}`) + loss;
   }
   parents.pop();
@@ -64,12 +57,19 @@ function findLoss(value, isTolerated, parents) {
  * @param {object} value
  */
 function hidesItsData(value) {
+  if (isPlain(value) || types.isBoxedPrimitive(value)) return false;
+  const isIterable = Symbol.iterator in value || Symbol.asyncIterator in value;
+  // Built-in collections have a tag, and streams are async. An application's own iterable may keep its items in a property.
+  if ((isIterable && Symbol.toStringTag in value) || Symbol.asyncIterator in value || types.isNativeError(value)) return true;
+  if (Object.keys(value).length > 0) return false;
+  return isIterable || Symbol.toStringTag in value || Object.values(Object.getOwnPropertyDescriptors(Object.getPrototypeOf(value))).some(({ get }) => get);
+}
+
+/** @param {object} value */
+function isPlain(value) {
   const prototype = Object.getPrototypeOf(value);
   // Not compared with Object.prototype, of which each context has its own.
-  if (prototype === null || Object.getPrototypeOf(prototype) === null || types.isBoxedPrimitive(value)) return false;
-  if (Symbol.iterator in value || Symbol.asyncIterator in value || types.isNativeError(value)) return true;
-  if (Object.keys(value).length > 0) return false;
-  return Symbol.toStringTag in value || Object.values(Object.getOwnPropertyDescriptors(prototype)).some(({ get }) => get);
+  return prototype === null || Object.getPrototypeOf(prototype) === null;
 }
 
 /**

@@ -86,6 +86,7 @@ export class Leases {
   /** Starts to watch the main thread. */
   watch() {
     this.#watchdog = new Watchdog(this, this.#board, this.#setup);
+    if (!this.#setup.hearsSignals) return;
     this.#unwatchSignals = watchSignals((signal) => {
       this.#unwatchSignals?.();
       this.#board.isStopping = true;

@@ -2,7 +2,6 @@
 
 import { Permanent, RetryAfter, Snooze, Unsupported } from "./errors.js";
 import { word } from "./fields.js";
-import { checkOutput } from "./json.js";
 import { messageOf } from "./stack.js";
 
 /** @typedef {{ step: "succeed" | "fail" | "snooze", fields: Record<string, any>, thrown?: unknown }} Outcome */
@@ -20,8 +19,7 @@ const OLDER_DELAY_SECONDS_MAX = 43_200;
 export function success({ result, followUps }, output) {
   if (output !== undefined) {
     try {
-      checkOutput(output);
-      const text = JSON.stringify(output);
+      const text = JSON.stringify(output, refuseLoss);
       if (text === undefined) return failure("permanent", "invalid_output", `the output is not JSON: it is a ${typeof output}`);
       const bytes = Buffer.byteLength(text);
       if (bytes > OUTPUT_BYTES_MAX) {
@@ -33,6 +31,17 @@ export function success({ result, followUps }, output) {
     }
   }
   return { step: "succeed", fields: { result, output, jobs: followUps.length > 0 ? followUps : undefined } };
+}
+
+/**
+ * Throws for the values that JSON would silently turn into `null` or `{}`.
+ * @param {string} _key
+ * @param {unknown} value
+ */
+function refuseLoss(_key, value) {
+  if (typeof value === "number" && !Number.isFinite(value)) throw new TypeError(`it contains ${value}`);
+  if (value instanceof Map || value instanceof Set) throw new TypeError(`it contains a ${value.constructor.name}`);
+  return value;
 }
 
 /**

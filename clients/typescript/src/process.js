@@ -1,5 +1,6 @@
 // What the lease thread does for a process whose main thread is blocked: it hears signals, and it exits.
 
+import { createRequire } from "node:module";
 import { constants } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -8,16 +9,14 @@ const KILL_MILLIS = 2000;
 
 /**
  * Calls the listener at a stop signal, and returns the function that ends the watch. `process.on` hears signals only on the main thread,
- * so this uses a deprecated binding. Node.js 24 lacks it, and there a signal waits for the main thread.
+ * and Node.js has no public way for other threads. If its private one is out of reach, a signal waits for the main thread.
  * @param {(signal: NodeJS.Signals) => void} listener
  */
 export function watchSignals(listener) {
   /** @type {{ close(): void }[]} */
   const handles = [];
   try {
-    // This thread has its own `process`, so the application's warnings stay on.
-    Reflect.set(process, "noDeprecation", true);
-    const { Signal } = Reflect.get(process, "binding")("signal_wrap");
+    const Signal = signalClass();
     for (const signal of SIGNALS) {
       const handle = Object.assign(new Signal(), { onsignal: () => listener(signal) });
       handles.push(handle);
@@ -27,6 +26,35 @@ export function watchSignals(listener) {
     // The main thread has listeners of its own.
   }
   return () => handles.splice(0).forEach((handle) => handle.close());
+}
+
+/**
+ * Returns Node's class of signal handles. Newer versions leave it out of `process.binding`, so an inspector session on this thread, which
+ * opens no port, takes it from the loader that this function wraps.
+ */
+function signalClass() {
+  // Not imported, because Node.js can be built without the inspector.
+  const session = new (createRequire(process.execPath)("node:inspector").Session)();
+  /** @type {(method: string, parameters: object) => any} A session on its own thread answers at once. */
+  const ask = (method, parameters) => {
+    let answer;
+    session.post(`Runtime.${method}`, parameters, (/** @type {unknown} */ _, /** @type {unknown} */ result) => (answer = result));
+    return answer;
+  };
+  /** @type {(object: { objectId: string }) => Record<string, any>} */
+  const members = ({ objectId }) => {
+    const { result, internalProperties = [] } = ask("getProperties", { objectId, ownProperties: true });
+    return Object.fromEntries([...result, ...internalProperties].map(({ name, value }) => [name, value]));
+  };
+  session.connect();
+  try {
+    const scopes = members(members(ask("evaluate", { expression: "process.binding" }).result)["[[Scopes]]"]);
+    const { objectId } = members(Object.values(scopes).find((scope) => members(scope).internalBinding)).internalBinding;
+    ask("callFunctionOn", { objectId, functionDeclaration: 'function () { globalThis.holdfastSignal = this("signal_wrap").Signal; }' });
+    return Reflect.get(globalThis, "holdfastSignal");
+  } finally {
+    session.disconnect();
+  }
 }
 
 /**

@@ -27,9 +27,7 @@ export class Task {
    * @param {import("./index.js").JobOptions} [options]
    */
   newJob(payload, options) {
-    // An option that is undefined was not given, so the task's default holds.
-    const given = options && Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
-    return { ...this.#defaults, ...given, kind: this.kind, payload };
+    return { ...this.#defaults, ...options, kind: this.kind, payload };
   }
 
   /**

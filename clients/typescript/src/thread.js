@@ -2,7 +2,7 @@
 
 import { once, setMaxListeners } from "node:events";
 import { clearInterval, setInterval } from "node:timers";
-import { MessageChannel, Worker as Thread } from "node:worker_threads";
+import { MessageChannel, Worker as Thread, isMainThread } from "node:worker_threads";
 import { Board, PULSE_MILLIS } from "./board.js";
 import { HoldfastError, retry } from "./http.js";
 import { Leases } from "./leases.js";
@@ -19,6 +19,7 @@ import { Mailbox } from "./mailbox.js";
  * @property {number} leaseSeconds
  * @property {number} stopSeconds
  * @property {import("./health.js").Address} [health]
+ * @property {boolean} [hearsSignals] False for a worker on a thread of the application, which must leave the signals to it.
  */
 
 /** @typedef {{ step?: import("./mailbox.js").Step, release?: string[], max?: number, note?: [lease: string, fields: object], isStopping?: true }} ToThread */
@@ -67,7 +68,7 @@ export class LeaseThread {
   constructor(setup, listener) {
     this.leaseSeconds = setup.leaseSeconds;
     this.tracing = setup.settings.tracing;
-    this.#setup = { ...setup, board: this.board.memory, mailbox: this.#mailbox.memory };
+    this.#setup = { ...setup, hearsSignals: isMainThread, board: this.board.memory, mailbox: this.#mailbox.memory };
     this.#listener = listener;
     // Every step that waits to be repeated listens.
     setMaxListeners(0, this.#closed.signal);

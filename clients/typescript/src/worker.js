@@ -62,8 +62,7 @@ export class Worker {
     }
     checkFields({ max_attempts: maxAttempts });
     const { routes } = this.#options;
-    const taken = versions.find((version) => routes.some((route) => route.kind === kind && route.versions.includes(version)));
-    if (taken !== undefined) throw new Error(`kind ${kind} already has a handler for version ${taken} (try: another kind or payload version)`);
+    checkVersions(kind, versions, routes);
     routes.push({ kind, handler, versions, decode, timeoutSeconds, maxAttempts, bigints, backoff: backoff && toFields(backoff), output });
     return this;
   }
@@ -113,6 +112,19 @@ export class Worker {
  */
 function checkHandler(handler) {
   if (types.isGeneratorFunction(handler)) throw new TypeError("a handler cannot be a generator (try: a plain or async function)");
+}
+
+/**
+ * The first handler that fits gets a job. So a catch-all may follow handlers for some of its versions, if any are left for it.
+ * @param {string | null} kind
+ * @param {number[]} versions
+ * @param {import("./execution.js").Route[]} routes
+ */
+function checkVersions(kind, versions, routes) {
+  const isOwn = (/** @type {number} */ version) => versions.includes(version);
+  const taken = routes.flatMap((route) => (route.kind === kind && route.versions.some(isOwn) ? route.versions : []));
+  if (taken.length === 0 || (taken.every(isOwn) && versions.some((version) => !taken.includes(version)))) return;
+  throw new Error(`kind ${kind} already has a handler for version ${taken.find(isOwn)} (try: another kind or payload version)`);
 }
 
 /**

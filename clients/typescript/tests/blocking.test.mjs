@@ -65,6 +65,16 @@ describe("a blocked event loop", { concurrency: true }, () => {
     await handles[0].result(LIMIT);
   });
 
+  test("a worker on a thread leaves signals to the application", async (t) => {
+    const job = await client.submit(await newQueue(), { kind: "k" });
+    const work = `import("${import.meta.resolve("holdfast")}").then(({ Client, Worker }) => new Worker(new Client(), "${job.queue}").on("k", () => {}).run())`;
+    const child = spawn(process.execPath, ["-e", `new worker_threads.Worker(${JSON.stringify(work)}, { eval: true })`]);
+    t.after(() => child.kill("SIGKILL"));
+    await job.result(LIMIT);
+    child.kill("SIGTERM");
+    assert.deepEqual(await once(child, "close"), [null, "SIGTERM"]);
+  });
+
   test("w8_a_handler_that_never_yields_sees_the_signal", async (t) => {
     const code = 'worker.on("k", async (job) => { writeSync(2, "began"); while (!job.stopping) block(20); })';
     const worker = await startWorker(t, [{ kind: "k" }], code, 30);

@@ -25,9 +25,11 @@ describe("declarations", { concurrency: true }, () => {
     await assert.rejects((await strict.submit({ to: 7 })).result(LIMIT), { code: "invalid_payload" });
   });
 
-  test("w14_an_undefined_option_keeps_the_default_of_its_task", async (t) => {
-    const { worker } = await setUp(t);
-    assert.equal((await worker.task("k", () => {}, { maxAttempts: 2 }).submit(null, { maxAttempts: undefined })).max_attempts, 2);
+  test("w14_an_undefined_option_clears_a_default_but_not_the_handlers_limit", async (t) => {
+    const { worker, start } = await setUp(t);
+    const task = worker.task("k", (_, job) => job.maxAttempts, { maxAttempts: 2, delaySeconds: 600, output: true });
+    start();
+    assert.equal(await (await task.submit(null, { maxAttempts: undefined, delaySeconds: undefined })).result(LIMIT), 2);
     assert.throws(() => worker.on("other", () => {}, { maxAttempts: 0 }), /maxAttempts/);
   });
 
@@ -54,6 +56,14 @@ describe("declarations", { concurrency: true }, () => {
     assert.throws(() => worker.on("sync", () => {}, { versions: [3, 2] }), /kind sync .* version 2/);
     assert.throws(() => worker.task("sync", () => {}, { queue: "other" }), /kind sync .* version 1/);
     worker.task("sync", () => {}, { payloadVersion: 3 });
+  });
+
+  test("w16_a_catch_all_may_follow_the_handler_of_a_version", async (t) => {
+    const { queue, worker, start } = await setUp(t);
+    worker.on("k", () => "first", { output: true }).on("k", () => "rest", { versions: [1, 2, 3], output: true });
+    start();
+    const jobs = await client.submitMany(queue, [{ kind: "k" }, { kind: "k", payloadVersion: 2 }]);
+    assert.deepEqual(await Promise.all(jobs.map((job) => job.result(LIMIT))), ["first", "rest"]);
   });
 
   test("w18_a_key_is_free_once_its_job_has_started", async (t) => {

@@ -15,12 +15,20 @@ class Money {
   }
 }
 
+class Cart {
+  items = [1];
+  count = () => this.items.length;
+  *[Symbol.iterator]() {
+    yield* this.items;
+  }
+}
+
 describe("values", { concurrency: true }, () => {
   test("w24_what_json_would_change_is_refused_on_every_way_in", async (t) => {
     const { queue, worker, start } = await setUp(t);
     const circular = {};
     circular.self = circular;
-    const containers = [new Set([1]), new Map(), new Uint8Array(1), Buffer.from("a"), new ArrayBuffer(1), new URLSearchParams("a=1"), [1].values()];
+    const containers = [new Set([1]), new Map(), new Uint8Array(1), new ArrayBuffer(1), new URLSearchParams("a=1"), [1].values()];
     const values = [...containers, NaN, -Infinity, undefined, 1n, Symbol(), () => {}, /a/, new Error(), Promise.resolve(), new Date(NaN), new Money(), circular];
     const task = worker.task("k", (at, job) => job.followUp({ kind: "other", payload: { tags: [values[at]] } }));
     const message = /payload\.tags\[0\]\S* is /;
@@ -40,8 +48,19 @@ describe("values", { concurrency: true }, () => {
   test("w24_plain_data_passes_in_any_wrapping", async () => {
     const twice = { n: 1 };
     const payload = [new (class { a = 1; })(), new (class {})(), Object.create(null), runInNewContext("({})"), { a: undefined }, new Date(0), twice, twice, 2 ** 60];
+    payload.push(new Cart(), Buffer.from("a"), { hidden: { toJSON() {} }, named: { toJSON: (key) => key.length } });
     const { queue, id } = await client.submit(await newQueue(), { kind: "k", payload });
     assert.deepEqual((await client.job(queue, id, { payload: true })).payload, JSON.parse(JSON.stringify(payload)));
+  });
+
+  test("w24_a_lossy_part_of_an_output_is_logged_and_its_job_succeeds", async (t) => {
+    const lines = [];
+    const { worker, start } = await setUp(t, { log: (line) => lines.push(line) });
+    const parts = [new Uint8Array(1), Promise.resolve(), /a/, new Date(NaN), new Money(), Symbol(), new Error(), [undefined]];
+    const task = worker.task("k", (at) => ({ part: parts[at] }), { output: true });
+    start();
+    for (const [at, part] of parts.entries()) assert.equal(JSON.stringify(await (await task.submit(at)).result(LIMIT)), JSON.stringify({ part }));
+    assert.equal(lines.filter((line) => line.includes("output.part")).length, parts.length);
   });
 
   test("w24_a_large_integer_is_exact_or_an_invalid_payload", async (t) => {

@@ -95,8 +95,11 @@ describe("a worker", { concurrency: true }, () => {
   test("fills its slots and no more, and makes no late call", async (t) => {
     const { queue, worker, start } = await setUp(t, { concurrency: 12 });
     let [running, most] = [0, 0];
+    const full = gate();
     const task = worker.task("k", async (n) => {
       most = Math.max(most, ++running);
+      if (running === 12) full.open();
+      await full;
       await sleep(n % 50);
       running--;
     });
