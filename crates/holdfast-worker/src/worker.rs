@@ -232,7 +232,8 @@ impl<L: Ledger> Worker<L> {
         self
     }
 
-    /// Fails if a setting is out of range, or if two handlers share a kind and version. `run_until` checks this first.
+    /// Fails if a setting is out of range, or if two handlers share a kind and version and the later one is no catch-all.
+    /// `run_until` checks this first.
     pub fn check(&self) -> Result<(), Error> {
         let handlers = self.routes.iter().map(|route| &route.handler);
         let checked = handlers
@@ -240,9 +241,7 @@ impl<L: Ledger> Worker<L> {
             .try_for_each(|handler| handler.check());
         checked.map_err(|text| Error::Setup(text.to_owned()))?;
         for (position, route) in self.routes.iter().enumerate() {
-            self.routes[..position]
-                .iter()
-                .try_for_each(|earlier| route.check_apart_from(earlier))?;
+            route.check_after(&self.routes[..position])?;
         }
         self.queues.check().map_err(Error::Setup)
     }
@@ -442,15 +441,33 @@ impl<L: Ledger> Worker<L> {
 }
 
 impl<L> Route<L> {
-    fn check_apart_from(&self, other: &Self) -> Result<(), Error> {
-        let version = self.versions.start().max(other.versions.start());
-        if self.kind == other.kind && self.versions.contains(version) && other.versions.contains(version) {
-            let kind = &self.kind;
-            return Err(Error::Setup(format!(
-                "kind {kind:?} has two handlers for payload version {version}; remove one, or give them separate versions"
-            )));
+    /// The first route that fits gets a job. So a catch-all may follow routes for some of its versions, if any are left for it.
+    fn check_after(&self, earlier: &[Self]) -> Result<(), Error> {
+        let (kind, own) = (&self.kind, &self.versions);
+        let rivals: Vec<_> = earlier
+            .iter()
+            .filter(|route| route.kind == *kind)
+            .map(|route| &route.versions)
+            .filter(|rival| own.start().max(rival.start()) <= own.end().min(rival.end()))
+            .collect();
+        let Some(first) = rivals.first() else {
+            return Ok(());
+        };
+        let covers_rivals = rivals
+            .iter()
+            .all(|rival| own.contains(rival.start()) && own.contains(rival.end()));
+        let has_version_left = rivals
+            .iter()
+            .filter_map(|rival| rival.end().checked_add(1))
+            .chain([*own.start()])
+            .any(|version| own.contains(&version) && !rivals.iter().any(|rival| rival.contains(&version)));
+        if covers_rivals && has_version_left {
+            return Ok(());
         }
-        Ok(())
+        let version = own.start().max(first.start());
+        Err(Error::Setup(format!(
+            "kind {kind:?} has two handlers for payload version {version}; remove one, or give them separate versions"
+        )))
     }
 }
 

@@ -290,12 +290,16 @@ async fn a_stack_has_the_place_and_the_causes_of_an_error_or_a_panic() -> Result
 }
 
 #[test]
-fn w16_the_versions_of_two_handlers_may_touch_but_not_overlap() -> Result<()> {
+fn w16_only_a_catch_all_may_overlap_another_handlers_versions() -> Result<()> {
     let client = client(&server()?)?;
     let handler = async |_: Job<()>, _: Steps| Ok(());
     for (kind, versions, is_valid) in [
         ("a", 4..=5, true),
         ("b", 2..=3, true),
+        ("a", 1..=3, true),
+        ("a", 2..=9, true),
+        ("a", 2..=3, false),
+        ("a", 2..=2, false),
         ("a", 1..=2, false),
         ("a", 3..=9, false),
     ] {
