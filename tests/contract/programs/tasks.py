@@ -133,4 +133,4 @@ if SETTINGS["release"] == 2:
     worker.task(kind="added", **options)(task)
     worker.on("work", versions=[2], **options)(handler)
 if SETTINGS["duplicate"]:
-    worker.on("work", versions=range(1, 4), **options)(handler)
+    worker.on("work", **options)(handler)
