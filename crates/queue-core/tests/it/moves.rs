@@ -158,6 +158,11 @@ impl Run {
     fn restore_account(&mut self) {
         self.tick(0);
         let (mut target, account) = (upgraded(0, ORIGINS[self.rng.index(3)]), self.client.account);
+        // The twins answer alike only under the same rules.
+        let level = self.still.0.partition.level();
+        if level > target.partition.level() {
+            target.apply(&Command::RaiseLevel { level });
+        }
         target.now = self.still.0.now;
         let mut neighbour = Client::new(&mut target, self.neighbours[0].account, self.rng.next());
         let (id, steps) = begin_restore(&self.hosts[0], &mut target, account);
