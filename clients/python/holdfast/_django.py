@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import importlib
+import logging
 import os
 import sys
 import threading
@@ -12,9 +13,13 @@ from contextlib import asynccontextmanager, contextmanager, suppress
 from functools import partial
 from typing import Any, TypeVar
 
+log = logging.getLogger("holdfast")
+
 T = TypeVar("T")
 
 SETTINGS_VARIABLE = "DJANGO_SETTINGS_MODULE"
+# PQTRANS_ACTIVE, PQTRANS_INTRANS and PQTRANS_INERROR of libpq.
+_POSTGRES_IN_TRANSACTION = (1, 2, 3)
 
 # The modules that `holdfast-worker` imported before Django was set up. They may prepare the set-up, so a child keeps that order.
 early_modules: list[str] = []
@@ -79,12 +84,18 @@ async def async_attempt() -> AsyncIterator[None]:
     from asgiref.sync import ThreadSensitiveContext, sync_to_async
     from django.db import connections
 
+    def close() -> None:
+        for connection in connections.all():
+            with suppress(Exception):
+                _end_transaction(connection)
+        connections.close_all()
+
     async with ThreadSensitiveContext():
         try:
             yield
         finally:
             with suppress(Exception):  # The handler's outcome stands, even if a connection does not close cleanly.
-                await sync_to_async(connections.close_all)()
+                await sync_to_async(close)()
 
 
 class Executor(ThreadPoolExecutor):
@@ -108,6 +119,25 @@ class _Closer:
                     connection.close()
 
 
+def _end_transaction(connection: Any) -> None:
+    """Rolls back a transaction that a task has left open. Django does not notice a raw BEGIN, and later jobs would write into it."""
+    driver = connection.connection
+    if driver is None or connection.allow_thread_sharing:  # A test case shares its connection, and owns the transaction.
+        return
+    if connection.vendor == "postgresql":
+        is_open = driver.info.transaction_status in _POSTGRES_IN_TRANSACTION
+    elif connection.vendor == "sqlite":
+        is_open = driver.in_transaction
+    else:  # Other drivers do not tell.
+        driver.rollback()
+        return
+    if is_open:
+        if connection.settings_dict["AUTOCOMMIT"]:
+            log.error("a task left a transaction open on database %s, so its writes are rolled back", connection.alias)
+        driver.rollback()
+        connection.close()  # psycopg2 rolls back only what it has begun itself.
+
+
 def _close_old_connections(should_ping: bool) -> None:
     if not is_loaded():
         return
@@ -119,6 +149,7 @@ def _close_old_connections(should_ping: bool) -> None:
     for connection in _thread.closer.connections:
         connection.queries_log.clear()  # With DEBUG, Django records each query.
         try:
+            _end_transaction(connection)
             connection.close_if_unusable_or_obsolete()
             # Without the ping, a persistent connection that died while idle would cost a job an attempt, perhaps its only one.
             if should_ping and connection.connection is not None and not connection.is_usable():

@@ -64,7 +64,10 @@ def on_commit(queue: str, job: NewJob, submit: Callable[[NewJob], object], using
     from django.db import transaction
 
     submission = Submission(queue, job)
-    _job_rules.check(submission.queue, submission.id, submission._fields({}))
+    fields = submission._fields({})
+    _job_rules.check(submission.queue, submission.id, fields)
+    if submission.queue.endswith(".fifo") and fields.get("group") is None:
+        raise ValueError("a job in a FIFO queue needs a group")
     job = copy.deepcopy(job)  # The caller may change the arguments before the commit.
     transaction.on_commit(lambda: submit(job), using=using)
 

@@ -79,6 +79,19 @@ def test_w9_a_transaction_that_was_left_open_does_not_reach_the_next_job(tasks):
     assert tasks.on_thread.submit().result(LIMIT) == 1
 
 
+def test_w9_a_raw_begin_does_not_swallow_the_writes_of_later_jobs(client, caplog):
+    worker = Worker(client, "q", concurrency=1)
+
+    @worker.task
+    def execute(statement):
+        connection.cursor().execute(statement)
+
+    with worker:
+        for statement in ["begin", "create table committed (id int)"]:
+            execute.submit(statement).result(LIMIT)
+        assert "committed" in connection.introspection.table_names() and "left a transaction open" in caplog.text
+
+
 def test_w9_a_worker_that_has_stopped_leaves_no_connection(client):
     worker, opened = Worker(client, "q"), []
 
@@ -125,6 +138,8 @@ def test_w11_submit_on_commit_sends_the_arguments_of_the_call_after_the_commit(t
             transaction.set_rollback(True, alias)
         with pytest.raises(ValueError, match="id must be"):
             echo.options(id="order:42").submit_on_commit(0)
+        with pytest.raises(ValueError, match="needs a group"):
+            echo.options(queue="ordered.fifo").submit_on_commit(0)
         with pytest.raises(TypeError, match="value"):
             echo.submit_on_commit(object())
         assert not find(kept)
