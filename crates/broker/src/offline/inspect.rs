@@ -8,6 +8,7 @@ use journal::{Corruption, Disk, File, JournalError, Verification};
 use queue_core::{Handle, Queue};
 use types::{LeaseToken, QueueKey, Slot};
 
+use crate::offline::read_ahead::ReadAhead;
 use crate::store::{Held, Recovered, Stored};
 
 /// What a data directory holds.
@@ -117,13 +118,16 @@ pub(crate) fn read_contents(
     recovered: &Recovered,
     segments: Segments<'_>,
 ) -> Result<Read, JournalError> {
-    let mut found = Read::default();
+    let (mut found, mut ahead) = (Read::default(), ReadAhead::default());
+    let mut is_intact =
+        |stored: Stored| segments(stored.place.segment).is_some_and(|file| ahead.confirms(&*file, stored));
     for slot in slots(recovered) {
         let Some(payload) = recovered.partition.payload(slot) else {
             continue;
         };
         let stored = recovered.contents.stored(slot, payload.content_bytes);
         let problem = match stored {
+            Some(stored) if is_intact(stored) => None,
             Some(stored) => read_stored(disk, segments, stored)?.err(),
             None => match recovered.contents.get(slot, payload.content_bytes) {
                 Held::Memory(_) => None,

@@ -4,6 +4,7 @@ mod convert;
 mod export;
 mod import;
 mod inspect;
+mod read_ahead;
 mod repair;
 mod restore;
 mod rewrite;

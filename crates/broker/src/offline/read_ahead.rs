@@ -1,0 +1,38 @@
+//! Checks neighbouring contents with one read: a system call for each message takes half the time of a check.
+
+use journal::File;
+
+use crate::store::Stored;
+
+const WINDOW_BYTES_MAX: usize = 256 * 1_024;
+
+/// A window into one segment. It is twice what was used of the last one, so scattered contents cause little extra reading.
+#[derive(Debug, Default)]
+pub(super) struct ReadAhead {
+    segment: u32,
+    offset: u32,
+    bytes: Vec<u8>,
+    used: usize,
+}
+
+impl ReadAhead {
+    /// Returns true if the content is intact. False proves nothing, because a read can fail at a neighbour.
+    pub(super) fn confirms(&mut self, file: &dyn File, stored: Stored) -> bool {
+        let length = stored.bytes as usize;
+        if self.get(stored).is_none() {
+            self.bytes
+                .resize(length + (2 * self.used).min(WINDOW_BYTES_MAX), 0);
+            (self.segment, self.offset, self.used) = (stored.place.segment, stored.place.offset, 0);
+            let read = file.read_at(&mut self.bytes, u64::from(self.offset));
+            self.bytes.truncate(read.unwrap_or(0));
+        }
+        self.used += length;
+        self.get(stored).is_some_and(|bytes| stored.fits(bytes))
+    }
+
+    fn get(&self, stored: Stored) -> Option<&[u8]> {
+        let start = stored.place.offset.checked_sub(self.offset)? as usize;
+        let bytes = self.bytes.get(start..start + stored.bytes as usize)?;
+        (stored.place.segment == self.segment).then_some(bytes)
+    }
+}
