@@ -20,10 +20,10 @@ use tokio::runtime::Handle;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use crate::answer::answer;
-use crate::api::AdminApi;
-use crate::endpoints::{answer_part, routes};
 use crate::parts::{Asked, Envelope, Head, REGION, Relayed, misdirected, pack, unpack};
+use crate::protocol::answer::answer;
+use crate::state::api::AdminApi;
+use crate::table::{answer_part, routes};
 
 /// Most bytes of a body that are sent with its head.
 const BEGINNING_BYTES_MAX: usize = 1 << 20;

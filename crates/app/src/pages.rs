@@ -1,6 +1,6 @@
 //! The pages that `holdfast docs` prints. They are embedded here, so that editing one does not rebuild the much larger crate `cli`.
 
-use cli::docs::Page;
+use cli::invocation::docs::Page;
 
 /// Every page that a hint or a log line names.
 pub(crate) static PAGES: &[Page] = &[

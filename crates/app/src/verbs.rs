@@ -3,10 +3,16 @@
 use std::process::ExitCode;
 
 use clap::{ArgMatches, Command};
-use cli::{
-    backup, bench, check, cluster, context, docs, doctor, environment, health, jobs, look, message, outbox,
-    queue, redis, redrive, tail, tenant, top, topics, transfer,
-};
+use cli::accounts::{audit, operator_tokens, seal, tenant};
+use cli::connection::{context, environment};
+use cli::definitions::command as definitions;
+use cli::diagnosis::{check, doctor, health, status, top};
+use cli::invocation::docs;
+use cli::jobs::schedule;
+use cli::messages::{chosen, peek, redrive, single, tail};
+use cli::operations::{cluster, console, find, ops, partition, redis};
+use cli::queues::queue;
+use cli::{backup, bench, jobs, outbox, push, topics, transfer};
 
 use crate::{about, init, join, manual, pages, recover, repair, restore, serve, settings, verify};
 
@@ -33,8 +39,8 @@ static VERBS: &[Verb] = &[
     verb!(serve::command, serve::run, ["serve"]),
     verb!(queue::command, queue::run, ["queue list", "queue show"]),
     Verb {
-        describe: || message::commands().into(),
-        run: message::run,
+        describe: || single::commands().into(),
+        run: single::run,
         reads: &[],
     },
     Verb {
@@ -44,8 +50,8 @@ static VERBS: &[Verb] = &[
     },
     verb!(redrive::command, redrive::run, ["redrive list"]),
     verb!(
-        cli::messages::command,
-        cli::messages::run,
+        chosen::command,
+        chosen::run,
         ["messages sources", "messages show"]
     ),
     verb!(
@@ -61,11 +67,11 @@ static VERBS: &[Verb] = &[
         ]
     ),
     verb!(
-        cli::schedule::command,
-        cli::schedule::run,
+        schedule::command,
+        schedule::run,
         ["schedule list", "schedule show"]
     ),
-    verb!(cli::push::command, cli::push::run, ["push"]),
+    verb!(push::command, push::run, ["push"]),
     verb!(outbox::command, outbox::run, ["outbox status"]),
     verb!(
         tenant::tenant_command,
@@ -73,30 +79,21 @@ static VERBS: &[Verb] = &[
         ["tenant list", "tenant show"]
     ),
     verb!(tenant::key_command, tenant::run_key, ["key list"]),
-    verb!(cli::seal::command, cli::seal::run, ["seal status"]),
+    verb!(seal::command, seal::run, ["seal status"]),
+    verb!(operator_tokens::command, operator_tokens::run, ["operator list"]),
+    verb!(peek::command, peek::run, ["peek"]),
+    verb!(status::command, status::run, ["status"]),
     verb!(
-        cli::operator_tokens::command,
-        cli::operator_tokens::run,
-        ["operator list"]
+        definitions::command,
+        definitions::run,
+        ["definitions diff", "definitions export"]
     ),
-    Verb {
-        describe: || look::commands().into(),
-        run: look::run,
-        reads: &[
-            "peek",
-            "status",
-            "definitions diff",
-            "definitions export",
-            "ops list",
-            "ops show",
-            "ops watch",
-            "audit",
-        ],
-    },
+    verb!(ops::command, ops::run, ["ops list", "ops show", "ops watch"]),
+    verb!(audit::command, audit::run, ["audit"]),
     verb!(top::command, top::run, ["top"]),
-    verb!(cli::console::command, cli::console::run, ["console"]),
+    verb!(console::command, console::run, ["console"]),
     verb!(tail::command, tail::run, ["tail"]),
-    verb!(cli::find::command, cli::find::run, ["find"]),
+    verb!(find::command, find::run, ["find"]),
     Verb {
         describe: || transfer::commands().into(),
         run: crate::export_backup::run_transfer,
@@ -112,7 +109,7 @@ static VERBS: &[Verb] = &[
     verb!(bench::command, run_bench, ["bench"]),
     verb!(cluster_command, run_cluster, ["cluster status"]),
     verb!(redis::command, redis::run, ["redis status"]),
-    verb!(cli::partition::command, cli::partition::run, ["partition list"]),
+    verb!(partition::command, partition::run, ["partition list"]),
     verb!(backup::command, backup::run, ["backup list"]),
     verb!(restore::command, restore::run, []),
     verb!(verify::command, verify::run, ["verify"]),

@@ -4,9 +4,9 @@ use cluster::{Cluster, Role};
 use futures_util::future::join_all;
 use instances::Instance;
 
-use crate::api::AdminApi;
+use crate::deployment::nodes::id_text;
 use crate::findings::{Node, NodeRole, NodeStatus, Vitals};
-use crate::nodes::id_text;
+use crate::state::api::AdminApi;
 
 impl AdminApi {
     /// Asks all nodes how they are, and returns them in the order of their addresses. This one is always among them.

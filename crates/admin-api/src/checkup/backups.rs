@@ -2,7 +2,7 @@
 
 use queue_core::KEYS_LEVEL;
 
-use crate::api::AdminApi;
+use crate::state::api::AdminApi;
 
 impl AdminApi {
     /// Brings the metrics of backups up to date.

@@ -7,9 +7,9 @@ use admission::Resource;
 use broker::{Broker, Writable};
 use instances::Instance;
 
-use crate::api::AdminApi;
-use crate::certificate_status::CertificateStatus;
+use crate::findings::certificate_status::CertificateStatus;
 use crate::findings::{FailingTopic, Reading, Vitals, WebhookCause, account};
+use crate::state::api::AdminApi;
 
 /// A webhook is failing after so many failed requests in a row.
 const FAILURES_MIN: u64 = 3;

@@ -8,11 +8,11 @@ use std::time::{Duration, Instant};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use turns::aside;
 
-use crate::api::AdminApi;
 use crate::findings::{
     NodeStatus, QueueFindings, Survey, of_instances, of_nodes, of_orphans, of_overdue_backup, of_partition,
     of_shards, of_single_voter, of_traffic,
 };
+use crate::state::api::AdminApi;
 
 /// How often a node renews the vitals that others ask it for.
 const VITALS_EVERY: Duration = Duration::from_secs(1);

@@ -7,12 +7,12 @@ use std::time::Duration;
 use tokio::time::{MissedTickBehavior, interval};
 use tracing::error;
 
-use crate::answer::AdminAnswer;
-use crate::api::AdminApi;
-use crate::directory::KeyCensus;
+use crate::access::directory::KeyCensus;
 use crate::findings::Node;
-use crate::messages::conflict;
-use crate::seal_report::SealReport;
+use crate::findings::seal_report::SealReport;
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::conflict;
+use crate::state::api::AdminApi;
 
 const COMPARE_EVERY: Duration = Duration::from_millis(500);
 /// For so many comparisons, a starting node that rejects keys waits for nodes that do not report. They may be down, or older.

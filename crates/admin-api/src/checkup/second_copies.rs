@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-use crate::api::AdminApi;
+use crate::state::api::AdminApi;
 
 const EVERY: Duration = Duration::from_secs(2);
 

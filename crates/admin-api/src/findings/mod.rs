@@ -2,6 +2,7 @@
 //!
 //! `code.rs` has the table, and the files `of_*.rs` have the rules. `checkup` gathers what they judge.
 
+pub(crate) mod certificate_status;
 mod code;
 mod finding;
 mod meters;
@@ -9,6 +10,7 @@ mod nodes;
 mod of_nodes;
 mod of_queues;
 mod of_redis;
+pub(crate) mod seal_report;
 mod vitals;
 mod watch;
 

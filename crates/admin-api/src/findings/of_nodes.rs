@@ -11,7 +11,7 @@ use super::finding::FindingLevel::{Critical, Held, Warning};
 use super::finding::{Finding, FindingLevel, FindingSubject, Numbers};
 use super::nodes::{Node, NodeRole};
 use super::vitals::{NodeStatus, Vitals, account};
-use crate::certificate_status::due_seconds;
+use crate::findings::certificate_status::due_seconds;
 
 /// A disk that lasts less is low: it may not get through a night.
 const DISK_SECONDS_MIN: u64 = 12 * 3_600;

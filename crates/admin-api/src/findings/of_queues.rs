@@ -7,7 +7,7 @@ use types::{TenantId, WallTime};
 
 use super::code::FindingCode;
 use super::finding::{Finding, FindingLevel, FindingLimit, FindingSubject, FirstSeen, Numbers, lines};
-use crate::caller::Caller;
+use crate::protocol::caller::Caller;
 use crate::samples::{OutlookLevel, OutlookState, Sample, SampledQueue};
 
 /// An account is at a limit when at most one part in so many is left.

@@ -70,7 +70,7 @@ pub(crate) struct Vitals {
     pub(crate) certificate_lifetime_seconds: u64,
     /// The setting of the most urgent certificate, which the three fields above describe.
     pub(crate) certificate_option: Option<String>,
-    pub(crate) seal: Option<crate::seal_report::SealReport>,
+    pub(crate) seal: Option<crate::findings::seal_report::SealReport>,
     pub(crate) last_backup_age_seconds: Option<u64>,
     /// Accounts, and how many of their requests are throttled each second.
     pub(crate) throttled: Vec<(u64, u64)>,

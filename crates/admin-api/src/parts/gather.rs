@@ -10,9 +10,9 @@ use types::{PartitionId, TenantId};
 
 use super::question::{Part, Question};
 use super::relay::{Asked, EPOCH, Tries, pause};
-use crate::answer::{AdminAnswer, encode};
-use crate::api::AdminApi;
-use crate::refusals::refused;
+use crate::protocol::answer::{AdminAnswer, encode};
+use crate::protocol::refusals::refused;
+use crate::state::api::AdminApi;
 
 /// How often the partitions are asked while their holders disagree on where the accounts are.
 const ROUNDS_MAX: usize = 8;

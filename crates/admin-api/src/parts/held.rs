@@ -7,7 +7,7 @@ use queue_core::MovePhase;
 use tokio::time::{MissedTickBehavior, interval};
 use types::{PartitionId, TenantId};
 
-use crate::api::AdminApi;
+use crate::state::api::AdminApi;
 
 /// How often an instance looks at which partitions it holds, and which are available.
 const EVERY: Duration = Duration::from_millis(500);

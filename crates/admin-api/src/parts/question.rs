@@ -15,9 +15,9 @@ use serde_json::value::{RawValue, to_raw_value};
 use turns::aside;
 
 use super::relay::EPOCH;
-use crate::answer::{AdminAnswer, encode};
-use crate::api::AdminApi;
-use crate::refusals::read;
+use crate::protocol::answer::{AdminAnswer, encode};
+use crate::protocol::refusals::read;
+use crate::state::api::AdminApi;
 
 /// Most lines that are sent together.
 const LINES_AT_ONCE: usize = 64;

@@ -27,9 +27,9 @@ use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 use types::{PartitionId, TenantId};
 
-use crate::answer::encode;
-use crate::api::AdminApi;
-use crate::caller::{Accounts, Caller, Role};
+use crate::protocol::answer::encode;
+use crate::protocol::caller::{Accounts, Caller, Role};
+use crate::state::api::AdminApi;
 
 /// The header in which a client names its region.
 pub(crate) const REGION: &str = "x-holdfast-region";

@@ -9,9 +9,9 @@ use http::{Method, StatusCode};
 use types::PartitionId;
 
 use super::relay::{Asked, REGION, Relayed, Target, Tries, misdirected};
-use crate::answer::AdminAnswer;
-use crate::api::AdminApi;
-use crate::refusals::{not_found, refused, too_large, unreadable};
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::{not_found, refused, too_large, unreadable};
+use crate::state::api::AdminApi;
 
 /// Where an endpoint runs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

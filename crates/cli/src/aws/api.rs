@@ -12,9 +12,9 @@ use tokio::runtime::{Builder, Runtime};
 
 use super::operations::{Operation, Protocol, Service};
 use super::shape::Shape;
-use crate::failure::Kind;
-use crate::operator::part;
-use crate::refusal::kind_of;
+use crate::connection::operator::part;
+use crate::connection::refusal::kind_of;
+use crate::invocation::failure::Kind;
 
 /// Rests between two tries.
 const REST_MIN: Duration = Duration::from_millis(50);

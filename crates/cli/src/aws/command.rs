@@ -16,9 +16,9 @@ use super::printer::Printer;
 use super::settings::{Settings, Variables};
 use super::shape::{Shape, kebab_case};
 use super::{parameters, profile};
-use crate::access::trimmed;
-use crate::output::{complain, print};
-use crate::suggestion::suggestion;
+use crate::connection::access::trimmed;
+use crate::display::output::{complain, print};
+use crate::display::suggestion::suggestion;
 
 /// How long a call is repeated while the server cannot be reached, or throttles it.
 const PATIENCE: Duration = Duration::from_secs(2);

@@ -14,8 +14,8 @@ use serde_json::Value;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::timeout;
 
-use crate::control::{refusal, unavailable};
-use crate::failure::Failure;
+use crate::connection::control::{refusal, unavailable};
+use crate::invocation::failure::Failure;
 
 /// Longest silence of a server: it may rest, and waits for a slow disk.
 const PATIENCE: Duration = Duration::from_secs(60);

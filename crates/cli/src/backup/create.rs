@@ -15,12 +15,12 @@ use super::failure::failure;
 use super::location::locate;
 use super::report::{check_access, report};
 use super::take::take;
-use crate::access::Target;
-use crate::dry_run;
-use crate::failure::{Failure, Kind};
-use crate::operator::Operator;
-use crate::output::{complain, print_line};
-use crate::quantity::size;
+use crate::connection::access::Target;
+use crate::connection::operator::Operator;
+use crate::display::output::{complain, print_line};
+use crate::display::quantity::size;
+use crate::invocation::dry_run;
+use crate::invocation::failure::{Failure, Kind};
 
 #[derive(Debug, Args)]
 pub(super) struct Create {

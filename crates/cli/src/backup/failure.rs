@@ -4,7 +4,7 @@ use std::path::Path;
 
 use ::backup::{Error, Fault};
 
-use crate::failure::{Failure, Kind};
+use crate::invocation::failure::{Failure, Kind};
 
 /// Returns the exit code for an error, and what to try.
 pub fn explain(error: &Error) -> (u8, &'static str) {

@@ -9,7 +9,7 @@ use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches};
 
 use super::s3::S3Store;
-use crate::output::complain;
+use crate::display::output::complain;
 
 const KEY: &str = "backup-key";
 const INSTANCE_ROLE: &str = "instance-role";

@@ -27,12 +27,12 @@ use self::failure::failure;
 use self::location::locate;
 pub use self::location::{is_location, local_path, location_arguments, open_location};
 pub use self::restore::{SavedAccount, SavedQueues, account_arguments, restore_account};
-use crate::dry_run;
-use crate::failure::{Failure, Kind};
-use crate::output::{print, print_line, text_or_json};
-use crate::quantity::size;
-use crate::session::confirm;
-use crate::table::Table;
+use crate::connection::session::confirm;
+use crate::display::output::{print, print_line, text_or_json};
+use crate::display::quantity::size;
+use crate::display::table::Table;
+use crate::invocation::dry_run;
+use crate::invocation::failure::{Failure, Kind};
 
 const AFTER_HELP: &str = "\
 URL is either port of a server, such as http://10.0.1.11:4101, or of any node or instance. A backup has all partitions. DIR is a local
@@ -208,6 +208,6 @@ fn delete(location: &Location, id: &str, yes: bool, force: bool, as_json: bool) 
 mod tests {
     #[test]
     fn every_verb_and_option_has_a_help_text() {
-        crate::help::check(&super::command());
+        crate::invocation::help::check(&super::command());
     }
 }

@@ -3,9 +3,9 @@
 use ::backup::Manifest;
 use serde_json::json;
 
-use crate::failure::{Failure, Kind};
-use crate::operator::Operator;
-use crate::output::complain;
+use crate::connection::operator::Operator;
+use crate::display::output::complain;
+use crate::invocation::failure::{Failure, Kind};
 
 /// Refuses an unknown token before anything is created.
 pub(super) fn check_access(server: &Operator) -> Result<(), Failure> {

@@ -13,13 +13,13 @@ use serde_json::{Value, json};
 use types::TenantId;
 
 use super::failure::failure;
-use crate::access::Target;
-use crate::dry_run;
-use crate::failure::{Failure, Kind, finish};
-use crate::interrupt::Interrupt;
-use crate::operator::{Operator, items, text, with_schema};
-use crate::output::counted;
-use crate::progress::Progress;
+use crate::connection::access::Target;
+use crate::connection::operator::{Operator, items, text, with_schema};
+use crate::display::output::counted;
+use crate::display::progress::Progress;
+use crate::invocation::dry_run;
+use crate::invocation::failure::{Failure, Kind, finish};
+use crate::invocation::interrupt::Interrupt;
 
 const REFUSED: &str = "the account was not restored";
 /// What one request carries, unless a single body is longer.

@@ -6,9 +6,9 @@ use ::backup::{Directory, Finished, Origin, Taken};
 
 use super::answer::Answer;
 use super::failure::failure;
-use crate::failure::{Failure, Kind};
-use crate::operator::Operator;
-use crate::progress::Progress;
+use crate::connection::operator::Operator;
+use crate::display::progress::Progress;
+use crate::invocation::failure::{Failure, Kind};
 
 /// The code with which a server refuses a request that names none of its partitions.
 const PARTITIONED: &str = "partitioned";

@@ -6,9 +6,9 @@ use clap::{Args, ValueEnum};
 use serde::{Deserialize, Serialize};
 use types::QueueName;
 
-use crate::access::Target;
-use crate::quantity::{bytes, seconds};
-use crate::queue_arg::queue_name;
+use crate::connection::access::Target;
+use crate::display::quantity::{bytes, seconds};
+use crate::invocation::queue_arg::queue_name;
 
 /// What is measured.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]

@@ -8,8 +8,8 @@ use serde_json::Value;
 use super::report::{Latency, Report, SCHEMA};
 use super::tally::Operation;
 use super::text;
-use crate::failure::{Failure, Kind};
-use crate::output;
+use crate::display::output;
+use crate::invocation::failure::{Failure, Kind};
 
 const COMPARISON_SCHEMA: &str = "holdfast.bench.compare/v1";
 

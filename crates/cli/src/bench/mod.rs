@@ -33,8 +33,8 @@ use self::arguments::Arguments;
 use self::report::Report;
 use self::scenario::Scenario;
 use self::target::Target;
-use crate::failure::Failure;
-use crate::output::{self, print_line};
+use crate::display::output::{self, print_line};
+use crate::invocation::failure::Failure;
 
 const AFTER_HELP: &str = "\
 Exit codes: 0 success (a standard queue may deliver a message twice: that is reported, but is no failure), 1 errors,

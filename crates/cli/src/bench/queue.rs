@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::answer;
 use super::target::Target;
-use crate::failure::{Failure, Kind};
-use crate::queue_arg::QueueArg;
+use crate::invocation::failure::{Failure, Kind};
+use crate::invocation::queue_arg::QueueArg;
 
 /// Long enough for any receive to be followed by its delete, short enough to wait for what an answer lost.
 pub(crate) const VISIBILITY_SECONDS: u32 = 60;

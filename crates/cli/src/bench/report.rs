@@ -9,7 +9,7 @@ use super::ledger::Checked;
 use super::load::{Load, Spent};
 use super::run::Ended;
 use super::scenario::Scenario;
-use crate::failure::{Failure, Kind};
+use crate::invocation::failure::{Failure, Kind};
 
 /// The name and version of the form. A field may be added; a change of one makes another version.
 pub(crate) const SCHEMA: &str = "holdfast.bench/v1";

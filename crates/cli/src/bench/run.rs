@@ -18,8 +18,8 @@ use super::report::Report;
 use super::scenario::Scenario;
 use super::sender::Sender;
 use super::target::Target;
-use crate::failure::{Failure, Kind};
-use crate::output::complain;
+use crate::display::output::complain;
+use crate::invocation::failure::{Failure, Kind};
 
 /// How long a server may not answer before the run ends.
 const UNREACHABLE: Duration = Duration::from_secs(5);

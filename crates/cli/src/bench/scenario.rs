@@ -7,8 +7,8 @@ use types::limits::BATCH_BYTES_MAX;
 
 use super::arguments::{Arguments, Verb};
 use super::stamp::STAMP_BYTES;
-use crate::failure::{Failure, Kind};
-use crate::quantity::grouped;
+use crate::display::quantity::grouped;
+use crate::invocation::failure::{Failure, Kind};
 
 const DURATION_SECONDS: f64 = 10.0;
 const RECEIVE_MESSAGES: u64 = 20_000;
@@ -56,7 +56,10 @@ impl Scenario {
             no_check: arguments.no_check,
         };
         scenario.check()?;
-        if let Some(queue) = arguments.queue.as_deref().map(crate::queue_arg::queue_name)
+        if let Some(queue) = arguments
+            .queue
+            .as_deref()
+            .map(crate::invocation::queue_arg::queue_name)
             && queue.ends_with(".fifo") != scenario.fifo
         {
             let (is, hint) = if scenario.fifo {

@@ -6,8 +6,8 @@ use client::{Client, Credentials, Endpoint};
 
 use super::arguments::Arguments;
 use super::cpu::of_process;
-use crate::access::Access;
-use crate::failure::{Failure, Kind};
+use crate::connection::access::Access;
+use crate::invocation::failure::{Failure, Kind};
 
 /// Where it is, who asks, and which queue.
 #[derive(Debug, Clone)]

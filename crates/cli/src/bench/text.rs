@@ -6,7 +6,7 @@ use super::ledger::Checked;
 use super::report::{Latency, Report};
 use super::scenario::Scenario;
 use super::tally::Operation;
-use crate::quantity::{grouped, rate};
+use crate::display::quantity::{grouped, rate};
 
 /// From here on the client is likely to be what was measured.
 const BUSY_CORES_PER_THREAD: f64 = 0.9;

@@ -7,9 +7,9 @@ use clap::Args;
 use holdfast_worker::Backoff;
 use serde_json::{Value, json};
 
-use crate::failure::{Failure, Kind};
-use crate::text_source::{STANDARD_INPUT, read_body};
-use crate::time::seconds;
+use crate::display::time::seconds;
+use crate::invocation::failure::{Failure, Kind};
+use crate::invocation::text_source::{STANDARD_INPUT, read_body};
 
 #[derive(Debug, Args)]
 pub(crate) struct JobFields {

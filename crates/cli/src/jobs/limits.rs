@@ -5,10 +5,10 @@ use client::Method;
 use serde_json::{Value, json};
 
 use super::fields::given;
-use crate::failure::Failure;
-use crate::operator::part;
-use crate::session::Session;
-use crate::time::seconds;
+use crate::connection::operator::part;
+use crate::connection::session::Session;
+use crate::display::time::seconds;
+use crate::invocation::failure::Failure;
 
 const AFTER_HELP: &str = "\
 Limits hold across all workers. Those that you do not name stay as they are, and `none` removes one.

@@ -5,6 +5,7 @@ mod limits;
 pub(crate) mod printed;
 mod process_group;
 mod program;
+pub mod schedule;
 mod stopping_file;
 mod verbs;
 mod wait;
@@ -14,8 +15,8 @@ use std::process::ExitCode;
 
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
 
-use crate::output::print;
-use crate::session::{Common, Session};
+use crate::connection::session::{Common, Session};
+use crate::display::output::print;
 
 const AFTER_HELP: &str = "\
 A job is a message with an id. However often it is submitted, it succeeds once.
@@ -73,6 +74,6 @@ pub fn run(matches: &ArgMatches) -> ExitCode {
 mod tests {
     #[test]
     fn every_verb_and_option_has_a_help_text() {
-        crate::help::check(&super::command());
+        crate::invocation::help::check(&super::command());
     }
 }

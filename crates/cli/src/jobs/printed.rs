@@ -3,12 +3,12 @@
 use jiff::Timestamp;
 use serde_json::Value;
 
-use crate::operator::{self, items};
-use crate::output::counted;
-use crate::shell::quote;
-use crate::table::Table;
-use crate::terminal::blank;
-use crate::verbatim;
+use crate::connection::operator::{self, items};
+use crate::display::output::counted;
+use crate::display::shell::quote;
+use crate::display::table::Table;
+use crate::display::terminal::blank;
+use crate::display::verbatim;
 
 /// The states of a job, in the order of its life.
 pub(super) const STATES: [&str; 7] = [

@@ -9,7 +9,7 @@ use rustix::io::Errno;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::process::{Child, Command};
 
-use crate::output::complain;
+use crate::display::output::complain;
 
 /// Time between SIGTERM and SIGKILL. It is short because another worker may already have the job.
 const TERMINATE_LIMIT: Duration = Duration::from_secs(1);

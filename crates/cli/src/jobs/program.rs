@@ -18,8 +18,8 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::process_group::ProcessGroup;
-use crate::failure::{Failure, Kind};
-use crate::time::seconds;
+use crate::display::time::seconds;
+use crate::invocation::failure::{Failure, Kind};
 
 /// `EX_DATAERR` of sysexits.h.
 const PERMANENT: i32 = 65;

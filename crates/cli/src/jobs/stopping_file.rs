@@ -7,8 +7,8 @@ use std::fs::{self, File};
 use std::path::{self, Path, PathBuf};
 
 use super::fields::random_id;
-use crate::failure::Failure;
-use crate::output::complain;
+use crate::display::output::complain;
+use crate::invocation::failure::Failure;
 
 /// Is removed when it is dropped.
 pub(super) struct StoppingFile(PathBuf);

@@ -11,13 +11,13 @@ use super::fields::{Content, JobFields, given, random_id};
 use super::limits::{self, Limits};
 use super::printed::{self, STATES};
 use super::wait::until_succeeded;
-use crate::dry_run;
-use crate::failure::{Failure, Kind};
-use crate::operator::{items, part, text, with_schema};
-use crate::output::{complain, counted};
-use crate::queue_arg::split_job;
-use crate::session::{Session, account_of, confirm, name_of};
-use crate::time::{moment, seconds};
+use crate::connection::operator::{items, part, text, with_schema};
+use crate::connection::session::{Session, account_of, confirm, name_of};
+use crate::display::output::{complain, counted};
+use crate::display::time::{moment, seconds};
+use crate::invocation::dry_run;
+use crate::invocation::failure::{Failure, Kind};
+use crate::invocation::queue_arg::split_job;
 use crate::transfer::rate;
 
 /// Most jobs that the server lists in one answer.

@@ -7,11 +7,11 @@ use client::Method;
 use serde_json::Value;
 use types::limits::WAIT_SECONDS;
 
-use crate::failure::{Failure, Kind};
-use crate::operator::{part, text};
-use crate::output::complain;
-use crate::session::Session;
-use crate::terminal::blank;
+use crate::connection::operator::{part, text};
+use crate::connection::session::Session;
+use crate::display::output::complain;
+use crate::display::terminal::blank;
+use crate::invocation::failure::{Failure, Kind};
 
 /// The pause before a server that does not answer is asked again.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);

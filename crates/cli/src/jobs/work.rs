@@ -19,12 +19,12 @@ use types::limits::VISIBILITY_SECONDS_MAX;
 use super::fields::{Attempts, entry};
 use super::program::{ExitCodes, Program};
 use super::stopping_file::StoppingFile;
-use crate::failure::{Failure, Kind, advised};
-use crate::output::complain;
-use crate::queue_arg::queue_name;
-use crate::refusal::NO_JOBS_OR_TOPICS;
-use crate::session::{Common, Session};
-use crate::time::seconds;
+use crate::connection::refusal::NO_JOBS_OR_TOPICS;
+use crate::connection::session::{Common, Session};
+use crate::display::output::complain;
+use crate::display::time::seconds;
+use crate::invocation::failure::{Failure, Kind, advised};
+use crate::invocation::queue_arg::queue_name;
 
 const AFTER_HELP: &str = "\
 The command gets the payload on standard input, and HOLDFAST_JOB_ID, HOLDFAST_JOB_KEY (queue/id), HOLDFAST_JOB_ATTEMPT,

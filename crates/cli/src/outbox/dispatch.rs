@@ -21,11 +21,13 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::failure::{cannot_start, unusable};
 use super::rows::warn;
-use crate::access::Target;
-use crate::failure::{Failure, Kind};
-use crate::output::{complain, counted};
-use crate::session::{Account, Common, Session};
-use crate::{dry_run, quantity, time};
+use crate::connection::access::Target;
+use crate::connection::session::{Account, Common, Session};
+use crate::display::output::{complain, counted};
+use crate::display::quantity;
+use crate::display::time;
+use crate::invocation::dry_run;
+use crate::invocation::failure::{Failure, Kind};
 
 const SCRAPE_LIMIT: Duration = Duration::from_secs(5);
 const SCRAPES_MAX: usize = 32;

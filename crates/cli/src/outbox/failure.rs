@@ -4,7 +4,7 @@ use std::io;
 
 use outbox::Error;
 
-use crate::failure::{Failure, Kind, advised};
+use crate::invocation::failure::{Failure, Kind, advised};
 
 pub(super) fn unusable(error: Error) -> Failure {
     let (kind, hint) = match error {

@@ -4,12 +4,12 @@ use outbox::{Change, Database, Entry, Outbox, Selection};
 use serde_json::json;
 
 use super::failure::unusable;
-use crate::dry_run;
-use crate::failure::{Failure, Kind};
-use crate::output::{complain, counted, text_or_json};
-use crate::session::confirm;
-use crate::table::table;
-use crate::terminal::escape;
+use crate::connection::session::confirm;
+use crate::display::output::{complain, counted, text_or_json};
+use crate::display::table::table;
+use crate::display::terminal::escape;
+use crate::invocation::dry_run;
+use crate::invocation::failure::{Failure, Kind};
 
 pub(super) async fn status(database: &Database, as_json: bool) -> Result<String, Failure> {
     let outbox = Outbox::open(database).await.map_err(unusable)?;

@@ -11,9 +11,10 @@ use tokio::runtime::Builder;
 use super::dispatch::Dispatch;
 use super::failure::{cannot_start, unusable};
 use super::rows;
-use crate::failure::{Failure, Kind, finish};
-use crate::output::text_or_json;
-use crate::{dry_run, time};
+use crate::display::output::text_or_json;
+use crate::display::time;
+use crate::invocation::dry_run;
+use crate::invocation::failure::{Failure, Kind, finish};
 
 const AFTER_HELP: &str = "\
 Your application inserts jobs into the table holdfast_outbox in its own transactions, and `run` publishes them.
@@ -177,6 +178,6 @@ fn perform(arguments: &Arguments) -> Result<String, Failure> {
 mod tests {
     #[test]
     fn every_verb_and_option_has_a_help_text() {
-        crate::help::check(&super::command());
+        crate::invocation::help::check(&super::command());
     }
 }

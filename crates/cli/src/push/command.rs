@@ -16,9 +16,9 @@ use super::backoff::Backoff;
 use super::function::Function;
 use super::lane::{Lane, Shared};
 use super::queue::{Consumer, Queue};
-use crate::failure::{Failure, Kind};
-use crate::session::{Common, Session};
-use crate::time::seconds;
+use crate::connection::session::{Common, Session};
+use crate::display::time::seconds;
+use crate::invocation::failure::{Failure, Kind};
 
 const AFTER_HELP: &str = "\
 Each request is a POST of Lambda's SQS event. A 2xx answer with an empty or JSON body deletes the messages, except for its
@@ -154,6 +154,6 @@ fn cannot_start(error: io::Error) -> Failure {
 mod tests {
     #[test]
     fn it_has_its_help() {
-        crate::help::check(&super::command());
+        crate::invocation::help::check(&super::command());
     }
 }

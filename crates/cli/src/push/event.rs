@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use serde_json::{Map, Value, json};
 
-use crate::operator::text;
+use crate::connection::operator::text;
 
 /// How much of an answer is quoted in the log.
 const QUOTED_CHARACTERS: usize = 200;

@@ -16,7 +16,7 @@ use hyper_util::rt::TokioIo;
 use tokio::time::timeout;
 
 use super::event::quoted;
-use crate::failure::{Failure, Kind};
+use crate::invocation::failure::{Failure, Kind};
 
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 /// Lambda's limit for the answer of a function.

@@ -15,9 +15,9 @@ use super::backoff::Backoff;
 use super::event::{event, fifo_group, successes};
 use super::function::{Fault, Function};
 use super::queue::Consumer;
-use crate::failure::{Failure, Kind};
-use crate::output::{complain, counted};
-use crate::terminal::escape;
+use crate::display::output::{complain, counted};
+use crate::display::terminal::escape;
+use crate::invocation::failure::{Failure, Kind};
 
 /// Seconds of a long poll: the longest that SQS allows, and the shortest.
 const WAIT_SECONDS: u8 = 20;

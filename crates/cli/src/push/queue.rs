@@ -6,10 +6,10 @@ use std::time::Duration;
 use client::{Action, CallError, Client};
 use serde_json::{Value, json};
 
-use crate::failure::{Failure, Kind};
-use crate::operator::{items, text};
-use crate::refusal::{hint_of, kind_of};
-use crate::session::{Session, name_of};
+use crate::connection::operator::{items, text};
+use crate::connection::refusal::{hint_of, kind_of};
+use crate::connection::session::{Session, name_of};
+use crate::invocation::failure::{Failure, Kind};
 
 /// A shorter lease could end before its first extension has arrived.
 const LEASE_SECONDS_MIN: u64 = 3;

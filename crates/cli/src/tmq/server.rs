@@ -17,9 +17,9 @@ use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tokio::time::timeout;
 
-use crate::access::{Access, Target, trimmed};
-use crate::control;
-use crate::failure::{Failure, Kind};
+use crate::connection::access::{Access, Target, trimmed};
+use crate::connection::control;
+use crate::invocation::failure::{Failure, Kind};
 
 /// Longer than a consume waits, and than a stream stays quiet.
 const PATIENCE: Duration = Duration::from_secs(40);

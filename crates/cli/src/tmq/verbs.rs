@@ -13,12 +13,12 @@ use tokio::runtime::Builder;
 
 use super::arguments::{Call, Cluster, Consume, Dlq, Group, Publish, Verb, Webhook};
 use super::server::Server;
-use crate::access::Target;
-use crate::failure::{Failure, Kind};
-use crate::operator::{Operator, text};
-use crate::output::{complain, counted, print, print_on};
-use crate::table::table;
-use crate::terminal::escape;
+use crate::connection::access::Target;
+use crate::connection::operator::{Operator, text};
+use crate::display::output::{complain, counted, print, print_on};
+use crate::display::table::table;
+use crate::display::terminal::escape;
+use crate::invocation::failure::{Failure, Kind};
 
 /// Runs a command line of `tmq`. `holdfast` runs one of that program.
 pub fn run(arguments: Vec<OsString>, holdfast: fn(Vec<OsString>) -> ExitCode) -> ExitCode {

@@ -6,9 +6,9 @@ use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
 use serde_json::Value;
 
 use super::{group, subscription, topic};
-use crate::failure::{Failure, finish};
-use crate::operator::with_schema;
-use crate::session::{Common, Session};
+use crate::connection::operator::with_schema;
+use crate::connection::session::{Common, Session};
+use crate::invocation::failure::{Failure, finish};
 
 const AFTER_HELP: &str = r#"Examples:
   holdfast topic create orders
@@ -70,6 +70,6 @@ fn run_verb<V: Subcommand>(name: &str, matches: &ArgMatches, perform: Perform<V>
 mod tests {
     #[test]
     fn every_verb_and_option_has_a_help_text() {
-        super::commands().iter().for_each(crate::help::check);
+        super::commands().iter().for_each(crate::invocation::help::check);
     }
 }

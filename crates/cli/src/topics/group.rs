@@ -5,13 +5,13 @@ use client::Method;
 use serde_json::{Value, json};
 
 use super::sns::stored_name;
-use crate::failure::{Failure, Kind};
-use crate::operator::{items, part, text};
-use crate::output::counted;
-use crate::queue::{messages_in, pair};
-use crate::session::{Session, confirm};
-use crate::shell::quote;
-use crate::table::table;
+use crate::connection::operator::{items, part, text};
+use crate::connection::session::{Session, confirm};
+use crate::display::output::counted;
+use crate::display::shell::quote;
+use crate::display::table::table;
+use crate::invocation::failure::{Failure, Kind};
+use crate::queues::queue::{messages_in, pair};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Verb {

@@ -4,9 +4,9 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use crate::failure::Failure;
-use crate::message::body_of;
-use crate::queue::pair;
+use crate::invocation::failure::Failure;
+use crate::messages::single::body_of;
+use crate::queues::queue::pair;
 
 #[derive(Debug, Args)]
 pub(super) struct Message {

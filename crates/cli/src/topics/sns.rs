@@ -3,10 +3,10 @@
 use serde_json::{Value, json};
 use types::Arn;
 
-use crate::failure::{Failure, Kind};
-use crate::operator::{items, text};
-use crate::session::Session;
-use crate::suggestion::suggestion;
+use crate::connection::operator::{items, text};
+use crate::connection::session::Session;
+use crate::display::suggestion::suggestion;
+use crate::invocation::failure::{Failure, Kind};
 
 impl Session {
     /// Calls an SNS action.

@@ -6,15 +6,15 @@ use types::{TenantId, masked_url};
 
 use super::message::Message;
 use super::sns::{add_attributes, name_in, stored_name};
-use crate::dry_run::is_dry_run;
-use crate::failure::{Failure, Kind};
-use crate::operator::{Operator, items, part, text};
-use crate::output::counted;
-use crate::queue::{attributes_of, pair};
-use crate::queue_arg::{QueueArg, is_of_aws, origin, queue_name};
-use crate::session::{Session, confirm};
-use crate::shell::quote;
-use crate::table::{Table, table};
+use crate::connection::operator::{Operator, items, part, text};
+use crate::connection::session::{Session, confirm};
+use crate::display::output::counted;
+use crate::display::shell::quote;
+use crate::display::table::{Table, table};
+use crate::invocation::dry_run::is_dry_run;
+use crate::invocation::failure::{Failure, Kind};
+use crate::invocation::queue_arg::{QueueArg, is_of_aws, origin, queue_name};
+use crate::queues::queue::{attributes_of, pair};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Verb {

@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 use super::message::Message;
 use super::sns::{add_attributes, name_in};
 use super::subscription;
-use crate::failure::{Failure, Kind};
-use crate::operator::text;
-use crate::output::counted;
-use crate::queue::pair;
-use crate::session::{Session, confirm};
-use crate::table::table;
+use crate::connection::operator::text;
+use crate::connection::session::{Session, confirm};
+use crate::display::output::counted;
+use crate::display::table::table;
+use crate::invocation::failure::{Failure, Kind};
+use crate::queues::queue::pair;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Verb {

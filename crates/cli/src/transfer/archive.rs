@@ -11,7 +11,7 @@ use serde_json::{Map, Value};
 
 use super::outgoing::kept;
 use super::records::RECORD_BYTES_MAX;
-use crate::terminal::escape_lines;
+use crate::display::terminal::escape_lines;
 
 /// The output, and which messages it has.
 pub(super) struct Archive {

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 
 use super::records::Position;
-use crate::failure::{Failure, Kind};
+use crate::invocation::failure::{Failure, Kind};
 
 /// A message that the queue did not take.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,10 +8,10 @@ use serde_json::{Value, json};
 use super::archive::{self, Archive};
 use super::sender::{HIDDEN_SECONDS, Queue, Sender};
 use super::{Ended, Export};
-use crate::dry_run;
-use crate::failure::{Failure, Kind};
-use crate::output::counted;
-use crate::progress::Progress;
+use crate::display::output::counted;
+use crate::display::progress::Progress;
+use crate::invocation::dry_run;
+use crate::invocation::failure::{Failure, Kind};
 
 /// Messages that are written in a second at least.
 const SLOWEST: u64 = 200;

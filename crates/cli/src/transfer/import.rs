@@ -9,10 +9,10 @@ use super::records::Position;
 use super::sender::{BATCH, Queue, Sender, is_without_dry_runs};
 use super::source::{FORM, Source};
 use super::{Ended, Import};
-use crate::dry_run;
-use crate::failure::{Failure, Kind};
-use crate::output::{complain, counted};
-use crate::progress::Progress;
+use crate::display::output::{complain, counted};
+use crate::display::progress::Progress;
+use crate::invocation::dry_run;
+use crate::invocation::failure::{Failure, Kind};
 
 /// Turns the records that are not done yet into messages.
 struct Reader<'a> {

@@ -26,9 +26,9 @@ use serde_json::Value;
 pub(crate) use pace::rate;
 pub use saved::{SavedQueue, export_saved};
 
-use crate::failure::Failure;
-use crate::output::{complain, print, text_or_json};
-use crate::session::Common;
+use crate::connection::session::Common;
+use crate::display::output::{complain, print, text_or_json};
+use crate::invocation::failure::Failure;
 
 const CODES: &str = "\
 Exit codes: 0 done, 1 failed, 2 invalid argument, 3 some messages were left out, 4 no such queue or file, 5 not possible in
@@ -221,6 +221,6 @@ fn finish(ended: Result<Ended, Failure>, as_json: bool, has_taken_stdout: bool) 
 mod tests {
     #[test]
     fn every_option_has_a_help_text() {
-        super::commands().iter().for_each(crate::help::check);
+        super::commands().iter().for_each(crate::invocation::help::check);
     }
 }

@@ -5,13 +5,13 @@ use serde_json::{Value, json};
 use super::route::{Lane, Moved, Route};
 use super::sender::{Queue, Sender};
 use super::{Ended, Move};
-use crate::access::Target;
-use crate::dry_run;
-use crate::failure::{Failure, Kind};
-use crate::output::counted;
-use crate::ports::{is_one_process, is_same_address};
-use crate::queue_arg::queue_name;
-use crate::session::{Account, Common};
+use crate::connection::access::Target;
+use crate::connection::ports::{is_one_process, is_same_address};
+use crate::connection::session::{Account, Common};
+use crate::display::output::counted;
+use crate::invocation::dry_run;
+use crate::invocation::failure::{Failure, Kind};
+use crate::invocation::queue_arg::queue_name;
 
 /// Batches that are on their way at once: a server commits them together.
 const LANES: usize = 4;

@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::interrupt::Interrupt;
+use crate::invocation::interrupt::Interrupt;
 
 /// The longest rest before Ctrl-C is looked for again.
 const STEP: Duration = Duration::from_millis(100);

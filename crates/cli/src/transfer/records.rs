@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::fields::folded;
-use crate::failure::Failure;
+use crate::invocation::failure::Failure;
 
 /// A message has 1 MiB at most, and JSON may write six bytes for each.
 pub(super) const RECORD_BYTES_MAX: u64 = 8 << 20;

@@ -11,10 +11,10 @@ use super::Move;
 use super::outgoing::{Outgoing, batch_length};
 use super::pace::Pace;
 use super::sender::{BATCH, HIDDEN_SECONDS, Queue, Sender, interrupted};
-use crate::failure::{Failure, Kind};
-use crate::output::complain;
-use crate::progress::Progress;
-use crate::terminal::escape;
+use crate::display::output::complain;
+use crate::display::progress::Progress;
+use crate::display::terminal::escape;
+use crate::invocation::failure::{Failure, Kind};
 
 /// The least time between two receives from an empty queue. Some servers answer a long poll at once.
 const EMPTY_POLL: Duration = Duration::from_millis(500);

@@ -10,11 +10,11 @@ use serde_json::{Value, json};
 use super::archive::{self, Archive};
 use super::export::{shown, unopened};
 use super::{Ended, Export, finish};
-use crate::dry_run;
-use crate::failure::{Failure, Kind};
-use crate::output::counted;
-use crate::progress::Progress;
-use crate::queue_arg::QueueArg;
+use crate::display::output::counted;
+use crate::display::progress::Progress;
+use crate::invocation::dry_run;
+use crate::invocation::failure::{Failure, Kind};
+use crate::invocation::queue_arg::QueueArg;
 
 /// A queue that is to be read out of a backup.
 #[derive(Debug)]

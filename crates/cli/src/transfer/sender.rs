@@ -8,10 +8,10 @@ use client::{Action, Endpoint, Method};
 use serde_json::{Value, json};
 
 use super::outgoing::{Outgoing, with_ids};
-use crate::failure::{Failure, Kind};
-use crate::interrupt::Interrupt;
-use crate::operator::{items, text};
-use crate::session::{Common, Session, name_of};
+use crate::connection::operator::{items, text};
+use crate::connection::session::{Common, Session, name_of};
+use crate::invocation::failure::{Failure, Kind};
+use crate::invocation::interrupt::Interrupt;
 
 /// How long a server may be away. Together with the calls it is less than [`HIDDEN_SECONDS`].
 const PATIENCE: Duration = Duration::from_secs(20);

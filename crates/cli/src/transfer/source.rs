@@ -9,7 +9,7 @@ use input::TextError;
 use serde_json::{Map, Value};
 
 use super::records::{self, Position, Stop};
-use crate::failure::{Failure, Kind};
+use crate::invocation::failure::{Failure, Kind};
 
 pub(super) const FORM: &str = r#"a message is a line such as {"Body":"text"}"#;
 

@@ -12,9 +12,9 @@ use object_store::{ObjectStoreExt, PutMode, UpdateVersion};
 
 use super::bucket::Bucket;
 use super::transport::StoreTime;
-use crate::failure::Kind;
-use crate::interrupt::Interrupt;
-use crate::output::complain;
+use crate::display::output::complain;
+use crate::invocation::failure::Kind;
+use crate::invocation::interrupt::Interrupt;
 
 const NAME: &str = "lock";
 const EXPIRY: Duration = Duration::from_secs(5 * 60);

@@ -8,8 +8,8 @@ use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey as Setting,
 use object_store::{BackoffConfig, RetryConfig};
 
 use super::transport::Transport;
-use crate::access::trimmed;
 use crate::aws::Profile;
+use crate::connection::access::trimmed;
 
 const ATTEMPTS: usize = 8;
 const PAUSE_MAX: Duration = Duration::from_secs(5);

@@ -1,0 +1,195 @@
+//! What operators have said of accounts and keys, as both ports know it: heard from the commit thread, told to whoever
+//! verifies requests.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::time::Duration;
+
+use auth::{AccountRules, Key, ManagedKey, Secret, Verifier};
+use queue_core::{AccessKey, Operations, OperatorChange, SealChange};
+use tokio::sync::{Mutex, watch};
+use tokio::time::timeout;
+use tracing::warn;
+use types::TenantId;
+
+use crate::access::secret_box::{KeyId, Protection, SecretBox};
+use crate::access::tokens::LastSeen;
+use crate::protocol::caller::Caller;
+
+/// How long this node may take to hear of a change that another one has committed.
+const HEARD_WITHIN: Duration = Duration::from_secs(2);
+
+/// What operators have said.
+#[derive(Debug)]
+pub struct Directory {
+    verifier: Arc<Verifier>,
+    /// The seal keys of this node.
+    pub secrets: Arc<SecretBox>,
+    census: watch::Sender<Arc<KeyCensus>>,
+    /// Whether another node opens access keys that this one cannot. That is assumed until the nodes have been compared.
+    pub(crate) yields: AtomicBool,
+    /// When this node last noted each actor, action and target that is noted once a minute.
+    pub(crate) readings: Mutex<HashMap<[String; 3], u64>>,
+    pub(crate) last_seen: LastSeen,
+    said: watch::Sender<Operations>,
+    /// Set on a development server until it has warned that it does not check the stored keys.
+    owes_warning: AtomicBool,
+}
+
+/// What this node's seal keys make of the stored access keys.
+#[derive(Debug, Default)]
+pub(crate) struct KeyCensus {
+    /// How many access keys each seal key opens.
+    pub(crate) opened: BTreeMap<KeyId, u64>,
+    pub(crate) unreadable: BTreeSet<(TenantId, Box<str>)>,
+}
+
+impl Directory {
+    /// Knows of nothing yet, and tells the verifier what it hears.
+    #[must_use]
+    pub fn new(verifier: Arc<Verifier>, secrets: SecretBox, is_dev: bool) -> Self {
+        Self {
+            verifier,
+            secrets: Arc::new(secrets),
+            census: watch::Sender::default(),
+            yields: AtomicBool::new(true),
+            readings: Mutex::default(),
+            last_seen: LastSeen::default(),
+            said: watch::Sender::default(),
+            owes_warning: AtomicBool::new(is_dev),
+        }
+    }
+
+    /// Returns what operators have said, as far as this node has heard.
+    pub(crate) fn said(&self) -> Operations {
+        self.said.borrow().clone()
+    }
+
+    pub(crate) fn census(&self) -> Arc<KeyCensus> {
+        Arc::clone(&self.census.borrow())
+    }
+
+    /// Whether this node rejects access keys that another node opens, or may open.
+    pub fn is_locked_out(&self) -> bool {
+        self.yields.load(Relaxed) && !self.census.borrow().unreadable.is_empty()
+    }
+
+    /// Takes over what operators have said from now on. If accounts have changed, returns how many of their keys this node
+    /// has to reject.
+    pub fn hear(&self, operations: &Operations) -> Option<usize> {
+        let is_same = Arc::ptr_eq(&self.said.borrow().tenants, &operations.tenants);
+        self.secrets.follow(operations.sealing.seal_key.map(KeyId));
+        let mut rejected = 0;
+        if !is_same {
+            let accounts = operations.tenants.iter().map(|(tenant, managed)| AccountRules {
+                tenant: *tenant,
+                is_suspended: managed.is_suspended,
+                requests_per_second_max: managed.quotas.requests_per_second_max,
+            });
+            let keys = operations.tenants.iter().flat_map(|(tenant, managed)| {
+                let keys = managed.keys.iter();
+                keys.map(|(id, key)| (*tenant, id, key))
+            });
+            let mut census = KeyCensus::default();
+            let keys = keys
+                .map(|(tenant, id, key)| self.key(tenant, id, key, &mut census))
+                .inspect(|key| rejected += usize::from(key.is_none()))
+                .flatten();
+            self.verifier.direct(accounts, keys);
+            self.census.send_replace(Arc::new(census));
+            let has_keys = operations
+                .tenants
+                .iter()
+                .any(|(_, managed)| !managed.keys.is_empty());
+            if has_keys && self.owes_warning.swap(false, Relaxed) {
+                warn!(
+                    "access keys are stored here, but a development server does not check them: any caller can act as any account"
+                );
+            }
+        }
+        if !Arc::ptr_eq(&self.said.borrow().operators, &operations.operators) {
+            self.last_seen.keep(&operations.operators);
+        }
+        self.said.send_replace(operations.clone());
+        (!is_same).then_some(rejected)
+    }
+
+    fn key(&self, tenant: TenantId, id: &str, key: &AccessKey, census: &mut KeyCensus) -> Option<ManagedKey> {
+        let Some((protection, secret)) = self.secrets.unseal(id, &key.secret) else {
+            census.unreadable.insert((tenant, id.into()));
+            return None;
+        };
+        if let Protection::Key(seal_key) = protection {
+            *census.opened.entry(seal_key).or_default() += 1;
+        }
+        let secret = String::from_utf8(secret).ok()?;
+        let mut scopes = Vec::new();
+        for scope in &key.scopes {
+            match scope.parse() {
+                Ok(scope) => scopes.push(scope),
+                Err(reason) => {
+                    // Without it the key could do more than was meant.
+                    warn!(key = id, %reason, "an access key has a scope of a newer version and is rejected");
+                    return None;
+                }
+            }
+        }
+        Some(ManagedKey {
+            key: Key {
+                tenant,
+                access_key_id: id.to_owned(),
+                secret: Secret::new(secret),
+            },
+            scopes,
+            expires: key.expires,
+        })
+    }
+
+    /// Waits until the caller's personal token is removed; for ever if the caller has none.
+    pub(crate) async fn removed(&self, caller: &Caller) {
+        let is_removed = |said: &Operations| {
+            let stored = said.operators.get(&*caller.name);
+            stored.map(|operator| operator.token_hash) != caller.token_hash
+        };
+        // The sender lives as long as `self`.
+        drop(self.said.subscribe().wait_for(is_removed).await);
+    }
+
+    /// Waits until this node has heard of a change that is committed: whoever asked for it finds it in force here.
+    pub(crate) async fn heard(&self, change: &OperatorChange) {
+        let mut said = self.said.subscribe();
+        let heard = timeout(HEARD_WITHIN, said.wait_for(|said| is_said(said, change)));
+        if heard.await.is_err() {
+            warn!("a change is committed, but has not reached this node yet");
+        }
+    }
+}
+
+/// Whether a change shows in what operators have said.
+fn is_said(said: &Operations, change: &OperatorChange) -> bool {
+    let managed = |tenant: &TenantId| said.tenants.get(tenant);
+    let key = |tenant: &TenantId, id: &str| managed(tenant).and_then(|managed| managed.keys.get(id));
+    match change {
+        OperatorChange::CreateTenant { tenant, .. } | OperatorChange::RestoreTenant { tenant, .. } => {
+            managed(tenant).is_some()
+        }
+        OperatorChange::DeleteTenant { tenant } => managed(tenant).is_none(),
+        OperatorChange::SuspendTenant { tenant, is_suspended } => {
+            managed(tenant).is_none_or(|managed| managed.is_suspended == *is_suspended)
+        }
+        OperatorChange::SetQuotas { tenant, quotas } => {
+            managed(tenant).is_none_or(|managed| managed.quotas == *quotas)
+        }
+        OperatorChange::AddKey { tenant, id, .. } => key(tenant, id).is_some(),
+        OperatorChange::ExpireKey { tenant, id, expires } => {
+            key(tenant, id).is_none_or(|key| key.expires == *expires)
+        }
+        OperatorChange::RemoveKey { tenant, id } => key(tenant, id).is_none(),
+        OperatorChange::AddOperator { name, .. } => said.operators.contains_key(name),
+        OperatorChange::RemoveOperator { name } => !said.operators.contains_key(name),
+        OperatorChange::ReportBackup { id } => said.last_backup.as_ref().is_some_and(|last| last.id == *id),
+        OperatorChange::Seal(SealChange::UseSealKey { id }) => said.sealing.seal_key == Some(*id),
+        OperatorChange::Seal(_) | OperatorChange::PauseQueue { .. } | OperatorChange::Note(_) => true,
+    }
+}

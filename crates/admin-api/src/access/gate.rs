@@ -1,0 +1,348 @@
+//! Finds out who asks: by `admin.token`, a personal token or the cookie of a session. Under `--dev`, everybody is an admin.
+
+use std::collections::HashMap;
+use std::future::pending;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use broker::Broker;
+use config::AdminToken;
+use http::{Extensions, HeaderMap, StatusCode};
+use queue_core::Operators;
+use tokio::time::timeout;
+use types::WallTime;
+
+use crate::access::directory::Directory;
+use crate::access::session::{Browser, Cookie, LIFE_SECONDS, SessionKey, Site};
+use crate::access::tokens::{TOKEN_PREFIX, token_hash};
+use crate::protocol::answer::{AdminAnswer, AdminError, authorization};
+use crate::protocol::caller::{ADMIN, Caller, DEV, Role};
+use crate::protocol::refusals::refused;
+
+/// What stands before the token in the header `Authorization`.
+const SCHEME: &str = "Bearer ";
+/// Who asks, in the words of a client that has no personal token; written into the notes beside how it proved itself.
+const ACTOR: &str = "x-holdfast-actor";
+/// Longest name of a client that is noted.
+const ACTOR_BYTES_MAX: usize = 64;
+
+/// How long the first refusal in a row is held back; each further one twice as long, up to [`PAUSE_MAX`].
+const PAUSE: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+/// Most sessions of which a node remembers that they were closed.
+const CLOSED_MAX: usize = 10_000;
+
+/// The gate before everything that shows or changes how the server runs.
+#[derive(Debug, Clone)]
+pub struct Gate {
+    token: Option<AdminToken>,
+    previous: Option<AdminToken>,
+    /// Whether everybody may pass.
+    pub is_dev: bool,
+    /// Wrong tokens since `admin.token` was last sent.
+    refused: Arc<AtomicU32>,
+    /// Where operators and the key of sessions come from.
+    state: Option<(Arc<Directory>, Broker)>,
+    /// The cookies of sessions that were closed on this node, with their ends.
+    closed: Arc<Mutex<HashMap<String, WallTime>>>,
+}
+
+impl Gate {
+    /// Lets those pass who know the token, and everybody with `--dev`.
+    #[must_use]
+    pub fn new(token: Option<AdminToken>, is_dev: bool) -> Self {
+        Self {
+            token,
+            previous: None,
+            is_dev,
+            refused: Arc::default(),
+            state: None,
+            closed: Arc::default(),
+        }
+    }
+
+    /// Also accepts the token that is being replaced, and the sessions from its time.
+    #[must_use]
+    pub fn with_previous(mut self, previous: Option<AdminToken>) -> Self {
+        self.previous = previous;
+        self
+    }
+
+    /// Also lets personal tokens and sessions pass.
+    #[must_use]
+    pub fn with_operators(mut self, directory: &Arc<Directory>, broker: &Broker) -> Self {
+        self.state = Some((Arc::clone(directory), broker.clone()));
+        self
+    }
+
+    /// Lets an admin pass, by the header `Authorization`, or says why not.
+    pub fn check(&self, authorization: Option<&str>) -> Result<(), AdminAnswer> {
+        self.by_token(bearer(authorization))?.require(Role::Admin)
+    }
+
+    /// Returns who has made a request to the control port.
+    pub fn identify(&self, headers: &HeaderMap, extensions: &Extensions) -> Result<Caller, AdminAnswer> {
+        let token = bearer(authorization(headers));
+        if token.is_none() && !self.is_dev {
+            let browser = Browser::of(headers, extensions);
+            if let Some(cookie) = &browser.cookie {
+                return self.by_cookie(cookie, &browser);
+            }
+        }
+        let mut caller = self.by_token(token)?;
+        let is_plain = |name: &&str| {
+            (1..=ACTOR_BYTES_MAX).contains(&name.len()) && name.bytes().all(|byte| byte.is_ascii_graphic())
+        };
+        let claimed = headers.get(ACTOR).and_then(|name| name.to_str().ok());
+        if let Some(name) = claimed.filter(is_plain).filter(|_| !caller.is_person) {
+            caller.actor = format!("{name} ({})", caller.actor);
+        }
+        Ok(caller)
+    }
+
+    /// Does [`Gate::identify`], and answers whoever guesses tokens the more slowly the more often that was wrong.
+    pub async fn identify_slowly(
+        &self,
+        headers: &HeaderMap,
+        extensions: &Extensions,
+    ) -> Result<Caller, AdminAnswer> {
+        let found = self.identify(headers, extensions);
+        if authorization(headers).is_some() {
+            self.pace(&found).await;
+        }
+        found
+    }
+
+    /// Opens a session. Returns who has this token and, without `--dev`, the value of the cookie.
+    pub(crate) async fn open_session(
+        &self,
+        token: &str,
+        browser: &Browser,
+    ) -> Result<(Caller, Option<String>), AdminAnswer> {
+        let found = self.by_token(Some(token.trim()));
+        self.pace(&found).await;
+        let mut caller = found?;
+        let Some((_, broker)) = self.state.as_ref().filter(|_| !self.is_dev) else {
+            return Ok((caller, None));
+        };
+        let expires = WallTime::from_millis(broker.wall_now().as_millis() + 1_000 * LIFE_SECONDS);
+        let key = session_key(broker, self.token.as_ref(), &caller)?;
+        let cookie = key.sign(&caller.name, expires, browser.proof.as_deref());
+        caller.expires = Some(expires);
+        Ok((caller, Some(cookie)))
+    }
+
+    /// Makes this node refuse the cookie of a request from now on, in case somebody has a copy.
+    pub(crate) fn close_session(&self, browser: &Browser) {
+        if let (Some(cookie), Some((_, broker))) = (&browser.cookie, &self.state)
+            && let Ok(Some(expires)) = self.by_cookie(cookie, browser).map(|caller| caller.expires)
+        {
+            let (mut closed, now) = (self.closed(), broker.wall_now());
+            closed.retain(|_, expires| *expires > now);
+            if closed.len() < CLOSED_MAX {
+                closed.insert(cookie.clone(), expires);
+            }
+        }
+    }
+
+    async fn pace(&self, found: &Result<Caller, AdminAnswer>) {
+        match found {
+            // Otherwise a viewer could end the pauses between guesses at a better token.
+            Ok(caller) if caller.is_person => {}
+            Ok(_) => self.refused.store(0, Ordering::Relaxed),
+            Err(_) => {
+                let before = self.refused.fetch_add(1, Ordering::Relaxed).min(16);
+                let pause = PAUSE_MAX.min(PAUSE * 2_u32.pow(before));
+                // Nothing comes: only the time counts.
+                timeout(pause, pending::<()>()).await.unwrap_or_default();
+            }
+        }
+    }
+
+    fn by_token(&self, given: Option<&str>) -> Result<Caller, AdminAnswer> {
+        if self.is_dev {
+            return Ok(Caller::admin(DEV, DEV));
+        }
+        for (token, actor) in [
+            (&self.token, "admin token"),
+            (&self.previous, "previous admin token"),
+        ] {
+            if let (Some(token), Some(given)) = (token, given)
+                && token.is(given.as_bytes())
+            {
+                return Ok(Caller::admin(ADMIN, actor));
+            }
+        }
+        let personal = given.filter(|given| given.starts_with(TOKEN_PREFIX));
+        if let (Some(given), Some((directory, broker))) = (personal, &self.state) {
+            // Asked first: the node may catch up right after the look.
+            let knows_all = broker.knows_keys();
+            let (hash, operators) = (token_hash(given), self.operators());
+            if let Some((name, operator)) = operators.iter().find(|(_, known)| known.token_hash == hash) {
+                require_fresh(broker)?;
+                directory.last_seen.set(operator, broker.wall_now());
+                return Ok(Caller::operator(name, operator));
+            }
+            knows_all.map_err(|error| refused(&error))?;
+        }
+        Err(self.unauthorized(match given {
+            Some(_) => "the token is wrong",
+            None => "no token was sent",
+        }))
+    }
+
+    fn by_cookie(&self, text: &str, browser: &Browser) -> Result<Caller, AdminAnswer> {
+        let ended = || self.unauthorized("the session has ended");
+        let foreign = || self.unauthorized("the session counts only for requests of this server's own pages");
+        let (Some(cookie), Some((directory, broker))) = (Cookie::parse(text), &self.state) else {
+            return Err(ended());
+        };
+        let proof = browser.proof.as_deref().filter(|_| cookie.is_bound());
+        if browser.site == Site::Other || (browser.site == Site::Unknown && proof.is_none()) {
+            return Err(foreign());
+        }
+        let knows_all = broker.knows_keys();
+        let operators = self.operators();
+        let operator = operators.get(cookie.name);
+        let claimed = match operator {
+            Some(operator) => Some(Caller::operator(cookie.name, operator)),
+            None => (cookie.name == ADMIN && self.token.is_some()).then(|| Caller::admin(ADMIN, ADMIN)),
+        };
+        let key = claimed
+            .as_ref()
+            .map(|caller| self.signer_of(&cookie, broker, caller));
+        let key = key.transpose()?.flatten();
+        let (Some(mut caller), Some(key)) = (claimed, key) else {
+            return Err(knows_all.map_or_else(|error| refused(&error), |()| ended()));
+        };
+        let now = broker.wall_now();
+        if cookie.expires <= now || self.closed().contains_key(text) {
+            return Err(ended());
+        }
+        // Any server on another port of this host gets the cookie, but never the proof.
+        if cookie.is_bound() && !proof.is_some_and(|proof| key.is_proof(&cookie, proof)) {
+            return Err(foreign());
+        }
+        if let Some(operator) = operator {
+            require_fresh(broker)?;
+            directory.last_seen.set(operator, now);
+        }
+        (caller.is_person, caller.expires) = (true, Some(cookie.expires));
+        Ok(caller)
+    }
+
+    /// Returns the key that has signed a cookie, if it is one of this caller's.
+    fn signer_of(
+        &self,
+        cookie: &Cookie<'_>,
+        broker: &Broker,
+        caller: &Caller,
+    ) -> Result<Option<SessionKey>, AdminAnswer> {
+        let mut key = session_key(broker, self.token.as_ref(), caller)?;
+        if self.previous.is_some() && !key.has_signed(cookie) {
+            key = session_key(broker, self.previous.as_ref(), caller)?;
+        }
+        Ok(key.has_signed(cookie).then_some(key))
+    }
+
+    fn operators(&self) -> Arc<Operators> {
+        let said = self.state.as_ref().map(|(directory, _)| directory.said());
+        said.map(|said| said.operators).unwrap_or_default()
+    }
+
+    fn closed(&self) -> MutexGuard<'_, HashMap<String, WallTime>> {
+        self.closed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn unauthorized(&self, cause: &str) -> AdminAnswer {
+        if self.token.is_none() && self.operators().is_empty() {
+            let error = AdminError {
+                code: "forbidden",
+                message: "operator commands are disabled on this server".to_owned(),
+                cause: "the server has no operator token".to_owned(),
+                hint: "set HOLDFAST_ADMIN_TOKEN, or admin.token in the configuration file, and restart"
+                    .to_owned(),
+                retryable: false,
+            };
+            return AdminAnswer::refused(StatusCode::FORBIDDEN, &error);
+        }
+        let error = AdminError {
+            code: "unauthorized",
+            message: "this needs the operator token".to_owned(),
+            cause: cause.to_owned(),
+            hint: "send the server's admin.token as `Authorization: Bearer TOKEN`, or a personal token"
+                .to_owned(),
+            retryable: false,
+        };
+        AdminAnswer::refused(StatusCode::UNAUTHORIZED, &error).with("www-authenticate", "Bearer")
+    }
+}
+
+/// `admin.token` is part of every key: changing it ends all sessions, and a backup is not enough to make a cookie.
+fn session_key(
+    broker: &Broker,
+    token: Option<&AdminToken>,
+    caller: &Caller,
+) -> Result<SessionKey, AdminAnswer> {
+    let token = token.map_or(&[][..], AdminToken::expose);
+    let server_key = broker.derived_key(&[b"sessions ", token].concat());
+    let server_key = server_key.map_err(|error| refused(&error))?;
+    let token_hash = caller.token_hash.as_ref().map_or(&[][..], |hash| hash);
+    Ok(SessionKey::new(&server_key, token_hash))
+}
+
+/// Other partitions go on while the first is away, and so would a personal token that was removed there.
+fn require_fresh(broker: &Broker) -> Result<(), AdminAnswer> {
+    match broker.is_partitioned() {
+        true => broker.require_fresh_keys().map_err(|error| refused(&error)),
+        false => Ok(()),
+    }
+}
+
+/// Returns the token in a header `Authorization`. Another scheme may be meant for a proxy.
+fn bearer(authorization: Option<&str>) -> Option<&str> {
+    let (scheme, token) = authorization?.split_at_checked(SCHEME.len())?;
+    scheme.eq_ignore_ascii_case(SCHEME).then(|| token.trim())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_token_opens_and_only_dev_needs_none() {
+        let options = |token: Option<&str>| {
+            let mut flags = config::Flags::default();
+            flags.set("data-dir", "unused");
+            let environment = |name: &str| {
+                let is_token = name == "HOLDFAST_ADMIN_TOKEN";
+                is_token.then(|| token.map(str::to_owned)).flatten()
+            };
+            let read_file = |_: &std::path::Path| Err(std::io::ErrorKind::NotFound.into());
+            config::load(&flags, &environment, &read_file)
+                .unwrap()
+                .admin
+                .token
+        };
+        let check = |token, is_dev, header| {
+            let gate = Gate::new(options(token), is_dev);
+            gate.check(header).map_err(|answer| answer.status.as_u16())
+        };
+        assert_eq!(check(None, true, None), Ok(()));
+        assert_eq!(check(None, false, Some("Bearer ")), Err(403));
+        assert_eq!(check(Some("t0"), false, None), Err(401));
+        for (header, expected) in [
+            ("Bearer t0", Ok(())),
+            ("bearer  t0 ", Ok(())),
+            ("Bearer t1", Err(401)),
+            ("Bearer t", Err(401)),
+            ("Bearer", Err(401)),
+            ("Basic t0", Err(401)),
+            ("t0", Err(401)),
+            ("", Err(401)),
+        ] {
+            assert_eq!(check(Some("t0"), false, Some(header)), expected, "{header:?}");
+        }
+    }
+}

@@ -1,0 +1,8 @@
+//! Authenticates and authorizes callers, and keeps the accounts and keys that are in force.
+
+pub(crate) mod action_rights;
+pub(crate) mod directory;
+pub(crate) mod gate;
+pub(crate) mod secret_box;
+pub(crate) mod session;
+pub(crate) mod tokens;

@@ -1,0 +1,182 @@
+//! `POST /api/v1/operators`.
+
+use std::collections::BTreeSet;
+
+use broker::BrokerError;
+use queue_core::{CONSOLE_LEVEL, KEYS_LEVEL, OPERATORS_MAX, OperatorChange, QueueError};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use types::TenantId;
+
+use crate::access::tokens::{TOKEN_PREFIX, token_hash};
+use crate::accounts::keys::{SECRET_CHARACTERS, random_text};
+use crate::accounts::operators::Operator;
+use crate::protocol::caller::{ADMIN, DEV, Role};
+use crate::protocol::refusals::{invalid, refused};
+use crate::routing::endpoint::{
+    AdminAnswer, AdminApi, AdminError, Call, Endpoint, Method, Nothing, Said, StatusCode,
+};
+
+/// Longest name of an operator.
+const NAME_BYTES_MAX: usize = 64;
+/// Most accounts of an operator.
+const ACCOUNTS_MAX: usize = 100;
+
+pub(crate) struct CreateOperator;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct OperatorRequest {
+    /// Letters, digits and `.`, `_`, `-`, `@`, at most 64; the first is a letter or digit
+    name: String,
+    role: Role,
+    /// Account numbers or names: 1 to 100, but none for the roles admin and backup
+    #[serde(default)]
+    tenants: Vec<String>,
+    /// Whether the operator may read bodies, attributes, and the inputs and results of jobs
+    #[serde(default)]
+    reads_bodies: bool,
+}
+
+/// A new operator; only this response contains the token
+#[derive(Serialize, JsonSchema)]
+pub(crate) struct NewOperator {
+    #[serde(flatten)]
+    operator: Operator,
+    token: String,
+}
+
+impl Endpoint for CreateOperator {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/operators";
+    const SUMMARY: &'static str = "Creates an operator; only this response contains the token";
+    const STATUS: StatusCode = StatusCode::CREATED;
+    type Path = Nothing;
+    type Query = Nothing;
+    type Body = OperatorRequest;
+    type Reply = NewOperator;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<NewOperator, AdminAnswer> {
+        let OperatorRequest {
+            name,
+            role,
+            tenants,
+            reads_bodies,
+        } = call.body;
+        check_name(&name)?;
+        let reads_bodies = reads_bodies || role == Role::Backup;
+        let accounts = accounts(api, role, &tenants)?;
+        // A dry run ends before the write that would find this out.
+        if api.directory.said().operators.contains_key(&*name) {
+            return Err(refusal(&name, role, &QueueError::KeyExists.into()));
+        }
+        let token = format!("{TOKEN_PREFIX}{}", random_text(SECRET_CHARACTERS));
+        let stored = queue_core::Operator {
+            role: role.into(),
+            reads_bodies,
+            accounts,
+            token_hash: token_hash(&token),
+            created: api.broker.wall_now(),
+        };
+        let change = OperatorChange::AddOperator {
+            name: name.as_str().into(),
+            role: stored.role,
+            reads_bodies,
+            accounts: stored.accounts.clone(),
+            token_hash: stored.token_hash,
+        };
+        let added = api.broker.operate(change.clone()).await;
+        added.map_err(|error| refusal(&name, role, &error))?;
+        api.directory.heard(&change).await;
+        let mut detail = vec![role.to_string()];
+        detail.extend(reads_bodies.then(|| "reads-bodies".to_owned()));
+        detail.extend(stored.accounts.iter().map(ToString::to_string));
+        let said = Said {
+            action: "operator.create",
+            target: &name,
+            detail: &detail.join(" "),
+        };
+        api.note(&call.actor, said).await?;
+        let operators = api.directory.said().operators;
+        let operator = api.operator(&name, operators.get(&*name).unwrap_or(&stored));
+        Ok(NewOperator { operator, token })
+    }
+}
+
+fn check_name(name: &str) -> Result<(), AdminAnswer> {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-@".contains(&byte);
+    let is_name = name.len() <= NAME_BYTES_MAX
+        && name.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && name.bytes().all(is_plain);
+    // The audit log must not confuse an operator with these, or with an account.
+    let is_reserved = [ADMIN, DEV].iter().any(|word| name.eq_ignore_ascii_case(word));
+    if is_name && !is_reserved && name.parse::<TenantId>().is_err() {
+        return Ok(());
+    }
+    Err(invalid(
+        format!("{name:?} cannot be the name of an operator"),
+        format!(
+            "a name has 1 to {NAME_BYTES_MAX} letters, digits and . _ - @, begins with a letter or digit, and is not {ADMIN}, {DEV} or \
+             an account number"
+        ),
+        "choose another name, such as on-call",
+    ))
+}
+
+fn accounts(api: &AdminApi, role: Role, tenants: &[String]) -> Result<BTreeSet<TenantId>, AdminAnswer> {
+    match (role, tenants.len()) {
+        (Role::Admin | Role::Backup, 0) | (Role::Viewer | Role::Operator, 1..=ACCOUNTS_MAX) => {
+            tenants.iter().map(|named| api.own_account(named)).collect()
+        }
+        (Role::Backup, _) => Err(invalid(
+            "the role backup cannot be limited to accounts",
+            "a backup contains all accounts",
+            "name no account",
+        )),
+        (Role::Admin, _) => Err(invalid(
+            "an admin cannot be limited to accounts",
+            "the role admin manages all accounts",
+            "name no account, or choose the role operator",
+        )),
+        (Role::Viewer | Role::Operator, given) => Err(invalid(
+            format!("the role {role} needs 1 to {ACCOUNTS_MAX} accounts"),
+            format!("{given} were given"),
+            r#""tenants": ["acme"]"#,
+        )),
+    }
+}
+
+fn refusal(name: &str, role: Role, error: &BrokerError) -> AdminAnswer {
+    let (cause, hint) = if *error == QueueError::KeyExists.into() {
+        (
+            "an operator with this name exists".to_owned(),
+            "choose another name, or remove that operator first",
+        )
+    } else if *error == QueueError::TooManyKeys.into() {
+        (
+            format!("the server has reached its limit of {OPERATORS_MAX} operators"),
+            "remove unused operators",
+        )
+    } else if *error == QueueError::LevelTooLow.into() {
+        let (which, level) = match role == Role::Backup {
+            true => ("operators with the role backup", KEYS_LEVEL),
+            false => ("operators", CONSOLE_LEVEL),
+        };
+        (
+            format!(
+                "{which} need feature level {level}, and not every node of the cluster has this version yet"
+            ),
+            "upgrade all nodes; the feature level of the cluster rises a moment later",
+        )
+    } else {
+        return refused(error);
+    };
+    let error = AdminError {
+        code: "conflict",
+        message: format!("cannot create operator {name}"),
+        cause,
+        hint: hint.to_owned(),
+        retryable: false,
+    };
+    AdminAnswer::refused(StatusCode::CONFLICT, &error)
+}

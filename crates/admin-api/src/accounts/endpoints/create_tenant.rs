@@ -1,0 +1,78 @@
+//! `POST /api/v1/tenants`.
+
+use queue_core::{OperatorChange, Quotas};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use types::TenantId;
+
+use crate::accounts::account::{Account, AccountQuotas, account_number};
+use crate::protocol::refusals::invalid;
+use crate::routing::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Said, StatusCode};
+
+/// Longest name of an account.
+const NAME_BYTES_MAX: usize = 64;
+
+pub(crate) struct CreateTenant;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewAccount {
+    /// Account number, 12 digits
+    #[schemars(regex(pattern = "^[0-9]{12}$"))]
+    account: String,
+    /// Letters, digits, hyphens, underscores and dots, at most 64
+    name: String,
+    #[serde(default)]
+    quotas: AccountQuotas,
+}
+
+impl Endpoint for CreateTenant {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/tenants";
+    const SUMMARY: &'static str = "Starts managing an account";
+    const STATUS: StatusCode = StatusCode::CREATED;
+    type Path = Nothing;
+    type Query = Nothing;
+    type Body = NewAccount;
+    type Reply = Account;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<Account, AdminAnswer> {
+        let NewAccount {
+            account,
+            name,
+            quotas,
+        } = call.body;
+        let tenant = account_number(&account)?;
+        check_name(&name)?;
+        let said = Said {
+            action: "tenant.create",
+            target: &account,
+            detail: &name,
+        };
+        let change = OperatorChange::CreateTenant {
+            tenant,
+            name: name.as_str().into(),
+        };
+        api.change(&call.actor, said, change).await?;
+        let quotas = Quotas::from(quotas);
+        if quotas != Quotas::default() {
+            api.limit(&call.actor, tenant, quotas).await?;
+        }
+        api.account(tenant).await
+    }
+}
+
+pub(super) fn check_name(name: &str) -> Result<(), AdminAnswer> {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
+    let is_name = (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_plain);
+    if is_name && name.parse::<TenantId>().is_err() {
+        return Ok(());
+    }
+    Err(invalid(
+        format!("{name:?} cannot be the name of an account"),
+        format!(
+            "a name has 1 to {NAME_BYTES_MAX} letters, digits, hyphens, underscores and dots, and is not an account number"
+        ),
+        r#""name": "acme""#,
+    ))
+}

@@ -1,0 +1,68 @@
+//! `POST /api/v1/keys/{key}/rotate`.
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::accounts::keys::{KeyPath, NewKey};
+use crate::protocol::refusals::invalid;
+use crate::routing::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, StatusCode};
+
+pub(crate) struct RotateKey;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Rotation {
+    /// How long the old key stays valid
+    #[serde(default = "a_day")]
+    grace_seconds: u64,
+    /// How long the new key is valid; by default, it expires when the old one would have
+    expires_in_seconds: Option<u64>,
+}
+
+const fn a_day() -> u64 {
+    86_400
+}
+
+impl Endpoint for RotateKey {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/keys/{key}/rotate";
+    const SUMMARY: &'static str =
+        "Replaces a key; the old one stays valid for a while, but no longer than before";
+    const STATUS: StatusCode = StatusCode::CREATED;
+    type Path = KeyPath;
+    type Query = Nothing;
+    type Body = Rotation;
+    type Reply = NewKey;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<NewKey, AdminAnswer> {
+        let id = call.path.key;
+        let (tenant, old) = api.find_key(&id)?;
+        let grace = api.after(Some(call.body.grace_seconds))?;
+        let chosen = api.after(call.body.expires_in_seconds)?;
+        let expires = chosen.or(old.expires);
+        // An inherited expiry shortens the grace period instead, as long as the new key works at all.
+        let (needed_until, reason) = match chosen {
+            Some(_) => (grace, "before the grace period ends"),
+            None => (Some(api.broker.wall_now()), "which has passed"),
+        };
+        if let Some(end) = expires.filter(|end| Some(*end) <= needed_until) {
+            let hint = match chosen {
+                Some(_) => {
+                    "make --expires longer than --grace, which is 1d by default; in the API, expires_in_seconds and grace_seconds"
+                }
+                None => "give the new key a longer life: --expires 90d, or expires_in_seconds in the API",
+            };
+            return Err(invalid(
+                "the key cannot be rotated",
+                format!("the new key would expire at {}, {reason}", end.to_rfc3339()),
+                hint,
+            ));
+        }
+        // Never later than before.
+        let until = [grace, old.expires].into_iter().flatten().min();
+        // The new key first: nobody is left without one if the second change fails.
+        let made = api.make_key(&call.actor, tenant, old.scopes, expires).await?;
+        api.expire(&call.actor, tenant, &id, until).await?;
+        Ok(made)
+    }
+}

@@ -1,0 +1,7 @@
+//! Accounts and their access keys.
+
+pub(crate) mod account;
+pub(crate) mod activity;
+pub(crate) mod endpoints;
+pub(crate) mod keys;
+pub(crate) mod operators;

@@ -1,0 +1,45 @@
+//! Operators with personal tokens, as the API shows them.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use types::WallTime;
+
+use crate::protocol::caller::Role;
+use crate::state::api::AdminApi;
+
+/// An operator, without the token
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct Operator {
+    name: String,
+    role: Role,
+    /// Whether the operator may read bodies, attributes, and the inputs and results of jobs
+    reads_bodies: bool,
+    /// Account numbers; null for the roles admin and backup, which cover all
+    accounts: Option<Vec<String>>,
+    created: String,
+    /// The last request to this node since it started
+    last_seen: Option<String>,
+}
+
+impl AdminApi {
+    pub(crate) fn operator(&self, name: &str, stored: &queue_core::Operator) -> Operator {
+        let role = Role::from(stored.role);
+        let last_seen = self.directory.last_seen.get(stored);
+        Operator {
+            name: name.to_owned(),
+            role,
+            reads_bodies: stored.reads_bodies,
+            accounts: matches!(role, Role::Viewer | Role::Operator)
+                .then(|| stored.accounts.iter().map(ToString::to_string).collect()),
+            created: stored.created.to_rfc3339(),
+            last_seen: last_seen.map(WallTime::to_rfc3339),
+        }
+    }
+
+    /// Returns all operators, by name.
+    pub(crate) fn operators(&self) -> Vec<Operator> {
+        let operators = self.directory.said().operators;
+        let shown = operators.iter().map(|(name, stored)| self.operator(name, stored));
+        shown.collect()
+    }
+}

@@ -1,0 +1,112 @@
+//! `POST /api/v1/tenants/{tenant}/restores`.
+
+use broker::BrokerError;
+use queue_core::{DataKey, Fit, PlacementChange, QueueError};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::Value;
+use types::{LogIndex, TenantId};
+
+use crate::accounts::account::AccountPath;
+use crate::backups::restores::{REFUSED, Restore};
+use crate::protocol::refusals::{conflict, refused};
+use crate::routing::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Runs, Said};
+
+pub(crate) struct BeginRestore;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewRestore {
+    /// Id of the backup, for the audit log
+    backup: String,
+    /// How many message bodies will be sent
+    contents: u32,
+    /// Their bytes, with those of the state
+    bytes: u64,
+    /// The highest entry that the account's bodies can have had
+    after: u64,
+    /// The sealed data keys as the backup stores them, if it has encrypted bodies
+    #[serde(default)]
+    #[schemars(with = "Vec<Value>")]
+    data_keys: Vec<DataKey>,
+}
+
+impl Endpoint for BeginRestore {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/tenants/{tenant}/restores";
+    const SUMMARY: &'static str =
+        "Begins to restore an account that has no queues or topics, for `holdfast restore --account`";
+    const RUNS: Runs = Runs::Here;
+    type Path = AccountPath;
+    type Query = Nothing;
+    type Body = NewRestore;
+    type Reply = Restore;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<Restore, AdminAnswer> {
+        let NewRestore {
+            backup,
+            contents,
+            bytes,
+            after,
+            data_keys,
+        } = call.body;
+        let account = api.restorable(&call.path.tenant, &backup)?;
+        let refusal = |error| api.refuse_restore(account, &error);
+        api.broker.require_empty(account).await.map_err(refusal)?;
+        find_room(api, account, bytes).await?;
+        let imported = api.broker.import_data_keys(account, &data_keys).await;
+        imported.map_err(|error| refuse_keys(&error))?;
+        let begun = api.broker.begin_restore(account, contents, LogIndex(after)).await;
+        let id = begun.map_err(refusal)?;
+        let said = Said {
+            action: "tenant.restore-begin",
+            target: &account.to_string(),
+            detail: &format!("backup {backup}"),
+        };
+        api.note(&call.actor, said).await?;
+        Ok(api.restore(account, id))
+    }
+}
+
+fn refuse_keys(error: &BrokerError) -> AdminAnswer {
+    let (cause, hint) = if *error == BrokerError::Locked {
+        (
+            "the backup's bodies are encrypted, and this server has no seal key that opens their data keys",
+            "give every server the backup's seal key, as auth.seal_key or auth.seal_key_previous, and run this again",
+        )
+    } else if matches!(
+        error,
+        BrokerError::Queue(QueueError::KeyExists | QueueError::TooManyKeys)
+    ) {
+        (
+            "this deployment has too many data keys, or another one with the id of one in the backup",
+            "move the messages with holdfast export --from-backup and holdfast import",
+        )
+    } else {
+        return refused(error);
+    };
+    conflict("conflict", REFUSED.to_owned(), cause.to_owned(), hint)
+}
+
+/// Checks that the account's home has room for it. One without a home gets the best.
+async fn find_room(api: &AdminApi, account: TenantId, bytes: u64) -> Result<(), AdminAnswer> {
+    let (sites, table) = (api.sites(&api.loads(None, None).await?), api.broker.placement());
+    let is_new = table.count() > 1 && !table.accounts.contains_key(&account);
+    let best = sites.choose(bytes).filter(|_| is_new);
+    let home = best.map_or(table.home(account), |(id, _)| id);
+    let fit = sites.fit(home, bytes);
+    if fit.ok_or_else(|| refused(&BrokerError::Unavailable(home)))? == Fit::Full {
+        let free = sites.free_bytes(home).unwrap_or_default();
+        let cause = format!(
+            "the shard of partition {home} lacks the space: it takes {free} more bytes, and the account holds {bytes}"
+        );
+        let hint = "give the shard more memory, or choose another partition first: holdfast partition move ACCOUNT --to N";
+        return Err(conflict("no_space", REFUSED.to_owned(), cause, hint));
+    }
+    if is_new {
+        let avoid = Vec::from_iter(table.ids().filter(|id| *id != home));
+        let placed = api.broker.place(PlacementChange::Place { account, avoid }).await;
+        placed.map_err(|error| refused(&error))?;
+    }
+    Ok(())
+}

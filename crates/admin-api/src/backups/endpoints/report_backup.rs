@@ -1,0 +1,63 @@
+//! `POST /api/v1/backup/report`. Only the client knows whether what the server sent has been stored.
+
+use queue_core::{KEYS_LEVEL, OperatorChange};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::protocol::refusals::{invalid, refused};
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+
+/// Longest id of a backup.
+const ID_BYTES_MAX: usize = 64;
+
+pub(crate) struct ReportBackup;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct BackupReport {
+    /// The id of the backup: 1 to 64 letters, digits and hyphens
+    backup: String,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct BackupReceipt {
+    /// False below feature level 17, which cannot store the report
+    recorded: bool,
+}
+
+impl Endpoint for ReportBackup {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/backup/report";
+    const SUMMARY: &'static str = "Records that a backup has been stored completely";
+    const ACCESS: Access = Access::Backup;
+    type Path = Nothing;
+    type Query = Nothing;
+    type Body = BackupReport;
+    type Reply = BackupReceipt;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<BackupReceipt, AdminAnswer> {
+        let id = call.body.backup;
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
+        if !(1..=ID_BYTES_MAX).contains(&id.len()) || !id.bytes().all(is_plain) {
+            return Err(invalid(
+                "this is not the id of a backup",
+                format!("an id has 1 to {ID_BYTES_MAX} letters, digits and hyphens"),
+                "use the id that `holdfast backup list` shows",
+            ));
+        }
+        api.broker.has_state().await.map_err(|error| refused(&error))?;
+        let recorded = api.broker.feature_level() >= KEYS_LEVEL;
+        if recorded {
+            let change = OperatorChange::ReportBackup {
+                id: id.as_str().into(),
+            };
+            api.broker
+                .operate(change.clone())
+                .await
+                .map_err(|error| refused(&error))?;
+            api.directory.heard(&change).await;
+        }
+        tracing::info!(actor = call.actor, backup = id, recorded, "a backup was stored");
+        Ok(BackupReceipt { recorded })
+    }
+}

@@ -1,0 +1,122 @@
+//! `POST /api/v1/tenants/{tenant}/record`.
+
+use queue_core::{Note, Operations, OperatorChange, Tenant};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use types::TenantId;
+
+use crate::accounts::account::AccountPath;
+use crate::accounts::endpoints::create_tenant::check_name;
+use crate::backups::restores::REFUSED;
+use crate::protocol::refusals::{conflict, refused};
+use crate::routing::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Runs, Said};
+
+pub(crate) struct RestoreRecord;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SavedRecord {
+    /// Id of the backup, for the audit log
+    backup: String,
+    /// The account's record as the backup stores it, with the keys that are to come back
+    #[schemars(with = "Value")]
+    record: Tenant,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct RestoredRecord {
+    /// The name that the account has now
+    name: String,
+    /// False if the account was managed already, and keeps its name, quotas and suspension
+    created: bool,
+    /// Ids of the keys that came back
+    keys: Vec<String>,
+}
+
+impl Endpoint for RestoreRecord {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/tenants/{tenant}/record";
+    const SUMMARY: &'static str = "Restores the name, quotas and keys of an account that has lost them";
+    const RUNS: Runs = Runs::Here;
+    type Path = AccountPath;
+    type Query = Nothing;
+    type Body = SavedRecord;
+    type Reply = RestoredRecord;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<RestoredRecord, AdminAnswer> {
+        let SavedRecord { backup, mut record } = call.body;
+        let tenant = api.restorable(&call.path.tenant, &backup)?;
+        check_name(&record.name)?;
+        if !record.keys.is_empty() {
+            call.caller.require_bodies()?;
+        }
+        api.broker
+            .has_caught_up()
+            .await
+            .map_err(|error| refused(&error))?;
+        let now = api.broker.operations();
+        let present = now.tenants.get(&tenant);
+        // The record that the backup was taken of knows best which keys count.
+        let was_lost = present.is_none_or(|present| present.created != record.created);
+        record.keys.retain(|id, _| was_lost && may_return(&now, id));
+        check(api, &now, tenant, &record)?;
+        let restored = RestoredRecord {
+            name: present.unwrap_or(&record).name.to_string(),
+            created: present.is_none(),
+            keys: record.keys.keys().map(ToString::to_string).collect(),
+        };
+        let said = Said {
+            action: "tenant.restore-record",
+            target: &tenant.to_string(),
+            detail: &format!("backup {backup}, keys: {}", restored.keys.len()),
+        };
+        if restored.created {
+            record.created = api.broker.wall_now();
+            let record = Box::new(record);
+            api.change(
+                &call.actor,
+                said,
+                OperatorChange::RestoreTenant { tenant, record },
+            )
+            .await?;
+            return Ok(restored);
+        }
+        for (id, key) in record.keys {
+            let add = OperatorChange::AddKey {
+                tenant,
+                id,
+                secret: key.secret,
+                scopes: key.scopes,
+                expires: key.expires,
+            };
+            api.change(&call.actor, said, add).await?;
+        }
+        Ok(restored)
+    }
+}
+
+/// Whether no account has a key, and the audit log does not say that it was revoked or given an end.
+fn may_return(now: &Operations, id: &str) -> bool {
+    let ends_it = |note: &Note| matches!(&*note.action, "key.revoke" | "key.expire") && &*note.target == id;
+    !now.notes.iter().any(ends_it) && !now.tenants.values().any(|tenant| tenant.keys.contains_key(id))
+}
+
+fn check(api: &AdminApi, now: &Operations, tenant: TenantId, record: &Tenant) -> Result<(), AdminAnswer> {
+    let namesake = now.tenants.iter().find(|(_, other)| other.name == record.name);
+    if let Some((other, _)) = namesake.filter(|_| !now.tenants.contains_key(&tenant)) {
+        let cause = format!("its name {} now belongs to account {other}", record.name);
+        let hint = format!("give it another name first: holdfast tenant create NAME --account {tenant}");
+        return Err(conflict("conflict", REFUSED.to_owned(), cause, &hint));
+    }
+    let mut keys = record.keys.iter();
+    match keys.find(|(id, key)| api.directory.secrets.open(id, &key.secret).is_none()) {
+        Some((id, _)) => Err(conflict(
+            "conflict",
+            REFUSED.to_owned(),
+            format!("the secret of key {id} cannot be decrypted with this server's auth.seal_key"),
+            "set the seal key that the backed-up server had, or restore without --with-keys",
+        )),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,100 @@
+//! `POST /api/v1/tenants/{tenant}/restores/{id}/pieces`.
+
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use queue_core::{CONTENT_BYTES_MAX, PayloadId, TransferStep};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use types::LogIndex;
+
+use crate::backups::restores::{REFUSED, Restore, RestorePath};
+use crate::protocol::refusals::{invalid, refused};
+use crate::routing::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Runs};
+
+/// Most bodies in one piece.
+const CONTENTS_MAX: usize = 4_096;
+
+pub(crate) struct StageRestore;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RestorePiece {
+    /// Stored message bodies; `at` is the place of each among those of the account
+    #[serde(default)]
+    contents: Vec<RestoreBytes>,
+    /// A piece of the account's state instead; `at` is its offset
+    state: Option<RestoreBytes>,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct RestoreBytes {
+    at: u64,
+    base64: String,
+}
+
+impl Endpoint for StageRestore {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/tenants/{tenant}/restores/{id}/pieces";
+    const SUMMARY: &'static str = "Takes a piece of an account that is being restored";
+    const RUNS: Runs = Runs::Here;
+    type Path = RestorePath;
+    type Query = Nothing;
+    type Body = RestorePiece;
+    type Reply = Restore;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<Restore, AdminAnswer> {
+        let step = step_of(&call.body).ok_or_else(|| {
+            let cause = format!("a piece has either state, or 1 to {CONTENTS_MAX} contents, each in base64 and of at most {CONTENT_BYTES_MAX} bytes");
+            invalid(REFUSED, cause, "use holdfast restore DIR --account ID")
+        })?;
+        if let TransferStep::Contents(contents) = &step {
+            require_data_keys(api, contents).await?;
+        }
+        api.restore_step(&call.path, step).await
+    }
+}
+
+/// Refuses bodies that no node could deliver.
+async fn require_data_keys(api: &AdminApi, contents: &[(PayloadId, Arc<[u8]>)]) -> Result<(), AdminAnswer> {
+    let lacks_key = || contents.iter().any(|(_, stored)| api.broker.lacks_key_of(stored));
+    if lacks_key() {
+        // The restore may have begun at another node.
+        api.broker
+            .has_caught_up()
+            .await
+            .map_err(|error| refused(&error))?;
+    }
+    if lacks_key() {
+        let cause = "a body is encrypted with a data key that this server does not have";
+        return Err(invalid(REFUSED, cause, "use holdfast restore DIR --account ID"));
+    }
+    Ok(())
+}
+
+fn step_of(piece: &RestorePiece) -> Option<TransferStep> {
+    let content = |one: &RestoreBytes| {
+        let (index, ordinal) = (LogIndex(one.at), 0);
+        Some((PayloadId { index, ordinal }, decode(one)?))
+    };
+    match (&piece.state, piece.contents.len()) {
+        (Some(state), 0) => Some(TransferStep::State {
+            offset: state.at,
+            bytes: decode(state)?,
+        }),
+        (None, 1..=CONTENTS_MAX) => piece
+            .contents
+            .iter()
+            .map(content)
+            .collect::<Option<_>>()
+            .map(TransferStep::Contents),
+        (_, _) => None,
+    }
+}
+
+fn decode(one: &RestoreBytes) -> Option<Arc<[u8]>> {
+    let bytes = STANDARD.decode(&one.base64).ok()?;
+    (bytes.len() <= CONTENT_BYTES_MAX).then(|| bytes.into())
+}

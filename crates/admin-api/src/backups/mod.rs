@@ -1,0 +1,4 @@
+//! Backups, and the restore of one account.
+
+pub(crate) mod endpoints;
+pub(crate) mod restores;

@@ -1,0 +1,123 @@
+//! Schedules in definitions, and the changes that make a schedule match its definition.
+
+use std::sync::Arc;
+
+use api_core::ApiError;
+use broker::BrokerError;
+use job_core::Word;
+use queue_core::{QueueError, Schedule, ScheduleDefinition, ScheduleError, ScheduleStep};
+use rest_api::schedule_body;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use types::QueueKey;
+
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::{invalid, refused};
+use crate::state::api::AdminApi;
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct DefinedSchedule {
+    pub(crate) account: String,
+    pub(crate) queue: String,
+    pub(crate) name: String,
+    /// The body of PUT /schedules/{queue}/{name}
+    settings: Map<String, Value>,
+}
+
+/// How a schedule differs from its definition.
+pub(crate) struct ScheduleDifference {
+    pub(crate) action: &'static str,
+    /// The new values of the settings that differ; null for one that goes.
+    pub(crate) changes: Map<String, Value>,
+    name: Word,
+    steps: Vec<ScheduleStep>,
+}
+
+impl DefinedSchedule {
+    pub(crate) fn of(key: &QueueKey, schedule: &Schedule) -> Self {
+        Self {
+            account: key.tenant.to_string(),
+            queue: key.name.to_string(),
+            name: schedule.name.to_string(),
+            settings: schedule_body(&schedule.definition, schedule.is_paused),
+        }
+    }
+
+    /// Compares it with what the server has. `is_queue_defined` says whether an import creates its queue if that is missing.
+    pub(crate) async fn difference(
+        &self,
+        api: &AdminApi,
+        key: &QueueKey,
+        is_queue_defined: bool,
+    ) -> Result<Option<ScheduleDifference>, AdminAnswer> {
+        let body = Value::Object(self.settings.clone()).to_string();
+        let read = api.apis.rest.read_schedule(key, &self.name, &body).await;
+        let (name, wanted) = read.map_err(|error| match error == ApiError::FeatureLevelTooLow {
+            true => refused(&QueueError::LevelTooLow.into()),
+            false => invalid(
+                "the schedule is not valid",
+                error.to_string(),
+                "correct it in the file",
+            ),
+        })?;
+        let old = match api.broker.schedule(key.clone(), name.clone()).await {
+            Ok(old) => old,
+            Err(BrokerError::Queue(missing))
+                if missing == ScheduleError::Missing.into()
+                    || (is_queue_defined && missing == QueueError::NoSuchQueue) =>
+            {
+                let (action, steps) = ("create_schedule", vec![ScheduleStep::Put(Arc::new(wanted))]);
+                return Ok(Some(ScheduleDifference {
+                    action,
+                    changes: Map::new(),
+                    name,
+                    steps,
+                }));
+            }
+            Err(error) => return Err(refused(&error)),
+        };
+        let is_paused = wanted.paused.unwrap_or(old.is_paused);
+        // What the application said of a pause stays, so that its next start changes nothing.
+        let wanted = ScheduleDefinition {
+            paused: old.definition.paused,
+            ..wanted
+        };
+        let (before, mut changes) = (
+            schedule_body(&old.definition, old.is_paused),
+            schedule_body(&wanted, is_paused),
+        );
+        for gone in before.keys() {
+            changes.entry(gone).or_insert(Value::Null);
+        }
+        changes.retain(|name, value| before.get(name) != Some(value));
+        let pause = if is_paused {
+            ScheduleStep::Pause
+        } else {
+            ScheduleStep::Resume
+        };
+        let mut steps = vec![ScheduleStep::Put(Arc::new(wanted))];
+        steps.extend((is_paused != old.is_paused).then_some(pause));
+        let action = "set_schedule";
+        Ok((!changes.is_empty()).then_some(ScheduleDifference {
+            action,
+            changes,
+            name,
+            steps,
+        }))
+    }
+}
+
+impl ScheduleDifference {
+    /// Removes the difference.
+    pub(crate) async fn apply(&self, api: &AdminApi, key: &QueueKey) -> Result<(), AdminAnswer> {
+        for step in &self.steps {
+            let changed = api
+                .broker
+                .change_schedule(key.clone(), self.name.clone(), step.clone());
+            changed.await.map_err(|error| refused(&error))?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,230 @@
+//! Topics in definitions, and the SNS calls that make a topic match its definition.
+
+use std::collections::BTreeMap;
+
+use queue_core::{Subscription, Topic};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use sns_api::SnsApi;
+use topics::FILTER_POLICY_SCOPE;
+use types::TenantId;
+
+use crate::topics::subscriptions::{settings, strings};
+
+/// Stored among the attributes of a topic, but set with a parameter of its own.
+const DATA_PROTECTION: &str = "DataProtectionPolicy";
+
+type Strings = BTreeMap<String, String>;
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct DefinedTopic {
+    pub(crate) account: String,
+    pub(crate) name: String,
+    /// Attributes as for SetTopicAttributes
+    #[serde(default)]
+    attributes: Strings,
+    #[serde(default)]
+    tags: Strings,
+    /// An export leaves out webhooks with credentials in their URL, and those that were not created through SNS
+    #[serde(default)]
+    subscriptions: Vec<DefinedSubscription>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct DefinedSubscription {
+    protocol: String,
+    endpoint: String,
+    /// Attributes as for SetSubscriptionAttributes
+    #[serde(default)]
+    attributes: Strings,
+}
+
+/// One difference, and the call that removes it.
+pub(crate) struct Step {
+    pub(crate) difference: &'static str,
+    /// What is reported about it.
+    pub(crate) changes: Strings,
+    pub(crate) action: &'static str,
+    pub(crate) input: Strings,
+}
+
+fn is_exported(subscription: &Subscription) -> bool {
+    &*subscription.protocol != "webhook" && types::masked_url(&subscription.endpoint).is_none()
+}
+
+/// Says what an export leaves out of a topic, if anything.
+pub(crate) fn export_warning(topic: &Topic) -> Option<String> {
+    let count = topic
+        .subscriptions
+        .values()
+        .filter(|one| !is_exported(one))
+        .count();
+    let (key, why) = (&topic.key, "created over REST, or with credentials in the URL");
+    (count > 0).then(|| format!("left out {count} of the webhooks of topic {key} ({why})"))
+}
+
+impl DefinedTopic {
+    pub(crate) fn of(topic: &Topic) -> Self {
+        let exported = topic.subscriptions.values().filter(|one| is_exported(one));
+        let subscriptions = exported.map(|one| DefinedSubscription {
+            protocol: one.protocol.to_string(),
+            endpoint: one.endpoint.to_string(),
+            attributes: settings(one),
+        });
+        let mut attributes = strings(&topics::public_attributes(&topic.attributes));
+        attributes.remove(queue_core::SUBSCRIPTIONS_DELETED);
+        // The name says it.
+        attributes.remove("FifoTopic");
+        Self {
+            account: topic.key.tenant.to_string(),
+            name: topic.key.name.to_string(),
+            attributes,
+            tags: strings(&topic.tags),
+            subscriptions: subscriptions.collect(),
+        }
+    }
+
+    /// Runs those checks of CreateTopic and Subscribe that need no state.
+    pub(crate) async fn check(&self, sns: &SnsApi, tenant: TenantId, arn: &str) -> Result<(), String> {
+        sns_api::check_topic(&self.name, &self.attributes, &self.tags)?;
+        for one in &self.subscriptions {
+            sns.check_subscription(tenant, arn, &one.protocol, &one.endpoint, &one.attributes)
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the steps that create or change the topic with this ARN.
+    pub(crate) fn steps(&self, arn: &str, old: Option<&Topic>) -> Vec<Step> {
+        let mut steps = old.map_or_else(|| vec![self.creation()], |old| self.changes(arn, old));
+        for wanted in &self.subscriptions {
+            let probe = Subscription {
+                protocol: wanted.protocol.as_str().into(),
+                endpoint: wanted.endpoint.as_str().into(),
+                ..Subscription::default()
+            };
+            match old.and_then(|old| Some((old, old.find(&probe)?))) {
+                Some((old, number)) => {
+                    let arn = format!("{arn}:{}", old.subscription_id(number));
+                    steps.extend(wanted.changes(&arn, &old.subscriptions[&number]));
+                }
+                None => steps.push(wanted.creation(arn)),
+            }
+        }
+        steps
+    }
+
+    fn creation(&self) -> Step {
+        let mut attributes = self.attributes.clone();
+        if self.name.ends_with(".fifo") {
+            attributes.insert("FifoTopic".to_owned(), "true".to_owned());
+        }
+        let mut step = Step::new("create_topic", "CreateTopic", &[("Name", &self.name)]);
+        step.input.extend(attributes.remove_entry(DATA_PROTECTION));
+        step.with(ATTRIBUTES, &attributes).with(TAGS, &self.tags)
+    }
+
+    fn changes(&self, arn: &str, old: &Topic) -> Vec<Step> {
+        let mut steps = Vec::new();
+        for (name, value) in &differing(&self.attributes, &strings(&old.attributes)) {
+            let input = [
+                ("TopicArn", arn),
+                ("AttributeName", name),
+                ("AttributeValue", value),
+            ];
+            let step = match name.as_str() {
+                DATA_PROTECTION => Step::new(
+                    "set_topic",
+                    "PutDataProtectionPolicy",
+                    &[("ResourceArn", arn), (name, value)],
+                ),
+                _ => Step::new("set_topic", "SetTopicAttributes", &input),
+            };
+            steps.push(step.reporting(name, value));
+        }
+        let changes = differing(&self.tags, &strings(&old.tags));
+        if !changes.is_empty() {
+            let step = Step::new("tag_topic", "TagResource", &[("ResourceArn", arn)]).with(TAGS, &changes);
+            steps.push(Step { changes, ..step });
+        }
+        steps
+    }
+}
+
+impl DefinedSubscription {
+    fn creation(&self, topic: &str) -> Step {
+        let input = [
+            ("TopicArn", topic),
+            ("Protocol", &self.protocol),
+            ("Endpoint", &self.endpoint),
+        ];
+        self.reported(Step::new("subscribe", "Subscribe", &input).with(ATTRIBUTES, &self.attributes))
+    }
+
+    fn changes(&self, arn: &str, old: &Subscription) -> Vec<Step> {
+        let mut changes = Vec::from_iter(differing(&self.attributes, &settings(old)));
+        // A nested policy is only valid in this scope, so the scope comes first. The other scope sorts after the policy.
+        changes.sort_by_key(|(name, value)| name != FILTER_POLICY_SCOPE || value != "MessageBody");
+        let step = |(name, value): &(String, String)| {
+            let input = [
+                ("SubscriptionArn", arn),
+                ("AttributeName", name),
+                ("AttributeValue", value),
+            ];
+            self.reported(
+                Step::new("set_subscription", "SetSubscriptionAttributes", &input).reporting(name, value),
+            )
+        };
+        changes.iter().map(step).collect()
+    }
+
+    fn reported(&self, step: Step) -> Step {
+        step.reporting(
+            "Endpoint",
+            types::masked_url(&self.endpoint)
+                .as_ref()
+                .unwrap_or(&self.endpoint),
+        )
+    }
+}
+
+/// How the Query protocol writes a map: its prefix, and the names of key and value.
+const ATTRIBUTES: [&str; 3] = ["Attributes.entry", "key", "value"];
+const TAGS: [&str; 3] = ["Tags.member", "Key", "Value"];
+
+impl Step {
+    fn new(difference: &'static str, action: &'static str, input: &[(&str, &str)]) -> Self {
+        let input = input
+            .iter()
+            .map(|&(name, value)| (name.to_owned(), value.to_owned()));
+        Self {
+            difference,
+            changes: Strings::new(),
+            action,
+            input: input.collect(),
+        }
+    }
+
+    fn with(mut self, [prefix, key_name, value_name]: [&str; 3], map: &Strings) -> Self {
+        for (number, (key, value)) in (1..).zip(map) {
+            self.input
+                .insert(format!("{prefix}.{number}.{key_name}"), key.clone());
+            self.input
+                .insert(format!("{prefix}.{number}.{value_name}"), value.clone());
+        }
+        self
+    }
+
+    fn reporting(mut self, name: &str, value: &str) -> Self {
+        self.changes.insert(name.to_owned(), value.to_owned());
+        self
+    }
+}
+
+fn differing(wanted: &Strings, old: &Strings) -> Strings {
+    let mut differing = wanted.clone();
+    differing.retain(|name, value| old.get(name) != Some(value));
+    differing
+}

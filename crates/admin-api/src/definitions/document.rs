@@ -1,0 +1,281 @@
+//! Definitions: accounts with their limits, queues, topics and schedules with their settings, as one document to keep, compare and
+//! apply. No messages, no keys.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use broker::KnownTopic;
+use queue_core::{JobLimits, QueueView, Schedule};
+use rest_api::QueueLimits;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use types::limits::{QUEUE_NAME_BYTES_MAX, TOPIC_NAME_BYTES_MAX};
+use types::{PartitionId, QueueKey, TenantId, TopicKey};
+
+use crate::accounts::account::{AccountQuotas, account_number};
+use crate::definitions::defined_schedules::DefinedSchedule;
+use crate::definitions::defined_topics::{DefinedTopic, export_warning};
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::{invalid, refused};
+use crate::state::api::AdminApi;
+
+/// The form of the document.
+pub(crate) const SCHEMA: &str = "holdfast.definitions/v1";
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Definitions {
+    /// holdfast.definitions/v1
+    pub(crate) schema: String,
+    #[serde(default)]
+    pub(crate) tenants: Vec<DefinedAccount>,
+    #[serde(default)]
+    pub(crate) queues: Vec<DefinedQueue>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) topics: Vec<DefinedTopic>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) schedules: Vec<DefinedSchedule>,
+    /// What an export leaves out; an import ignores this
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct DefinedAccount {
+    /// Account number, 12 digits
+    pub(crate) account: String,
+    pub(crate) name: String,
+    #[serde(default)]
+    pub(crate) quotas: AccountQuotas,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct DefinedQueue {
+    pub(crate) account: String,
+    pub(crate) name: String,
+    /// Attributes as for SetQueueAttributes
+    #[serde(default)]
+    pub(crate) attributes: BTreeMap<String, String>,
+    #[serde(default)]
+    pub(crate) tags: BTreeMap<String, String>,
+    /// Limits as for PUT /limits/{queue}; without them an import leaves those of the queue as they are
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) limits: Option<QueueLimits>,
+}
+
+/// What the queues and topics of definitions are called, in their order.
+pub(crate) struct Keys {
+    pub(crate) queues: Vec<QueueKey>,
+    pub(crate) topics: Vec<TopicKey>,
+    /// The queue of each schedule.
+    pub(crate) schedules: Vec<QueueKey>,
+}
+
+impl Definitions {
+    pub(crate) fn empty() -> Self {
+        Self {
+            schema: SCHEMA.to_owned(),
+            tenants: Vec::new(),
+            queues: Vec::new(),
+            topics: Vec::new(),
+            schedules: Vec::new(),
+            warnings: Vec::new(),
+        }
+    }
+
+    /// Takes out queues, topics and schedules, and sorts them into the partitions of their accounts.
+    pub(crate) fn take_parts(
+        &mut self,
+        keys: &Keys,
+        home: impl Fn(TenantId) -> PartitionId,
+    ) -> BTreeMap<PartitionId, Self> {
+        let mut parts = BTreeMap::<PartitionId, Self>::new();
+        for (queue, key) in self.queues.drain(..).zip(&keys.queues) {
+            parts
+                .entry(home(key.tenant))
+                .or_insert_with(Self::empty)
+                .queues
+                .push(queue);
+        }
+        for (topic, key) in self.topics.drain(..).zip(&keys.topics) {
+            parts
+                .entry(home(key.tenant))
+                .or_insert_with(Self::empty)
+                .topics
+                .push(topic);
+        }
+        for (schedule, key) in self.schedules.drain(..).zip(&keys.schedules) {
+            parts
+                .entry(home(key.tenant))
+                .or_insert_with(Self::empty)
+                .schedules
+                .push(schedule);
+        }
+        parts
+    }
+
+    /// Parses every name and account number. No export has an invalid one, so one of them refuses the whole document.
+    pub(crate) fn keys(&self) -> Result<Keys, AdminAnswer> {
+        let no_name = |kind: &str, name: &str, length: usize| {
+            let cause = format!(
+                "{name:?} is not a {kind} name, which has 1 to {length} letters, digits, hyphens and underscores, and may end in .fifo"
+            );
+            invalid("nothing was imported", cause, "correct the name in the file")
+        };
+        for tenant in &self.tenants {
+            account_number(&tenant.account)?;
+        }
+        let queue_key = |account: &str, name: &str| {
+            Ok(QueueKey {
+                tenant: account_number(account)?,
+                name: name
+                    .parse()
+                    .map_err(|_| no_name("queue", name, QUEUE_NAME_BYTES_MAX))?,
+            })
+        };
+        let queues = self
+            .queues
+            .iter()
+            .map(|queue| queue_key(&queue.account, &queue.name));
+        let schedules = self
+            .schedules
+            .iter()
+            .map(|schedule| queue_key(&schedule.account, &schedule.queue));
+        let topics = self.topics.iter().map(|DefinedTopic { account, name, .. }| {
+            Ok(TopicKey {
+                tenant: account_number(account)?,
+                name: name
+                    .parse()
+                    .map_err(|_| no_name("topic", name, TOPIC_NAME_BYTES_MAX))?,
+            })
+        });
+        Ok(Keys {
+            queues: queues.collect::<Result<_, AdminAnswer>>()?,
+            topics: topics.collect::<Result<_, AdminAnswer>>()?,
+            schedules: schedules.collect::<Result<_, AdminAnswer>>()?,
+        })
+    }
+}
+
+/// All queues and topics of one partition at one moment. It shares their settings with the state.
+pub(crate) struct Inventory {
+    views: Arc<Vec<QueueView>>,
+    pub(crate) topics: Vec<Arc<KnownTopic>>,
+}
+
+impl AdminApi {
+    pub(crate) async fn inventory(&self) -> Result<Inventory, AdminAnswer> {
+        let topics = self.broker.current_topics().await;
+        Ok(Inventory {
+            topics: topics.map_err(|error| refused(&error))?.all(),
+            views: self.broker.queues().await.map_err(|error| refused(&error))?,
+        })
+    }
+
+    /// Returns the schedules of the queues of an inventory, each behind the key of its queue, in order.
+    pub(crate) async fn schedules_of(
+        &self,
+        inventory: &Inventory,
+    ) -> Result<Vec<(QueueKey, Arc<Schedule>)>, AdminAnswer> {
+        let state = self.broker.state().await.map_err(|error| refused(&error))?;
+        let keys = BTreeMap::from_iter(
+            inventory
+                .queues()
+                .into_iter()
+                .map(|queue| (queue.id, queue.key())),
+        );
+        let keyed =
+            |schedule: &Arc<Schedule>| Some((QueueKey::clone(keys.get(&schedule.queue)?), schedule.clone()));
+        let mut schedules = Vec::from_iter(state.schedules().filter_map(keyed));
+        schedules.sort_unstable_by(|one, other| (&one.0, &one.1.name).cmp(&(&other.0, &other.1.name)));
+        Ok(schedules)
+    }
+
+    /// Returns those queues that other definitions name.
+    pub(crate) async fn counterpart(&self, other: &Definitions) -> Result<Definitions, AdminAnswer> {
+        let named = BTreeSet::from_iter(other.queues.iter().map(|queue| (&*queue.account, &*queue.name)));
+        let (inventory, mut queues) = (self.inventory().await?, Vec::new());
+        for queue in inventory.queues() {
+            if named.contains(&(&*queue.key().tenant.to_string(), queue.key().name.as_str())) {
+                queues.push(self.defined_queue(queue));
+            }
+        }
+        Ok(Definitions {
+            queues,
+            ..Definitions::empty()
+        })
+    }
+
+    /// Returns the definitions of the managed accounts.
+    pub(crate) fn defined_accounts(&self) -> Vec<DefinedAccount> {
+        let managed = self.directory.said().tenants;
+        let tenants = managed.iter().map(|(id, tenant)| DefinedAccount {
+            account: id.to_string(),
+            name: tenant.name.to_string(),
+            quotas: tenant.quotas.into(),
+        });
+        tenants.collect()
+    }
+
+    /// Says what an export leaves out of accounts.
+    pub(crate) fn account_warnings(&self) -> Vec<String> {
+        let managed = self.directory.said().tenants;
+        let suspended = managed.iter().filter(|(_, tenant)| tenant.is_suspended);
+        suspended
+            .map(|(id, _)| format!("account {id} is suspended; an import does not suspend it"))
+            .collect()
+    }
+
+    /// Returns the definition of a queue. It does not ask the broker: each request would wait behind those of the queue's account.
+    pub(crate) fn defined_queue(&self, queue: &QueueView) -> DefinedQueue {
+        let key = queue.key();
+        let attributes = self.apis.sqs.shown_attributes(queue.attributes()).into_iter();
+        // The name says whether it is a FIFO queue.
+        let settable = attributes.filter(|(name, _)| *name != "FifoQueue");
+        DefinedQueue {
+            account: key.tenant.to_string(),
+            name: key.name.to_string(),
+            attributes: settable.map(|(name, value)| (name.to_owned(), value)).collect(),
+            limits: (queue.limits != JobLimits::default()).then(|| queue.limits.into()),
+            tags: queue
+                .tags()
+                .map(|(key, value)| (key.to_owned(), value.to_owned()))
+                .collect(),
+        }
+    }
+}
+
+impl Inventory {
+    /// Returns all queues but those of webhooks, which are created with their subscription, under a new name.
+    pub(crate) fn queues(&self) -> Vec<&QueueView> {
+        let of_webhooks = BTreeSet::from_iter(self.topics.iter().flat_map(|topic| {
+            let webhooks = topic.subscriptions.values().filter(|one| one.owns_queue);
+            webhooks.filter_map(|one| Some(topic.key.queue(one.queue.as_ref()?)))
+        }));
+        let views = self.views.iter();
+        views.filter(|queue| !of_webhooks.contains(queue.key())).collect()
+    }
+
+    /// Says what an export leaves out.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        let keys = BTreeSet::from_iter(self.views.iter().map(|queue| queue.key()));
+        for queue in self.views.iter() {
+            let (key, attributes) = (queue.key(), queue.attributes());
+            if queue.is_paused {
+                warnings.push(format!("queue {key} is paused; an import does not pause it"));
+            }
+            let target = attributes
+                .redrive_policy
+                .as_ref()
+                .map(|policy| &policy.dead_letter_queue);
+            if let Some(missing) = target.filter(|target| !keys.contains(target)) {
+                warnings.push(format!("the dead-letter queue {missing} of {key} does not exist; an import cannot set that redrive policy"));
+            }
+        }
+        warnings.extend(self.topics.iter().filter_map(|topic| export_warning(topic)));
+        warnings
+    }
+}

@@ -1,0 +1,153 @@
+//! `GET /api/v1/definitions`. The answer is written while it is read: as JSON, tenants' tags and filters can take several times the
+//! server's memory.
+
+use std::io;
+
+use axum::body::Body;
+use axum::response::{IntoResponse, Response};
+use futures_util::StreamExt;
+use futures_util::stream::{self, poll_fn};
+use http::header;
+use schemars::{Schema, SchemaGenerator};
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
+use tracing::warn;
+use types::TenantId;
+
+use crate::definitions::defined_schedules::DefinedSchedule;
+use crate::definitions::defined_topics::DefinedTopic;
+use crate::definitions::document::{Definitions, SCHEMA};
+use crate::parts::{Lines, Question};
+use crate::protocol::answer::{JSON, encode};
+use crate::routing::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Reply, StatusCode};
+
+/// The lists of the document after its accounts. Empty ones but the first are left out, so that older versions can read it.
+const LISTS: [&str; 4] = ["queues", "topics", "schedules", "warnings"];
+/// The length of what a line is sorted by: the number of its list, and its account.
+const KEY_BYTES: usize = 13;
+
+pub(crate) struct ExportDefinitions;
+
+/// Asks for the definitions of a partition, as sorted lines: each a key, and one item of a list.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct ExportQuestion {}
+
+/// [`Definitions`] in pieces. An error breaks the connection, so that a part is not taken for the whole.
+pub(crate) struct DefinitionsStream(mpsc::Receiver<io::Result<String>>);
+
+impl Endpoint for ExportDefinitions {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/definitions";
+    const SUMMARY: &'static str = "Exports accounts, limits, queues, topics and schedules with their settings, without messages and keys";
+    type Path = Nothing;
+    type Query = Nothing;
+    type Body = Nothing;
+    type Reply = DefinitionsStream;
+
+    async fn run(api: &AdminApi, _: Call<Self>) -> Result<DefinitionsStream, AdminAnswer> {
+        let gathered = api.gather(&ExportQuestion {}, None).await?.require_all()?;
+        let tenants = encode(&api.defined_accounts());
+        let mut parts = vec![Lines(
+            stream::iter(warning_lines(api.account_warnings()))
+                .map(Ok)
+                .boxed(),
+        )];
+        parts.extend(gathered.parts.into_iter().map(|(_, lines)| lines));
+        let (to, from) = mpsc::channel(1);
+        tokio::spawn(async move {
+            if let Err(error) = write(&tenants, parts, &to).await {
+                warn!(%error, "an export of definitions was not sent completely");
+                // The client may have gone.
+                drop(to.send(Err(error)).await);
+            }
+        });
+        Ok(DefinitionsStream(from))
+    }
+}
+
+impl Reply for DefinitionsStream {
+    const CONTENT_TYPE: &'static str = JSON;
+
+    fn schema(schemas: &mut SchemaGenerator) -> Schema {
+        schemas.subschema_for::<Definitions>()
+    }
+
+    fn respond(mut self, _: StatusCode) -> Response {
+        let body = Body::from_stream(poll_fn(move |context| self.0.poll_recv(context)));
+        ([(header::CONTENT_TYPE, JSON)], body).into_response()
+    }
+}
+
+impl Question for ExportQuestion {
+    const NAME: &'static str = "export";
+    type Part = Lines;
+
+    async fn answer(&self, api: &AdminApi) -> Result<Lines, AdminAnswer> {
+        let inventory = api.inventory().await?;
+        let schedules = api.schedules_of(&inventory).await?;
+        let (api, warnings) = (api.clone(), warning_lines(inventory.warnings()));
+        let queues = Vec::from_iter(inventory.queues().into_iter().cloned()).into_iter();
+        let queues = queues.map(move |queue| line(0, queue.key().tenant, &api.defined_queue(&queue)));
+        let topics = inventory
+            .topics
+            .into_iter()
+            .map(|topic| line(1, topic.key.tenant, &DefinedTopic::of(&topic)));
+        let schedules = schedules
+            .into_iter()
+            .map(|(key, schedule)| line(2, key.tenant, &DefinedSchedule::of(&key, &schedule)));
+        let lines = queues.chain(topics).chain(schedules).chain(warnings);
+        Ok(Lines(stream::iter(lines).map(Ok).boxed()))
+    }
+}
+
+fn line(list: usize, account: TenantId, item: &impl Serialize) -> String {
+    format!("{list}{account}{}", encode(item))
+}
+
+fn warning_lines(warnings: Vec<String>) -> Vec<String> {
+    warnings
+        .into_iter()
+        .map(|warning| line(3, TenantId::DEV, &warning))
+        .collect()
+}
+
+/// Merges the parts, so that the document is the same wherever the accounts live.
+async fn write(
+    tenants: &str,
+    mut parts: Vec<Lines>,
+    to: &mpsc::Sender<io::Result<String>>,
+) -> io::Result<()> {
+    let put = |piece| async { to.send(Ok(piece)).await.map_err(io::Error::other) };
+    put(format!(r#"{{"schema":"{SCHEMA}","tenants":{tenants},"queues":["#)).await?;
+    let mut heads = Vec::new();
+    for part in &mut parts {
+        heads.push(part.0.next().await.transpose()?);
+    }
+    let (mut open, mut comma) = (LISTS[0], "");
+    while let Some((place, line)) = take_first(&mut heads) {
+        let (list, item) = list_and_item(&line).ok_or_else(|| io::Error::other("a part cannot be read"))?;
+        put(match list == open {
+            true => format!("{comma}{item}"),
+            false => format!(r#"],"{list}":[{item}"#),
+        })
+        .await?;
+        (open, comma) = (list, ",");
+        heads[place] = parts[place].0.next().await.transpose()?;
+    }
+    put("]}".to_owned()).await
+}
+
+/// Takes the line with the least key, and returns it with its place.
+fn take_first(heads: &mut [Option<String>]) -> Option<(usize, String)> {
+    let keys = heads
+        .iter()
+        .enumerate()
+        .filter_map(|(place, head)| Some((head.as_ref()?.get(..KEY_BYTES), place)));
+    let (_, place) = keys.min()?;
+    Some((place, heads[place].take()?))
+}
+
+fn list_and_item(line: &str) -> Option<(&'static str, &str)> {
+    let list: usize = line.get(..1)?.parse().ok()?;
+    Some((*LISTS.get(list)?, line.get(KEY_BYTES..)?))
+}

@@ -1,0 +1,458 @@
+//! `POST /api/v1/definitions`: creates what is missing and changes what differs. It deletes nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use api_core::OperatorRefusal;
+use queue_core::{OperatorChange, PlacementChange, Quotas};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value, json};
+use sqs_api::ImportMode;
+use types::QueueKey;
+
+use crate::accounts::account::account_number;
+use crate::definitions::document::{Definitions, Keys, SCHEMA};
+use crate::parts::{Encoded, Question, encoded};
+use crate::protocol::refusals::{invalid, refused, refused_action};
+use crate::routing::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Said};
+
+/// Named by other queues, which may come later: set when all are there.
+const REDRIVE: &str = "RedrivePolicy";
+const RETENTION: &str = "MessageRetentionPeriod";
+/// Most refusals that an error names.
+const CAUSES_MAX: usize = 10;
+
+pub(crate) struct ImportDefinitions;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ImportQuery {
+    /// Only shows the differences
+    #[serde(default)]
+    dry_run: bool,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct Differences {
+    dry_run: bool,
+    #[schemars(with = "Vec<Difference>")]
+    differences: Vec<Encoded>,
+    /// What was imported although the SQS API refuses it, and changes that delete messages
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    warnings: Vec<String>,
+    /// In a dry run: what an import would refuse. An account's quotas are not checked
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    refusals: Vec<String>,
+}
+
+/// A difference
+#[derive(Debug, Serialize, JsonSchema)]
+struct Difference {
+    action: &'static str,
+    /// The account, ACCOUNT/QUEUE, ACCOUNT/TOPIC or ACCOUNT/QUEUE/SCHEDULE
+    target: String,
+    /// New values by name
+    #[serde(skip_serializing_if = "Map::is_empty")]
+    changes: Map<String, Value>,
+}
+
+/// Has a partition import the queues, topics and schedules of its accounts.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct ImportQuestion {
+    wanted: Definitions,
+    is_dry: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct ImportPart {
+    differences: Vec<Encoded>,
+    refused: BTreeMap<String, String>,
+    warnings: Vec<String>,
+}
+
+impl Endpoint for ImportDefinitions {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/definitions";
+    const SUMMARY: &'static str =
+        "Imports definitions: creates what is missing, changes what differs, deletes nothing";
+    type Path = Nothing;
+    type Query = ImportQuery;
+    type Body = Definitions;
+    type Reply = Differences;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<Differences, AdminAnswer> {
+        let (mut wanted, dry_run) = (call.body, call.query.dry_run);
+        if wanted.schema != SCHEMA {
+            return Err(invalid(
+                "these are not definitions of this version",
+                format!("the schema is {:?}, not {SCHEMA:?}", wanted.schema),
+                "export them with holdfast definitions export",
+            ));
+        }
+        let keys = wanted.keys()?;
+        api.broker
+            .current_topics()
+            .await
+            .map_err(|error| refused(&error))?;
+        let mut there = Definitions::empty();
+        there.tenants = api.defined_accounts();
+        check_names(&wanted, &there)?;
+        let mut import = Import::new(api, dry_run);
+        import.tenants(&wanted, &there).await?;
+        import.quotas(&wanted, &there, false).await?;
+        import.parts(&mut wanted, &keys).await?;
+        // Last for a new account: it can have more than its limits allow, if they were lowered.
+        import.quotas(&wanted, &there, true).await?;
+        let (differences, refused, warnings) = (import.differences, import.refused, import.warnings);
+        if !dry_run && !differences.is_empty() {
+            let said = Said {
+                action: "definitions.import",
+                target: "",
+                detail: &format!("{} differences", differences.len()),
+            };
+            api.note(&call.actor, said).await?;
+        }
+        let refusals = Vec::from_iter(refused.iter().map(|(target, cause)| format!("{target}: {cause}")));
+        if !dry_run && !refusals.is_empty() {
+            return Err(invalid(
+                format!(
+                    "{} of the queues and topics are missing or incomplete; all else was imported",
+                    refused.len()
+                ),
+                refusals[..refusals.len().min(CAUSES_MAX)].join(" "),
+                "remove the causes, on the server or in the file, and import again; `holdfast definitions diff` shows what is left",
+            ));
+        }
+        Ok(Differences {
+            dry_run,
+            differences,
+            warnings,
+            refusals,
+        })
+    }
+}
+
+impl Question for ImportQuestion {
+    const NAME: &'static str = "import";
+    type Part = ImportPart;
+
+    async fn answer(&self, api: &AdminApi) -> Result<ImportPart, AdminAnswer> {
+        let (wanted, keys) = (&self.wanted, self.wanted.keys()?);
+        let there = api.counterpart(wanted).await?;
+        let mut import = Import::new(api, self.is_dry);
+        import.queues(wanted, &keys, &there).await?;
+        import.limits(wanted, &keys, &there).await?;
+        import.topics(wanted, &keys).await?;
+        import.schedules(wanted, &keys).await?;
+        Ok(ImportPart {
+            differences: import.differences,
+            refused: import.refused,
+            warnings: import.warnings,
+        })
+    }
+}
+
+/// Refuses a new account whose name is taken, before others are created and left without their limits.
+fn check_names(wanted: &Definitions, there: &Definitions) -> Result<(), AdminAnswer> {
+    let numbers = BTreeSet::from_iter(there.tenants.iter().map(|old| &old.account));
+    let mut names = BTreeMap::from_iter(there.tenants.iter().map(|old| (&old.name, &old.account)));
+    for new in wanted
+        .tenants
+        .iter()
+        .filter(|one| !numbers.contains(&one.account))
+    {
+        if let Some(other) = names.insert(&new.name, &new.account) {
+            let cause = format!(
+                "account {} cannot be named {}: account {other} has that name",
+                new.account, new.name
+            );
+            return Err(invalid(
+                "nothing was imported",
+                cause,
+                "change the name in the file",
+            ));
+        }
+    }
+    Ok(())
+}
+
+struct Import<'a> {
+    api: &'a AdminApi,
+    actor: &'a str,
+    is_dry: bool,
+    differences: Vec<Encoded>,
+    /// The first reason why each queue or topic was refused.
+    refused: BTreeMap<String, String>,
+    warnings: Vec<String>,
+}
+
+impl<'i> Import<'i> {
+    fn new(api: &'i AdminApi, is_dry: bool) -> Self {
+        Self {
+            api,
+            actor: &api.caller.actor,
+            is_dry,
+            differences: Vec::new(),
+            refused: BTreeMap::new(),
+            warnings: Vec::new(),
+        }
+    }
+
+    /// Has each partition import what belongs to its accounts.
+    async fn parts(&mut self, wanted: &mut Definitions, keys: &Keys) -> Result<(), AdminAnswer> {
+        let (api, is_dry) = (self.api, self.is_dry);
+        let mut accounts = BTreeSet::from_iter(keys.queues.iter().map(|key| key.tenant));
+        accounts.extend(keys.topics.iter().map(|key| key.tenant));
+        for account in accounts {
+            // Its first queue would place it, perhaps in a partition that the instance at work does not hold.
+            if !is_dry
+                && api.broker.is_partitioned()
+                && !api.broker.placement().accounts.contains_key(&account)
+            {
+                let avoid = api.broker.avoided_partitions();
+                let placed = api.broker.place(PlacementChange::Place { account, avoid }).await;
+                placed.map_err(|error| refused(&error))?;
+            }
+        }
+        let parts = wanted.take_parts(keys, |account| api.broker.home(account));
+        for (partition, wanted) in parts {
+            let (part, _) = api.ask(partition, &ImportQuestion { wanted, is_dry }).await?;
+            self.differences.extend(part.differences);
+            self.refused.extend(part.refused);
+            self.warnings.extend(part.warnings);
+        }
+        Ok(())
+    }
+
+    /// Returns whether a call succeeded. A refusal is reported at the end, so that one account's queue does not keep the others' out.
+    fn note<T>(&mut self, target: &str, answer: Result<T, AdminAnswer>) -> Result<bool, AdminAnswer> {
+        match answer {
+            Ok(_) => Ok(true),
+            Err(refusal) if refusal.status.is_client_error() => {
+                self.refused.entry(target.to_owned()).or_insert(refusal.cause());
+                Ok(false)
+            }
+            Err(failure) => Err(failure),
+        }
+    }
+
+    /// Does [`note`](Self::note) for a queue, and keeps the warnings about it.
+    fn note_queue(
+        &mut self,
+        target: &str,
+        answer: Result<Vec<String>, OperatorRefusal>,
+    ) -> Result<bool, AdminAnswer> {
+        for rule in answer.iter().flatten() {
+            let was = if self.is_dry { "would be" } else { "was" };
+            let warning =
+                format!("queue {target} {was} imported with a setting that the SQS API refuses: {rule}");
+            if !self.is_dry {
+                tracing::warn!("{warning}");
+            }
+            self.warnings.push(warning);
+        }
+        self.note(target, answer.map_err(|refusal| refused_action(&refusal)))
+    }
+
+    fn differs(&mut self, action: &'static str, target: &str, changes: Map<String, Value>) {
+        let target = target.to_owned();
+        self.differences.push(encoded(&Difference {
+            action,
+            target,
+            changes,
+        }));
+    }
+
+    async fn tenants(&mut self, wanted: &Definitions, there: &Definitions) -> Result<(), AdminAnswer> {
+        for tenant in &wanted.tenants {
+            let id = account_number(&tenant.account)?;
+            let old = there.tenants.iter().find(|old| old.account == tenant.account);
+            if old.is_none() {
+                self.differs("create_tenant", &tenant.account, Map::new());
+                if !self.is_dry {
+                    let said = Said {
+                        action: "tenant.create",
+                        target: &tenant.account,
+                        detail: &tenant.name,
+                    };
+                    let change = OperatorChange::CreateTenant {
+                        tenant: id,
+                        name: tenant.name.as_str().into(),
+                    };
+                    self.api.change(self.actor, said, change).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Sets the limits of the accounts that are new, or of the others.
+    async fn quotas(
+        &mut self,
+        wanted: &Definitions,
+        there: &Definitions,
+        of_new: bool,
+    ) -> Result<(), AdminAnswer> {
+        for tenant in &wanted.tenants {
+            let id = account_number(&tenant.account)?;
+            let old = there.tenants.iter().find(|old| old.account == tenant.account);
+            let quotas = Quotas::from(tenant.quotas);
+            let old_quotas = old.map(|old| Quotas::from(old.quotas)).unwrap_or_default();
+            if old.is_none() == of_new && quotas != old_quotas {
+                let changes = Map::from_iter([("quotas".to_owned(), json!(tenant.quotas))]);
+                self.differs("set_quotas", &tenant.account, changes);
+                if !self.is_dry {
+                    self.api.limit(self.actor, id, quotas).await?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    async fn topics(&mut self, wanted: &Definitions, keys: &Keys) -> Result<(), AdminAnswer> {
+        for (topic, key) in wanted.topics.iter().zip(&keys.topics) {
+            let old = self.api.broker.topics().get(key);
+            let arn = key.arn(&self.api.apis.core.options().region);
+            let steps = topic.steps(&arn, old.as_deref().map(|known| &**known));
+            if self.is_dry
+                && !steps.is_empty()
+                && let Err(cause) = topic.check(&self.api.apis.sns, key.tenant, &arn).await
+            {
+                self.refused.entry(key.to_string()).or_insert(cause);
+            }
+            for step in steps {
+                let call = self.api.call_sns(key.tenant, step.action, &step.input);
+                if !self.is_dry && !self.note(&key.to_string(), call.await)? {
+                    continue;
+                }
+                let changes = step.changes.into_iter().map(|(name, value)| (name, value.into()));
+                self.differs(step.difference, &key.to_string(), changes.collect());
+            }
+        }
+        Ok(())
+    }
+
+    async fn schedules(&mut self, wanted: &Definitions, keys: &Keys) -> Result<(), AdminAnswer> {
+        let (api, defined) = (self.api, BTreeSet::from_iter(&keys.queues));
+        for (schedule, key) in wanted.schedules.iter().zip(&keys.schedules) {
+            let target = format!("{key}/{}", schedule.name);
+            let done = match schedule.difference(api, key, defined.contains(key)).await {
+                Ok(Some(difference)) if !self.is_dry => {
+                    difference.apply(api, key).await.map(|()| Some(difference))
+                }
+                compared => compared,
+            };
+            if let Ok(Some(difference)) = &done {
+                self.differs(difference.action, &target, difference.changes.clone());
+            }
+            self.note(&target, done)?;
+        }
+        Ok(())
+    }
+
+    /// A dry run also reports a difference that an import would refuse: it is what is left to do.
+    async fn queues(
+        &mut self,
+        wanted: &Definitions,
+        keys: &Keys,
+        there: &Definitions,
+    ) -> Result<(), AdminAnswer> {
+        let there = BTreeMap::from_iter(there.queues.iter().map(|old| ((&old.account, &old.name), old)));
+        let queues = || {
+            let queues = wanted.queues.iter().zip(&keys.queues);
+            queues.map(|(queue, key)| (queue, key, there.get(&(&queue.account, &queue.name))))
+        };
+        let (sqs, mut created) = (&self.api.apis.sqs, BTreeSet::new());
+        for (queue, key, _) in queues().filter(|(_, _, old)| old.is_none()) {
+            let mut attributes = queue.attributes.clone();
+            attributes.remove(REDRIVE);
+            let done = sqs.import_queue(
+                key.tenant,
+                &queue.name,
+                &attributes,
+                &queue.tags,
+                self.mode(&created),
+            );
+            let (target, done) = (key.to_string(), done.await);
+            if self.note_queue(&target, done)? {
+                created.insert(key.clone());
+            } else if !self.is_dry {
+                continue;
+            }
+            self.differs("create_queue", &target, Map::new());
+        }
+        // Dead-letter queues are there now, whatever their place in the document.
+        for (queue, key, old) in queues() {
+            let differs = |(name, value): &(&String, &String)| match old {
+                Some(old) => old.attributes.get(*name) != Some(*value),
+                None => *name == REDRIVE,
+            };
+            let changes = queue.attributes.iter().filter(differs);
+            let changes = BTreeMap::from_iter(changes.map(|(name, value)| (name.clone(), value.clone())));
+            if changes.is_empty() {
+                continue;
+            }
+            let done = sqs.import_attributes(key.tenant, &queue.name, &changes, self.mode(&created));
+            let (target, done) = (key.to_string(), done.await);
+            if self.note_queue(&target, done)? || self.is_dry {
+                let retention =
+                    |attributes: &BTreeMap<String, String>| attributes.get(RETENTION)?.parse::<u64>().ok();
+                if let Some((new, old)) =
+                    retention(&changes).zip(old.and_then(|old| retention(&old.attributes)))
+                    && new < old
+                {
+                    self.warnings.push(format!("the retention of queue {target} falls from {old} to {new} seconds, which deletes older messages"));
+                }
+                let changes = changes.into_iter().map(|(name, value)| (name, value.into()));
+                self.differs("set_attributes", &target, changes.collect());
+            }
+        }
+        Ok(())
+    }
+
+    /// Sets the limits of the queues whose definitions have other ones.
+    async fn limits(
+        &mut self,
+        wanted: &Definitions,
+        keys: &Keys,
+        there: &Definitions,
+    ) -> Result<(), AdminAnswer> {
+        let there = BTreeMap::from_iter(
+            there
+                .queues
+                .iter()
+                .map(|old| ((&old.account, &old.name), old.limits)),
+        );
+        for (queue, key) in wanted.queues.iter().zip(&keys.queues) {
+            let old = there.get(&(&queue.account, &queue.name)).copied().flatten();
+            let Some(limits) = queue.limits.filter(|limits| *limits != old.unwrap_or_default()) else {
+                continue;
+            };
+            let done = match limits.check() {
+                Ok(_) if self.is_dry => Ok(()),
+                Ok(limits) => {
+                    let set = self.api.broker.set_limits(key.clone(), limits).await;
+                    set.map_err(|error| refused(&error))
+                }
+                Err(error) => Err(invalid(
+                    "the limits are not valid",
+                    error.to_string(),
+                    "correct them in the file",
+                )),
+            };
+            let target = key.to_string();
+            if self.note(&target, done)? || self.is_dry {
+                let changes = Map::from_iter([("limits".to_owned(), json!(limits))]);
+                self.differs("set_limits", &target, changes);
+            }
+        }
+        Ok(())
+    }
+
+    fn mode<'a>(&self, created: &'a BTreeSet<QueueKey>) -> ImportMode<'a> {
+        match self.is_dry {
+            true => ImportMode::DryRun(created),
+            false => ImportMode::Apply,
+        }
+    }
+}

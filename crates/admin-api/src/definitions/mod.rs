@@ -1,0 +1,6 @@
+//! Exports and imports the definitions of accounts, queues, topics and schedules.
+
+pub(crate) mod defined_schedules;
+pub(crate) mod defined_topics;
+pub(crate) mod document;
+pub(crate) mod endpoints;

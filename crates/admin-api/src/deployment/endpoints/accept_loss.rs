@@ -1,0 +1,166 @@
+//! `POST /api/v1/redis/accept-loss`.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use instances::{Instance, PartitionStatus};
+use journal_redis::AcceptError;
+use queue_core::{Placement, RECOVERY_LEVEL};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use tokio::task::spawn_blocking;
+use types::PartitionId;
+
+use crate::parts::pause;
+use crate::protocol::refusals::{conflict, refused};
+use crate::routing::endpoint::{
+    AdminAnswer, AdminApi, AdminError, Call, Endpoint, Method, Nothing, Runs, Said, StatusCode,
+};
+
+/// How long the answer waits for partitions that are attached again.
+const ATTACHED_WITHIN: Duration = Duration::from_secs(25);
+const REFUSED: &str = "the loss was not accepted";
+
+pub(crate) struct AcceptLoss;
+
+// Unknown parameters are ignored: this route took any before it had one of its own.
+#[derive(Debug, Deserialize, JsonSchema)]
+pub(crate) struct LossQuery {
+    /// The partition whose log is lost; 0 by default
+    #[serde(default)]
+    partition: u32,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct AcceptedLoss {
+    /// Messages kept from the state in memory; null if the log in Redis was taken as it is
+    kept: Option<u64>,
+    /// Messages dropped because their bodies are lost, by queue
+    dropped: BTreeMap<String, u64>,
+    /// The intact partitions that partition 0 had lost, and has again
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    attached: Vec<u32>,
+    /// How many more are still to be attached
+    #[serde(skip_serializing_if = "Option::is_none")]
+    attaching: Option<usize>,
+}
+
+impl Endpoint for AcceptLoss {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/redis/accept-loss";
+    const SUMMARY: &'static str = "Goes on with what is left after Redis has lost the log";
+    const RUNS: Runs = Runs::AtPartition;
+    type Path = Nothing;
+    type Query = LossQuery;
+    type Body = Nothing;
+    type Reply = AcceptedLoss;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<AcceptedLoss, AdminAnswer> {
+        let (instance, partition) = (api.instance()?.clone(), PartitionId(call.query.partition));
+        let before = api.broker.placement();
+        let accepted = spawn_blocking(move || instance.accept_loss_of(partition)).await;
+        let accepted = accepted.unwrap_or_else(|panic| Err(AcceptError::Salvage(panic.into())));
+        if matches!(accepted, Err(AcceptError::NothingLost))
+            && let Some(refused) = lost_elsewhere(partition, &api.instance()?.partitions())
+        {
+            return Err(refused);
+        }
+        let is_first = partition == PartitionId::FIRST;
+        let accepted = match accepted {
+            // What is left of an earlier loss.
+            Err(AcceptError::NothingLost) if is_first && own_orphans(api) > 0 => {
+                api.broker
+                    .require_level(RECOVERY_LEVEL)
+                    .map_err(|error| refused(&error))?;
+                None
+            }
+            accepted => accepted.map_err(refusal)?,
+        };
+        let (attached, attaching) = match is_first && accepted.is_none() {
+            true => attach(api, api.instance()?, &before).await,
+            false => (Vec::new(), 0),
+        };
+        let dropped = accepted.iter().flat_map(|accepted| &accepted.dropped);
+        let dropped = BTreeMap::from_iter(dropped.map(|(queue, count)| (queue.to_string(), *count)));
+        let detail = format!("dropped {}", dropped.values().sum::<u64>());
+        let target = api
+            .broker
+            .is_partitioned()
+            .then(|| format!("partition {partition}"));
+        let said = Said {
+            action: "redis.accept-loss",
+            target: target.as_deref().unwrap_or_default(),
+            detail: &detail,
+        };
+        // The instance may need longer to serve again than a note waits, and the operator must still learn what was dropped.
+        if api.note(&call.actor, said).await.is_err() {
+            tracing::warn!(
+                actor = call.actor,
+                "the accepted loss is missing from the audit log"
+            );
+        }
+        Ok(AcceptedLoss {
+            kept: accepted.map(|accepted| accepted.kept),
+            dropped,
+            attached,
+            attaching: (attaching > 0).then_some(attaching),
+        })
+    }
+}
+
+/// Counts the logs that belong to no partition, and name no other deployment.
+fn own_orphans(api: &AdminApi) -> usize {
+    let orphans = api.instance.iter().flat_map(Instance::orphan_logs);
+    orphans.filter(|orphan| !orphan.is_foreign).count()
+}
+
+/// Has the logs attached that the table lacks. Returns the partitions that it has gained, and how many are not ready in time.
+async fn attach(api: &AdminApi, instance: &Instance, before: &Placement) -> (Vec<u32>, usize) {
+    let until = Instant::now() + ATTACHED_WITHIN;
+    instance.claim_orphans().await;
+    loop {
+        let (unlisted, table) = (instance.awaited_logs(), api.broker.placement());
+        let attaching = unlisted
+            + table
+                .partitions
+                .values()
+                .filter(|entry| entry.is_attaching())
+                .count();
+        if attaching == 0 || Instant::now() >= until {
+            let gained = table
+                .ids()
+                .filter(|id| table.is_ready(*id) && !before.is_ready(*id));
+            return (gained.map(|id| id.0).collect(), attaching);
+        }
+        pause().await;
+    }
+}
+
+/// Names the other partitions that have lost their logs, if there are any.
+fn lost_elsewhere(asked: PartitionId, all: &[PartitionStatus]) -> Option<AdminAnswer> {
+    let lost = all.iter().filter(|one| one.is_lost && one.id != asked);
+    let lost = Vec::from_iter(lost.map(|one| format!("partition {}", one.id)));
+    let hint = format!("holdfast redis accept-loss --{}", lost.first()?);
+    let cause = format!(
+        "this call is for partition {asked}, but Redis has lost the log of {}",
+        lost.join(" and ")
+    );
+    Some(conflict("conflict", REFUSED.to_owned(), cause, &hint))
+}
+
+fn refusal(error: AcceptError) -> AdminAnswer {
+    let (status, code) = match error {
+        AcceptError::NothingLost | AcceptError::Elsewhere(_) | AcceptError::NoState => {
+            (StatusCode::CONFLICT, "conflict")
+        }
+        AcceptError::Store(_) | AcceptError::Salvage(_) => (StatusCode::SERVICE_UNAVAILABLE, "unavailable"),
+    };
+    let error = AdminError {
+        code,
+        message: REFUSED.to_owned(),
+        cause: error.to_string(),
+        hint: "`holdfast redis status` shows all instances".to_owned(),
+        retryable: status.is_server_error(),
+    };
+    AdminAnswer::refused(status, &error)
+}

@@ -1,0 +1,137 @@
+//! `POST /api/v1/partitions`.
+
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use broker::BrokerError;
+use queue_core::{PARTITIONS_MAX, PlacementChange};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use tokio::task::spawn_blocking;
+use types::PartitionId;
+
+use crate::deployment::partition_list::PartitionList;
+use crate::parts::pause;
+use crate::protocol::refusals::{invalid, refused};
+use crate::routing::endpoint::{
+    AdminAnswer, AdminApi, AdminError, Call, Endpoint, Method, Nothing, Said, StatusCode,
+};
+
+/// How long new partitions are waited for. Clients wait a little longer for an answer.
+const AVAILABLE_WITHIN: Duration = Duration::from_secs(25);
+const REFUSED: &str = "no partition was added";
+const LOOK: &str = "look before you add more: holdfast partition list";
+
+pub(crate) struct AddPartitions;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct NewPartitions {
+    /// How many to add
+    #[serde(default = "one")]
+    count: usize,
+}
+
+const fn one() -> usize {
+    1
+}
+
+impl Endpoint for AddPartitions {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/partitions";
+    const SUMMARY: &'static str = "Adds partitions, and answers once they are available";
+    type Path = Nothing;
+    type Query = Nothing;
+    type Body = NewPartitions;
+    type Reply = PartitionList;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<PartitionList, AdminAnswer> {
+        let instance = api.partitionable(REFUSED)?.clone();
+        if api.broker.lacks_partitions() {
+            let cause = "partitions that partition 0 had lost are being attached".to_owned();
+            return Err(unavailable(REFUSED, cause, LOOK, true));
+        }
+        let table = api.broker.placement();
+        let (count, known, next) = (call.body.count, table.count(), table.next_id().0 as usize);
+        if count == 0 || count > PARTITIONS_MAX - known {
+            let cause = format!(
+                "count must be at least 1, and there can be at most {PARTITIONS_MAX} partitions; there are {known}"
+            );
+            return Err(invalid(REFUSED, cause, r#"send {"count": 1}"#));
+        }
+        let tags = spawn_blocking(move || instance.new_tags(count)).await;
+        let tags = tags.unwrap_or_else(|panic| Err(panic.to_string()));
+        let tags =
+            tags.map_err(|cause| unavailable(REFUSED, cause, "check Redis: holdfast redis status", true))?;
+        let change = PlacementChange::AddPartitions {
+            known: known as u32,
+            tags,
+        };
+        api.broker
+            .place(change)
+            .await
+            .map_err(|error| match error == BrokerError::Unknown {
+                true => unavailable(
+                    "the partitions may have been added",
+                    error.to_string(),
+                    LOOK,
+                    false,
+                ),
+                false => refused(&error),
+            })?;
+        // From here on a retry would add more.
+        let unfinished = |cause: String| {
+            unavailable(
+                "the partitions were added, but cannot be shown",
+                cause,
+                LOOK,
+                false,
+            )
+        };
+        let said = Said {
+            action: "partition.add",
+            target: "",
+            detail: &format!("{count} added to {known}"),
+        };
+        api.note(&call.actor, said)
+            .await
+            .map_err(|refusal| unfinished(refusal.cause()))?;
+        let until = Instant::now() + AVAILABLE_WITHIN;
+        while let Some(cause) = obstacle(api, next..next + count) {
+            if Instant::now() >= until {
+                return Err(unavailable(
+                    "the partitions were added, but are not available yet",
+                    cause,
+                    LOOK,
+                    false,
+                ));
+            }
+            pause().await;
+        }
+        api.partition_list(None)
+            .await
+            .map_err(|refusal| unfinished(refusal.cause()))
+    }
+}
+
+/// Says why one of these partitions is not available.
+fn obstacle(api: &AdminApi, numbers: Range<usize>) -> Option<String> {
+    let (placement, all) = (api.broker.placement(), api.instance.as_ref()?.partitions());
+    numbers.map(|number| PartitionId(number as u32)).find_map(|id| {
+        let status = all.iter().find(|status| status.id == id);
+        let is_available = placement.is_ready(id) && status.is_some_and(|status| status.is_available);
+        let reason = status.and_then(|status| status.reason.as_deref());
+        (!is_available).then(|| format!("partition {id}: {}", reason.unwrap_or("it is being set up")))
+    })
+}
+
+fn unavailable(message: &str, cause: String, hint: &str, retryable: bool) -> AdminAnswer {
+    let error = AdminError {
+        code: "unavailable",
+        message: message.to_owned(),
+        cause,
+        hint: hint.to_owned(),
+        retryable,
+    };
+    AdminAnswer::refused(StatusCode::SERVICE_UNAVAILABLE, &error)
+}

@@ -1,0 +1,87 @@
+//! `GET /api/cluster/nodes`: what all nodes say of themselves.
+
+use cluster::Role;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::deployment::nodes::id_text;
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+
+pub(crate) struct ListNodes;
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct NodeList {
+    schema: &'static str,
+    /// Name of the cluster, or its id
+    cluster: String,
+    term: u64,
+    nodes: Vec<Node>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct Node {
+    id: String,
+    address: String,
+    /// leader, follower, candidate, learner or unreachable
+    role: &'static str,
+    leader: Option<String>,
+    term: Option<u64>,
+    applied_index: Option<u64>,
+    /// Entries behind the node that has applied the most
+    lag: Option<u64>,
+    disk_used_percent: Option<u8>,
+}
+
+impl Endpoint for ListNodes {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/cluster/nodes";
+    const SUMMARY: &'static str = "Lists the nodes of the cluster with their state";
+    const ACCESS: Access = Access::Viewer;
+    const SHOWS_STATE: bool = false;
+    type Path = Nothing;
+    type Query = Nothing;
+    type Body = Nothing;
+    type Reply = NodeList;
+
+    async fn run(api: &AdminApi, _: Call<Self>) -> Result<NodeList, AdminAnswer> {
+        let cluster = api.cluster()?;
+        let surveyed = cluster.survey().await;
+        let reports = || surveyed.iter().filter_map(|node| node.report.as_ref());
+        let most = reports().map(|report| report.applied).max().unwrap_or(0);
+        let id = cluster
+            .started()
+            .and_then(cluster::Node::cluster)
+            .unwrap_or_default();
+        let nodes = surveyed.iter().map(|node| {
+            let report = node.report.as_ref();
+            Node {
+                id: id_text(node.id),
+                address: node.address.clone(),
+                role: report.map_or("unreachable", |report| role_text(report.role)),
+                leader: report.and_then(|report| report.leader).map(id_text),
+                term: report.map(|report| report.term),
+                applied_index: report.map(|report| report.applied),
+                lag: report.map(|report| most - report.applied),
+                disk_used_percent: report.and_then(|report| report.disk_used_percent),
+            }
+        });
+        Ok(NodeList {
+            schema: "holdfast.cluster.status/v1",
+            cluster: match cluster.name() {
+                "" => id.iter().map(|byte| format!("{byte:02x}")).collect(),
+                name => name.to_owned(),
+            },
+            term: reports().map(|report| report.term).max().unwrap_or(0),
+            nodes: nodes.collect(),
+        })
+    }
+}
+
+fn role_text(role: Role) -> &'static str {
+    match role {
+        Role::Leader => "leader",
+        Role::Candidate => "candidate",
+        Role::Follower => "follower",
+        Role::Learner => "learner",
+    }
+}

@@ -1,0 +1,141 @@
+//! `POST /api/v1/seal/rotate`.
+//!
+//! After each step, every secret is under one of two keys that all nodes have. So a rotation can end anywhere, and be repeated.
+
+use std::time::{Duration, Instant};
+
+use queue_core::{KEYS_LEVEL, OperatorChange, SealChange};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use tokio::time::interval;
+
+use crate::access::secret_box::KeyId;
+use crate::deployment::seal_status::SealStatus;
+use crate::deployment::sealed_secrets::WebhookSecretsQuestion;
+use crate::findings::Node;
+use crate::findings::seal_report::SealReport;
+use crate::protocol::refusals::{conflict, refused};
+use crate::routing::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Said};
+
+/// How long the nodes may take to report a key. They renew their vitals once a second.
+const REPORTED_WITHIN: Duration = Duration::from_secs(4);
+const ASK_EVERY: Duration = Duration::from_millis(100);
+/// How often secrets are sealed anew that their owners change at the same time.
+const ROUNDS_MAX: usize = 3;
+
+const REFUSED: &str = "the seal key cannot be rotated";
+const UNFINISHED: &str = "the rotation is not finished";
+const REPEAT: &str = "keep both keys on all nodes, and run `holdfast seal rotate` again";
+const RESTART: &str =
+    "start every node with the new key in auth.seal_key and the old one, if any, in auth.seal_key_previous";
+
+pub(crate) struct RotateSeal;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SealRotation {
+    /// Also replaces the key that signs SNS messages, and withdraws its certificate
+    #[serde(default)]
+    new_signing_key: bool,
+}
+
+impl Endpoint for RotateSeal {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/seal/rotate";
+    const SUMMARY: &'static str =
+        "Encrypts all stored secrets with the current seal key, once every node has it";
+    type Path = Nothing;
+    type Query = Nothing;
+    type Body = SealRotation;
+    type Reply = SealStatus;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<SealStatus, AdminAnswer> {
+        let key = Box::pin(new_key(api)).await?;
+        let said = Said {
+            action: "seal.rotate",
+            target: &key.to_string(),
+            detail: if call.body.new_signing_key {
+                "new signing key"
+            } else {
+                ""
+            },
+        };
+        let change = OperatorChange::Seal(SealChange::UseSealKey { id: key.0 });
+        api.change(&call.actor, said, change).await?;
+        let switched = all_report(api, key, |report| report.sealing).await;
+        let nodes = switched.map_err(|cause| precondition(UNFINISHED, cause, REPEAT))?;
+        api.broker
+            .rotate_data_keys()
+            .await
+            .map_err(|error| refused(&error))?;
+        if call.body.new_signing_key {
+            let signer = api.apis.core.publisher().signer();
+            signer.replace_keys().await.map_err(|error| refused(&error))?;
+        }
+        for _ in 0..ROUNDS_MAX {
+            api.reseal_keys().await.map_err(|error| refused(&error))?;
+            api.gather(&WebhookSecretsQuestion { reseals: true }, None)
+                .await?
+                .require_all()?;
+            let status = api.seal_status(nodes.clone()).await?;
+            if status.total().previous + status.total().plain == 0 {
+                return Ok(status);
+            }
+        }
+        Err(precondition(
+            UNFINISHED,
+            "some secrets were changed at the same time",
+            REPEAT,
+        ))
+    }
+}
+
+/// Returns the key to rotate to, if the deployment is prepared for it.
+async fn new_key(api: &AdminApi) -> Result<KeyId, AdminAnswer> {
+    let refuse = |cause: &str| precondition(REFUSED, cause, RESTART);
+    let key = api.directory.secrets.current;
+    let key = key.ok_or_else(|| refuse("this node has no auth.seal_key"))?;
+    all_report(api, key, |report| report.current)
+        .await
+        .map_err(|cause| refuse(&cause))?;
+    if api.seal_report().is_none_or(|own| own.is_locked_out) {
+        return Err(refuse("this node cannot decrypt the stored secrets"));
+    }
+    api.broker
+        .require_level(KEYS_LEVEL)
+        .map_err(|error| refused(&error))?;
+    Ok(key)
+}
+
+/// Returns the nodes once all have `key` in a field of their reports, or else says which does not.
+async fn all_report(
+    api: &AdminApi,
+    key: KeyId,
+    field: fn(&SealReport) -> Option<KeyId>,
+) -> Result<Vec<Node>, String> {
+    let (began, mut ticks) = (Instant::now(), interval(ASK_EVERY));
+    loop {
+        ticks.tick().await;
+        let nodes = api.ask_nodes().await;
+        let objection = nodes.iter().find_map(|node| {
+            let found = match node.vitals.seal.as_ref().map(field) {
+                Some(Some(reported)) if reported == key => return None,
+                Some(Some(other)) => format!("reports the seal key {other}, not {key}"),
+                Some(None) => "has no seal key".to_owned(),
+                None => {
+                    "does not report its seal key: it is down, starting, or of an older version".to_owned()
+                }
+            };
+            Some(format!("node {} {found}", node.address))
+        });
+        match objection {
+            None => return Ok(nodes),
+            Some(cause) if began.elapsed() >= REPORTED_WITHIN => return Err(cause),
+            Some(_) => {}
+        }
+    }
+}
+
+fn precondition(message: &str, cause: impl Into<String>, hint: &str) -> AdminAnswer {
+    conflict("precondition", message.to_owned(), cause.into(), hint)
+}

@@ -1,0 +1,47 @@
+//! `GET /api/v1/config`.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::protocol::refusals::unreadable;
+use crate::routing::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+
+pub(crate) struct ShowConfig;
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct Config {
+    schema: String,
+    settings: Vec<Setting>,
+    /// Queues declared in the configuration file
+    queues: Vec<DeclaredQueue>,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+struct Setting {
+    name: String,
+    value: String,
+    /// Where the value comes from
+    origin: String,
+}
+
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+struct DeclaredQueue {
+    account: String,
+    name: String,
+    origin: String,
+}
+
+impl Endpoint for ShowConfig {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/config";
+    const SUMMARY: &'static str = "Shows the settings in force and where each comes from; secrets are masked";
+    const SHOWS_STATE: bool = false;
+    type Path = Nothing;
+    type Query = Nothing;
+    type Body = Nothing;
+    type Reply = Config;
+
+    async fn run(api: &AdminApi, _: Call<Self>) -> Result<Config, AdminAnswer> {
+        serde_json::from_str(&api.settings).map_err(|error| unreadable(error.to_string()))
+    }
+}

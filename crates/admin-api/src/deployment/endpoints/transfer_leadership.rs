@@ -1,0 +1,23 @@
+//! `POST /api/cluster/transfer`.
+
+use cluster::Change;
+
+use crate::deployment::nodes::{Changed, NodeChoice};
+use crate::routing::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+
+pub(crate) struct TransferLeadership;
+
+impl Endpoint for TransferLeadership {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/cluster/transfer";
+    const SUMMARY: &'static str = "Hands leadership over, by default to the node heard from last";
+    type Path = Nothing;
+    type Query = Nothing;
+    type Body = NodeChoice;
+    type Reply = Changed;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<Changed, AdminAnswer> {
+        let change = Change::Transfer { to: call.body.node };
+        api.change_cluster("transfer", change).await
+    }
+}

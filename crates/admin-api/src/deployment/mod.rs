@@ -1,0 +1,7 @@
+//! The nodes, partitions and seal keys of a deployment.
+
+pub(crate) mod endpoints;
+pub(crate) mod nodes;
+pub(crate) mod partition_list;
+pub(crate) mod seal_status;
+pub(crate) mod sealed_secrets;

@@ -1,0 +1,118 @@
+//! How far a rotation of the seal key has come.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+use types::WallTime;
+
+use crate::access::secret_box::KeyId;
+use crate::deployment::sealed_secrets::{SecretCounts, WebhookSecretsQuestion};
+use crate::findings::Node;
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::refused;
+use crate::state::api::AdminApi;
+
+/// The seal keys of all nodes, and the stored secrets as the answering node sees them
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct SealStatus {
+    /// Id of this node's `auth.seal_key`
+    key: Option<String>,
+    /// Id of its `auth.seal_key_previous`
+    previous_key: Option<String>,
+    /// Whether a stored secret or a node may still depend on the previous key. Backups from before the rotation always do
+    previous_key_needed: bool,
+    /// Since when new message bodies are encrypted; null if they are not
+    encrypted_since: Option<String>,
+    nodes: Vec<NodeSealKeys>,
+    access_keys: SecretCounts,
+    /// The keys that sign SNS messages
+    signing_keys: SecretCounts,
+    /// The keys that encrypt message bodies
+    data_keys: SecretCounts,
+    webhook_secrets: SecretCounts,
+    /// Unavailable partitions, whose webhook secrets are not counted
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    missing_partitions: Vec<u32>,
+}
+
+/// The ids of a node's seal keys
+#[derive(Debug, Serialize, JsonSchema)]
+struct NodeSealKeys {
+    address: String,
+    /// False for a node that is down, starting or of an older version; its keys are unknown then
+    reports: bool,
+    key: Option<String>,
+    previous_key: Option<String>,
+    /// The key that it encrypts new secrets with
+    seals_with: Option<String>,
+    /// How many access keys it cannot decrypt
+    rejected_keys: u64,
+}
+
+impl SealStatus {
+    pub(crate) fn total(&self) -> SecretCounts {
+        SecretCounts::sum([
+            self.access_keys,
+            self.signing_keys,
+            self.data_keys,
+            self.webhook_secrets,
+        ])
+    }
+}
+
+impl From<Node> for NodeSealKeys {
+    fn from(node: Node) -> Self {
+        let (reports, report) = (node.vitals.seal.is_some(), node.vitals.seal.unwrap_or_default());
+        Self {
+            address: node.address,
+            reports,
+            key: text(report.current),
+            previous_key: text(report.previous),
+            seals_with: text(report.sealing),
+            rejected_keys: report.rejected,
+        }
+    }
+}
+
+impl AdminApi {
+    /// Counts the secrets. The nodes must have been asked before, or one could add a secret under the previous key unnoticed.
+    pub(crate) async fn seal_status(&self, nodes: Vec<Node>) -> Result<SealStatus, AdminAnswer> {
+        let keys = &self.directory.secrets;
+        self.broker
+            .current_topics()
+            .await
+            .map_err(|error| refused(&error))?;
+        let webhooks = self
+            .gather(&WebhookSecretsQuestion { reseals: false }, None)
+            .await?;
+        let [access_keys, signing_keys, data_keys] = self.count_sealed_keys();
+        let mut status = SealStatus {
+            key: text(keys.current),
+            previous_key: text(keys.previous),
+            previous_key_needed: false,
+            encrypted_since: self
+                .directory
+                .said()
+                .sealing
+                .encrypted_since
+                .map(WallTime::to_rfc3339),
+            nodes: nodes.into_iter().map(NodeSealKeys::from).collect(),
+            access_keys,
+            signing_keys,
+            data_keys,
+            webhook_secrets: SecretCounts::sum(webhooks.parts.into_iter().map(|(_, counts)| counts)),
+            missing_partitions: webhooks.missing.iter().map(|partition| partition.0).collect(),
+        };
+        let is_rotating = status.nodes.iter().any(|node| node.previous_key.is_some());
+        let have_switched = status
+            .nodes
+            .iter()
+            .all(|node| node.key == status.key && node.seals_with == status.key);
+        let is_certain = have_switched && status.missing_partitions.is_empty();
+        status.previous_key_needed = status.total().previous > 0 || (is_rotating && !is_certain);
+        Ok(status)
+    }
+}
+
+fn text(id: Option<KeyId>) -> Option<String> {
+    id.map(|id| id.to_string())
+}

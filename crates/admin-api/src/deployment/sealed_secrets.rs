@@ -1,0 +1,185 @@
+//! Finds the stored secrets that the seal key protects, counts them by key, and seals them anew.
+//!
+//! Each write applies only if the secret is still what was read, so a key that is revoked meanwhile stays revoked.
+
+use std::time::Duration;
+
+use broker::BrokerError;
+use futures_util::future::join_all;
+use queue_core::{
+    DataKey, OperatorChange, QueueError, Resealed, SealChange, SealedSecret, Subscription, TopicStep,
+};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use turns::aside;
+use types::TopicKey;
+
+use crate::access::secret_box::{Protection, SecretBox};
+use crate::parts::Question;
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::refused;
+use crate::state::api::AdminApi;
+
+/// Secrets in one command, or commands in flight.
+const AT_ONCE: usize = 200;
+/// The protocol whose secrets are sealed. An SNS subscription has its confirmation token in the same field.
+const WEBHOOK: &str = "webhook";
+
+/// Stored secrets of one kind, by what protects them
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
+pub(crate) struct SecretCounts {
+    /// Encrypted with `auth.seal_key`
+    pub(crate) current: u64,
+    /// Encrypted with `auth.seal_key_previous`
+    pub(crate) previous: u64,
+    /// Not encrypted
+    pub(crate) plain: u64,
+    /// Encrypted with a key that the node does not have
+    pub(crate) unreadable: u64,
+}
+
+/// Counts the secrets of a partition's webhooks, after sealing them anew if `reseals`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct WebhookSecretsQuestion {
+    pub(crate) reseals: bool,
+}
+
+impl SecretCounts {
+    fn of<'a>(keys: &SecretBox, secrets: impl Iterator<Item = (impl AsRef<str>, &'a [u8])>) -> Self {
+        let mut counts = Self::default();
+        for (name, stored) in secrets {
+            *match keys.unseal(name.as_ref(), stored) {
+                Some((Protection::Key(id), _)) if Some(id) == keys.current => &mut counts.current,
+                Some((Protection::Key(_), _)) => &mut counts.previous,
+                Some((Protection::Plain, _)) => &mut counts.plain,
+                None => &mut counts.unreadable,
+            } += 1;
+        }
+        counts
+    }
+
+    pub(crate) fn sum(all: impl IntoIterator<Item = Self>) -> Self {
+        all.into_iter().fold(Self::default(), |sum, one| Self {
+            current: sum.current + one.current,
+            previous: sum.previous + one.previous,
+            plain: sum.plain + one.plain,
+            unreadable: sum.unreadable + one.unreadable,
+        })
+    }
+}
+
+impl Question for WebhookSecretsQuestion {
+    const NAME: &'static str = "webhook_secrets";
+    const WITHIN: Duration = Duration::from_secs(30);
+    type Part = SecretCounts;
+
+    async fn answer(&self, api: &AdminApi) -> Result<SecretCounts, AdminAnswer> {
+        if self.reseals {
+            api.reseal_webhooks().await.map_err(|error| refused(&error))?;
+        }
+        let webhooks = api.signed_webhooks().await.map_err(|error| refused(&error))?;
+        let secrets = webhooks
+            .iter()
+            .map(|(_, _, webhook)| (&*webhook.protocol, &*webhook.secret));
+        Ok(SecretCounts::of(&api.directory.secrets, secrets))
+    }
+}
+
+impl AdminApi {
+    /// Counts access keys, signing keys and data keys, in this order.
+    pub(crate) fn count_sealed_keys(&self) -> [SecretCounts; 3] {
+        let (keys, said) = (&self.directory.secrets, self.directory.said());
+        let access = said.tenants.values().flat_map(|managed| &managed.keys);
+        let signing = self.broker.topics().signing_keys();
+        let data = said.sealing.data_keys.iter();
+        [
+            SecretCounts::of(keys, access.map(|(id, key)| (id, &*key.secret))),
+            SecretCounts::of(
+                keys,
+                signing.iter().filter_map(|key| topics::sealed_private_key(key)),
+            ),
+            SecretCounts::of(keys, data.map(|(id, key)| (DataKey::name(*id), &*key.sealed))),
+        ]
+    }
+
+    /// Puts access keys and signing keys under the current seal key.
+    pub(crate) async fn reseal_keys(&self) -> Result<(), BrokerError> {
+        self.broker.current_topics().await?;
+        let resealed = aside(|| self.resealed_keys());
+        for some in resealed.chunks(AT_ONCE) {
+            let change = SealChange::Reseal(some.to_vec());
+            self.broker.operate(OperatorChange::Seal(change)).await?;
+        }
+        Ok(())
+    }
+
+    fn resealed_keys(&self) -> Vec<Resealed> {
+        let (keys, mut resealed) = (&self.directory.secrets, Vec::new());
+        for (tenant, managed) in self.directory.said().tenants.iter() {
+            resealed.extend(managed.keys.iter().filter_map(|(id, key)| {
+                Some(Resealed {
+                    new: keys.reseal(id, &key.secret)?,
+                    old: key.secret.clone(),
+                    secret: SealedSecret::AccessKey {
+                        tenant: *tenant,
+                        id: id.clone(),
+                    },
+                })
+            }));
+        }
+        resealed.extend(self.broker.topics().signing_keys().iter().filter_map(|old| {
+            let (name, sealed) = topics::sealed_private_key(old)?;
+            Some(Resealed {
+                new: [old.strip_suffix(sealed)?, &keys.reseal(&name, sealed)?]
+                    .concat()
+                    .into(),
+                old: old.clone(),
+                secret: SealedSecret::SigningKey,
+            })
+        }));
+        resealed
+    }
+
+    async fn reseal_webhooks(&self) -> Result<(), BrokerError> {
+        let webhooks = self.signed_webhooks().await?;
+        for some in webhooks.chunks(AT_ONCE) {
+            let mut changes = Vec::new();
+            for (topic, number, old) in some {
+                if let Some(secret) = self.directory.secrets.reseal(&old.protocol, &old.secret) {
+                    let (number, subscription) = (
+                        *number,
+                        Subscription {
+                            secret,
+                            ..old.clone()
+                        },
+                    );
+                    changes.push(
+                        self.broker
+                            .change_topic(topic, TopicStep::Update { number, subscription }),
+                    );
+                }
+            }
+            for changed in join_all(changes).await {
+                // Its owner has changed or removed it meanwhile. The count afterwards shows whether it needs another try.
+                if !matches!(changed, Err(BrokerError::Queue(QueueError::Topic(_)))) {
+                    changed?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the webhooks of this API's partition that have a secret. It is sealed under the name of their protocol.
+    async fn signed_webhooks(&self) -> Result<Vec<(TopicKey, u32, Subscription)>, BrokerError> {
+        let (topics, mut webhooks) = (self.broker.current_topics().await?.all(), Vec::new());
+        for topic in topics.iter().filter(|topic| self.is_home_of(topic.key.tenant)) {
+            let signed = topic
+                .subscriptions
+                .iter()
+                .filter(|(_, one)| &*one.protocol == WEBHOOK && !one.secret.is_empty());
+            webhooks
+                .extend(signed.map(|(number, one)| (topic.key.clone(), *number, Subscription::clone(one))));
+        }
+        Ok(webhooks)
+    }
+}

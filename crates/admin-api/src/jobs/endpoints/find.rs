@@ -1,0 +1,365 @@
+//! `GET /api/v1/find`: queues and topics by name, jobs and messages by id.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use job_core::contains;
+use queue_core::Tenants;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use types::{MessageId, PartitionId, QueueKey, Slot, TenantId};
+
+use crate::accounts::account::name_of;
+use crate::jobs::lists::{Jobs, Scope, given};
+use crate::jobs::row::JobState;
+use crate::parts::{Question, numbers};
+use crate::protocol::caller::Caller;
+use crate::protocol::refusals::{invalid, refused};
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+
+const RESULTS_MAX: usize = 20;
+/// No name or id is longer.
+const TEXT_BYTES_MAX: usize = 256;
+/// How long one call searches jobs, and how long messages.
+const TIME_MAX: Duration = Duration::from_millis(200);
+/// Jobs that are searched between two looks at the clock.
+const ROWS_AT_ONCE: usize = 16_384;
+
+pub(crate) struct Find;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct FindQuery {
+    /// Part of the name of a queue or topic, or of a job id, in any case; or a whole message id
+    text: String,
+    /// Only in this account
+    tenant: Option<String>,
+    /// `next` of a search that stopped early
+    after: Option<String>,
+    /// Accepts a list of queues that is this many seconds old
+    max_age: Option<u32>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct FindResults {
+    /// At most 20, exact matches first
+    results: Vec<Found>,
+    /// Whether more than these match
+    has_more: bool,
+    /// `after` for the rest, if the time ran out before all jobs and messages were searched
+    next: Option<String>,
+    /// Partitions that are unavailable, and so are not covered
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    missing_partitions: Vec<u32>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+struct Found {
+    #[serde(rename = "type")]
+    kind: FoundType,
+    account: String,
+    /// The name of the account, if it is managed
+    tenant: Option<String>,
+    /// The name of a queue or topic, or the id of a job or message
+    name: String,
+    /// The queue of a job or message
+    queue: Option<String>,
+    /// The sequence number of a message
+    sequence: Option<u64>,
+    /// The state of a job
+    state: Option<JobState>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum FoundType {
+    Queue,
+    Topic,
+    Job,
+    Message,
+}
+
+/// The row of the next job and the slot of the next message; `None` where the search is complete.
+type Cursor = (Option<usize>, Option<Slot>);
+
+/// Asks a partition to search.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct FindQuestion {
+    text: String,
+    scope: Scope,
+    /// Where the partitions go on that have not finished; `None` to begin.
+    after: Option<Vec<(PartitionId, Cursor)>>,
+    max_age: Option<u32>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct FindPart {
+    /// The best of each type.
+    found: Vec<Found>,
+    next: Cursor,
+}
+
+impl Endpoint for Find {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/find";
+    const SUMMARY: &'static str = "Finds queues and topics by name, and jobs and messages by id";
+    const ACCESS: Access = Access::Viewer;
+    type Path = Nothing;
+    type Query = FindQuery;
+    type Body = Nothing;
+    type Reply = FindResults;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<FindResults, AdminAnswer> {
+        let query = call.query;
+        let text = query.text.trim();
+        if !(1..=TEXT_BYTES_MAX).contains(&text.len()) {
+            let cause = format!("text must have 1 to {TEXT_BYTES_MAX} bytes");
+            return Err(invalid(
+                "there is nothing to search for",
+                cause,
+                "give a name or an id",
+            ));
+        }
+        let question = FindQuestion {
+            text: text.to_owned(),
+            after: given(query.after).as_deref().map(cursors).transpose()?,
+            scope: api.scope(query.tenant, None)?,
+            max_age: query.max_age,
+        };
+        let gathered = api
+            .gather(&question, question.scope.only())
+            .await?
+            .require_any()?;
+        let (mut lists, mut next) = (BTreeMap::<FoundType, Vec<Found>>::new(), Vec::new());
+        for (partition, part) in gathered.parts {
+            next.extend(cursor_text(partition, part.next));
+            for found in part.found {
+                lists.entry(found.kind).or_default().push(found);
+            }
+        }
+        for (_, list) in lists.range_mut(..FoundType::Message) {
+            list.sort_by(|one, other| rank(text, &one.name).cmp(&rank(text, &other.name)));
+        }
+        // The types take turns, so that many queues do not hide the one job.
+        let turns = (0..RESULTS_MAX).flat_map(|at| lists.values().filter_map(move |list| list.get(at)));
+        let mut results = Vec::from_iter(turns.take(RESULTS_MAX).cloned());
+        results.sort_by_key(|found| (!found.name.eq_ignore_ascii_case(text), found.kind));
+        Ok(FindResults {
+            has_more: lists.values().map(Vec::len).sum::<usize>() > results.len(),
+            results,
+            next: (!next.is_empty()).then(|| next.join("_")),
+            missing_partitions: numbers(&gathered.missing),
+        })
+    }
+}
+
+impl Question for FindQuestion {
+    const NAME: &'static str = "find";
+    type Part = FindPart;
+
+    async fn answer(&self, api: &AdminApi) -> Result<FindPart, AdminAnswer> {
+        let partition = api.broker.partition_id();
+        let (row, slot) = match &self.after {
+            Some(after) => after
+                .iter()
+                .find(|(of, _)| *of == partition)
+                .map_or((None, None), |(_, cursor)| *cursor),
+            None => (Some(0), Some(Slot(0))),
+        };
+        let mut search = Search {
+            text: &self.text,
+            scope: &self.scope,
+            caller: &api.caller,
+            tenants: api.directory.said().tenants,
+            lists: Vec::new(),
+        };
+        let _turn = api.lookups.find_turn.lock().await;
+        if self.after.is_none() {
+            search.names(api, self.max_age).await?;
+        }
+        let row = match row {
+            Some(row) => search.jobs(&api.jobs_of(&self.scope, self.max_age).await?, row),
+            None => None,
+        };
+        let slot = match slot.zip(self.text.parse().ok()) {
+            Some((slot, id)) => search.messages(api, id, slot).await?,
+            None => None,
+        };
+        Ok(FindPart {
+            found: search.lists.concat(),
+            next: (row, slot),
+        })
+    }
+}
+
+/// Orders names that match: those that begin with the text first, and of them the shortest.
+fn rank<'n>(text: &str, name: &'n str) -> (bool, usize, &'n str) {
+    let start = name.as_bytes().get(..text.len());
+    let begins_with = start.is_some_and(|start| start.eq_ignore_ascii_case(text.as_bytes()));
+    (!begins_with, name.len(), name)
+}
+
+/// Writes `ROW-SLOT`, behind `PARTITION.` for all but the first; nothing for a search that is complete.
+fn cursor_text(partition: PartitionId, (row, slot): Cursor) -> Option<String> {
+    let parts = [row, slot.map(|slot| slot.0 as usize)];
+    let text = parts
+        .map(|part| part.map(|number| number.to_string()).unwrap_or_default())
+        .join("-");
+    (parts != [None, None]).then(|| match partition.0 {
+        0 => text,
+        partition => format!("{partition}.{text}"),
+    })
+}
+
+fn cursors(text: &str) -> Result<Vec<(PartitionId, Cursor)>, AdminAnswer> {
+    let cursors: Option<Vec<_>> = text.split('_').map(cursor).collect();
+    cursors.ok_or_else(|| {
+        invalid(
+            format!("after cannot be {text:?}"),
+            "it must be `next` of the previous answer",
+            "leave it out to begin again",
+        )
+    })
+}
+
+fn cursor(text: &str) -> Option<(PartitionId, Cursor)> {
+    let number = |part: &str| match part {
+        "" => Some(None),
+        digits => digits.parse::<u32>().ok().map(Some),
+    };
+    let (partition, rest) = text.split_once('.').unwrap_or(("0", text));
+    let (row, slot) = rest.split_once('-')?;
+    let cursor = (number(row)?.map(|row| row as usize), number(slot)?.map(Slot));
+    Some((PartitionId(partition.parse().ok()?), cursor))
+}
+
+struct Search<'a> {
+    text: &'a str,
+    scope: &'a Scope,
+    caller: &'a Caller,
+    tenants: Arc<Tenants>,
+    /// What was found of each type, the best first.
+    lists: Vec<Vec<Found>>,
+}
+
+impl Search<'_> {
+    async fn names(&mut self, api: &AdminApi, max_age: Option<u32>) -> Result<(), AdminAnswer> {
+        let (sample, topics) = (api.sample(max_age).await?, api.broker.topics().all());
+        let queues = sample
+            .queues()
+            .iter()
+            .map(|queue| queue.view.key())
+            .filter(|key| self.sees(key));
+        let queues = queues.map(|key| (key.name.as_str(), key.tenant));
+        self.add_names(FoundType::Queue, queues.collect());
+        let topics = topics
+            .iter()
+            .filter(|topic| self.scope.has_account(topic.key.tenant));
+        let topics = topics.map(|topic| (topic.key.name.as_str(), topic.key.tenant));
+        self.add_names(FoundType::Topic, topics.collect());
+        Ok(())
+    }
+
+    fn add_names(&mut self, kind: FoundType, mut names: Vec<(&str, TenantId)>) {
+        names.retain(|(name, _)| contains(name.as_bytes(), self.text.as_bytes()));
+        names.sort_by_key(|&(name, _)| rank(self.text, name));
+        let best = names.iter().take(RESULTS_MAX + 1);
+        let list = best
+            .map(|&(name, tenant)| self.found(kind, tenant, name))
+            .collect();
+        self.lists.push(list);
+    }
+
+    /// Searches from a row on, and returns the next one if the time ran out.
+    fn jobs(&mut self, jobs: &Jobs, mut row: usize) -> Option<usize> {
+        let (homes, until) = (jobs.homes(self.scope), Instant::now() + TIME_MAX);
+        let rows = if homes.is_empty() { 0 } else { jobs.picture.rows() };
+        let mut best = BTreeSet::new();
+        while row < rows && Instant::now() < until {
+            let mut keep = |home, id, state: job_core::State| {
+                let found = (rank(self.text, id), home, state as usize);
+                if best.len() <= RESULTS_MAX || best.last().is_some_and(|last| found < *last) {
+                    best.insert(found);
+                }
+                if best.len() > RESULTS_MAX + 1 {
+                    best.pop_last();
+                }
+            };
+            jobs.picture
+                .find(row..row + ROWS_AT_ONCE, &homes, self.text, &mut keep);
+            row += ROWS_AT_ONCE;
+        }
+        let list = best.into_iter().map(|((.., id), home, state)| Found {
+            queue: Some(jobs.queues[&home].name.to_string()),
+            state: Some(job_core::State::ALL[state].into()),
+            ..self.found(FoundType::Job, jobs.queues[&home].tenant, id)
+        });
+        let list = list.collect();
+        self.lists.push(list);
+        (row < rows).then_some(row)
+    }
+
+    /// Searches from a slot on, and returns the next one if the time ran out.
+    async fn messages(
+        &mut self,
+        api: &AdminApi,
+        id: MessageId,
+        first: Slot,
+    ) -> Result<Option<Slot>, AdminAnswer> {
+        let is_wanted = |key: &QueueKey| self.sees(key);
+        let found = api
+            .broker
+            .find_message(id, &is_wanted, first, (RESULTS_MAX + 1, TIME_MAX))
+            .await;
+        let found = found.map_err(|error| refused(&error))?;
+        let list = found.messages.iter().map(|(key, sequence, id)| Found {
+            queue: Some(key.name.to_string()),
+            sequence: Some(sequence.0),
+            ..self.found(FoundType::Message, key.tenant, &id.to_string())
+        });
+        let list = list.collect();
+        self.lists.push(list);
+        Ok(found.next)
+    }
+
+    fn sees(&self, key: &QueueKey) -> bool {
+        self.scope.has_account(key.tenant) && self.caller.sees_queue(key)
+    }
+
+    fn found(&self, kind: FoundType, tenant: TenantId, name: &str) -> Found {
+        Found {
+            kind,
+            account: tenant.to_string(),
+            tenant: name_of(&self.tenants, tenant),
+            name: name.to_owned(),
+            queue: None,
+            sequence: None,
+            state: None,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_cursors_of_all_partitions_are_one_text() {
+        let all = [
+            (PartitionId(0), (Some(7), None)),
+            (PartitionId(12), (None, Some(Slot(3)))),
+        ];
+        let text = all
+            .map(|(partition, next)| cursor_text(partition, next).unwrap())
+            .join("_");
+        assert_eq!(text, "7-_12.-3");
+        assert_eq!(cursors(&text).unwrap(), all);
+        assert_eq!(cursor_text(PartitionId(1), (None, None)), None);
+        assert!(
+            ["7", "x.1-2", "1-2_", "1-x"]
+                .iter()
+                .all(|text| cursors(text).is_err())
+        );
+    }
+}

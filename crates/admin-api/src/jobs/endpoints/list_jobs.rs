@@ -1,0 +1,290 @@
+//! `GET /api/v1/jobs`: the jobs of all queues, newest first.
+
+use std::cmp::{Ordering, Reverse};
+use std::collections::BTreeSet;
+
+use job_core::{Counts, Filter, Position, Selection, State, Word};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use types::{PartitionId, WallTime};
+
+use crate::jobs::lists::{JobFilter, QUEUES_MAX, given};
+use crate::jobs::row::JobRow;
+use crate::parts::{Encoded, Question, encoded, numbers};
+use crate::protocol::refusals::invalid;
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+
+const PAGE: usize = 50;
+const PAGE_MAX: usize = 200;
+
+pub(crate) struct ListJobs;
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct JobsQuery {
+    /// Only jobs of this account
+    tenant: Option<String>,
+    /// Only jobs of queues with this name
+    queue: Option<String>,
+    /// queued, running, waiting, quarantined, succeeded, cancelled or discarded
+    state: Option<String>,
+    /// Only jobs of this kind
+    kind: Option<String>,
+    /// Only jobs whose last failure has this code
+    reason: Option<String>,
+    /// Only jobs with this payload version
+    payload_version: Option<String>,
+    /// Only jobs whose ids contain this, in any case
+    #[serde(default)]
+    text: String,
+    /// `next` of the previous page
+    after: Option<String>,
+    /// Jobs per page, 1 to 200
+    max: Option<usize>,
+    /// Accepts an answer that is this many seconds old, or up to 10 if it has to read very many jobs
+    max_age: Option<u32>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct JobList {
+    #[schemars(with = "Vec<JobRow>")]
+    jobs: Vec<Encoded>,
+    /// `after` for the next page; null on the last page
+    next: Option<String>,
+    counts: JobCounts,
+    /// The names of up to 100 queues that have jobs
+    queues: Vec<String>,
+    /// For how long a job is known after its end
+    remembers_seconds: u64,
+    sample_age_seconds: f64,
+    /// Partitions that are unavailable, and so are not covered
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    missing_partitions: Vec<u32>,
+}
+
+/// One page of a partition's jobs.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct JobsPart {
+    jobs: Vec<(Place, Encoded)>,
+    has_more: bool,
+    counts: Counts,
+    queues: BTreeSet<String>,
+    remembers_seconds: u64,
+    age_seconds: f64,
+}
+
+/// Where a job stands among those of all partitions, the newest last.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+struct Place {
+    created: WallTime,
+    partition: PartitionId,
+    row: usize,
+}
+
+/// Jobs by state; of the filters, only `tenant` and `queue` apply
+#[derive(Debug, Serialize, JsonSchema)]
+struct JobCounts {
+    queued: u64,
+    running: u64,
+    waiting: u64,
+    quarantined: u64,
+    succeeded: u64,
+    cancelled: u64,
+    discarded: u64,
+}
+
+impl Endpoint for ListJobs {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/jobs";
+    const SUMMARY: &'static str = "Lists the jobs of all queues, newest first, with counts by state";
+    const ACCESS: Access = Access::Viewer;
+    type Path = Nothing;
+    type Query = JobsQuery;
+    type Body = Nothing;
+    type Reply = JobList;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<JobList, AdminAnswer> {
+        let JobFilter { scope, max, .. } = filter(api, call.query.clone())?;
+        let gathered = api.gather(&call.query, scope.only()).await?.require_any()?;
+        let mut all = JobsPart {
+            jobs: Vec::new(),
+            has_more: false,
+            counts: Counts::default(),
+            queues: BTreeSet::new(),
+            remembers_seconds: u64::MAX,
+            age_seconds: 0.0,
+        };
+        for (_, part) in gathered.parts {
+            all.jobs.extend(part.jobs);
+            all.has_more |= part.has_more;
+            all.counts
+                .iter_mut()
+                .zip(part.counts)
+                .for_each(|(sum, count)| *sum += count);
+            all.queues.extend(part.queues);
+            all.remembers_seconds = all.remembers_seconds.min(part.remembers_seconds);
+            all.age_seconds = all.age_seconds.max(part.age_seconds);
+        }
+        all.jobs.sort_by_key(|(place, _)| Reverse(*place));
+        all.has_more |= all.jobs.len() > max;
+        all.jobs.truncate(max);
+        let last = all.jobs.last().filter(|_| all.has_more);
+        let count = |state: State| all.counts[state as usize];
+        Ok(JobList {
+            next: last.map(|(place, _)| place.text()),
+            counts: JobCounts {
+                queued: count(State::Queued),
+                running: count(State::Running),
+                waiting: count(State::Waiting),
+                quarantined: count(State::Quarantined),
+                succeeded: count(State::Succeeded),
+                cancelled: count(State::Cancelled),
+                discarded: count(State::Discarded),
+            },
+            jobs: all.jobs.into_iter().map(|(_, job)| job).collect(),
+            queues: all.queues.into_iter().take(QUEUES_MAX).collect(),
+            remembers_seconds: all.remembers_seconds,
+            sample_age_seconds: all.age_seconds,
+            missing_partitions: numbers(&gathered.missing),
+        })
+    }
+}
+
+impl Question for JobsQuery {
+    const NAME: &'static str = "jobs";
+    type Part = JobsPart;
+
+    async fn answer(&self, api: &AdminApi) -> Result<JobsPart, AdminAnswer> {
+        let computed = api.list_jobs(&filter(api, self.clone())?, self.max_age).await?;
+        let (found, partition) = (&computed.answer, api.broker.partition_id());
+        let (tenants, now) = (api.directory.said().tenants, api.broker.wall_now());
+        let jobs = found.jobs.iter().map(|(position, queue, job)| {
+            let Position { created, row } = *position;
+            (
+                Place {
+                    created,
+                    partition,
+                    row,
+                },
+                encoded(&JobRow::new(queue, job, &tenants, now)),
+            )
+        });
+        Ok(JobsPart {
+            jobs: jobs.collect(),
+            has_more: found.has_more,
+            counts: found.counts,
+            queues: found.queues.iter().cloned().collect(),
+            remembers_seconds: found.remembers_seconds,
+            age_seconds: computed.age_seconds(),
+        })
+    }
+}
+
+impl Place {
+    fn parse(text: &str) -> Option<Self> {
+        let (millis, rest) = text.split_once('-')?;
+        let (row, partition) = rest.split_once('-').unwrap_or((rest, "0"));
+        Some(Self {
+            created: WallTime::from_millis(millis.parse().ok()?),
+            partition: PartitionId(partition.parse().ok()?),
+            row: row.parse().ok()?,
+        })
+    }
+
+    fn text(self) -> String {
+        let (millis, row) = (self.created.as_millis(), self.row);
+        match self.partition.0 {
+            0 => format!("{millis}-{row}"),
+            partition => format!("{millis}-{row}-{partition}"),
+        }
+    }
+
+    /// Returns the position in a partition before which its jobs are older than this one.
+    fn position_in(self, partition: PartitionId) -> Position {
+        let row = match partition.cmp(&self.partition) {
+            Ordering::Less => usize::MAX,
+            Ordering::Equal => self.row,
+            Ordering::Greater => 0,
+        };
+        Position {
+            created: self.created,
+            row,
+        }
+    }
+}
+
+fn filter(api: &AdminApi, query: JobsQuery) -> Result<JobFilter, AdminAnswer> {
+    const WORD: &str = "it must have 1 to 64 letters, digits, '.', '_' and '-'";
+    let word = |text: &str| text.parse::<Word>().ok();
+    let states = format!("it must be one of {}", State::ALL.map(State::name).join(", "));
+    let state = |text: &str| State::ALL.into_iter().find(|state| state.name() == text);
+    let position = |text: &str| Some(Place::parse(text)?.position_in(api.broker.partition_id()));
+    let version = |text: &str| text.parse().ok();
+    Ok(JobFilter {
+        scope: api.scope(query.tenant, query.queue)?,
+        selection: Selection {
+            state: read("state", query.state, state, &states)?,
+            filter: Filter {
+                code: read("reason", query.reason, word, WORD)?,
+                kind: read("kind", query.kind, word, WORD)?,
+                payload_version: read(
+                    "payload_version",
+                    query.payload_version,
+                    version,
+                    "it must be a whole number",
+                )?,
+            },
+            text: query.text,
+            before: read(
+                "after",
+                query.after,
+                position,
+                "it must be `next` of the previous page",
+            )?,
+        },
+        max: query.max.unwrap_or(PAGE).clamp(1, PAGE_MAX),
+    })
+}
+
+fn read<T>(
+    name: &str,
+    value: Option<String>,
+    parse: impl Fn(&str) -> Option<T>,
+    rule: &str,
+) -> Result<Option<T>, AdminAnswer> {
+    let refuse = |text: &str| {
+        invalid(
+            format!("{name} cannot be {text:?}"),
+            rule,
+            "correct it, or leave it out",
+        )
+    };
+    given(value)
+        .map(|text| parse(&text).ok_or_else(|| refuse(&text)))
+        .transpose()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_goes_on_with_exactly_the_older_jobs_of_each_partition() {
+        let places = Vec::from_iter((0..27).map(|number| Place {
+            created: WallTime::from_millis(u64::from(number / 9)),
+            partition: PartitionId(number / 3 % 3),
+            row: number as usize % 3,
+        }));
+        for end in &places {
+            assert_eq!(Place::parse(&end.text()), Some(*end));
+            for job in &places {
+                let Place {
+                    created,
+                    partition,
+                    row,
+                } = *job;
+                assert_eq!(Position { created, row } < end.position_in(partition), job < end);
+            }
+        }
+    }
+}

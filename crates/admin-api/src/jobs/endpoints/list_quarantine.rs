@@ -1,0 +1,195 @@
+//! `GET /api/v1/quarantine`: the quarantined jobs of all queues, in groups.
+
+use std::cmp::Reverse;
+
+use job_core::limits::GROUPS_MAX;
+use queue_core::Tenants;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use topics::timestamp;
+use types::WallTime;
+
+use crate::accounts::account::name_of;
+use crate::jobs::lists::Scope;
+use crate::jobs::row::seconds_between;
+use crate::parts::{Encoded, Question, encoded, numbers};
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::state::found_jobs::FoundGroup;
+
+const GROUPS: usize = 20;
+
+pub(crate) struct ListQuarantine;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct QuarantineQuery {
+    /// Only jobs of this account
+    tenant: Option<String>,
+    /// Only jobs of queues with this name
+    queue: Option<String>,
+    /// Most groups, 1 to 1000
+    max: Option<usize>,
+    /// Accepts an answer that is this many seconds old, or up to 10 if it has to read very many jobs
+    max_age: Option<u32>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct QuarantineGroups {
+    /// The largest first
+    #[schemars(with = "Vec<QuarantineGroup>")]
+    groups: Vec<Encoded>,
+    /// All groups; at most 1,000 of each queue are counted
+    total_groups: usize,
+    /// All quarantined jobs
+    count: u64,
+    sample_age_seconds: f64,
+    /// Partitions that are unavailable, and so are not covered
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    missing_partitions: Vec<u32>,
+}
+
+/// Asks for the largest groups of a partition.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct QuarantineQuestion {
+    scope: Scope,
+    max: usize,
+    max_age: Option<u32>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct QuarantinePart {
+    /// Each with its size and its beginning.
+    groups: Vec<(u64, WallTime, Encoded)>,
+    total_groups: usize,
+    count: u64,
+    age_seconds: f64,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct QuarantineGroup {
+    account: String,
+    /// The name of the account, if it is managed
+    tenant: Option<String>,
+    queue: String,
+    reason: Option<String>,
+    kind: Option<String>,
+    payload_version: u32,
+    count: u64,
+    /// When the first of these jobs was quarantined
+    since: String,
+    since_seconds: f64,
+    /// Null for jobs without a kind if a replay would also take other groups
+    replay: Option<GroupReplay>,
+    /// The bulk replay of the queue, while it runs
+    replaying: Option<ReplayProgress>,
+}
+
+/// The body of `POST /api/v1/tenants/{tenant}/quarantine/{queue}/replay` that replays these jobs, and none that come later
+#[derive(Debug, Serialize, JsonSchema)]
+struct GroupReplay {
+    code: String,
+    kind: Option<String>,
+    payload_version: u32,
+    until: String,
+    max: u64,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct ReplayProgress {
+    replayed: u64,
+    to_replay: u64,
+}
+
+impl Endpoint for ListQuarantine {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/quarantine";
+    const SUMMARY: &'static str =
+        "Groups the quarantined jobs of all queues by reason, kind and payload version";
+    const ACCESS: Access = Access::Viewer;
+    type Path = Nothing;
+    type Query = QuarantineQuery;
+    type Body = Nothing;
+    type Reply = QuarantineGroups;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<QuarantineGroups, AdminAnswer> {
+        let query = call.query;
+        let question = QuarantineQuestion {
+            scope: api.scope(query.tenant, query.queue)?,
+            max: query.max.unwrap_or(GROUPS).clamp(1, GROUPS_MAX),
+            max_age: query.max_age,
+        };
+        let gathered = api
+            .gather(&question, question.scope.only())
+            .await?
+            .require_any()?;
+        let mut all = QuarantinePart::default();
+        for (_, part) in gathered.parts {
+            all.groups.extend(part.groups);
+            all.total_groups += part.total_groups;
+            all.count += part.count;
+            all.age_seconds = all.age_seconds.max(part.age_seconds);
+        }
+        all.groups
+            .sort_by_key(|(count, first, _)| (Reverse(*count), *first));
+        Ok(QuarantineGroups {
+            groups: all
+                .groups
+                .into_iter()
+                .take(question.max)
+                .map(|(.., group)| group)
+                .collect(),
+            total_groups: all.total_groups,
+            count: all.count,
+            sample_age_seconds: all.age_seconds,
+            missing_partitions: numbers(&gathered.missing),
+        })
+    }
+}
+
+impl Question for QuarantineQuestion {
+    const NAME: &'static str = "quarantine";
+    type Part = QuarantinePart;
+
+    async fn answer(&self, api: &AdminApi) -> Result<QuarantinePart, AdminAnswer> {
+        let computed = api.list_quarantine(&self.scope, self.max_age).await?;
+        let (found, tenants, now) = (
+            &computed.answer,
+            api.directory.said().tenants,
+            api.broker.wall_now(),
+        );
+        let groups = found.groups.iter().take(self.max);
+        Ok(QuarantinePart {
+            groups: groups
+                .map(|group| (group.count, group.first, encoded(&shown(group, &tenants, now))))
+                .collect(),
+            total_groups: found.total_groups,
+            count: found.count,
+            age_seconds: computed.age_seconds(),
+        })
+    }
+}
+
+fn shown(group: &FoundGroup, tenants: &Tenants, now: WallTime) -> QuarantineGroup {
+    let code = group.code.clone().filter(|_| group.is_selectable);
+    QuarantineGroup {
+        account: group.queue.tenant.to_string(),
+        tenant: name_of(tenants, group.queue.tenant),
+        queue: group.queue.name.to_string(),
+        reason: group.code.clone(),
+        kind: group.kind.clone(),
+        payload_version: group.payload_version,
+        count: group.count,
+        since: timestamp(group.first),
+        since_seconds: seconds_between(group.first, now),
+        replay: code.map(|code| GroupReplay {
+            code,
+            kind: group.kind.clone(),
+            payload_version: group.payload_version,
+            until: timestamp(group.last),
+            max: group.count,
+        }),
+        replaying: group
+            .replaying
+            .map(|(replayed, to_replay)| ReplayProgress { replayed, to_replay }),
+    }
+}

@@ -1,0 +1,251 @@
+//! `GET /api/v1/jobs/{tenant}/{queue}/{id}`: one job with its timeline.
+
+use std::collections::BTreeMap;
+
+use broker::BrokerError;
+use job_core::limits::REMEMBERED_SECONDS;
+use job_core::{ErrorDetail, Job, JobId, State};
+use queue_core::{Content, QueueError};
+use rest_api::{BackoffJson, metadata_of};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use topics::timestamp;
+use types::QueueKey;
+
+use crate::jobs::row::{JobRow, first_and_last, millis_between};
+use crate::jobs::timeline::JobTimeline;
+use crate::protocol::refusals::{not_found, refused};
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Said};
+
+pub(crate) struct ShowJob;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+pub(crate) struct JobPath {
+    /// Account number (12 digits) or name
+    tenant: String,
+    /// Name of the queue that the job was submitted to
+    queue: String,
+    /// Id of the job
+    id: String,
+}
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct JobQuery {
+    /// Shows input, output, metadata, result, checkpoint, unique key, error type, stack trace, and the texts of error and progress; needs the right to read bodies, and the audit log records it
+    #[serde(default)]
+    reveal: bool,
+    /// Has no effect: a job is always read afresh
+    #[serde(rename = "max_age")]
+    _max_age: Option<u32>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct JobDetail {
+    #[serde(flatten)]
+    row: JobRow,
+    run_at: Option<String>,
+    /// The longest time for one attempt: the job's own, or else that of its last handler
+    timeout_seconds: Option<u32>,
+    backoff: Option<BackoffJson>,
+    /// What its worker reported last
+    progress: Option<JobProgress>,
+    /// The schedule that submitted it
+    schedule: Option<String>,
+    output_bytes: Option<u32>,
+    is_cancel_requested: bool,
+    replays: u32,
+    /// How often it was submitted again
+    repetitions: u32,
+    /// Calls of workers that no longer had it
+    late_calls: u32,
+    /// From its creation to its end
+    took_millis: Option<u64>,
+    /// When a job that has ended is forgotten at the latest
+    known_until: Option<String>,
+    result_state: Option<JobResultState>,
+    /// The input is deleted when the job ends
+    has_input: bool,
+    /// What its state allows
+    actions: Vec<JobAction>,
+    #[serde(flatten)]
+    timeline: JobTimeline,
+    /// Null without `reveal`
+    revealed: Option<JobContents>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct JobProgress {
+    done: Option<u64>,
+    total: Option<u64>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum JobResultState {
+    Reserved,
+    Saved,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum JobAction {
+    Run,
+    Cancel,
+    Replay,
+    Discard,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct JobContents {
+    /// The payload as text, exactly as it was submitted; submit a copy with it as `body`
+    input: Option<String>,
+    /// Its message group
+    group: Option<String>,
+    /// Empty once the job has ended
+    metadata: BTreeMap<String, String>,
+    /// What it returned, as the text of its JSON
+    output: Option<String>,
+    unique_key: Option<String>,
+    progress_text: Option<String>,
+    error_message: Option<String>,
+    /// The type of the last error; null once the job has ended
+    error_type: Option<String>,
+    /// The stack trace of the last error; null once the job has ended
+    stack: Option<String>,
+    checkpoint: Option<String>,
+    result: Option<JobResult>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct JobResult {
+    key: String,
+    sha256: Option<String>,
+    size: Option<u64>,
+}
+
+impl Endpoint for ShowJob {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/jobs/{tenant}/{queue}/{id}";
+    const SUMMARY: &'static str = "Shows a job with its events, its attempts, and who had it when";
+    const ACCESS: Access = Access::Viewer;
+    type Path = JobPath;
+    type Query = JobQuery;
+    type Body = Nothing;
+    type Reply = JobDetail;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<JobDetail, AdminAnswer> {
+        let JobPath { tenant, queue, id } = call.path;
+        let key = api.key(&tenant, &queue).await?;
+        if call.query.reveal {
+            api.caller.require_bodies()?;
+        }
+        let missing = || {
+            let hint = "a job is forgotten 14 days after its end, or when its queue is purged; list them: GET /api/v1/jobs";
+            not_found("job", &id, Some(hint.to_owned()))
+        };
+        let job = match api
+            .broker
+            .job(key.clone(), id.parse::<JobId>().map_err(|_| missing())?)
+            .await
+        {
+            Err(BrokerError::Queue(QueueError::NoSuchJob)) => None,
+            Err(BrokerError::Queue(QueueError::NoSuchQueue)) => return Err(not_found("queue", &queue, None)),
+            answer => answer.map_err(|error| refused(&error))?.job,
+        };
+        let job = job.ok_or_else(missing)?;
+        let revealed = match call.query.reveal {
+            true => Some(reveal(api, &key, &job).await?),
+            false => None,
+        };
+        Ok(shown(api, &key, &job, revealed))
+    }
+}
+
+async fn reveal(api: &AdminApi, key: &QueueKey, job: &Job) -> Result<JobContents, AdminAnswer> {
+    let stored = api.broker.job_content(key.clone(), job.spec.id.clone()).await;
+    let stored = stored.map_err(|error| refused(&error))?;
+    let extras = job.extras();
+    let output = match extras.output {
+        Some(_) => api.broker.job_output(key.clone(), job.spec.id.clone()).await,
+        None => Ok(None),
+    };
+    let output = output.map_err(|error| refused(&error))?;
+    let said = Said {
+        action: "job.reveal",
+        target: &format!("{key}/{}", job.spec.id),
+        detail: "",
+    };
+    api.note_once_a_minute(said).await?;
+    let content = stored
+        .as_ref()
+        .and_then(|stored| Content::decode(&stored.bytes).ok());
+    let message = job.error.as_ref().map(|error| error.message());
+    let detail = extras.error_detail.as_deref();
+    let hex = |hash: [u8; 32]| hash.iter().map(|byte| format!("{byte:02x}")).collect();
+    let metadata = content.iter().flat_map(metadata_of);
+    Ok(JobContents {
+        metadata: metadata
+            .map(|(name, text)| (name.to_owned(), text.to_owned()))
+            .collect(),
+        output: output.map(|output| String::from_utf8_lossy(&output.bytes).into_owned()),
+        unique_key: extras.unique_key.as_ref().map(|key| key.0.to_string()),
+        progress_text: extras
+            .progress
+            .as_ref()
+            .and_then(|progress| progress.text.as_deref())
+            .map(str::to_owned),
+        input: content.as_ref().map(|content| content.body.to_owned()),
+        group: content.and_then(|content| content.group).map(str::to_owned),
+        error_message: message.filter(|message| !message.is_empty()).map(str::to_owned),
+        error_type: detail.and_then(ErrorDetail::error_type).map(str::to_owned),
+        stack: detail.and_then(ErrorDetail::stack).map(str::to_owned),
+        checkpoint: job.checkpoint.as_ref().map(|checkpoint| checkpoint.0.to_string()),
+        result: job.result.as_ref().map(|result| JobResult {
+            key: result.key.to_string(),
+            sha256: result.saved.map(|(hash, _)| hex(hash)),
+            size: result.saved.map(|(_, size)| size),
+        }),
+    })
+}
+
+fn shown(api: &AdminApi, key: &QueueKey, job: &Job, revealed: Option<JobContents>) -> JobDetail {
+    let now = api.broker.wall_now();
+    let [created, changed] = first_and_last(job);
+    let ended = job.has_ended().then_some(changed);
+    let extras = job.extras();
+    JobDetail {
+        row: JobRow::new(key, job, &api.directory.said().tenants, now),
+        run_at: job.spec.run_at.map(timestamp),
+        timeout_seconds: job.timeout_seconds(),
+        backoff: extras.backoff.map(Into::into),
+        progress: extras.progress.as_ref().map(|progress| JobProgress {
+            done: progress.done,
+            total: progress.total,
+        }),
+        schedule: extras.schedule.as_ref().map(ToString::to_string),
+        output_bytes: extras.output.map(|output| output.text_bytes()),
+        is_cancel_requested: job.is_cancel_requested,
+        replays: job.epoch,
+        repetitions: job.repetitions.map_or(0, |(count, _)| count),
+        late_calls: job.late_calls,
+        took_millis: ended.map(|ended| millis_between(created, ended)),
+        known_until: ended.map(|ended| timestamp(ended.plus_seconds(REMEMBERED_SECONDS))),
+        result_state: job.result.as_ref().map(|result| {
+            match result.saved.is_some() || job.state == State::Succeeded {
+                true => JobResultState::Saved,
+                false => JobResultState::Reserved,
+            }
+        }),
+        has_input: ended.is_none(),
+        actions: match job.state {
+            State::Running => vec![JobAction::Cancel],
+            // A delayed job is queued, and only its message knows the delay. Running one that is due changes nothing.
+            State::Queued | State::Waiting => vec![JobAction::Run, JobAction::Cancel],
+            State::Quarantined => vec![JobAction::Replay, JobAction::Discard],
+            State::Succeeded | State::Cancelled | State::Discarded => Vec::new(),
+        },
+        timeline: JobTimeline::new(key.name.as_str(), job, now),
+        revealed,
+    }
+}

@@ -1,0 +1,201 @@
+//! Reads the jobs of many queues from a picture of the ledger, outside the commit turn.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, PoisonError};
+use std::time::{Duration, Instant};
+
+use job_core::limits::{GROUPS_MAX, REMEMBERED_SECONDS};
+use job_core::{Counts, Group, Home, Job, Picture, Position, Quarantine, Selection};
+use serde::{Deserialize, Serialize};
+use types::{QueueKey, TenantId};
+
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::refused;
+use crate::state::api::AdminApi;
+use crate::state::found_jobs::{FoundGroup, FoundGroups, FoundJobs};
+use crate::state::lookups::Computed;
+
+/// Most names of queues that come with a list of jobs.
+pub(crate) const QUEUES_MAX: usize = 100;
+
+/// The queues that a question is about. Callers who see the same accounts ask the same question.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Scope {
+    /// `None` for all.
+    accounts: Option<BTreeSet<TenantId>>,
+    queue: Option<String>,
+}
+
+impl Scope {
+    pub(crate) fn has_account(&self, tenant: TenantId) -> bool {
+        self.accounts.as_ref().is_none_or(|own| own.contains(&tenant))
+    }
+
+    /// Returns its account, if it has only one.
+    pub(crate) fn only(&self) -> Option<TenantId> {
+        self.accounts
+            .as_ref()
+            .filter(|own| own.len() == 1)?
+            .first()
+            .copied()
+    }
+
+    fn has_queue(&self, key: &QueueKey) -> bool {
+        self.queue.as_ref().is_none_or(|name| name == key.name.as_str())
+    }
+}
+
+/// Which page of which jobs is asked for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct JobFilter {
+    pub(crate) scope: Scope,
+    pub(crate) selection: Selection,
+    pub(crate) max: usize,
+}
+
+/// All jobs at one instant, with the queues of a scope's accounts that have any.
+pub(crate) struct Jobs {
+    pub(crate) picture: Arc<Picture>,
+    pub(crate) queues: BTreeMap<Home, QueueKey>,
+}
+
+impl Jobs {
+    pub(crate) fn homes(&self, scope: &Scope) -> BTreeSet<Home> {
+        let wanted = self.queues.iter().filter(|(_, key)| scope.has_queue(key));
+        wanted.map(|(home, _)| *home).collect()
+    }
+}
+
+impl AdminApi {
+    /// Returns the caller's accounts, or the one of them that a query names.
+    pub(crate) fn scope(&self, tenant: Option<String>, queue: Option<String>) -> Result<Scope, AdminAnswer> {
+        let accounts = match given(tenant) {
+            Some(named) => Some(BTreeSet::from([self.tenant(&named)?])),
+            None => self.caller.accounts().cloned(),
+        };
+        let queue = given(queue);
+        Ok(Scope { accounts, queue })
+    }
+
+    pub(crate) async fn jobs_of(&self, scope: &Scope, max_age: Option<u32>) -> Result<Jobs, AdminAnswer> {
+        // This comes first because it lets a follower catch up.
+        let sample = self.sample(max_age).await?;
+        let picture = self.broker.job_picture().await.map_err(|error| refused(&error))?;
+        let with_jobs = picture
+            .counts
+            .iter()
+            .filter(|(_, counts)| *counts != Counts::default());
+        let homes = BTreeMap::from_iter(with_jobs.map(|(home, _)| (home.queue, *home)));
+        let own = sample.queues().iter().map(|queue| &queue.view);
+        let own = own.filter(|queue| scope.has_account(queue.key().tenant));
+        let queues = own.filter_map(|queue| Some((*homes.get(&queue.id)?, queue.key().clone())));
+        let queues = queues.collect();
+        Ok(Jobs { picture, queues })
+    }
+
+    pub(crate) async fn list_jobs(
+        &self,
+        filter: &JobFilter,
+        max_age: Option<u32>,
+    ) -> Result<Arc<Computed<FoundJobs>>, AdminAnswer> {
+        let compute = async {
+            let jobs = self.jobs_of(&filter.scope, max_age).await?;
+            let (picture, homes, max) = (&jobs.picture, jobs.homes(&filter.scope), filter.max);
+            let (found, cost) = self.with_outline(picture, |outline| {
+                outline.newest(picture, &homes, &filter.selection, max + 1)
+            });
+            let mut counts = Counts::default();
+            for (_, own) in picture.counts.iter().filter(|(home, _)| homes.contains(home)) {
+                counts.iter_mut().zip(own).for_each(|(sum, count)| *sum += count);
+            }
+            let names = BTreeSet::from_iter(jobs.queues.values().map(|key| key.name.as_str()));
+            let forgotten = picture.remembers_since.zip(self.broker.time());
+            let remembered = forgotten.map_or(u64::MAX, |(since, now)| now.since(since).as_secs());
+            let with_key =
+                |(position, home, job): (Position, Home, Job)| (position, jobs.queues[&home].clone(), job);
+            let found = FoundJobs {
+                has_more: found.len() > max,
+                jobs: found.into_iter().take(max).map(with_key).collect(),
+                counts,
+                queues: names.into_iter().take(QUEUES_MAX).map(str::to_owned).collect(),
+                remembers_seconds: remembered.min(REMEMBERED_SECONDS.into()),
+            };
+            Ok((found, cost))
+        };
+        self.lookups.jobs.share(filter, max_age, compute).await
+    }
+
+    pub(crate) async fn list_quarantine(
+        &self,
+        scope: &Scope,
+        max_age: Option<u32>,
+    ) -> Result<Arc<Computed<FoundGroups>>, AdminAnswer> {
+        let compute = async {
+            let jobs = self.jobs_of(scope, max_age).await?;
+            let (picture, homes) = (&*jobs.picture, jobs.homes(scope));
+            let (quarantines, cost) =
+                self.with_outline(picture, |outline| outline.quarantines(picture, &homes));
+            let mut all = Vec::new();
+            for (home, quarantine) in &quarantines {
+                all.extend(quarantine.groups.iter().map(|group| (*home, quarantine, group)));
+            }
+            all.sort_by_key(|(_, _, group)| (Reverse(group.count), group.first));
+            let largest = all.iter().take(GROUPS_MAX);
+            let found = FoundGroups {
+                groups: Vec::from_iter(
+                    largest.map(|&(home, all, one)| FoundGroup::new(&jobs, home, all, one)),
+                ),
+                total_groups: all.len(),
+                count: quarantines.iter().map(|(_, quarantine)| quarantine.count).sum(),
+            };
+            Ok((found, cost))
+        };
+        self.lookups.quarantines.share(scope, max_age, compute).await
+    }
+
+    /// Asks the outline a question, and returns what that has cost. Catching up is not counted: it is not repeated.
+    fn with_outline<T>(
+        &self,
+        picture: &Picture,
+        ask: impl FnOnce(&mut job_core::Outline) -> T,
+    ) -> (T, Duration) {
+        let mut outline = self
+            .lookups
+            .outline
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        outline.follow(picture);
+        let began = Instant::now();
+        (ask(&mut outline), began.elapsed())
+    }
+}
+
+impl FoundGroup {
+    fn new(jobs: &Jobs, home: Home, all: &Quarantine<'_>, group: &Group<'_>) -> Self {
+        let is_alone = || {
+            let is_like = |other: &&Group<'_>| {
+                (other.code, other.payload_version) == (group.code, group.payload_version)
+            };
+            all.groups.len() < GROUPS_MAX && all.groups.iter().filter(is_like).count() == 1
+        };
+        let replay = jobs.picture.replays.iter().find(|(of, _)| *of == home);
+        Self {
+            queue: jobs.queues[&home].clone(),
+            code: group.code.map(str::to_owned),
+            kind: group.kind.map(str::to_owned),
+            payload_version: group.payload_version,
+            count: group.count,
+            first: group.first,
+            last: group.last,
+            // A filter without a kind selects every kind.
+            is_selectable: group.kind.is_some() || is_alone(),
+            replaying: replay.map(|(_, replay)| (replay.replayed, replay.to_replay())),
+        }
+    }
+}
+
+/// Treats an empty value of a query as absent, as forms send it.
+pub(crate) fn given(value: Option<String>) -> Option<String> {
+    value.filter(|value| !value.is_empty())
+}

@@ -1,0 +1,366 @@
+//! The events of a job as a diagram: a lane for each who had it, and what happened between one event and the next.
+
+use job_core::limits::FIRST_EVENTS;
+use job_core::{Event, EventKind, Job};
+use schemars::JsonSchema;
+use serde::Serialize;
+use topics::timestamp;
+use types::WallTime;
+
+use crate::jobs::row::millis_between;
+
+const SENDER: usize = 0;
+const QUEUE: usize = 1;
+/// The lane that all workers after the fourth share.
+const OTHER_WORKERS: usize = 6;
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct JobTimeline {
+    /// The sender, the queue, up to four workers, and one for all further workers
+    lanes: Vec<JobLane>,
+    /// The first 8 and the last 56 stored events, those that they imply, and repetitions last
+    events: Vec<JobEvent>,
+    attempts: Vec<JobAttempt>,
+}
+
+#[derive(Debug, PartialEq, Eq, Serialize, JsonSchema)]
+struct JobLane {
+    #[serde(rename = "type")]
+    kind: JobLaneType,
+    name: Option<String>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum JobLaneType {
+    Sender,
+    Outbox,
+    Queue,
+    Worker,
+    OtherWorkers,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct JobEvent {
+    event: JobEventType,
+    at: String,
+    /// Time since the previous event; null for the first, and for a repetition that came before that one
+    after_millis: Option<u64>,
+    /// Where it happened, as an index of `lanes`
+    lane: usize,
+    /// Where the job came from, if it changed hands
+    from_lane: Option<usize>,
+    /// Where the job was until the next event
+    then: Option<JobStretch>,
+    /// Events before this one that are not kept
+    left_out_before: u32,
+    /// The source that sent the job, or the worker that had it
+    name: Option<String>,
+    attempt: Option<u64>,
+    reason: Option<String>,
+    /// The wait of `retry_scheduled` and `snoozed`
+    seconds: Option<u64>,
+    /// The number of the replay, or how often the job was submitted again
+    count: Option<u64>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum JobEventType {
+    JobCreated,
+    OutboxPublished,
+    Enqueued,
+    Delivered,
+    ResultReserved,
+    ResultSaved,
+    Succeeded,
+    Failed,
+    RetryScheduled,
+    Snoozed,
+    RunRequested,
+    LeaseExpired,
+    LeaseRegained,
+    CancelRequested,
+    Cancelled,
+    Quarantined,
+    Replayed,
+    Discarded,
+    DuplicateSuppressed,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, JsonSchema)]
+struct JobStretch {
+    lane: usize,
+    state: JobStretchState,
+}
+
+/// A worker is silent from its last event until its lease expires
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum JobStretchState {
+    Waits,
+    Holds,
+    Silent,
+    Delayed,
+    Quarantined,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct JobAttempt {
+    attempt: u64,
+    worker: Option<String>,
+    outcome: AttemptOutcome,
+    /// How long the worker had the job, or has had it so far
+    millis: u64,
+    reason: Option<String>,
+    /// Whether this attempt saved the result
+    saved_result: bool,
+    /// Whether an earlier attempt had saved it
+    found_result: bool,
+    #[serde(skip)]
+    began: WallTime,
+    #[serde(skip)]
+    lane: usize,
+}
+
+/// `ended`: the job was cancelled, discarded or too old; `unknown`: the events of its end are not kept
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum AttemptOutcome {
+    Running,
+    Succeeded,
+    Failed,
+    Snoozed,
+    Lost,
+    Ended,
+    Unknown,
+}
+
+impl JobTimeline {
+    pub(crate) fn new(queue: &str, job: &Job, now: WallTime) -> Self {
+        let events = job.timeline();
+        let has = |kind| events.iter().any(|event| event.kind == kind);
+        let sender = JobLane {
+            kind: match has(EventKind::OutboxPublished) {
+                true => JobLaneType::Outbox,
+                false => JobLaneType::Sender,
+            },
+            name: events.first().and_then(|event| event.word).map(str::to_owned),
+        };
+        let queue = JobLane {
+            kind: JobLaneType::Queue,
+            name: Some(queue.to_owned()),
+        };
+        let mut timeline = Self {
+            lanes: vec![sender, queue],
+            events: Vec::new(),
+            attempts: Vec::new(),
+        };
+        // `enqueued` is not stored.
+        let gap = FIRST_EVENTS + usize::from(has(EventKind::Enqueued));
+        let repeated = job.repetitions.map(|(count, at)| Event {
+            kind: EventKind::DuplicateSuppressed,
+            at,
+            number: count.into(),
+            word: None,
+        });
+        let (mut last, mut has_result) = (None, false);
+        for (number, event) in events.iter().chain(&repeated).enumerate() {
+            let left_out = if number == gap { job.events.left_out() } else { 0 };
+            if left_out > 0 {
+                timeline.end_attempt(AttemptOutcome::Unknown, last.unwrap_or_default(), None);
+            }
+            timeline.add(event, last, left_out, has_result);
+            // A replay with another input clears the result, and the events do not say which kind it was.
+            has_result =
+                event.kind == EventKind::ResultSaved || (has_result && event.kind != EventKind::Replayed);
+            last = Some(event.at);
+        }
+        timeline.end_attempt(AttemptOutcome::Running, now, None);
+        timeline
+    }
+
+    fn add(&mut self, event: &Event<'_>, last: Option<WallTime>, left_out_before: u32, has_result: bool) {
+        use JobEventType as Type;
+        let Some(kind) = type_of(event.kind) else {
+            return;
+        };
+        if kind == Type::Delivered {
+            self.begin_attempt(event, has_result);
+        } else if kind == Type::LeaseRegained {
+            self.resume_attempt();
+        }
+        let running = self
+            .running()
+            .map(|attempt| (attempt.lane, attempt.worker.clone()));
+        let (worker, name) = running.unzip();
+        let before = self.events.last().and_then(|event| event.then);
+        let (lane, from_lane, then) = route(kind, worker, before);
+        let is_from_sender = lane == SENDER || from_lane == Some(SENDER);
+        let number_of = |kinds: &[Type]| kinds.contains(&kind).then_some(event.number);
+        let has_reason = matches!(kind, Type::Failed | Type::Quarantined | Type::Discarded);
+        let reason = event.word.filter(|_| has_reason).map(str::to_owned);
+        if kind == Type::LeaseExpired {
+            self.mark_silence();
+        }
+        if let Some(attempt) = self.running().filter(|_| kind == Type::ResultSaved) {
+            attempt.saved_result = true;
+        }
+        if let Some(outcome) = outcome_of(kind) {
+            self.end_attempt(outcome, event.at, reason.clone());
+        }
+        self.events.push(JobEvent {
+            event: kind,
+            at: timestamp(event.at),
+            after_millis: last.and_then(|last| event.at.as_millis().checked_sub(last.as_millis())),
+            lane,
+            from_lane,
+            then,
+            left_out_before,
+            name: match is_from_sender {
+                true => self.lanes[SENDER].name.clone(),
+                false => name.flatten(),
+            },
+            attempt: number_of(&[
+                Type::Delivered,
+                Type::Failed,
+                Type::LeaseExpired,
+                Type::LeaseRegained,
+            ]),
+            reason,
+            seconds: number_of(&[Type::RetryScheduled, Type::Snoozed]),
+            count: number_of(&[Type::Replayed, Type::DuplicateSuppressed]),
+        });
+    }
+
+    fn running(&mut self) -> Option<&mut JobAttempt> {
+        let last = self.attempts.last_mut();
+        last.filter(|attempt| attempt.outcome == AttemptOutcome::Running)
+    }
+
+    fn begin_attempt(&mut self, event: &Event<'_>, found_result: bool) {
+        let worker = event.word.map(str::to_owned);
+        let own = JobLane {
+            kind: JobLaneType::Worker,
+            name: worker.clone(),
+        };
+        let known = self.lanes.iter().position(|lane| *lane == own);
+        let lane = known.unwrap_or(self.lanes.len().min(OTHER_WORKERS));
+        if lane == self.lanes.len() {
+            let (kind, name) = (JobLaneType::OtherWorkers, None);
+            self.lanes.push(if lane == OTHER_WORKERS {
+                JobLane { kind, name }
+            } else {
+                own
+            });
+        }
+        self.attempts.push(JobAttempt {
+            attempt: event.number,
+            worker,
+            outcome: AttemptOutcome::Running,
+            millis: 0,
+            reason: None,
+            saved_result: false,
+            found_result,
+            began: event.at,
+            lane,
+        });
+    }
+
+    fn resume_attempt(&mut self) {
+        let last = self.attempts.last_mut();
+        if let Some(attempt) = last.filter(|attempt| attempt.outcome == AttemptOutcome::Lost) {
+            attempt.outcome = AttemptOutcome::Running;
+        }
+    }
+
+    fn end_attempt(&mut self, outcome: AttemptOutcome, at: WallTime, reason: Option<String>) {
+        if let Some(attempt) = self.running() {
+            (attempt.outcome, attempt.reason) = (outcome, reason);
+            attempt.millis = millis_between(attempt.began, at);
+        }
+    }
+
+    fn mark_silence(&mut self) {
+        let last = self.events.last_mut().and_then(|event| event.then.as_mut());
+        if let Some(stretch) = last.filter(|stretch| stretch.state == JobStretchState::Holds) {
+            stretch.state = JobStretchState::Silent;
+        }
+    }
+}
+
+/// Returns the lane of an event, the lane that it comes from, and where the job is afterwards. `worker` is the lane of who has the job.
+fn route(
+    kind: JobEventType,
+    worker: Option<usize>,
+    before: Option<JobStretch>,
+) -> (usize, Option<usize>, Option<JobStretch>) {
+    use JobEventType as Type;
+    let in_queue = |state| Some(JobStretch { lane: QUEUE, state });
+    let state = JobStretchState::Holds;
+    let holds = worker.map(|lane| JobStretch { lane, state });
+    match kind {
+        Type::JobCreated => (SENDER, None, None),
+        Type::OutboxPublished | Type::Enqueued => (QUEUE, Some(SENDER), in_queue(JobStretchState::Waits)),
+        Type::Delivered | Type::LeaseRegained => (worker.unwrap_or(QUEUE), worker.map(|_| QUEUE), holds),
+        Type::ResultReserved | Type::ResultSaved => (worker.unwrap_or(QUEUE), None, holds),
+        Type::Succeeded | Type::Failed | Type::Cancelled | Type::Discarded => (QUEUE, worker, None),
+        Type::RetryScheduled | Type::Snoozed => (QUEUE, worker, in_queue(JobStretchState::Delayed)),
+        Type::LeaseExpired | Type::Replayed => (QUEUE, worker, in_queue(JobStretchState::Waits)),
+        Type::Quarantined => (QUEUE, worker, in_queue(JobStretchState::Quarantined)),
+        Type::RunRequested => (QUEUE, None, in_queue(JobStretchState::Waits)),
+        Type::CancelRequested => (QUEUE, None, holds),
+        Type::DuplicateSuppressed => (QUEUE, Some(SENDER), before),
+    }
+}
+
+/// Returns how an event ends the attempt that is running.
+const fn outcome_of(kind: JobEventType) -> Option<AttemptOutcome> {
+    use JobEventType as Type;
+    match kind {
+        Type::Succeeded => Some(AttemptOutcome::Succeeded),
+        Type::Failed => Some(AttemptOutcome::Failed),
+        Type::Snoozed => Some(AttemptOutcome::Snoozed),
+        Type::LeaseExpired => Some(AttemptOutcome::Lost),
+        Type::Cancelled | Type::Quarantined | Type::Discarded => Some(AttemptOutcome::Ended),
+        Type::JobCreated
+        | Type::OutboxPublished
+        | Type::Enqueued
+        | Type::Delivered
+        | Type::ResultReserved
+        | Type::ResultSaved
+        | Type::RetryScheduled
+        | Type::RunRequested
+        | Type::LeaseRegained
+        | Type::CancelRequested
+        | Type::Replayed
+        | Type::DuplicateSuppressed => None,
+    }
+}
+
+/// Returns the type of an event that gets a row of its own.
+const fn type_of(kind: EventKind) -> Option<JobEventType> {
+    use JobEventType as Type;
+    Some(match kind {
+        EventKind::Created => Type::JobCreated,
+        EventKind::OutboxPublished => Type::OutboxPublished,
+        EventKind::Enqueued => Type::Enqueued,
+        EventKind::Delivered => Type::Delivered,
+        EventKind::ResultReserved => Type::ResultReserved,
+        EventKind::ResultSaved => Type::ResultSaved,
+        EventKind::Succeeded => Type::Succeeded,
+        EventKind::Failed => Type::Failed,
+        EventKind::RetryScheduled => Type::RetryScheduled,
+        EventKind::Snoozed => Type::Snoozed,
+        EventKind::LeaseExpired => Type::LeaseExpired,
+        EventKind::LeaseRegained => Type::LeaseRegained,
+        EventKind::CancelRequested => Type::CancelRequested,
+        EventKind::Cancelled => Type::Cancelled,
+        EventKind::Quarantined => Type::Quarantined,
+        EventKind::Replayed => Type::Replayed,
+        EventKind::Discarded => Type::Discarded,
+        EventKind::DuplicateSuppressed => Type::DuplicateSuppressed,
+        EventKind::RunRequested => Type::RunRequested,
+        EventKind::AckSent | EventKind::LateCallRejected => return None,
+    })
+}

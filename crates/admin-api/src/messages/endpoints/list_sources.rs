@@ -1,0 +1,137 @@
+//! `GET /api/v1/queues/{tenant}/{queue}/sources`.
+
+use std::cmp::Reverse;
+use std::time::Duration;
+
+use queue_core::{PartitionSnapshot, SourceCount, Sources};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+use types::{QueueId, QueueKey, Sequence};
+
+use crate::operations::operation::Operation;
+use crate::protocol::refusals::refused;
+use crate::queues::queue::QueuePath;
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+
+/// Most sources in a list.
+const LISTED_MAX: usize = 100;
+/// How long the leader is waited for to say how many messages the queue has now.
+const PATIENCE: Duration = Duration::from_millis(250);
+
+pub(crate) struct ListSources;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SourcesQuery {
+    /// Accepts a count that is up to 10 s old, or up to so many seconds while an operation runs on the queue
+    max_age: Option<u32>,
+}
+
+/// The messages of a queue by where they came from
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct SourceList {
+    /// Tells this queue from others that had or will have its name; moves and deletes need it
+    incarnation: u64,
+    /// The last sequence that was counted; a move or delete with it takes nothing that came later
+    until: u64,
+    messages: u64,
+    /// How many of them can move back
+    returnable: u64,
+    /// At most 100, those with the most messages first
+    sources: Vec<Source>,
+    /// How many sources there are in all
+    total: usize,
+    counted_seconds_ago: f64,
+    /// The operation that is running on the queue
+    operation: Option<Operation>,
+}
+
+/// The messages that came from one queue
+#[derive(Debug, Serialize, JsonSchema)]
+struct Source {
+    /// Name of the queue; null for messages that were not dead-lettered
+    source: Option<String>,
+    /// Whether the queue still exists, so that they can move back
+    exists: bool,
+    messages: u64,
+    /// When the oldest was sent
+    first: String,
+    /// When the newest was sent
+    last: String,
+    first_age_seconds: f64,
+    last_age_seconds: f64,
+    /// The most receives that one had before it came here
+    receives: u32,
+}
+
+impl Endpoint for ListSources {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/queues/{tenant}/{queue}/sources";
+    const SUMMARY: &'static str = "Counts the messages of a dead-letter queue by the queue they came from";
+    const ACCESS: Access = Access::Viewer;
+    type Path = QueuePath;
+    type Query = SourcesQuery;
+    type Body = Nothing;
+    type Reply = SourceList;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<SourceList, AdminAnswer> {
+        let key = api.key(&call.path.tenant, &call.path.queue).await?;
+        let described = timeout(PATIENCE, api.broker.describe_queue(key.clone())).await;
+        let held = match described {
+            Ok(Ok(queue)) => Some(queue.counters.total()),
+            Ok(Err(error @ broker::BrokerError::Queue(_))) => return Err(refused(&error)),
+            Ok(Err(_)) | Err(_) => None,
+        };
+        let is_usable = |is_young, (_, counted): &(QueueId, Sources)| {
+            (is_young || counted.task.is_none()) && !held.is_some_and(|held| has_drained(counted, held))
+        };
+        let count = async {
+            let scan = |state: &PartitionSnapshot, queue| state.sources(queue, Sequence(u64::MAX));
+            let counted = api.broker.scan_queue(&key, scan).await;
+            counted.map_err(|error| refused(&error))
+        };
+        let recent = api
+            .recent
+            .sources
+            .get(key.to_string(), call.query.max_age, is_usable, count);
+        let (age, counted) = recent.await?;
+        Ok(list(api, &key, &counted, age))
+    }
+}
+
+/// Whether the queue has become empty since it was counted, or the task that ran then has done its work.
+fn has_drained(counted: &Sources, held: u64) -> bool {
+    let before: u64 = counted.counts.values().map(|count| count.messages).sum();
+    let task = counted.task.as_ref();
+    let stay = task.map_or(0, |task| {
+        before.saturating_sub(task.to_move.saturating_sub(task.moved))
+    });
+    held <= stay && held < before
+}
+
+fn list(api: &AdminApi, key: &QueueKey, (queue, counted): &(QueueId, Sources), age: Duration) -> SourceList {
+    let mut counts = Vec::from_iter(&counted.counts);
+    counts.sort_by_key(|(_, count)| Reverse(count.messages));
+    let source = |(source, count): (&Option<QueueKey>, &SourceCount)| Source {
+        source: source.as_ref().map(|key| api.name_of(key)),
+        exists: count.can_return,
+        messages: count.messages,
+        first: count.first.to_rfc3339(),
+        last: count.last.to_rfc3339(),
+        first_age_seconds: api.seconds_since(count.first),
+        last_age_seconds: api.seconds_since(count.last),
+        receives: count.receives,
+    };
+    let returnable = counted.counts.values().filter(|count| count.can_return);
+    SourceList {
+        incarnation: queue.0,
+        until: counted.until.0,
+        messages: counted.counts.values().map(|count| count.messages).sum(),
+        returnable: returnable.map(|count| count.messages).sum(),
+        total: counts.len(),
+        sources: counts.into_iter().take(LISTED_MAX).map(source).collect(),
+        counted_seconds_ago: age.as_secs_f64(),
+        operation: counted.task.as_ref().map(|task| Operation::new(api, key, task)),
+    }
+}

@@ -1,0 +1,166 @@
+//! Messages as operators see them.
+
+use std::time::Duration;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use broker::Peeked;
+use http::StatusCode;
+use queue_core::content::{Attribute, AttributeValue, Content};
+use queue_core::{MessageState, Origins, WEBHOOK_QUEUE_PREFIX};
+use topics::Recipient;
+use types::{QueueId, QueueKey, WallTime};
+
+use crate::protocol::answer::{AdminAnswer, AdminError};
+use crate::protocol::caller::Role;
+use crate::protocol::refusals::conflict;
+use crate::state::api::AdminApi;
+use crate::state::message_list::{DeliveryState, Message, MessageAttribute, Revealed};
+
+/// Bytes of a body or of an attribute's value that are left when it is cut.
+const CUT_BYTES: usize = 4 << 10;
+
+/// How much of a message's content is shown.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Detail {
+    Hidden,
+    /// The beginning of each text.
+    Cut,
+    Texts,
+    /// Binary attributes too.
+    Whole,
+}
+
+impl AdminApi {
+    /// Describes a message as a receive from its queue would show it, in the envelope of its topic if it has one.
+    pub(crate) fn message(&self, queue: &QueueKey, peeked: &Peeked, detail: Detail) -> Message {
+        let (message, options) = (&peeked.message, self.apis.core.options());
+        let receiver = Recipient {
+            queue: &queue.name,
+            base: &options.base_url(&self.host),
+            is_raw: false,
+        };
+        let stored = peeked.content.as_ref();
+        let bytes = stored.map(|stored| {
+            options
+                .topics
+                .shown(stored, message.via, message.payload, receiver)
+        });
+        let content = bytes.as_deref().and_then(|bytes| Content::decode(bytes).ok());
+        let id = content.as_ref().map(|content| content.message_id);
+        Message {
+            sequence: message.sequence.0,
+            message_id: message.message_id.or(id).map(|id| id.to_string()),
+            state: match message.state {
+                MessageState::Visible => DeliveryState::Visible,
+                MessageState::Delayed => DeliveryState::Delayed,
+                MessageState::InFlight => DeliveryState::InFlight,
+            },
+            visible_in_seconds: message.visible_in.as_ref().map(Duration::as_secs_f64),
+            sent: message.sent.to_rfc3339(),
+            age_seconds: message.age.as_secs_f64(),
+            receive_count: message.receive_count,
+            first_received: message.first_received.map(WallTime::to_rfc3339),
+            message_group_id: message.group.as_deref().map(Into::into),
+            dead_letter_source: message.dead_letter_source.as_ref().map(|key| self.name_of(key)),
+            body_bytes: content.as_ref().map(|content| content.body.len()),
+            is_job: message.is_job,
+            revealed: content
+                .filter(|_| detail != Detail::Hidden)
+                .map(|content| Revealed::new(&content, detail)),
+        }
+    }
+
+    pub(crate) fn seconds_since(&self, then: WallTime) -> f64 {
+        let millis = self
+            .broker
+            .wall_now()
+            .as_millis()
+            .saturating_sub(then.as_millis());
+        Duration::from_millis(millis).as_secs_f64()
+    }
+
+    /// Returns the name of a queue as the caller may know it.
+    pub(crate) fn name_of(&self, key: &QueueKey) -> String {
+        match self.caller.role < Role::Operator {
+            true => public_name(key).to_owned(),
+            false => key.name.to_string(),
+        }
+    }
+
+    /// Returns the filter that a `source` stands for in a queue: the empty name for messages that were sent to it directly.
+    pub(crate) async fn origins(
+        &self,
+        queue: &QueueKey,
+        source: Option<&str>,
+    ) -> Result<Origins, AdminAnswer> {
+        Ok(match source {
+            None => Origins::Any,
+            Some("") => Origins::Direct,
+            Some(name) => Origins::Among([self.key(&queue.tenant.to_string(), name).await?].into()),
+        })
+    }
+}
+
+impl Revealed {
+    fn new(content: &Content<'_>, detail: Detail) -> Self {
+        let (body, body_cut) = cut(content.body, detail);
+        let named = |one: &Attribute<'_>| (one.name.to_owned(), MessageAttribute::new(one, detail));
+        Self {
+            body,
+            body_cut,
+            message_deduplication_id: content.deduplication_id.map(str::to_owned),
+            attributes: content.attributes.iter().map(named).collect(),
+        }
+    }
+}
+
+impl MessageAttribute {
+    fn new(attribute: &Attribute<'_>, detail: Detail) -> Self {
+        let ((value, cut), base64) = match attribute.value {
+            AttributeValue::Text(text) => (cut(text, detail), None),
+            AttributeValue::Binary(bytes) => (
+                (format!("{} bytes", bytes.len()), false),
+                (detail == Detail::Whole).then(|| BASE64_STANDARD.encode(bytes)),
+            ),
+        };
+        Self {
+            kind: attribute.data_type.to_owned(),
+            value,
+            cut,
+            base64,
+        }
+    }
+}
+
+/// Returns what is shown of a text, and whether that is less than all.
+fn cut(text: &str, detail: Detail) -> (String, bool) {
+    let end = match detail {
+        Detail::Cut => text.floor_char_boundary(CUT_BYTES),
+        Detail::Hidden | Detail::Texts | Detail::Whole => text.len(),
+    };
+    (text[..end].to_owned(), end < text.len())
+}
+
+/// Returns the name of a queue for viewers. That of a webhook's queue is enough to unsubscribe, which they may not.
+pub(crate) fn public_name(key: &QueueKey) -> &str {
+    match key.name.as_str().starts_with(WEBHOOK_QUEUE_PREFIX) {
+        true => WEBHOOK_QUEUE_PREFIX,
+        false => key.name.as_str(),
+    }
+}
+
+/// Refuses a caller who has looked at an earlier queue of the same name.
+pub(crate) fn check_incarnation(key: &QueueKey, found: QueueId, shown: u64) -> Result<(), AdminAnswer> {
+    if found.0 == shown {
+        return Ok(());
+    }
+    Err(conflict(
+        "queue_replaced",
+        format!("{} is not the queue that was shown", key.name),
+        format!(
+            "its incarnation is {}, not {shown}: it was deleted and created again",
+            found.0
+        ),
+        "list its messages again",
+    ))
+}

@@ -1,0 +1,39 @@
+//! `GET /api/v1/partitions/moves`.
+
+use schemars::JsonSchema;
+use serde::Serialize;
+
+use crate::operations::moves::Move;
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+
+pub(crate) struct ListMoves;
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct MoveList {
+    /// Newest first
+    moves: Vec<Move>,
+}
+
+impl Endpoint for ListMoves {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/partitions/moves";
+    const SUMMARY: &'static str =
+        "Lists the moves of accounts that are running, and the last 100 that have ended";
+    const ACCESS: Access = Access::Viewer;
+    type Path = Nothing;
+    type Query = Nothing;
+    type Body = Nothing;
+    type Reply = MoveList;
+
+    async fn run(api: &AdminApi, _: Call<Self>) -> Result<MoveList, AdminAnswer> {
+        let placement = api.broker.placement();
+        let own = placement
+            .moves
+            .values()
+            .rev()
+            .filter(|stored| api.caller.sees(stored.account));
+        Ok(MoveList {
+            moves: own.map(Move::from).collect(),
+        })
+    }
+}

@@ -1,0 +1,27 @@
+//! `GET /api/v1/operations/{id}`.
+
+use crate::operations::moves::move_id;
+use crate::operations::operation::{Operation, OperationPath};
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Runs};
+
+pub(crate) struct ShowOperation;
+
+impl Endpoint for ShowOperation {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/operations/{id}";
+    const SUMMARY: &'static str = "Shows an operation";
+    const ACCESS: Access = Access::Viewer;
+    const RUNS: Runs = Runs::AtOperation;
+    type Path = OperationPath;
+    type Query = Nothing;
+    type Body = Nothing;
+    type Reply = Operation;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<Operation, AdminAnswer> {
+        if let Some(id) = move_id(&call.path.id) {
+            return Ok(Operation::of_move(api, &api.account_move(id).await?));
+        }
+        let (source, task) = api.operation(&call.path.id).await?;
+        Ok(Operation::new(api, &source, &task))
+    }
+}

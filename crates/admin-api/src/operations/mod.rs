@@ -1,0 +1,5 @@
+//! Long-running operations.
+
+pub(crate) mod endpoints;
+pub(crate) mod moves;
+pub(crate) mod operation;

@@ -1,0 +1,135 @@
+//! Moves of accounts between partitions, as the API shows and cancels them. The owner of the source carries them out.
+
+use std::time::Duration;
+
+use queue_core::{AccountMove, MovePhase, PlacementChange, PlacementError, QueueError};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+use types::WallTime;
+
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::caller::Role;
+use crate::protocol::refusals::{not_found, refused};
+use crate::state::api::{AdminApi, Said};
+
+/// What stands before the number of a move among the other operations.
+const OPERATION_PREFIX: &str = "move-";
+/// How long this instance may take to learn of a move that another has started.
+const CATCH_UP: Duration = Duration::from_secs(5);
+
+/// The move that a path names.
+#[derive(Debug, Deserialize, JsonSchema)]
+pub(crate) struct MovePath {
+    /// The id of the move
+    pub(crate) id: u64,
+}
+
+/// The move of an account to another partition
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct Move {
+    id: u64,
+    /// Its id in /api/v1/operations
+    operation: String,
+    /// Account number, 12 digits
+    account: String,
+    from: u32,
+    to: u32,
+    state: MoveState,
+    copied_bytes: u64,
+    total_bytes: u64,
+    /// For how long the account was not served
+    pause_millis: Option<u64>,
+    /// Why it was cancelled, if not by an operator
+    reason: Option<Box<str>>,
+    started: String,
+    ended: Option<String>,
+}
+
+/// From `switched` on the account is served by its new partition, and the move cannot be cancelled
+#[derive(Debug, Clone, Copy, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum MoveState {
+    Copying,
+    Switched,
+    Cancelling,
+    Done,
+    Cancelled,
+}
+
+impl From<&AccountMove> for Move {
+    fn from(stored: &AccountMove) -> Self {
+        Self {
+            id: stored.id,
+            operation: operation_id(stored.id),
+            account: stored.account.to_string(),
+            from: stored.from.0,
+            to: stored.to.0,
+            state: match stored.phase {
+                MovePhase::Copying => MoveState::Copying,
+                MovePhase::Switched => MoveState::Switched,
+                MovePhase::Cancelling => MoveState::Cancelling,
+                MovePhase::Done => MoveState::Done,
+                MovePhase::Cancelled => MoveState::Cancelled,
+            },
+            copied_bytes: stored.copied_bytes,
+            total_bytes: stored.total_bytes,
+            pause_millis: stored.pause_millis,
+            reason: stored.reason.clone(),
+            started: stored.started.to_rfc3339(),
+            ended: stored.ended.map(WallTime::to_rfc3339),
+        }
+    }
+}
+
+pub(crate) fn operation_id(id: u64) -> String {
+    format!("{OPERATION_PREFIX}{id}")
+}
+
+/// Returns the id of the move that an operation is, if it is one.
+pub(crate) fn move_id(operation: &str) -> Option<u64> {
+    operation.strip_prefix(OPERATION_PREFIX)?.parse().ok()
+}
+
+impl AdminApi {
+    /// Finds a move of the caller's accounts.
+    pub(crate) async fn account_move(&self, id: u64) -> Result<AccountMove, AdminAnswer> {
+        if !self.broker.placement().moves.contains_key(&id) {
+            let caught_up = timeout(CATCH_UP, self.broker.has_caught_up()).await;
+            caught_up
+                .unwrap_or(Err(broker::BrokerError::NoLeader))
+                .map_err(|error| refused(&error))?;
+        }
+        let placement = self.broker.placement();
+        let found = placement
+            .moves
+            .get(&id)
+            .filter(|stored| self.caller.sees(stored.account));
+        let hint = "list them: GET /api/v1/partitions/moves";
+        found
+            .cloned()
+            .ok_or_else(|| not_found("move", &id.to_string(), Some(hint.to_owned())))
+    }
+
+    /// Cancels a move, and returns it.
+    pub(crate) async fn cancel_move(&self, id: u64) -> Result<AccountMove, AdminAnswer> {
+        let stored = self.account_move(id).await?;
+        self.caller.require(Role::Admin)?;
+        // A dry run ends before the write that would find this out.
+        if stored.phase == MovePhase::Done {
+            return Err(refused(&QueueError::Placement(PlacementError::TooLate).into()));
+        }
+        let cancelled = self
+            .broker
+            .place(PlacementChange::Cancel { id, reason: None })
+            .await;
+        cancelled.map_err(|error| refused(&error))?;
+        let said = Said {
+            action: "operation.cancel",
+            target: &stored.account.to_string(),
+            detail: &operation_id(id),
+        };
+        self.note(&self.caller.actor, said).await?;
+        self.account_move(id).await
+    }
+}

@@ -1,0 +1,149 @@
+//! Answers to operators: documents, and refusals in one form on both ports.
+
+use axum::response::{IntoResponse, Response};
+use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::protocol::role::Role;
+
+/// The content type of documents.
+pub const JSON: &str = "application/json";
+
+/// An answer of the control API: JSON, on either port.
+#[derive(Debug)]
+pub struct AdminAnswer {
+    /// Its status.
+    pub status: StatusCode,
+    /// The document.
+    pub body: String,
+    /// What the status needs beside the body.
+    pub header: Option<(&'static str, &'static str)>,
+}
+
+/// Why a request failed, for programs and people.
+#[derive(Debug, Serialize, JsonSchema)]
+pub struct AdminError {
+    /// A fixed word for programs.
+    pub code: &'static str,
+    /// What failed.
+    pub message: String,
+    /// Why.
+    pub cause: String,
+    /// What to try.
+    pub hint: String,
+    /// Whether a retry can succeed.
+    pub retryable: bool,
+}
+
+/// An error response.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "Refusal")]
+pub(crate) struct Refusal<'a> {
+    error: Explained<'a>,
+}
+
+/// Why a request failed, for programs and people.
+#[derive(Serialize, JsonSchema)]
+#[schemars(rename = "AdminError")]
+struct Explained<'a> {
+    #[serde(flatten)]
+    error: &'a AdminError,
+    #[serde(flatten)]
+    missing: Missing,
+}
+
+/// What a caller lacks.
+#[derive(Debug, Default, Serialize, JsonSchema)]
+pub(crate) struct Missing {
+    /// If the caller's rights are too few: the least role that may do this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) role: Option<Role>,
+    /// True if the caller lacks the right to read bodies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) reads_bodies: Option<bool>,
+}
+
+impl AdminAnswer {
+    /// Answers with a document.
+    pub fn ok<T: Serialize>(value: &T) -> Self {
+        Self {
+            status: StatusCode::OK,
+            body: encode(value),
+            header: None,
+        }
+    }
+
+    /// Says why something was not done.
+    #[must_use]
+    pub fn refused(status: StatusCode, error: &AdminError) -> Self {
+        Self::lacking(status, error, Missing::default())
+    }
+
+    /// Says why something was not done, and which right it needs.
+    pub(crate) fn lacking(status: StatusCode, error: &AdminError, missing: Missing) -> Self {
+        let error = Explained { error, missing };
+        Self {
+            status,
+            body: encode(&Refusal { error }),
+            header: None,
+        }
+    }
+
+    /// Returns why a request was refused.
+    pub(crate) fn cause(&self) -> String {
+        let refusal: Value = serde_json::from_str(&self.body).unwrap_or_default();
+        refusal["error"]["cause"]
+            .as_str()
+            .unwrap_or(&self.body)
+            .to_owned()
+    }
+
+    /// Adds a header.
+    #[must_use]
+    pub fn with(mut self, name: &'static str, value: &'static str) -> Self {
+        self.header = Some((name, value));
+        self
+    }
+
+    /// The path is there for another method only.
+    #[must_use]
+    pub fn method_not_allowed(allowed: &'static str) -> Self {
+        let error = AdminError {
+            code: "method_not_allowed",
+            message: "the method is not allowed here".to_owned(),
+            cause: format!("this path accepts only {allowed}"),
+            hint: format!("use {allowed}"),
+            retryable: false,
+        };
+        Self::refused(StatusCode::METHOD_NOT_ALLOWED, &error).with("allow", allowed)
+    }
+}
+
+/// Writes a document.
+pub fn encode<T: Serialize>(value: &T) -> String {
+    serde_json::to_string(value).expect("plain values always encode")
+}
+
+/// Returns what the client proves itself with.
+pub fn authorization(headers: &HeaderMap) -> Option<&str> {
+    headers.get(header::AUTHORIZATION)?.to_str().ok()
+}
+
+/// Answers on the control port.
+pub fn answer(answer: AdminAnswer) -> Response {
+    let mut response = json((answer.status, answer.body));
+    if let Some((name, value)) = answer.header {
+        let name = HeaderName::from_static(name);
+        response
+            .headers_mut()
+            .insert(name, HeaderValue::from_static(value));
+    }
+    response
+}
+
+/// Answers with a document that is written already.
+pub fn json((status, body): (StatusCode, String)) -> Response {
+    (status, [(header::CONTENT_TYPE, JSON)], body).into_response()
+}

@@ -1,0 +1,140 @@
+//! Who asks, and what they may see and do. `gate.rs` finds out who it is.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use http::StatusCode;
+use queue_core::{Operator, OperatorRole};
+use types::{TenantId, WallTime};
+
+use crate::protocol::answer::{AdminAnswer, AdminError, Missing};
+pub use crate::protocol::role::Role;
+
+/// The name of whoever knows `admin.token`.
+pub(crate) const ADMIN: &str = "admin";
+/// The name of everybody under `--dev`.
+pub(crate) const DEV: &str = "dev";
+
+/// Who asks. The default is nobody, who sees no account.
+#[derive(Debug, Clone, Default)]
+pub struct Caller {
+    /// The operator's name.
+    pub name: Arc<str>,
+    /// What the caller may do.
+    pub role: Role,
+    /// Whether the caller may see bodies, attributes, and the inputs and results of jobs.
+    pub reads_bodies: bool,
+    pub(crate) accounts: Accounts,
+    /// What the audit log calls the caller.
+    pub(crate) actor: String,
+    /// Whether the caller has a personal token or a session. Programs use `admin.token` too.
+    pub(crate) is_person: bool,
+    /// The hash of the caller's personal token.
+    pub(crate) token_hash: Option<[u8; 32]>,
+    /// When the caller's session ends.
+    pub(crate) expires: Option<WallTime>,
+}
+
+/// The accounts that a caller sees.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Accounts {
+    All,
+    Only(Arc<BTreeSet<TenantId>>),
+}
+
+impl Default for Accounts {
+    fn default() -> Self {
+        Self::Only(Arc::default())
+    }
+}
+
+impl Caller {
+    /// Returns whoever knows `admin.token`, or anybody under `--dev`.
+    pub(crate) fn admin(name: &str, actor: &str) -> Self {
+        Self {
+            name: name.into(),
+            role: Role::Admin,
+            reads_bodies: true,
+            accounts: Accounts::All,
+            actor: actor.to_owned(),
+            ..Self::default()
+        }
+    }
+
+    /// Returns an operator with a personal token.
+    pub(crate) fn operator(name: &str, operator: &Operator) -> Self {
+        Self {
+            name: name.into(),
+            role: operator.role.into(),
+            reads_bodies: operator.reads_bodies,
+            accounts: match operator.role {
+                OperatorRole::Admin => Accounts::All,
+                OperatorRole::Backup | OperatorRole::Viewer | OperatorRole::Operator => {
+                    Accounts::Only(Arc::new(operator.accounts.clone()))
+                }
+            },
+            actor: name.to_owned(),
+            is_person: true,
+            token_hash: Some(operator.token_hash),
+            expires: None,
+        }
+    }
+
+    /// Whether the caller sees an account. Lists, counts and sums leave out all others.
+    #[must_use]
+    pub fn sees(&self, tenant: TenantId) -> bool {
+        self.accounts().is_none_or(|own| own.contains(&tenant))
+    }
+
+    /// Returns the accounts that the caller sees; `None` for all.
+    #[must_use]
+    pub fn accounts(&self) -> Option<&BTreeSet<TenantId>> {
+        match &self.accounts {
+            Accounts::All => None,
+            Accounts::Only(own) => Some(own),
+        }
+    }
+
+    /// Refuses a caller with a lesser role.
+    pub fn require(&self, role: Role) -> Result<(), AdminAnswer> {
+        if self.role.includes(role) {
+            return Ok(());
+        }
+        // Programs read the missing role, and an admin is what a viewer or an operator would have to become.
+        let role = if role == Role::Backup { Role::Admin } else { role };
+        let error = AdminError {
+            code: "forbidden",
+            message: format!("this needs the role {role}"),
+            cause: format!("{} acts with the role {}", self.name, self.role),
+            hint: format!("use the token of an operator with the role {role}"),
+            retryable: false,
+        };
+        let missing = Missing {
+            role: Some(role),
+            reads_bodies: None,
+        };
+        Err(AdminAnswer::lacking(StatusCode::FORBIDDEN, &error, missing))
+    }
+
+    /// Refuses a caller who may not read bodies.
+    pub fn require_bodies(&self) -> Result<(), AdminAnswer> {
+        if self.reads_bodies {
+            return Ok(());
+        }
+        let error = AdminError {
+            code: "forbidden",
+            message: "this needs the right to read bodies".to_owned(),
+            cause: format!(
+                "{} may not read bodies, which this call would give access to",
+                self.name
+            ),
+            hint: "use the token of an operator that was created with --reads-bodies".to_owned(),
+            retryable: false,
+        };
+        let missing = Missing {
+            role: Some(self.role),
+            reads_bodies: Some(true),
+        };
+        Err(AdminAnswer::lacking(StatusCode::FORBIDDEN, &error, missing))
+    }
+}

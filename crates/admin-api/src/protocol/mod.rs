@@ -1,0 +1,6 @@
+//! The terms of every call: who calls, in which role, and the form of answers and errors.
+
+pub(crate) mod answer;
+pub(crate) mod caller;
+pub(crate) mod refusals;
+pub(crate) mod role;

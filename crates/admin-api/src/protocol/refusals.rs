@@ -1,0 +1,224 @@
+//! Why something was not done, in the form of every other refusal.
+
+use api_core::OperatorRefusal;
+use axum::body::Bytes;
+use broker::BrokerError;
+use cluster::TokenError;
+use http::StatusCode;
+use queue_core::{PlacementError, QueueError};
+use serde::de::DeserializeOwned;
+
+use crate::protocol::answer::{AdminAnswer, AdminError};
+
+/// Reads the document of a request. What it has too much is named, with what was probably meant.
+pub(crate) fn read<T: DeserializeOwned>(body: &Bytes) -> Result<T, AdminAnswer> {
+    let body = if body.is_empty() { b"{}" } else { &body[..] };
+    serde_json::from_slice(body).map_err(|error| unreadable(error.to_string()))
+}
+
+/// Refuses what cannot be read, by what serde says of it.
+pub(crate) fn unreadable(text: String) -> AdminAnswer {
+    let mut quoted = text.split('`').skip(1).step_by(2);
+    let hint = quoted
+        .next()
+        .filter(|_| text.contains("unknown"))
+        .and_then(|given| nearest(given, quoted))
+        .unwrap_or_else(|| "see /api/v1/openapi.json".to_owned());
+    invalid("the request cannot be read", text, hint)
+}
+
+/// Asks whether the likeliest of what there is was meant.
+pub(crate) fn nearest<'a>(given: &str, there: impl Iterator<Item = &'a str>) -> Option<String> {
+    const NEAR: f64 = 0.7;
+    let likeness = |name: &str| strsim::jaro_winkler(name, given);
+    let nearest = there.max_by(|one, other| likeness(one).total_cmp(&likeness(other)))?;
+    (likeness(nearest) >= NEAR).then(|| format!("did you mean {nearest}?"))
+}
+
+pub(crate) fn invalid(
+    message: impl Into<String>,
+    cause: impl Into<String>,
+    hint: impl Into<String>,
+) -> AdminAnswer {
+    let error = AdminError {
+        code: "invalid",
+        message: message.into(),
+        cause: cause.into(),
+        hint: hint.into(),
+        retryable: false,
+    };
+    AdminAnswer::refused(StatusCode::BAD_REQUEST, &error)
+}
+
+pub(crate) fn not_found(what: &str, named: &str, hint: Option<String>) -> AdminAnswer {
+    let error = AdminError {
+        code: "not_found",
+        message: format!("there is no {what} {named:?}"),
+        cause: format!("no {what} has this name or id"),
+        hint: hint
+            .unwrap_or_else(|| format!("list them: GET /api/v1/{what}s").replace("accounts", "tenants")),
+        retryable: false,
+    };
+    AdminAnswer::refused(StatusCode::NOT_FOUND, &error)
+}
+
+/// Says why the broker did not do something.
+pub(crate) fn refused(error: &BrokerError) -> AdminAnswer {
+    let (status, code, hint) = match error {
+        BrokerError::Queue(refusal) => judged(refusal),
+        BrokerError::Locked => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "unavailable",
+            "restart the server with the auth.seal_key that its data keys were sealed with",
+        ),
+        BrokerError::Overloaded
+        | BrokerError::NoRoom
+        | BrokerError::Throttled(_)
+        | BrokerError::Unknown
+        | BrokerError::Recovering
+        | BrokerError::NoLeader
+        | BrokerError::NotHeld(_)
+        | BrokerError::Unavailable(_)
+        | BrokerError::Moving
+        | BrokerError::Stopping => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "unavailable",
+            "try again in a moment; GET /ready shows the state of the server",
+        ),
+    };
+    let error_document = AdminError {
+        code,
+        message: "the request failed".to_owned(),
+        cause: error.to_string(),
+        hint: hint.to_owned(),
+        retryable: status == StatusCode::SERVICE_UNAVAILABLE,
+    };
+    AdminAnswer::refused(status, &error_document)
+}
+
+/// Returns the status, the code and the hint for a refusal of the state machine.
+fn judged(refusal: &QueueError) -> (StatusCode, &'static str, &'static str) {
+    let conflict = |hint| (StatusCode::CONFLICT, "conflict", hint);
+    match refusal {
+        QueueError::NoSuchQueue
+        | QueueError::NoSuchKey
+        | QueueError::NoSuchJob
+        | QueueError::Topic(_)
+        | QueueError::Schedule(_)
+        | QueueError::NoSuchTask => (StatusCode::NOT_FOUND, "not_found", "list what exists"),
+        QueueError::NoSuchTenant => (
+            StatusCode::NOT_FOUND,
+            "not_found",
+            "if the account is not managed yet, manage it first: holdfast tenant create NAME --account ACCOUNT",
+        ),
+        QueueError::TenantExists => {
+            conflict("choose another account and name, or change the existing account")
+        }
+        QueueError::TenantHasQueues => conflict("delete its queues and topics first"),
+        QueueError::Placement(PlacementError::NoSuchPartition | PlacementError::NoSuchMove) => (
+            StatusCode::NOT_FOUND,
+            "not_found",
+            "see holdfast partition list and holdfast ops list",
+        ),
+        QueueError::Placement(_) => conflict("see holdfast partition list and holdfast ops list"),
+        QueueError::Elsewhere => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            "unavailable",
+            "try again in a moment",
+        ),
+        QueueError::TooManyKeys => conflict("revoke unused keys"),
+        QueueError::LevelTooLow => {
+            conflict("upgrade all nodes; the feature level of the cluster rises a moment later")
+        }
+        QueueError::QueueDeletedRecently
+        | QueueError::AttributeDiffers(_)
+        | QueueError::PurgeInProgress
+        | QueueError::MessageTooLong { .. }
+        | QueueError::MissingDeduplicationId
+        | QueueError::WrongQueueType
+        | QueueError::ForeignReceipt
+        | QueueError::ReceiptExpired
+        | QueueError::VisibilityNotChangeable
+        | QueueError::VisibilityTooLong { .. }
+        | QueueError::AttemptChanged
+        | QueueError::NotADeadLetterQueue
+        | QueueError::NoSuchDestination
+        | QueueError::WrongDestinationType
+        | QueueError::TaskRunning
+        | QueueError::PolicyChanged
+        | QueueError::OverLimit
+        | QueueError::QuotaExceeded(_)
+        | QueueError::JobConflict
+        | QueueError::NotReplayed(_)
+        | QueueError::Skipped(_)
+        | QueueError::FollowUp { .. }
+        | QueueError::KeyExists => conflict("resolve the cause, then try again"),
+    }
+}
+
+/// Says why an action of SQS or SNS was not carried out.
+pub(crate) fn refused_action(refusal: &OperatorRefusal) -> AdminAnswer {
+    let is_missing = refusal.code.ends_with("NonExistentQueue");
+    let status = match StatusCode::from_u16(refusal.status) {
+        _ if is_missing => StatusCode::NOT_FOUND,
+        Ok(status) => status,
+        Err(_) => StatusCode::INTERNAL_SERVER_ERROR,
+    };
+    let error = AdminError {
+        code: refusal.code,
+        message: "the request failed".to_owned(),
+        cause: refusal.message.clone(),
+        hint: "code and cause are those of SQS or SNS".to_owned(),
+        retryable: status.is_server_error(),
+    };
+    AdminAnswer::refused(status, &error)
+}
+
+/// Refuses a body that is longer than any request needs, or that did not come whole.
+pub(crate) fn too_large(status: StatusCode, cause: String) -> AdminAnswer {
+    let error = AdminError {
+        code: "invalid",
+        message: "the body cannot be read".to_owned(),
+        cause,
+        hint: "send less at once".to_owned(),
+        retryable: false,
+    };
+    AdminAnswer::refused(status, &error)
+}
+
+/// Says why a token of a cluster was not made, or does not count.
+pub(crate) fn refused_token(what: &str, error: &TokenError) -> AdminAnswer {
+    let (status, code, hint) = match error {
+        TokenError::Malformed => (StatusCode::BAD_REQUEST, "invalid", "copy the whole token"),
+        TokenError::Life => (StatusCode::BAD_REQUEST, "invalid", "choose another lifetime"),
+        TokenError::Foreign | TokenError::Expired | TokenError::Forged => (
+            StatusCode::FORBIDDEN,
+            "forbidden",
+            "create a new one: holdfast cluster token URL",
+        ),
+        TokenError::NoSecret => (
+            StatusCode::CONFLICT,
+            "precondition",
+            "start the new node with its own certificate, if the cluster uses them, and with members in cluster.seeds",
+        ),
+    };
+    let error = AdminError {
+        code,
+        message: what.to_owned(),
+        cause: error.to_string(),
+        hint: hint.to_owned(),
+        retryable: false,
+    };
+    AdminAnswer::refused(status, &error)
+}
+
+pub(crate) fn conflict(code: &'static str, message: String, cause: String, hint: &str) -> AdminAnswer {
+    let error = AdminError {
+        code,
+        message,
+        cause,
+        hint: hint.to_owned(),
+        retryable: false,
+    };
+    AdminAnswer::refused(StatusCode::CONFLICT, &error)
+}

@@ -1,0 +1,230 @@
+//! `GET /api/v1/queues`: the queues of the caller's accounts, page by page.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use types::PartitionId;
+
+use crate::parts::{Encoded, Question, encoded, numbers};
+use crate::protocol::refusals::invalid;
+use crate::queues::queue::{Describer, Queue, QueueLine, Sampled};
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::samples::{Filter, Order, PageEnd, QueueCounts, QueueSums, Show, Sort, Window};
+
+/// Queues of one page, unless another number is asked for.
+const PAGE: usize = 1_000;
+/// Most queues of one page.
+const PAGE_MAX: usize = 10_000;
+/// Most points of history on one page.
+const POINTS_MAX: u64 = 240_000;
+
+pub(crate) struct ListQueues;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct QueuesQuery {
+    /// Only queues of this account
+    tenant: Option<String>,
+    /// Only queues whose names start with this
+    #[serde(default)]
+    prefix: String,
+    /// Only queues whose names contain this, in any case
+    #[serde(default)]
+    text: String,
+    /// Only queues that hold messages, dead-letter queues, or paused queues
+    #[serde(default)]
+    show: Show,
+    /// `next` of the previous page
+    after: Option<String>,
+    /// Leaves out so many queues at the start
+    #[serde(default)]
+    skip: usize,
+    /// Queues per page, 1 to 10000
+    max: Option<usize>,
+    /// Sort order; except by name, the largest or worst come first
+    #[serde(default)]
+    sort: Sort,
+    /// Sorts in this direction instead
+    order: Option<Order>,
+    /// Adds each queue's visible messages over so many minutes, 1 to 240
+    history: Option<u64>,
+    /// Accepts numbers that are up to so many seconds old, which costs the server less
+    max_age: Option<u32>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct QueueList {
+    #[schemars(with = "Vec<Queue>")]
+    queues: Vec<Encoded>,
+    /// `after` for the next page; null on the last page
+    next: Option<String>,
+    /// How many queues there are on all pages
+    total: usize,
+    counts: QueueCounts,
+    sums: QueueSums,
+    #[serde(flatten)]
+    sampled: Sampled,
+    /// Partitions that are unavailable, and so are not covered
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    missing_partitions: Vec<u32>,
+}
+
+/// Asks for one page of a partition's queues.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct QueuesQuestion {
+    filter: Filter,
+    after: Option<PageEnd>,
+    skip: usize,
+    max: usize,
+    /// False to get only the ranks of the queues.
+    describes: bool,
+    history_minutes: Option<u64>,
+    max_age: Option<u32>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct QueuesPart {
+    queues: Vec<(PageEnd, Option<Encoded>)>,
+    has_more: bool,
+    total: usize,
+    counts: QueueCounts,
+    sums: QueueSums,
+    sampled: Sampled,
+}
+
+impl Endpoint for ListQueues {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/queues";
+    const SUMMARY: &'static str = "Lists queues with their rates and outlooks";
+    const ACCESS: Access = Access::Viewer;
+    type Path = Nothing;
+    type Query = QueuesQuery;
+    type Body = Nothing;
+    type Reply = QueueList;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<QueueList, AdminAnswer> {
+        let wanted = call.query;
+        let only = api.only(wanted.tenant.as_deref())?;
+        let filter = Filter {
+            accounts: api.accounts_meant(only),
+            hides_webhooks: !api.caller.sees_webhook_queues(),
+            prefix: wanted.prefix,
+            text: wanted.text,
+            show: wanted.show,
+            sort: wanted.sort,
+            order: wanted.order,
+        };
+        let max = wanted.max.unwrap_or(PAGE).clamp(1, PAGE_MAX);
+        let after = wanted.after.as_deref().map(page_end).transpose()?;
+        if let Some(minutes) = wanted.history {
+            check_history(minutes, max)?;
+        }
+        let mut question = QueuesQuestion {
+            filter,
+            after,
+            skip: wanted.skip,
+            max,
+            describes: true,
+            history_minutes: wanted.history,
+            max_age: wanted.max_age,
+        };
+        if question.skip > 0 && api.broker.is_partitioned() {
+            // No partition knows how many of the skipped queues are its own, so the last of them is found first.
+            (question.max, question.skip, question.describes) = (question.skip, 0, false);
+            let parts = api.gather(&question, only).await?.require_any()?.parts;
+            let last = question.merge(parts).queues.pop().map(|(end, _)| end);
+            question.after = last.or(question.after);
+            (question.max, question.describes) = (max, true);
+        }
+        let gathered = api.gather(&question, only).await?.require_any()?;
+        let page = question.merge(gathered.parts);
+        let last = page.queues.last().filter(|_| page.has_more);
+        Ok(QueueList {
+            next: last.map(|(end, _)| end.to_string()),
+            queues: page.queues.into_iter().filter_map(|(_, queue)| queue).collect(),
+            total: page.total,
+            counts: page.counts,
+            sums: page.sums,
+            sampled: page.sampled,
+            missing_partitions: numbers(&gathered.missing),
+        })
+    }
+}
+
+impl Question for QueuesQuestion {
+    const NAME: &'static str = "queues";
+    type Part = QueuesPart;
+
+    async fn answer(&self, api: &AdminApi) -> Result<QueuesPart, AdminAnswer> {
+        let sample = api.sample(self.max_age).await?;
+        let selection = sample.select(&self.filter);
+        let passed = self
+            .after
+            .as_ref()
+            .map_or(0, |end| selection.passed(&sample, &self.filter, end));
+        let rest = selection
+            .places
+            .get(passed.saturating_add(self.skip)..)
+            .unwrap_or_default();
+        let (describer, window) = (
+            Describer::new(api, &sample),
+            self.history_minutes.map(Window::minutes),
+        );
+        let queues = rest.iter().take(self.max).map(|place| {
+            let queue = &sample.queues()[*place];
+            let line = |window| QueueLine::new(&api.sampler.queue_history(&sample, queue, window), window);
+            let described = self
+                .describes
+                .then(|| encoded(&describer.queue(queue, window.map(line))));
+            (PageEnd::at(queue, self.filter.sort), described)
+        });
+        Ok(QueuesPart {
+            queues: queues.collect(),
+            has_more: rest.len() > self.max,
+            total: selection.places.len(),
+            counts: selection.counts,
+            sums: selection.sums,
+            sampled: Sampled::new(api, &sample),
+        })
+    }
+}
+
+impl QueuesQuestion {
+    fn merge(&self, parts: Vec<(PartitionId, QueuesPart)>) -> QueuesPart {
+        let mut all = QueuesPart::default();
+        for (_, part) in parts {
+            all.queues.extend(part.queues);
+            all.has_more |= part.has_more;
+            all.total += part.total;
+            all.counts = all.counts.plus(part.counts);
+            all.sums = all.sums.plus(part.sums);
+            all.sampled = all.sampled.or_older(part.sampled);
+        }
+        all.queues
+            .sort_by(|(one, _), (other, _)| self.filter.order(one, other));
+        all.has_more |= all.queues.len() > self.max;
+        all.queues.truncate(self.max);
+        all
+    }
+}
+
+fn page_end(after: &str) -> Result<PageEnd, AdminAnswer> {
+    PageEnd::parse(after).ok_or_else(|| {
+        invalid(
+            format!("{after:?} is not the end of a page"),
+            "after must be `next` of the previous page",
+            "?after=000000000000/orders",
+        )
+    })
+}
+
+fn check_history(minutes: u64, queues: usize) -> Result<(), AdminAnswer> {
+    let cause = if !(1..=Window::MINUTES_MAX).contains(&minutes) {
+        format!("history must be 1 to {} minutes", Window::MINUTES_MAX)
+    } else if minutes * queues as u64 > POINTS_MAX {
+        format!("history times max must be at most {POINTS_MAX}")
+    } else {
+        return Ok(());
+    };
+    let message = format!("cannot show {minutes} minutes of history for {queues} queues");
+    Err(invalid(message, cause, "?history=60&max=50"))
+}

@@ -1,0 +1,84 @@
+//! `GET /api/v1/history`.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use types::TenantId;
+
+use crate::parts::{Question, numbers};
+use crate::protocol::refusals::refused;
+use crate::queues::history::{History, HistoryPeriod};
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+
+pub(crate) struct ShowHistory;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct HistoryQuery {
+    /// Only the queues of this account
+    tenant: Option<String>,
+    /// How far back; one hour by default
+    #[serde(default, rename = "for")]
+    period: HistoryPeriod,
+    /// Accepts numbers that are up to so many seconds old, which costs the server less
+    max_age: Option<u32>,
+}
+
+/// Asks for the sums of a partition.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct HistoryQuestion {
+    accounts: Option<Vec<TenantId>>,
+    period: HistoryPeriod,
+    max_age: Option<u32>,
+}
+
+impl Endpoint for ShowHistory {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/history";
+    const SUMMARY: &'static str = "Shows the sums of all queues over the last 15 minutes to 24 hours";
+    const ACCESS: Access = Access::Viewer;
+    type Path = Nothing;
+    type Query = HistoryQuery;
+    type Body = Nothing;
+    type Reply = History;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<History, AdminAnswer> {
+        let only = api.only(call.query.tenant.as_deref())?;
+        let question = HistoryQuestion {
+            accounts: api.accounts_meant(only),
+            period: call.query.period,
+            max_age: call.query.max_age,
+        };
+        let mut gathered = api.gather(&question, only).await?.require_any()?;
+        // Those with queues first, and of them the oldest. One without queues adds nothing but gaps.
+        gathered.parts.sort_by_key(|(_, (has_queues, _))| !has_queues);
+        let mut parts = gathered.parts.into_iter();
+        let (_, (_, mut sums)) = parts
+            .next()
+            .ok_or_else(|| refused(&broker::BrokerError::Recovering))?;
+        let placement = api.broker.placement();
+        for (partition, (_, history)) in parts.filter(|(_, (has_queues, _))| *has_queues) {
+            let created = placement.partitions.get(&partition).map(|entry| entry.created);
+            sums = sums.plus(history, api.seconds_since(created.unwrap_or_default()) as u64);
+        }
+        sums.missing_partitions = numbers(&gathered.missing);
+        Ok(sums)
+    }
+}
+
+impl Question for HistoryQuestion {
+    const NAME: &'static str = "history";
+    /// Whether the accounts have queues in the partition, and their sums.
+    type Part = (bool, History);
+
+    async fn answer(&self, api: &AdminApi) -> Result<Self::Part, AdminAnswer> {
+        let (sample, window) = (api.sample(self.max_age).await?, self.period.window());
+        let points = api
+            .sampler
+            .sums_history(&sample, self.accounts.as_deref(), window);
+        let has_queues = match &self.accounts {
+            Some(accounts) => accounts.iter().any(|id| !sample.of_account(*id).is_empty()),
+            None => !sample.queues().is_empty(),
+        };
+        Ok((has_queues, History::new(api, &sample, &points, window)))
+    }
+}

@@ -1,0 +1,42 @@
+//! `GET /api/v1/queues/{tenant}/{queue}/history`.
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+
+use crate::protocol::refusals::not_found;
+use crate::queues::history::{History, HistoryPeriod};
+use crate::queues::queue::QueuePath;
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+
+pub(crate) struct ShowQueueHistory;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct QueueHistoryQuery {
+    /// How far back; one hour by default
+    #[serde(default, rename = "for")]
+    period: HistoryPeriod,
+    /// Accepts numbers that are up to so many seconds old, which costs the server less
+    max_age: Option<u32>,
+}
+
+impl Endpoint for ShowQueueHistory {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/queues/{tenant}/{queue}/history";
+    const SUMMARY: &'static str = "Shows the numbers of a queue over the last 15 minutes to 24 hours";
+    const ACCESS: Access = Access::Viewer;
+    type Path = QueuePath;
+    type Query = QueueHistoryQuery;
+    type Body = Nothing;
+    type Reply = History;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<History, AdminAnswer> {
+        let (sample, key) = api.sample_with(&call.path, call.query.max_age).await?;
+        let queue = sample
+            .queue(&key)
+            .ok_or_else(|| not_found("queue", &call.path.queue, None))?;
+        let window = call.query.period.window();
+        let points = api.sampler.queue_history(&sample, queue, window);
+        Ok(History::new(api, &sample, &points, window))
+    }
+}

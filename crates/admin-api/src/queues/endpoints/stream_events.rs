@@ -1,0 +1,440 @@
+//! `GET /api/v1/events`: what changes, as it changes, in server-sent events, for consoles.
+//!
+//! A client says with `topics` what it looks at: `queues:orders,invoices` (of one account with `tenant`), `operations`, `jobs:exports`,
+//! `job:exports/ID`. It gets what is different from what it got before, at most once a second. Nothing is kept for a slow one: it gets the present, and a client
+//! that comes back hears `gap` first, to read everything again.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::response::sse::{Event, KeepAlive, Sse};
+use axum::response::{IntoResponse, Response};
+use futures_util::stream::{self, Stream, StreamExt};
+use queue_core::QueueView;
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use tokio::sync::mpsc;
+use tokio::task::coop::consume_budget;
+use tokio::time::{Instant, interval};
+use types::{PartitionId, TenantId};
+
+use crate::parts::{Lines, Question};
+use crate::protocol::refusals::{invalid, refused};
+use crate::queues::queue::QueueStats;
+use crate::routing::endpoint::{
+    Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Reply, StatusCode,
+};
+use crate::samples::{Sample, SampledQueue};
+
+/// How often a client hears of changes at most.
+const EVERY: Duration = Duration::from_secs(1);
+/// How old a sample may be that streams share. It is less than [`EVERY`], so that none looks at the same sample twice.
+const SAMPLE_AGE_MAX: Duration = Duration::from_millis(500);
+/// How often a silent stream says that it lives.
+const HEARTBEAT: Duration = Duration::from_secs(15);
+/// After a long look a stream pauses so many times as long, to leave the control port to others.
+const PAUSE_FACTOR: u32 = 9;
+/// Events that can wait for the client to read them.
+const EVENTS_AHEAD: usize = 64;
+
+const QUEUE_STATS: &str = "queue.stats";
+const JOB_STATS: &str = "job.stats";
+const JOB_EVENT: &str = "job.event";
+const OP_PROGRESS: &str = "op.progress";
+
+pub(crate) struct StreamEvents;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct EventsQuery {
+    /// queues, queues:NAME, operations, jobs:QUEUE and job:QUEUE/ID, separated by commas; by default, all queues and operations
+    #[serde(default = "all_topics")]
+    topics: String,
+    /// Only queues and operations of this account
+    tenant: Option<String>,
+}
+
+fn all_topics() -> String {
+    "queues,operations".to_owned()
+}
+
+pub(crate) struct Watch {
+    api: AdminApi,
+    tenant: Option<TenantId>,
+    topics: Topics,
+    /// The timelines that the client knows, by account, queue and id.
+    timelines: BTreeMap<String, Vec<Value>>,
+    has_gap: bool,
+}
+
+/// What a client looks at.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+struct Topics {
+    /// Names of queues; all if empty.
+    queues: Option<Vec<String>>,
+    operations: bool,
+    /// Queues whose jobs are counted.
+    job_queues: Vec<String>,
+    /// Single jobs: queue and id.
+    jobs: Vec<(String, String)>,
+}
+
+/// Asks a partition for the present of what a client looks at, as lines `KIND NAME DOCUMENT`. That of `job.event` is the whole job.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct EventsQuestion {
+    tenant: Option<TenantId>,
+    topics: Topics,
+    /// Whether the answer must have everything that was answered before the question.
+    #[serde(rename = "is_first")]
+    is_fresh: bool,
+}
+
+impl Endpoint for StreamEvents {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/events";
+    const SUMMARY: &'static str =
+        "Streams changes as server-sent events: queue.stats, op.progress, job.stats, job.event, gap";
+    const ACCESS: Access = Access::Viewer;
+    const SHOWS_STATE: bool = false;
+    type Path = Nothing;
+    type Query = EventsQuery;
+    type Body = Nothing;
+    type Reply = Watch;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<Watch, AdminAnswer> {
+        let EventsQuery { topics, tenant } = call.query;
+        let tenant = tenant.map(|named| api.tenant(&named)).transpose()?;
+        let topics = Topics::parse(&topics)?;
+        Ok(Watch {
+            api: api.clone(),
+            tenant,
+            topics,
+            timelines: BTreeMap::new(),
+            has_gap: call.is_resumed,
+        })
+    }
+}
+
+impl Reply for Watch {
+    const CONTENT_TYPE: &'static str = "text/event-stream";
+
+    fn schema(schemas: &mut SchemaGenerator) -> Schema {
+        schemas.subschema_for::<String>()
+    }
+
+    fn respond(self, _: StatusCode) -> Response {
+        let keep_alive = KeepAlive::new().interval(HEARTBEAT);
+        Sse::new(events(self)).keep_alive(keep_alive).into_response()
+    }
+}
+
+impl Topics {
+    fn parse(text: &str) -> Result<Self, AdminAnswer> {
+        let (mut names, mut operations) = (None, false);
+        let mut of_queues = false;
+        let (mut job_queues, mut jobs) = (Vec::new(), Vec::new());
+        for topic in text.split(',') {
+            match topic.split_once(':') {
+                Some(("queues", name)) => {
+                    names.get_or_insert_with(Vec::new).push(name.to_owned());
+                    of_queues = true;
+                }
+                Some(("jobs", queue)) => job_queues.push(queue.to_owned()),
+                Some(("job", name)) if name.contains('/') => jobs.extend(
+                    name.split_once('/')
+                        .map(|(queue, id)| (queue.to_owned(), id.to_owned())),
+                ),
+                None if topic == "queues" => (names, of_queues) = (Some(Vec::new()), true),
+                None if topic == "operations" => (operations, of_queues) = (true, false),
+                // Further names of the topic before.
+                None if of_queues => names.get_or_insert_with(Vec::new).push(topic.to_owned()),
+                Some(_) | None => {
+                    let cause = "topics are queues, queues:NAME, operations, jobs:QUEUE and job:QUEUE/ID";
+                    return Err(invalid(
+                        format!("there is no topic {topic:?}"),
+                        cause,
+                        "?topics=queues:orders,operations",
+                    ));
+                }
+            }
+        }
+        Ok(Self {
+            queues: names,
+            operations,
+            job_queues,
+            jobs,
+        })
+    }
+}
+
+fn events(watch: Watch) -> impl Stream<Item = Result<Event, Infallible>> {
+    let (sender, mut receiver) = mpsc::channel(EVENTS_AHEAD);
+    let mut client = Client {
+        events: sender.clone(),
+        known: BTreeMap::new(),
+        number: 0,
+        look: 0,
+        waited: Duration::ZERO,
+    };
+    tokio::spawn(async move {
+        tokio::select! {
+            () = sender.closed() => {}
+            () = watch.run(&mut client) => {}
+        }
+    });
+    stream::poll_fn(move |context| receiver.poll_recv(context)).map(Ok)
+}
+
+impl Watch {
+    async fn run(mut self, client: &mut Client) {
+        if self.has_gap {
+            client.send("gap", &text_of(&json!({ "schema": 1 }))).await;
+        }
+        let mut every = interval(EVERY);
+        loop {
+            every.tick().await;
+            let began = Instant::now();
+            self.look(client).await;
+            let worked = began.elapsed().saturating_sub(std::mem::take(&mut client.waited));
+            every.reset_after((worked * PAUSE_FACTOR).clamp(EVERY, HEARTBEAT));
+        }
+    }
+
+    /// Tells the client what is new since the last look.
+    async fn look(&mut self, client: &mut Client) {
+        let Topics {
+            queues,
+            job_queues,
+            jobs,
+            ..
+        } = &self.topics;
+        // Where something may be missing from this look, although it is still there.
+        let mut unseen = Some(Vec::new());
+        if queues.is_some() || !job_queues.is_empty() || !jobs.is_empty() {
+            // The first look has everything that was answered before the stream began.
+            unseen = self.look_at_queues(client, client.look == 0).await;
+            // After a handover, the shared sample can be older than the last look, and lack a new queue.
+            if unseen
+                .as_ref()
+                .is_some_and(|unseen| client.misses_a_queue(unseen))
+            {
+                unseen = self.look_at_queues(client, true).await;
+            }
+        }
+        let mut knows_operations = true;
+        if self.topics.operations {
+            let found = self.api.operations(self.tenant).await;
+            knows_operations = found.as_ref().is_ok_and(|found| found.is_complete);
+            for operation in found.map(|found| found.operations).unwrap_or_default() {
+                client
+                    .update(OP_PROGRESS, &operation.id, &text_of(&operation), None)
+                    .await;
+            }
+        }
+        let was_seen = |partition: Option<PartitionId>| match partition {
+            Some(partition) => unseen.as_ref().is_some_and(|unseen| !unseen.contains(&partition)),
+            None => knows_operations,
+        };
+        client.end_look(&was_seen).await;
+    }
+
+    /// Returns the partitions that were not seen completely; `None` if none was.
+    async fn look_at_queues(&mut self, client: &mut Client, is_fresh: bool) -> Option<Vec<PartitionId>> {
+        let question = EventsQuestion {
+            tenant: self.tenant,
+            topics: self.topics.clone(),
+            is_fresh,
+        };
+        let gathered = self.api.gather(&question, self.tenant).await.ok()?;
+        let mut unseen = gathered.missing;
+        for (partition, Lines(mut lines)) in gathered.parts {
+            while let Some(line) = lines.next().await {
+                match line {
+                    Ok(line) => self.tell(&line, partition, client).await,
+                    Err(_) => unseen.push(partition),
+                }
+            }
+        }
+        Some(unseen)
+    }
+
+    async fn tell(&mut self, line: &str, partition: PartitionId, client: &mut Client) {
+        let (kind, rest) = line.split_once(' ').unwrap_or_default();
+        let (name, text) = rest.split_once(' ').unwrap_or_default();
+        match kind {
+            QUEUE_STATS => client.update(QUEUE_STATS, name, text, Some(partition)).await,
+            JOB_STATS => client.update(JOB_STATS, name, text, Some(partition)).await,
+            JOB_EVENT => self.tell_of_job(name, text, client).await,
+            _ => {}
+        }
+    }
+
+    async fn tell_of_job(&mut self, account: &str, job: &str, client: &mut Client) {
+        let job: Value = serde_json::from_str(job).unwrap_or_default();
+        let timeline = job["timeline"].as_array().cloned().unwrap_or_default();
+        let name = format!("{account}/{}/{}", job["queue"], job["id"]);
+        let told = self.timelines.insert(name, timeline.clone()).unwrap_or_default();
+        for mut event in timeline.into_iter().filter(|event| !told.contains(event)) {
+            event["account"] = account.into();
+            for field in ["queue", "id", "state"] {
+                event[field] = job[field].clone();
+            }
+            client.send(JOB_EVENT, &text_of(&event)).await;
+        }
+    }
+}
+
+impl Question for EventsQuestion {
+    const NAME: &'static str = "events";
+    type Part = Lines;
+
+    async fn answer(&self, api: &AdminApi) -> Result<Lines, AdminAnswer> {
+        let max_age = if self.is_fresh {
+            Duration::ZERO
+        } else {
+            SAMPLE_AGE_MAX
+        };
+        let sample = api
+            .sampler
+            .sample(max_age)
+            .await
+            .map_err(|error| refused(&error))?;
+        let places = 0..self.queues(&sample).len();
+        let shared = Arc::new((self.clone(), api.clone(), sample));
+        let lines = stream::iter(places).then(move |place| {
+            let shared = Arc::clone(&shared);
+            async move {
+                let (question, api, sample) = &*shared;
+                consume_budget().await;
+                stream::iter(question.lines_of(api, &question.queues(sample)[place].view).await)
+            }
+        });
+        Ok(Lines(lines.flatten().map(Ok).boxed()))
+    }
+}
+
+impl EventsQuestion {
+    fn queues<'a>(&self, sample: &'a Sample) -> &'a [SampledQueue] {
+        self.tenant
+            .map_or(sample.queues(), |tenant| sample.of_account(tenant))
+    }
+
+    async fn lines_of(&self, api: &AdminApi, view: &QueueView) -> Vec<String> {
+        let (tenant, queue, mut lines) = (view.key().tenant, view.key().name.as_str(), Vec::new());
+        if !api.caller.sees_queue(view.key()) {
+            return lines;
+        }
+        let is_among = |names: &[String]| names.iter().any(|name| name == queue);
+        if self
+            .topics
+            .queues
+            .as_ref()
+            .is_some_and(|names| names.is_empty() || is_among(names))
+        {
+            lines.push(format!(
+                "{QUEUE_STATS} {tenant}/{queue} {}",
+                text_of(&QueueStats::new(view, None))
+            ));
+        }
+        for (name, id) in &self.topics.jobs {
+            if name == queue
+                && let Some(job) = Box::pin(api.job(tenant, queue, id)).await
+            {
+                lines.push(format!("{JOB_EVENT} {tenant} {job}"));
+            }
+        }
+        if is_among(&self.topics.job_queues) {
+            let counts: BTreeMap<_, _> = view.jobs().collect();
+            let stats = json!({ "account": tenant.to_string(), "queue": queue, "counts": counts });
+            lines.push(format!("{JOB_STATS} {tenant}/{queue} {stats}"));
+        }
+        lines
+    }
+}
+
+/// The reader of a stream.
+struct Client {
+    events: mpsc::Sender<Event>,
+    /// What it was told, by kind and name. Accounts can make 100,000 queues, so only a hash is kept of each.
+    known: BTreeMap<(&'static str, String), Known>,
+    /// The id of its last event.
+    number: u64,
+    /// The number of the look in progress.
+    look: u64,
+    /// How long that look has waited for it to read.
+    waited: Duration,
+}
+
+struct Known {
+    hash: u64,
+    /// The last look that found it.
+    look: u64,
+    /// Where it was found; `None` for an operation.
+    partition: Option<PartitionId>,
+}
+
+impl Client {
+    /// Sends something unless the client knows it as it is.
+    async fn update(&mut self, kind: &'static str, name: &str, text: &str, partition: Option<PartitionId>) {
+        let (hash, look) = (
+            BuildHasherDefault::<DefaultHasher>::new().hash_one(text),
+            self.look,
+        );
+        let before = self.known.insert(
+            (kind, name.to_owned()),
+            Known {
+                hash,
+                look,
+                partition,
+            },
+        );
+        match before.is_some_and(|before| before.hash == hash) {
+            true => consume_budget().await,
+            false => self.send(kind, text).await,
+        }
+    }
+
+    /// Whether this look has not found a queue again, although it has seen its partition.
+    fn misses_a_queue(&self, unseen: &[PartitionId]) -> bool {
+        let missed = self.known.values().filter(|known| known.look != self.look);
+        missed
+            .filter_map(|known| known.partition)
+            .any(|partition| !unseen.contains(&partition))
+    }
+
+    /// Names what this look has not found again, in the places that it has seen.
+    async fn end_look(&mut self, was_seen: &(dyn Fn(Option<PartitionId>) -> bool + Sync)) {
+        let look = self.look;
+        let gone = Vec::from_iter(
+            self.known
+                .extract_if(.., |_, known| known.look != look && was_seen(known.partition)),
+        );
+        for ((kind, name), _) in gone {
+            self.send(kind, &text_of(&json!({ "name": name, "gone": true })))
+                .await;
+        }
+        self.look += 1;
+    }
+
+    async fn send(&mut self, kind: &str, text: &str) {
+        self.number += 1;
+        let event = Event::default()
+            .id(self.number.to_string())
+            .event(kind)
+            .data(text);
+        let began = Instant::now();
+        if self.events.send(event).await.is_err() {
+            // The task ends as soon as it waits.
+            std::future::pending::<()>().await;
+        }
+        self.waited += began.elapsed();
+    }
+}
+
+fn text_of(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("all keys are texts")
+}

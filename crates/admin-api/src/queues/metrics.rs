@@ -1,0 +1,166 @@
+//! The queues of all partitions, and the topics of those that are held, for the metrics.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use broker::{BrokerError, KnownTopic};
+use job_core::State;
+use queue_core::{JobLimits, QueueView, WEBHOOK_QUEUE_PREFIX};
+use serde::{Deserialize, Serialize};
+use telemetry::QueueSample;
+use tokio::time::timeout;
+use types::QueueKey;
+
+use crate::parts::Question;
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::caller::{ADMIN, Caller};
+use crate::protocol::refusals::refused;
+use crate::state::api::AdminApi;
+
+/// How long the metrics wait for the queues if there is one partition.
+const QUEUES_WITHIN: Duration = Duration::from_millis(500);
+/// How many characters of a subscription's id are in metrics: 48 of its 122 random bits.
+const ID_SHOWN: usize = 13;
+
+/// Asks for the numbers of all queues of a partition.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct MetricsQuestion {}
+
+/// The numbers of a queue.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Measured {
+    key: QueueKey,
+    /// Visible, in flight, delayed, bytes and running.
+    stock: [u64; 5],
+    /// Sent, received, deleted, dead-lettered, expired and deduplicated.
+    totals: [u64; 6],
+    oldest_age_seconds: f64,
+    /// By state; empty without jobs.
+    jobs: Vec<u64>,
+    limits: JobLimits,
+}
+
+impl AdminApi {
+    /// Returns what is known of queues. It leaves out partitions that do not answer at once: a disk that hangs must not hide the rest.
+    pub async fn queue_samples(&self) -> Vec<QueueSample> {
+        let mut api = self.clone();
+        api.caller = Caller::admin(ADMIN, ADMIN);
+        let gathered = api.gather(&MetricsQuestion {}, None).await;
+        let parts = gathered.map(|gathered| gathered.parts).unwrap_or_default();
+        let mut queues = Vec::from_iter(parts.into_iter().flat_map(|(_, queues)| queues));
+        queues.sort_by(|one, other| one.key.cmp(&other.key));
+        let mut samples = Vec::from_iter(queues.into_iter().map(Measured::into_sample));
+        // An account can make queues with one label, and Prometheus refuses a page that repeats a series.
+        samples.dedup_by(|one, other| (&one.tenant, &one.queue) == (&other.tenant, &other.queue));
+        samples
+    }
+
+    /// Returns the topics of the partitions that this instance holds, in order. Each instance counts the publishes that it carries out.
+    #[must_use]
+    pub fn held_topics(&self) -> Vec<Arc<KnownTopic>> {
+        let held = self
+            .broker
+            .held()
+            .into_iter()
+            .filter_map(|id| self.broker.in_partition(id).ok());
+        let mut topics = Vec::from_iter(held.flat_map(|broker| broker.topics().all()));
+        topics.sort_by(|one, other| one.key.cmp(&other.key));
+        topics.dedup_by(|one, other| one.key == other.key);
+        topics
+    }
+}
+
+impl Question for MetricsQuestion {
+    const NAME: &'static str = "metrics";
+    const WITHIN: Duration = Duration::from_secs(2);
+    type Part = Vec<Measured>;
+
+    async fn answer(&self, api: &AdminApi) -> Result<Vec<Measured>, AdminAnswer> {
+        let within = if api.broker.is_partitioned() {
+            Self::WITHIN
+        } else {
+            QUEUES_WITHIN
+        };
+        let queues = timeout(within, api.broker.queues())
+            .await
+            .unwrap_or(Err(BrokerError::Overloaded));
+        Ok(queues
+            .map_err(|error| refused(&error))?
+            .iter()
+            .map(Measured::new)
+            .collect())
+    }
+}
+
+impl Measured {
+    fn new(queue: &QueueView) -> Self {
+        let (counters, totals) = (queue.counters, queue.totals);
+        Self {
+            key: queue.key().clone(),
+            stock: [
+                counters.visible,
+                counters.in_flight,
+                counters.delayed,
+                queue.bytes,
+                queue.running,
+            ],
+            totals: [
+                totals.sent,
+                totals.received,
+                totals.deleted,
+                totals.dead_lettered,
+                totals.expired,
+                totals.deduplicated,
+            ],
+            oldest_age_seconds: queue.oldest.unwrap_or_default().as_secs_f64(),
+            jobs: queue.jobs().map(|(_, count)| count).collect(),
+            limits: queue.limits,
+        }
+    }
+
+    fn into_sample(self) -> QueueSample {
+        let [visible, in_flight, delayed, bytes, running] = self.stock;
+        let [sent, received, deleted, dead_lettered, expired, deduplicated] = self.totals;
+        QueueSample {
+            tenant: self.key.tenant.to_string(),
+            queue: label_of(self.key.name.as_str()),
+            visible,
+            in_flight,
+            delayed,
+            bytes,
+            oldest_age_seconds: self.oldest_age_seconds,
+            sent,
+            received,
+            deleted,
+            dead_lettered,
+            expired,
+            deduplicated,
+            jobs: State::ALL.map(State::name).into_iter().zip(self.jobs).collect(),
+            limits: limits_of(self.limits),
+            running,
+        }
+    }
+}
+
+fn limits_of(limits: JobLimits) -> Vec<(&'static str, f64)> {
+    let per_second = limits
+        .rate
+        .map(|rate| f64::from(rate.jobs) / f64::from(rate.per_seconds));
+    let all = [
+        ("concurrency", limits.concurrency.map(f64::from)),
+        (
+            "concurrency_per_group",
+            limits.concurrency_per_group.map(f64::from),
+        ),
+        ("rate", per_second),
+    ];
+    Vec::from_iter(all.into_iter().filter_map(|(name, limit)| Some((name, limit?))))
+}
+
+/// Shortens the name of a webhook's queue. Metrics need no token, and the whole name is enough to unsubscribe.
+fn label_of(queue: &str) -> String {
+    match queue.strip_prefix(WEBHOOK_QUEUE_PREFIX) {
+        Some(id) if id.len() > ID_SHOWN => format!("{WEBHOOK_QUEUE_PREFIX}{}*", &id[..ID_SHOWN]),
+        Some(_) | None => queue.to_owned(),
+    }
+}

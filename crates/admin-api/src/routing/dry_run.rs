@@ -1,0 +1,50 @@
+//! `/api/v1/dry-run/...`: runs an endpoint up to its first write, for `--dry-run` of the command line.
+//!
+//! The paths are separate, so that a server that does not know them changes nothing either.
+
+use axum::Router;
+use axum::extract::Request;
+use axum::middleware::{Next, from_fn};
+use axum::response::Response;
+use http::StatusCode;
+
+use crate::protocol::answer::json;
+use crate::routing::endpoint::Entry;
+use crate::state::api::AdminApi;
+
+/// The endpoints that change things by writes alone, which is where a dry run stops.
+const SUPPORTED: [&str; 20] = [
+    "AddPartitions",
+    "BeginRestore",
+    "CancelMove",
+    "CancelOperation",
+    "ChangeTenant",
+    "CreateKey",
+    "CreateOperator",
+    "CreateTenant",
+    "DeleteMessages",
+    "DeleteTenant",
+    "KeepCopy",
+    "MoveMessages",
+    "PauseQueue",
+    "RemoveOperator",
+    "RestoreRecord",
+    "ResumeQueue",
+    "RevokeKey",
+    "RotateKey",
+    "RotateSeal",
+    "StartMove",
+];
+
+pub(crate) fn routes(table: &'static [Entry]) -> Router<AdminApi> {
+    let supported = table.iter().filter(|entry| SUPPORTED.contains(&entry.name));
+    supported.fold(Router::new(), |routes, entry| {
+        let path = entry.path.replacen("/api/v1/", "/api/v1/dry-run/", 1);
+        routes.route(&path, entry.route().route_layer(from_fn(up_to_first_write)))
+    })
+}
+
+async fn up_to_first_write(request: Request, next: Next) -> Response {
+    let ended_before = broker::dry_run(next.run(request)).await;
+    ended_before.unwrap_or_else(|| json((StatusCode::OK, "{}".to_owned())))
+}

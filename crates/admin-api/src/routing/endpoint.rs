@@ -1,0 +1,276 @@
+//! What an endpoint is, and how a request gets to it.
+
+use std::any::TypeId;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::{Body, Bytes};
+use axum::extract::{
+    DefaultBodyLimit, FromRequest, FromRequestParts, Path, Query, RawPathParams, Request, State,
+};
+use axum::response::Response;
+use axum::routing::{MethodFilter, MethodRouter, on};
+use futures_util::StreamExt;
+use futures_util::future::BoxFuture;
+use http::header::CONTENT_TYPE;
+use http::request::Parts;
+pub(crate) use http::{Method, StatusCode};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+use turns::aside;
+
+use crate::access::session::Browser;
+pub(crate) use crate::parts::Runs;
+use crate::parts::{REGION, Relayed};
+pub(crate) use crate::protocol::answer::{AdminAnswer, AdminError};
+use crate::protocol::answer::{JSON, answer, encode, json};
+use crate::protocol::caller::{Caller, Role};
+use crate::protocol::refusals::{read, refused, too_large, unreadable};
+pub(crate) use crate::state::api::{AdminApi, Said};
+
+/// One thing that can be asked of a server.
+pub(crate) trait Endpoint: Sized + 'static {
+    const METHOD: Method;
+    const PATH: &'static str;
+    /// What it does, subject and verb first, for the description.
+    const SUMMARY: &'static str;
+    /// The status of an answer that is no refusal.
+    const STATUS: StatusCode = StatusCode::OK;
+    /// The least role that may call it.
+    const ACCESS: Access = Access::Admin;
+    /// Whether a `GET` shows queues, accounts or other stored state. A node that has not loaded it yet must not answer that there is none.
+    const SHOWS_STATE: bool = true;
+    /// Where it runs if there are several partitions.
+    const RUNS: Runs = Runs::AtAccount;
+    /// The variables of the path.
+    type Path: DeserializeOwned + JsonSchema + Send;
+    type Query: DeserializeOwned + JsonSchema + Send;
+    type Body: DeserializeOwned + JsonSchema + Send;
+    type Reply: Reply;
+
+    fn run(api: &AdminApi, call: Call<Self>)
+    -> impl Future<Output = Result<Self::Reply, AdminAnswer>> + Send;
+}
+
+/// Who may use an endpoint.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Access {
+    /// Admins.
+    Admin,
+    /// Admins, and the role `backup`.
+    Backup,
+    /// Admins and operators. The endpoint leaves out what [`Caller::sees`] denies; a `{tenant}` in its path is checked for it.
+    Operator,
+    /// Also viewers, in the same way.
+    Viewer,
+    /// Everybody: the endpoint itself asks for a proof.
+    Anyone,
+}
+
+impl Access {
+    /// Returns the least of the roles viewer, operator and admin; `None` if no credentials are needed.
+    pub(crate) fn role(self) -> Option<Role> {
+        match self {
+            Self::Admin | Self::Backup => Some(Role::Admin),
+            Self::Operator => Some(Role::Operator),
+            Self::Viewer => Some(Role::Viewer),
+            Self::Anyone => None,
+        }
+    }
+}
+
+/// A request that has been read.
+pub(crate) struct Call<E: Endpoint> {
+    pub(crate) path: E::Path,
+    pub(crate) query: E::Query,
+    pub(crate) body: E::Body,
+    /// Who asks.
+    pub(crate) caller: Caller,
+    /// Who asks, for the notes.
+    pub(crate) actor: String,
+    /// What the request says about its session.
+    pub(crate) browser: Browser,
+    /// Whether the client has read from the same stream before.
+    pub(crate) is_resumed: bool,
+}
+
+/// What takes no variables, no query or no body.
+#[derive(Debug, Deserialize, JsonSchema)]
+pub(crate) struct Nothing {}
+
+/// What an endpoint answers with.
+pub(crate) trait Reply: Send {
+    const CONTENT_TYPE: &'static str;
+
+    fn schema(schemas: &mut SchemaGenerator) -> Schema;
+    fn respond(self, status: StatusCode) -> Response;
+}
+
+impl<T: Serialize + JsonSchema + Send> Reply for T {
+    const CONTENT_TYPE: &'static str = JSON;
+
+    fn schema(schemas: &mut SchemaGenerator) -> Schema {
+        schemas.subschema_for::<T>()
+    }
+
+    fn respond(self, status: StatusCode) -> Response {
+        json((status, encode(&self)))
+    }
+}
+
+/// A line of the table.
+pub(crate) struct Entry {
+    pub(crate) name: &'static str,
+    pub(crate) method: Method,
+    pub(crate) path: &'static str,
+    pub(crate) summary: &'static str,
+    pub(crate) status: StatusCode,
+    pub(crate) access: Access,
+    pub(crate) schemas: fn(&mut SchemaGenerator) -> Schemas,
+    shows_state: bool,
+    runs: Runs,
+    run: fn(&AdminApi, Request) -> BoxFuture<'_, Result<Response, AdminAnswer>>,
+}
+
+/// What a request and its answer look like.
+pub(crate) struct Schemas {
+    pub(crate) path: Schema,
+    pub(crate) query: Schema,
+    pub(crate) body: Schema,
+    pub(crate) reply: Schema,
+    pub(crate) content_type: &'static str,
+}
+
+impl Entry {
+    pub(crate) const fn of<E: Endpoint>(name: &'static str) -> Self {
+        Self {
+            name,
+            method: E::METHOD,
+            path: E::PATH,
+            summary: E::SUMMARY,
+            status: E::STATUS,
+            access: E::ACCESS,
+            schemas: |schemas| Schemas {
+                path: schemas.subschema_for::<E::Path>(),
+                query: schemas.subschema_for::<E::Query>(),
+                body: schemas.subschema_for::<E::Body>(),
+                reply: E::Reply::schema(schemas),
+                content_type: E::Reply::CONTENT_TYPE,
+            },
+            shows_state: E::SHOWS_STATE,
+            runs: E::RUNS,
+            run: |api, request| Box::pin(run::<E>(api, request)),
+        }
+    }
+
+    /// Returns what serves the endpoint at its path.
+    pub(crate) fn route(&'static self) -> MethodRouter<AdminApi> {
+        let method = MethodFilter::try_from(self.method.clone()).expect("axum knows the methods of REST");
+        on(method, move |State(api), request| serve(self, api, request))
+    }
+}
+
+/// Answers a request to an endpoint. Only [`run`] is generic: the rest would be compiled again for each endpoint.
+async fn serve(entry: &'static Entry, mut api: AdminApi, request: Request) -> Response {
+    let (mut head, body) = request.into_parts();
+    let region = head.headers.get(REGION);
+    api.region = region.and_then(|region| region.to_str().ok()?.parse().ok());
+    let of_backups = (entry.access == Access::Backup).then_some(Role::Backup);
+    if let Some(role) = of_backups.or(entry.access.role())
+        && let Err(refused) = admit(&mut api, &mut head, role).await
+    {
+        return answer(refused);
+    }
+    let here = move |api: AdminApi, request: Request| -> BoxFuture<'static, Response> {
+        Box::pin(serve_here(entry, api, request))
+    };
+    let replied = Box::pin(api.carry_out(entry.runs, Request::from_parts(head, body), &here));
+    replied.await.unwrap_or_else(answer)
+}
+
+async fn serve_here(entry: &'static Entry, api: AdminApi, request: Request) -> Response {
+    let mut replied = pin!(async {
+        if entry.method == Method::GET && entry.shows_state {
+            api.broker.has_state().await.map_err(|error| refused(&error))?;
+        }
+        (entry.run)(&api, request).await
+    });
+    let replied = match entry.access != Access::Anyone && entry.method == Method::GET {
+        // Accounts decide how much there is to read, and this thread also answers `/health` and `/ready`.
+        true => poll_fn(|context| aside(|| replied.as_mut().poll(context))).await,
+        false => replied.await,
+    };
+    replied.map_or_else(answer, |response| end_with_rights(&api, response))
+}
+
+/// Finds out who asks. Refuses a lesser role, and a `{tenant}` in the path that is not the caller's.
+pub(crate) async fn admit(api: &mut AdminApi, head: &mut Parts, role: Role) -> Result<(), AdminAnswer> {
+    match head.extensions.get::<Relayed>().cloned() {
+        Some(relayed) => (api.caller, api.host) = (relayed.caller, relayed.host),
+        None => api.caller = api.gate.identify_slowly(&head.headers, &head.extensions).await?,
+    }
+    api.caller.require(role)?;
+    if api.caller.accounts().is_some() {
+        let variables = RawPathParams::from_request_parts(head, &()).await;
+        let variables = variables.map_err(|refused| unreadable(refused.body_text()))?;
+        for (_, tenant) in variables.iter().filter(|(name, _)| *name == "tenant") {
+            api.own_account(tenant)?;
+        }
+    }
+    Ok(())
+}
+
+/// Makes a stream of events end when its reader's token or session does.
+fn end_with_rights(api: &AdminApi, response: Response) -> Response {
+    let kind = response.headers().get(CONTENT_TYPE);
+    if !api.caller.is_person || kind.is_none_or(|kind| kind != "text/event-stream") {
+        return response;
+    }
+    let (directory, caller) = (Arc::clone(&api.directory), api.caller.clone());
+    let left = caller
+        .expires
+        .map_or(u64::MAX, |expires| api.seconds_until(expires));
+    let ended = async move { timeout(Duration::from_secs(left), directory.removed(&caller)).await };
+    response.map(|body| Body::from_stream(body.into_data_stream().take_until(ended)))
+}
+
+async fn run<E: Endpoint>(api: &AdminApi, request: Request) -> Result<Response, AdminAnswer> {
+    let (mut parts, body) = request.into_parts();
+    let path = Path::from_request_parts(&mut parts, &()).await;
+    let Path(path) = path.map_err(|refused| unreadable(refused.body_text()))?;
+    let query = Query::try_from_uri(&parts.uri);
+    let Query(query) = query.map_err(|refused| unreadable(refused.body_text()))?;
+    let browser = Browser::of(&parts.headers, &parts.extensions);
+    let is_resumed = parts.headers.contains_key("last-event-id");
+    let mut body = read_body(Request::from_parts(parts, body), E::ACCESS).await?;
+    if TypeId::of::<E::Body>() == TypeId::of::<Nothing>() {
+        // An endpoint that takes no document ignores whatever is sent.
+        body.clear();
+    }
+    let body = read(&body)?;
+    let call = Call {
+        path,
+        query,
+        body,
+        actor: api.caller.actor.clone(),
+        caller: api.caller.clone(),
+        browser,
+        is_resumed,
+    };
+    Ok(E::run(api, call).await?.respond(E::STATUS))
+}
+
+/// Longest body that is read without credentials. No limit counts its memory, and the thread that decodes it also answers `/health`.
+const STRANGER_BYTES_MAX: usize = 512;
+
+async fn read_body(mut request: Request, access: Access) -> Result<Bytes, AdminAnswer> {
+    if access == Access::Anyone {
+        DefaultBodyLimit::max(STRANGER_BYTES_MAX).apply(&mut request);
+    }
+    let body = Bytes::from_request(request, &()).await;
+    body.map_err(|refused| too_large(refused.status(), refused.body_text()))
+}

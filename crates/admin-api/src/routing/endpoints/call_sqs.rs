@@ -1,0 +1,73 @@
+//! `POST /api/v1/tenants/{tenant}/sqs/{action}`: any action of SQS as the account would do it.
+
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Said};
+
+/// What consumers do with messages that they have received would push everything else out of the notes.
+const NOT_NOTED: [&str; 5] = [
+    "Get",
+    "List",
+    "DryRun",
+    "DeleteMessage",
+    "ChangeMessageVisibility",
+];
+
+pub(crate) struct CallSqs;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+pub(crate) struct ActionPath {
+    /// Account number (12 digits) or name
+    pub(super) tenant: String,
+    /// Name of the action, such as SendMessage (SQS) or Publish (SNS)
+    pub(super) action: String,
+}
+
+impl Endpoint for CallSqs {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/tenants/{tenant}/sqs/{action}";
+    const SUMMARY: &'static str =
+        "Calls an SQS action as the account; the body is its JSON input, the response its output";
+    /// Each action has its own needs, in `action_rights.rs`.
+    const ACCESS: Access = Access::Viewer;
+    type Path = ActionPath;
+    type Query = Nothing;
+    type Body = Map<String, Value>;
+    type Reply = Map<String, Value>;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<Map<String, Value>, AdminAnswer> {
+        let ActionPath { tenant, action } = call.path;
+        let tenant = api.tenant(&tenant)?;
+        call.caller.check_sqs(&action, &call.body)?;
+        let input = Value::Object(call.body);
+        let mut output = api.call(tenant, &action, &input).await?;
+        call.caller.hide_webhook_queues(&mut output)?;
+        let named = ["QueueUrl", "QueueName", "SourceArn"].map(|name| input[name].as_str());
+        let queue = named.into_iter().flatten().next();
+        let name = queue
+            .and_then(|text| text.rsplit(['/', ':']).next())
+            .unwrap_or_default();
+        let target = &format!("{tenant}/{name}");
+        if call.caller.is_person && action == "ReceiveMessage" {
+            let bodies = output["Messages"].as_array().map_or(0, Vec::len);
+            api.note_bodies("messages.reveal", target, bodies).await?;
+        } else if action.starts_with("Send") {
+            api.note_send(target).await;
+        } else if !NOT_NOTED.iter().any(|quiet| action.starts_with(quiet)) {
+            let said = Said {
+                action: "sqs",
+                target,
+                detail: &action,
+            };
+            api.note(&call.actor, said).await?;
+        }
+        Ok(match output {
+            Value::Object(output) => output,
+            Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) | Value::Array(_) => {
+                Map::new()
+            }
+        })
+    }
+}

@@ -1,0 +1,231 @@
+//! The jobs API and `/api/groups` below `/api/v1/tenants/{tenant}`: operators make their calls in the name of an account.
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::{FromRequest, Path, Query, Request, State};
+use axum::response::Response;
+use axum::routing::any;
+use futures_util::future::BoxFuture;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::Value;
+use types::TenantId;
+
+use crate::parts::Runs;
+use crate::protocol::answer::{AdminAnswer, answer};
+use crate::protocol::caller::Role;
+use crate::protocol::refusals::too_large;
+use crate::routing::endpoint::admit;
+use crate::state::api::{AdminApi, Said};
+
+/// What stands before the path of a call.
+pub(crate) const PREFIX: &str = "/api/v1/tenants/{tenant}";
+
+/// Calls that are noted in the audit log: method, first and last part of the path, action. What senders and workers do would push
+/// everything else out.
+const NOTED: [[&str; 4]; 13] = [
+    ["POST", "jobs", "/run", "job.run"],
+    ["POST", "jobs", "/cancel", "job.cancel"],
+    ["POST", "jobs", "/discard", "job.discard"],
+    ["POST", "jobs", "/replay", "job.replay"],
+    ["POST", "quarantine", "/replay", "quarantine.replay"],
+    ["DELETE", "quarantine", "/replay", "quarantine.stop_replay"],
+    ["PUT", "schedules", "", "schedule.set"],
+    ["DELETE", "schedules", "", "schedule.delete"],
+    ["POST", "schedules", "/pause", "schedule.pause"],
+    ["POST", "schedules", "/resume", "schedule.resume"],
+    ["POST", "schedules", "/run", "schedule.run"],
+    ["PUT", "limits", "", "limits.set"],
+    ["DELETE", "limits", "", "limits.remove"],
+];
+
+/// Returns the routes of all calls.
+pub(crate) fn routes() -> Router<AdminApi> {
+    let groups = |api, Path(tenant), request| serve("api", api, Path((tenant, "groups".to_owned())), request);
+    let claims = |api, Path(tenant), request| serve("claims", api, Path((tenant, String::new())), request);
+    let routes = Router::new()
+        .route(&format!("{PREFIX}/api/groups"), any(groups))
+        .route(&format!("{PREFIX}/claims"), any(claims));
+    ["jobs", "claims", "reports", "quarantine", "schedules", "limits"]
+        .into_iter()
+        .fold(routes, |routes, root| {
+            let serve = move |api, path, request| serve(root, api, path, request);
+            routes.route(&format!("{PREFIX}/{root}/{{*rest}}"), any(serve))
+        })
+}
+
+/// Returns the role that the calls with a method need.
+pub(crate) fn least_role(method: &str) -> Role {
+    if method == "GET" {
+        Role::Viewer
+    } else {
+        Role::Operator
+    }
+}
+
+async fn serve(
+    root: &'static str,
+    State(mut api): State<AdminApi>,
+    Path((tenant, rest)): Path<(String, String)>,
+    request: Request,
+) -> Response {
+    let (mut head, body) = request.into_parts();
+    let role = least_role(head.method.as_str());
+    if let Err(refused) = admit(&mut api, &mut head, role).await {
+        return answer(refused);
+    }
+    let here = move |api: AdminApi, request: Request| -> BoxFuture<'static, Response> {
+        let (tenant, rest) = (tenant.clone(), rest.clone());
+        Box::pin(async move {
+            let called = call(&api, &tenant, [root, &rest], request).await;
+            answer(called.unwrap_or_else(|refused| refused))
+        })
+    };
+    let replied = Box::pin(api.carry_out(Runs::AtAccount, Request::from_parts(head, body), &here));
+    replied.await.unwrap_or_else(answer)
+}
+
+async fn call(
+    api: &AdminApi,
+    tenant: &str,
+    [root, rest]: [&str; 2],
+    request: Request,
+) -> Result<AdminAnswer, AdminAnswer> {
+    let (head, body) = request.into_parts();
+    let (method, query) = (head.method.as_str(), head.uri.query());
+    let mut parameters = form_urlencoded::parse(query.unwrap_or_default().as_bytes());
+    let reveals = parameters.any(|(name, value)| matches!(&*name, "payload" | "output") && value != "false");
+    if root == "claims" || reveals {
+        api.caller.require_bodies()?;
+    }
+    let tenant = api.own_account(tenant)?;
+    let body = Bytes::from_request(Request::from_parts(head.clone(), body), &()).await;
+    let body = body.map_err(|refused| too_large(refused.status(), refused.body_text()))?;
+    let has_claim = root == "reports" && has_claim(&body);
+    if has_claim {
+        api.caller.require_bodies()?;
+    }
+    let path = if rest.is_empty() {
+        format!("/{root}")
+    } else {
+        format!("/{root}/{rest}")
+    };
+    let noted = match (root, rest) {
+        ("api", _) => noted_group(&head, &body),
+        _ if has_claim => Some(("job.claim", rest.to_owned())),
+        ("claims", "") => noted_claim(&body),
+        _ => noted(method, [root, rest], reveals).map(|(action, target)| (action, target.to_owned())),
+    };
+    let (status, body) = api
+        .apis
+        .rest
+        .call_jobs_for(tenant, (method, &path, query), &body)
+        .await;
+    if let Some((action, target)) = noted.filter(|_| status.is_success()) {
+        let said = Said {
+            action,
+            target: &format!("{tenant}/{target}"),
+            detail: "",
+        };
+        match action {
+            "job.claim" | "job.reveal" | "schedule.reveal" => api.note_once_a_minute(said).await?,
+            _ => api.note(&api.caller.actor, said).await?,
+        }
+    }
+    let body = match api.caller.reads_bodies || body.is_empty() {
+        true => String::from_utf8_lossy(&body).into_owned(),
+        false => {
+            let mut document: Value = serde_json::from_slice(&body).unwrap_or_default();
+            hide_results(&mut document);
+            document.to_string()
+        }
+    };
+    Ok(AdminAnswer {
+        status,
+        body,
+        header: matches!(status.as_u16(), 429 | 503).then_some(("retry-after", "1")),
+    })
+}
+
+/// Whether reports come with a claim, which shows payloads.
+fn has_claim(reports: &[u8]) -> bool {
+    #[derive(Deserialize)]
+    struct Reports {
+        claim: Option<IgnoredAny>,
+    }
+    serde_json::from_slice(reports).is_ok_and(|Reports { claim }| claim.is_some())
+}
+
+/// Takes out of an answer what can quote an input: the results of jobs, the texts of their errors and progress, unique keys, and the
+/// metadata of schedules.
+fn hide_results(document: &mut Value) {
+    match document {
+        Value::Object(job) if job.contains_key("result") => {
+            job["result"] = Value::Null;
+            if let Some(message) = job.get_mut("error").and_then(|error| error.get_mut("message")) {
+                *message = Value::Null;
+            }
+            if let Some(Value::Object(progress)) = job.get_mut("progress") {
+                progress.remove("text");
+            }
+            job.remove("unique_key");
+        }
+        Value::Object(fields) => {
+            if let Some(Value::Object(metadata)) = fields.get_mut("metadata") {
+                metadata.clear();
+            }
+            fields.remove("unique_key");
+            fields.values_mut().for_each(hide_results);
+        }
+        Value::Array(items) => items.iter_mut().for_each(hide_results),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}
+
+/// Returns the action and the target of a call for the audit log: changes, and whatever shows payloads.
+fn noted<'a>(method: &str, [root, rest]: [&'a str; 2], reveals: bool) -> Option<(&'static str, &'a str)> {
+    match (method, root) {
+        ("POST", "claims") => Some(("job.claim", rest)),
+        ("GET", "jobs") if reveals => Some(("job.reveal", rest)),
+        ("GET", "schedules") if reveals => Some(("schedule.reveal", rest)),
+        _ => {
+            let mut of_root = NOTED.iter().filter(|noted| noted[..2] == [method, root]);
+            of_root.find_map(|[.., last, action]| Some((*action, rest.strip_suffix(last)?)))
+        }
+    }
+}
+
+/// Does the same for a claim from several queues.
+fn noted_claim(body: &[u8]) -> Option<(&'static str, String)> {
+    let claim: Value = serde_json::from_slice(body).ok()?;
+    let queues = claim["queues"].as_array()?.iter().filter_map(Value::as_str);
+    Some(("job.claim", Vec::from_iter(queues).join(",")))
+}
+
+/// Does the same for a call that creates or deletes a consumer group.
+fn noted_group(head: &http::request::Parts, body: &[u8]) -> Option<(&'static str, String)> {
+    #[derive(Deserialize)]
+    struct Group {
+        topic: String,
+        group: String,
+    }
+    let (action, Group { topic, group }) = match head.method.as_str() {
+        "POST" => ("group.create", serde_json::from_slice(body).ok()?),
+        "DELETE" => ("group.delete", Query::try_from_uri(&head.uri).ok()?.0),
+        _ => return None,
+    };
+    Some((action, format!("{topic}/{group}")))
+}
+
+impl AdminApi {
+    /// Returns one job with its timeline, if it exists and a leader answers.
+    pub(crate) async fn job(&self, tenant: TenantId, queue: &str, id: &str) -> Option<Value> {
+        let path = format!("/jobs/{queue}/{id}");
+        let (status, body) = self
+            .apis
+            .rest
+            .call_jobs_for(tenant, ("GET", &path, None), &[])
+            .await;
+        serde_json::from_slice(&body).ok().filter(|_| status.is_success())
+    }
+}

@@ -1,0 +1,4 @@
+//! Signing in to the console.
+
+pub(crate) mod endpoints;
+pub(crate) mod signed_in;

@@ -1,0 +1,110 @@
+//! What `/session` answers: who is signed in, and whether this node's numbers are current.
+
+use std::collections::BTreeSet;
+
+use axum::response::Response;
+use http::{HeaderValue, StatusCode, header};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
+use serde::Serialize;
+use types::{TenantId, WallTime};
+
+use crate::access::session::{Browser, Site};
+use crate::accounts::account::name_of;
+use crate::protocol::answer::{AdminAnswer, AdminError, JSON};
+use crate::protocol::caller::{Caller, Role};
+use crate::routing::endpoint::Reply;
+use crate::state::api::AdminApi;
+use crate::state::following::NodeFreshness;
+
+/// Most accounts that a session lists by name. The console asks for it every two seconds.
+const TENANTS_MAX: usize = 1_000;
+
+/// Who is signed in
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct Session {
+    name: String,
+    role: Role,
+    /// Whether the caller may read bodies, attributes, and the inputs and results of jobs
+    reads_bodies: bool,
+    /// The numbers of the caller's accounts; null for all
+    accounts: Option<Vec<String>>,
+    /// Up to 1,000 of them with their names. For an admin: the accounts that are managed or have a key in the configuration, and the
+    /// default account of a development server
+    tenants: Vec<NamedAccount>,
+    /// Whether the server runs with --dev, where nobody signs in
+    dev: bool,
+    /// The end of the session; null for a caller without one
+    expires: Option<String>,
+    expires_in_seconds: Option<u64>,
+    node: NodeFreshness,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct NamedAccount {
+    /// Account number, 12 digits
+    account: String,
+    /// Its name, if the account is managed
+    name: Option<String>,
+}
+
+/// An answer with a header `Set-Cookie`.
+pub(crate) struct WithCookie<T>(pub(crate) T, pub(crate) Option<String>);
+
+impl<T: Reply> Reply for WithCookie<T> {
+    const CONTENT_TYPE: &'static str = JSON;
+
+    fn schema(schemas: &mut SchemaGenerator) -> Schema {
+        T::schema(schemas)
+    }
+
+    fn respond(self, status: StatusCode) -> Response {
+        let mut response = self.0.respond(status);
+        if let Some(cookie) = self.1.and_then(|cookie| HeaderValue::try_from(cookie).ok()) {
+            response.headers_mut().insert(header::SET_COOKIE, cookie);
+        }
+        response
+    }
+}
+
+impl AdminApi {
+    pub(crate) fn session(&self, caller: &Caller) -> Session {
+        let managed = self.directory.said().tenants;
+        let named = caller.accounts().cloned().unwrap_or_else(|| {
+            let only = self.apis.core.options().emulation.account;
+            let default = self.gate.is_dev.then(|| only.unwrap_or(TenantId::DEV));
+            let known = managed.keys().take(TENANTS_MAX).chain(&*self.configured_accounts);
+            BTreeSet::from_iter(known.copied().chain(default))
+        });
+        let tenants = named.iter().take(TENANTS_MAX).map(|account| NamedAccount {
+            account: account.to_string(),
+            name: name_of(&managed, *account),
+        });
+        Session {
+            name: caller.name.to_string(),
+            role: caller.role,
+            reads_bodies: caller.reads_bodies,
+            accounts: (caller.accounts()).map(|own| own.iter().map(ToString::to_string).collect()),
+            tenants: tenants.collect(),
+            dev: self.gate.is_dev,
+            expires: caller.expires.map(WallTime::to_rfc3339),
+            expires_in_seconds: caller.expires.map(|expires| self.seconds_until(expires)),
+            node: self.following.freshness(),
+        }
+    }
+
+    /// Keeps pages of other origins from signing a browser in or out.
+    pub(crate) fn check_site(&self, browser: &Browser) -> Result<(), AdminAnswer> {
+        if browser.site != Site::Other || self.gate.is_dev {
+            return Ok(());
+        }
+        let error = AdminError {
+            code: "forbidden",
+            message: "pages of other origins cannot sign in or out here".to_owned(),
+            cause: "the header Sec-Fetch-Site or Origin names another origin than this server's".to_owned(),
+            hint: "open /console/ of this server; a proxy has to pass on the host, or be in server.trusted_proxies"
+                .to_owned(),
+            retryable: false,
+        };
+        Err(AdminAnswer::refused(StatusCode::FORBIDDEN, &error))
+    }
+}

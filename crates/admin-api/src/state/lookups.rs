@@ -1,0 +1,82 @@
+//! What lists of jobs and topics keep between requests, so that viewers who ask the same share one answer.
+
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::sync::{Arc, Mutex, Weak};
+use std::time::{Duration, Instant};
+
+use job_core::Outline;
+use queue_core::{Retries, Usage};
+use types::{QueueId, TenantId};
+
+use crate::findings::{FirstSeen, QueueFindings};
+use crate::protocol::answer::AdminAnswer;
+use crate::samples::Sample;
+use crate::state::found_jobs::{FoundGroups, FoundJobs};
+use crate::state::recent::Recent;
+
+/// An answer is shared for this many times its cost, so that a repeated search of all jobs takes one percent of a core.
+const SHARED_FOR_COSTS: u32 = 100;
+
+/// What each account uses.
+pub(crate) type Usages = BTreeMap<TenantId, Usage>;
+
+/// Answers and indexes of one partition that all requests share.
+#[derive(Debug, Default)]
+pub struct Lookups {
+    pub(crate) outline: Mutex<Outline>,
+    pub(crate) jobs: Recent<Computed<FoundJobs>>,
+    pub(crate) quarantines: Recent<Computed<FoundGroups>>,
+    pub(crate) retries: Recent<Computed<BTreeMap<QueueId, Retries>>>,
+    /// Held by the search that is under way.
+    pub(crate) find_turn: tokio::sync::Mutex<()>,
+    /// What follows from a sample, with that sample.
+    pub(crate) usages: Mutex<(Weak<Sample>, Arc<Usages>)>,
+    pub(crate) findings: tokio::sync::Mutex<(Weak<Sample>, Arc<QueueFindings>, FirstSeen)>,
+}
+
+impl Lookups {
+    /// Makes the next callers get new answers.
+    pub(crate) fn forget(&self) {
+        self.jobs.forget();
+        self.quarantines.forget();
+        self.retries.forget();
+    }
+}
+
+/// An answer with its age.
+#[derive(Debug)]
+pub(crate) struct Computed<A> {
+    pub(crate) answer: A,
+    made: Instant,
+    cost: Duration,
+}
+
+impl<A> Computed<A> {
+    pub(crate) fn age_seconds(&self) -> f64 {
+        self.made.elapsed().as_millis() as f64 / 1_000.0
+    }
+}
+
+impl<A> Recent<Computed<A>> {
+    /// Returns an answer that is at most `max_age` seconds old, or older if it was costly; without `max_age`, a current one.
+    /// `compute` also returns what its work has cost, without the time that it waited.
+    pub(crate) async fn share(
+        &self,
+        question: &(impl Debug + Sync),
+        max_age: Option<u32>,
+        compute: impl Future<Output = Result<(A, Duration), AdminAnswer>>,
+    ) -> Result<Arc<Computed<A>>, AdminAnswer> {
+        let is_usable =
+            |is_young, last: &Computed<A>| is_young || last.made.elapsed() < last.cost * SHARED_FOR_COSTS;
+        let make = async {
+            let (answer, cost) = compute.await?;
+            let made = Instant::now();
+            Ok(Computed { answer, made, cost })
+        };
+        Ok(self
+            .get(format!("{question:?}"), max_age, is_usable, make)
+            .await?
+            .1)
+    }
+}

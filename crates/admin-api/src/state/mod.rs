@@ -1,0 +1,9 @@
+//! The state that endpoints share, with the caches that it holds.
+
+pub(crate) mod api;
+pub(crate) mod following;
+pub(crate) mod found_jobs;
+pub(crate) mod lookups;
+pub(crate) mod message_list;
+pub(crate) mod recent;
+pub(crate) mod views;

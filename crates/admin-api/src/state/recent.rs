@@ -1,0 +1,96 @@
+//! Results that take a copy of the state to make, shared by the callers who say with `max_age` that they need no fresh one.
+
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use queue_core::{MoveTask, Sources};
+use types::{QueueId, QueueKey};
+
+use crate::protocol::answer::AdminAnswer;
+use crate::state::message_list::MessageList;
+
+/// How long a result is used at most.
+const KEPT: Duration = Duration::from_secs(10);
+/// Results of one kind that are kept. Callers who ask for further ones get them fresh.
+const RESULTS_MAX: usize = 64;
+
+/// The recent results of the endpoints about messages and operations.
+#[derive(Debug, Default)]
+pub struct RecentResults {
+    pub(crate) pages: Recent<MessageList>,
+    pub(crate) sources: Recent<(QueueId, Sources)>,
+    pub(crate) tasks: Recent<Vec<(QueueKey, MoveTask)>>,
+}
+
+impl RecentResults {
+    /// Makes the next callers see what an operator has just changed. A result that is being made is not kept either.
+    pub(crate) fn forget(&self) {
+        self.pages.forget();
+        self.sources.forget();
+        self.tasks.forget();
+    }
+}
+
+/// Results of one kind, by what was asked.
+#[derive(Debug)]
+pub(crate) struct Recent<V>(Mutex<HashMap<String, Entry<V>>>);
+
+type Entry<V> = Arc<tokio::sync::Mutex<Option<(Instant, Arc<V>)>>>;
+
+impl<V> Default for Recent<V> {
+    fn default() -> Self {
+        Self(Mutex::default())
+    }
+}
+
+impl<V> Recent<V> {
+    /// Returns a result and its age: the last one if `is_usable` accepts it, or else a new one, for which callers who come meanwhile
+    /// wait. `is_usable` is told whether the last one is younger than `max_age`. Without `max_age` the result is new, and nobody
+    /// gets an older one afterwards.
+    pub(crate) async fn get(
+        &self,
+        asked: String,
+        max_age: Option<u32>,
+        is_usable: impl FnOnce(bool, &V) -> bool,
+        make: impl Future<Output = Result<V, AdminAnswer>>,
+    ) -> Result<(Duration, Arc<V>), AdminAnswer> {
+        let max_age = Duration::from_secs(max_age.unwrap_or_default().into());
+        let entry = if max_age.is_zero() {
+            self.entries().remove(&asked);
+            Entry::default()
+        } else {
+            self.entry(asked)
+        };
+        let mut last = entry.lock().await;
+        if let Some((made, result)) = &*last {
+            let age = made.elapsed();
+            if age < KEPT && is_usable(age < max_age, result) {
+                return Ok((age, Arc::clone(result)));
+            }
+        }
+        let result = Arc::new(make.await?);
+        *last = Some((Instant::now(), Arc::clone(&result)));
+        Ok((Duration::ZERO, result))
+    }
+
+    pub(crate) fn forget(&self) {
+        self.entries().clear();
+    }
+
+    fn entry(&self, asked: String) -> Entry<V> {
+        let mut entries = self.entries();
+        entries.retain(|_, entry| {
+            let made = entry.try_lock().ok().and_then(|last| Some(last.as_ref()?.0));
+            Arc::strong_count(entry) > 1 || made.is_some_and(|made| made.elapsed() < KEPT)
+        });
+        if entries.len() >= RESULTS_MAX && !entries.contains_key(&asked) {
+            return Entry::default();
+        }
+        Arc::clone(entries.entry(asked).or_default())
+    }
+
+    fn entries(&self) -> MutexGuard<'_, HashMap<String, Entry<V>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

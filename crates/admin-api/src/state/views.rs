@@ -1,0 +1,88 @@
+//! What an instance keeps for operators of each partition but the first, and which partitions are away.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::{Duration, Instant};
+
+use broker::Broker;
+use tokio::runtime::Handle;
+use tokio::sync::watch;
+use types::PartitionId;
+
+use crate::samples::Sampler;
+use crate::state::lookups::Lookups;
+use crate::state::recent::RecentResults;
+
+/// A partition is away once it has been unavailable for so long. A handover takes less.
+const AWAY_AFTER: Duration = Duration::from_secs(2);
+
+/// The views of the partitions that this instance holds.
+#[derive(Debug, Default)]
+pub struct Views {
+    /// That of the control port. Metrics are also asked for on the data port, whose reactors must not take samples.
+    pub(crate) runtime: OnceLock<Handle>,
+    held: Mutex<BTreeMap<PartitionId, View>>,
+    unavailable_since: Mutex<BTreeMap<PartitionId, Instant>>,
+    away: watch::Sender<BTreeSet<PartitionId>>,
+}
+
+/// The samples and shared results of one partition. They go by its state clock.
+#[derive(Debug, Clone)]
+pub(crate) struct View {
+    pub(crate) sampler: Arc<Sampler>,
+    pub(crate) recent: Arc<RecentResults>,
+    pub(crate) lookups: Arc<Lookups>,
+}
+
+impl Views {
+    /// Returns the view of a handle's partition. A new one begins to take samples.
+    pub(crate) fn of(&self, broker: &Broker, history_bytes: u64) -> View {
+        let mut held = lock(&self.held);
+        let known = held.get(&broker.partition_id());
+        if let Some(view) = known.filter(|view| !view.sampler.has_ended()) {
+            return view.clone();
+        }
+        let view = View {
+            sampler: Sampler::new(broker.clone(), history_bytes),
+            recent: Arc::default(),
+            lookups: Arc::default(),
+        };
+        let runtime = self.runtime.get().cloned().unwrap_or_else(Handle::current);
+        runtime.spawn(Arc::clone(&view.sampler).run());
+        held.insert(broker.partition_id(), view.clone());
+        view
+    }
+
+    /// Forgets the views of all but these partitions.
+    pub(crate) fn keep(&self, partitions: &[PartitionId]) {
+        lock(&self.held).retain(|partition, _| partitions.contains(partition));
+    }
+
+    /// Notes which partitions are unavailable now.
+    pub(crate) fn note_unavailable(&self, partitions: impl Iterator<Item = PartitionId>) {
+        let (mut since, now) = (lock(&self.unavailable_since), Instant::now());
+        let before = std::mem::take(&mut *since);
+        since.extend(partitions.map(|id| (id, before.get(&id).copied().unwrap_or(now))));
+        let away = since.iter().filter(|(_, since)| now - **since >= AWAY_AFTER);
+        self.away.send_replace(away.map(|(id, _)| *id).collect());
+    }
+
+    pub(crate) fn away(&self) -> BTreeSet<PartitionId> {
+        self.away.borrow().clone()
+    }
+
+    /// Waits until a partition is away.
+    pub(crate) async fn went_away(&self, partition: PartitionId) {
+        // The sender lives as long as `self`.
+        drop(
+            self.away
+                .subscribe()
+                .wait_for(|away| away.contains(&partition))
+                .await,
+        );
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

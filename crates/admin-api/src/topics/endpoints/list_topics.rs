@@ -1,0 +1,231 @@
+//! `GET /api/v1/topics`: topics of all accounts, page by page.
+
+use std::sync::atomic::Ordering;
+
+use broker::KnownTopic;
+use job_core::contains;
+use queue_core::Tenants;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use types::TopicKey;
+
+use crate::accounts::account::name_of;
+use crate::jobs::lists::{Scope, given};
+use crate::parts::{Encoded, Question, encoded, numbers};
+use crate::protocol::refusals::invalid;
+use crate::queues::queue::QueueType;
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::samples::Sample;
+use crate::topics::subscription_rows::{SubscriptionRow, SubscriptionRows};
+use crate::topics::subscriptions::sees_secrets;
+
+const PAGE: usize = 1_000;
+const PAGE_MAX: usize = 10_000;
+/// Most missing queues that are named for one topic.
+const MISSING_MAX: usize = 10;
+/// Most subscriptions that are shown with one topic.
+const SUBSCRIBERS_MAX: usize = 100;
+
+pub(crate) struct ListTopics;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct TopicsQuery {
+    /// Only topics of this account
+    tenant: Option<String>,
+    /// Only topics whose names start with this
+    #[serde(default)]
+    prefix: String,
+    /// Only topics whose names contain this, in any case
+    #[serde(default)]
+    text: String,
+    /// `next` of the previous page
+    after: Option<String>,
+    /// Topics per page, 1 to 10000
+    max: Option<usize>,
+    /// Shows the first 100 subscriptions of each topic
+    #[serde(default)]
+    subscribers: bool,
+    /// Accepts numbers that are this many seconds old
+    max_age: Option<u32>,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct TopicList {
+    #[schemars(with = "Vec<Topic>")]
+    topics: Vec<Encoded>,
+    /// `after` for the next page; null on the last page
+    next: Option<String>,
+    /// Topics that match, on all pages
+    total: usize,
+    /// Partitions that are unavailable, and so are not covered
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    missing_partitions: Vec<u32>,
+}
+
+/// Asks for one page of a partition's topics.
+#[derive(Debug, Serialize, Deserialize)]
+pub(super) struct TopicsQuestion {
+    scope: Scope,
+    prefix: String,
+    text: String,
+    after: Option<TopicKey>,
+    max: usize,
+    subscribers: bool,
+    max_age: Option<u32>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(super) struct TopicsPart {
+    topics: Vec<(TopicKey, Encoded)>,
+    /// How many follow `after`, also beyond the page.
+    rest: usize,
+    total: usize,
+}
+
+#[derive(Debug, Serialize, JsonSchema)]
+struct Topic {
+    account: String,
+    /// The name of the account, if it is managed
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tenant: Option<String>,
+    name: String,
+    arn: String,
+    #[serde(rename = "type")]
+    kind: QueueType,
+    created: String,
+    subscriptions: usize,
+    /// Subscribed queues that do not exist; at most 10 are named
+    missing_queues: Vec<String>,
+    /// Messages published through this node since it started
+    published_total: u64,
+    /// Deliveries of those messages that no queue could take
+    dropped_total: u64,
+    /// Over the last 10 s, through all nodes; a message that no subscription gets counts only on the node that took it
+    published_per_second: f64,
+    /// Only with `subscribers`
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    subscribers: Option<Vec<SubscriptionRow>>,
+}
+
+impl Endpoint for ListTopics {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/topics";
+    const SUMMARY: &'static str = "Lists topics of all accounts";
+    const ACCESS: Access = Access::Viewer;
+    type Path = Nothing;
+    type Query = TopicsQuery;
+    type Body = Nothing;
+    type Reply = TopicList;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<TopicList, AdminAnswer> {
+        let query = call.query;
+        let question = TopicsQuestion {
+            scope: api.scope(query.tenant, None)?,
+            prefix: query.prefix,
+            text: query.text,
+            after: given(query.after).as_deref().map(page_end).transpose()?,
+            max: query.max.unwrap_or(PAGE).clamp(1, PAGE_MAX),
+            subscribers: query.subscribers,
+            max_age: query.max_age,
+        };
+        let gathered = api
+            .gather(&question, question.scope.only())
+            .await?
+            .require_any()?;
+        let mut all = TopicsPart::default();
+        for (_, part) in gathered.parts {
+            all.topics.extend(part.topics);
+            all.rest += part.rest;
+            all.total += part.total;
+        }
+        all.topics.sort_by(|(one, _), (other, _)| one.cmp(other));
+        all.topics.truncate(question.max);
+        let last = all.topics.last().filter(|_| all.rest > question.max);
+        Ok(TopicList {
+            next: last.map(|(key, _)| key.to_string()),
+            topics: all.topics.into_iter().map(|(_, topic)| topic).collect(),
+            total: all.total,
+            missing_partitions: numbers(&gathered.missing),
+        })
+    }
+}
+
+impl Question for TopicsQuestion {
+    const NAME: &'static str = "topics";
+    type Part = TopicsPart;
+
+    async fn answer(&self, api: &AdminApi) -> Result<TopicsPart, AdminAnswer> {
+        let sample = api.sample(self.max_age).await?;
+        let mut found = api.broker.topics().all();
+        found.retain(|topic| {
+            let name = topic.key.name.as_str();
+            self.scope.has_account(topic.key.tenant)
+                && name.starts_with(&self.prefix)
+                && contains(name.as_bytes(), self.text.as_bytes())
+        });
+        let rest = &found[found.partition_point(|topic| Some(&topic.key) <= self.after.as_ref())..];
+        let page = &rest[..self.max.min(rest.len())];
+        let rows = match self.subscribers {
+            true => Some(SubscriptionRows::new(api, &sample, page, self.max_age).await?),
+            false => None,
+        };
+        let tenants = api.directory.said().tenants;
+        let topics = page.iter().map(|topic| {
+            let row = Topic {
+                subscribers: rows.as_ref().map(|rows| rows.of(topic, SUBSCRIBERS_MAX)),
+                ..shown(api, topic, &sample, &tenants)
+            };
+            (topic.key.clone(), encoded(&row))
+        });
+        Ok(TopicsPart {
+            topics: topics.collect(),
+            rest: rest.len(),
+            total: found.len(),
+        })
+    }
+}
+
+fn page_end(text: &str) -> Result<TopicKey, AdminAnswer> {
+    let key = text.split_once('/').and_then(|(tenant, name)| {
+        Some(TopicKey {
+            tenant: tenant.parse().ok()?,
+            name: name.parse().ok()?,
+        })
+    });
+    key.ok_or_else(|| {
+        invalid(
+            format!("after cannot be {text:?}"),
+            "it must be ACCOUNT/TOPIC",
+            "use `next` of the previous page",
+        )
+    })
+}
+
+fn shown(api: &AdminApi, topic: &KnownTopic, sample: &Sample, tenants: &Tenants) -> Topic {
+    let key = &topic.key;
+    let named = topic
+        .subscriptions
+        .values()
+        .filter(|one| !one.owns_queue || sees_secrets(&api.caller));
+    let subscribed = named.filter_map(|one| one.queue.as_ref());
+    let missing = subscribed.filter(|name| sample.queue(&key.queue(name)).is_none());
+    Topic {
+        account: key.tenant.to_string(),
+        tenant: name_of(tenants, key.tenant),
+        name: key.name.to_string(),
+        arn: key.arn(&api.apis.core.options().region),
+        kind: if key.name.is_fifo() {
+            QueueType::Fifo
+        } else {
+            QueueType::Standard
+        },
+        created: topic.created.to_rfc3339(),
+        subscriptions: topic.subscriptions.len(),
+        missing_queues: missing.take(MISSING_MAX).map(ToString::to_string).collect(),
+        published_total: topic.counts.published.load(Ordering::Relaxed),
+        dropped_total: topic.counts.dropped.load(Ordering::Relaxed),
+        published_per_second: topic.counts.rate.per_second(api.broker.wall_now()),
+        subscribers: None,
+    }
+}

@@ -1,0 +1,5 @@
+//! The endpoints about topics, one file each.
+
+pub(crate) mod list_subscriptions;
+pub(crate) mod list_topics;
+pub(crate) mod match_message;

@@ -1,0 +1,5 @@
+//! Topics and their subscriptions.
+
+pub(crate) mod endpoints;
+pub(crate) mod subscription_rows;
+pub(crate) mod subscriptions;

@@ -1,0 +1,142 @@
+//! Topics as the API looks them up, and their subscriptions as it shows them: without tokens, secrets and passwords.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use broker::KnownTopic;
+use queue_core::{Subscription, Texts, Topic};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use types::{QueueName, TopicKey, masked_url};
+
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::caller::{Caller, Role};
+use crate::protocol::refusals::not_found;
+use crate::samples::Sample;
+use crate::state::api::AdminApi;
+
+/// The topic that a path names.
+#[derive(Debug, Deserialize, JsonSchema)]
+pub(crate) struct TopicPath {
+    /// Account number (12 digits) or name
+    tenant: String,
+    /// Name of the topic
+    topic: String,
+}
+
+/// Where a subscription leads
+#[derive(Debug, Serialize, JsonSchema)]
+pub(crate) struct Subscriber {
+    /// Tells the subscriptions of a topic apart
+    number: u32,
+    #[serde(rename = "type")]
+    kind: SubscriberType,
+    /// The name of its queue or consumer group, or else its endpoint
+    target: String,
+    protocol: String,
+    /// Credentials in a URL are masked; for a viewer, so are its path and query
+    endpoint: String,
+    /// The queue that gets the messages; for a webhook, its own queue, which a viewer is not shown
+    queue: Option<String>,
+}
+
+/// `other` has a protocol that gets no messages, such as email
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+enum SubscriberType {
+    Queue,
+    Group,
+    Webhook,
+    Other,
+}
+
+impl Subscriber {
+    pub(crate) fn of(topic: &Topic, number: u32, subscription: &Subscription, sees_secrets: bool) -> Self {
+        let endpoint =
+            masked_url(&subscription.endpoint).unwrap_or_else(|| subscription.endpoint.to_string());
+        let endpoint = if sees_secrets {
+            endpoint
+        } else {
+            without_path(endpoint)
+        };
+        let (kind, target) = match &subscription.queue {
+            None => (SubscriberType::Other, endpoint.as_str()),
+            Some(_) if subscription.owns_queue => (SubscriberType::Webhook, endpoint.as_str()),
+            Some(queue) => match group_name(topic, queue).filter(|_| subscription.is_raw) {
+                Some(group) => (SubscriberType::Group, group),
+                None => (SubscriberType::Queue, queue.as_str()),
+            },
+        };
+        let queue = subscription
+            .queue
+            .as_ref()
+            .filter(|_| sees_secrets || !subscription.owns_queue);
+        Self {
+            number,
+            kind,
+            target: target.to_owned(),
+            protocol: subscription.protocol.to_string(),
+            endpoint,
+            queue: queue.map(ToString::to_string),
+        }
+    }
+}
+
+/// Whether a caller is shown what is enough to unsubscribe, or to post to a webhook: an ARN, the name of a webhook's queue, a whole URL.
+pub(crate) fn sees_secrets(caller: &Caller) -> bool {
+    caller.role >= Role::Operator
+}
+
+/// Masks what follows the host of a URL. Many services keep the token of a webhook there.
+fn without_path(url: String) -> String {
+    let Some((scheme, rest)) = url.split_once("://") else {
+        return url;
+    };
+    match rest.split_once(['/', '?', '#']) {
+        Some((host, path)) if !path.is_empty() => format!("{scheme}://{host}/****"),
+        Some(_) | None => url,
+    }
+}
+
+/// The queue of a consumer group is named `TOPIC--GROUP`.
+fn group_name<'a>(topic: &Topic, queue: &'a QueueName) -> Option<&'a str> {
+    let topic = topic.key.name.as_str().trim_end_matches(QueueName::FIFO_SUFFIX);
+    let queue = queue.as_str().trim_end_matches(QueueName::FIFO_SUFFIX);
+    queue
+        .strip_prefix(topic)?
+        .strip_prefix("--")
+        .filter(|group| !group.is_empty())
+}
+
+impl AdminApi {
+    /// Returns the topic that a path names, and all queues.
+    pub(crate) async fn topic(
+        &self,
+        path: &TopicPath,
+    ) -> Result<(Arc<KnownTopic>, Arc<Sample>), AdminAnswer> {
+        let tenant = self.tenant(&path.tenant)?;
+        // This comes first because it lets a follower catch up.
+        let queues = self.sample(None).await?;
+        let name = path.topic.parse().ok();
+        let topic = name.and_then(|name| self.broker.topics().get(&TopicKey { tenant, name }));
+        Ok((
+            topic.ok_or_else(|| not_found("topic", &path.topic, None))?,
+            queues,
+        ))
+    }
+}
+
+/// Returns the attributes that SetSubscriptionAttributes can set.
+pub(crate) fn settings(subscription: &Subscription) -> BTreeMap<String, String> {
+    let mut attributes = strings(&topics::public_attributes(&subscription.attributes));
+    attributes.remove("ConfirmationWasAuthenticated");
+    attributes.insert("RawMessageDelivery".to_owned(), subscription.is_raw.to_string());
+    attributes
+}
+
+pub(crate) fn strings(texts: &Texts) -> BTreeMap<String, String> {
+    texts
+        .iter()
+        .map(|(name, value)| (name.to_string(), value.to_string()))
+        .collect()
+}

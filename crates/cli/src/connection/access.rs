@@ -1,0 +1,468 @@
+//! Where the server is and who asks, from the nearest place that says it.
+//!
+//! The places, the nearest first: a flag, the context that a flag names, `HOLDFAST_*` variables, the context that one of them names,
+//! variables of other programs, the current context, and what a development server takes.
+
+use std::env;
+
+use clap::Args;
+use client::{Credentials, Endpoint, SessionToken};
+
+use crate::connection::context::{Context, Contexts, path};
+use crate::invocation::failure::{Failure, Kind};
+
+/// Variables of other programs that name a server, the first one that is set.
+const FOREIGN_ENDPOINTS: [&str; 3] = ["TINYMQ_URL", "AWS_ENDPOINT_URL_SQS", "AWS_ENDPOINT_URL"];
+
+/// The options that say where the server is.
+#[derive(Debug, Clone, Default, Args)]
+pub(crate) struct Target {
+    /// URL of the server, either port [default: HOLDFAST_ENDPOINT, the context, or http://127.0.0.1:4100].
+    #[arg(long, global = true, value_name = "URL", value_parser = Endpoint::typed)]
+    pub(crate) endpoint: Option<Endpoint>,
+    /// URL of the control port, if ports are mapped [default: HOLDFAST_CONTROL_ENDPOINT, the context, or what the server reports].
+    #[arg(long, global = true, value_name = "URL", value_parser = |text: &str| Endpoint::typed(text).map(|url| url.to_string()))]
+    pub(crate) control_endpoint: Option<String>,
+    /// Saved server and keys to use, see `holdfast context` [default: HOLDFAST_CONTEXT, then the current context].
+    #[arg(long, global = true, value_name = "NAME")]
+    pub(crate) context: Option<String>,
+}
+
+/// Where the server is, and who asks.
+#[derive(Debug, Clone)]
+pub(crate) struct Access {
+    pub(crate) endpoint: Endpoint,
+    /// The control port, if it was named for this server.
+    pub(crate) control: Option<Endpoint>,
+    /// Whether `control` comes from the environment, where it may be left over from another server.
+    pub(crate) is_control_inherited: bool,
+    /// A port that a farther place names. It may belong to this server, or to another one.
+    pub(crate) candidate: Option<Endpoint>,
+    /// What named the server, for people.
+    pub(crate) origin: String,
+    /// Whether nothing named it.
+    pub(crate) is_default: bool,
+    pub(crate) credentials: Credentials,
+    /// The token that was named together with the key, if that is a temporary one.
+    pub(crate) session_token: Option<SessionToken>,
+    /// Whether somebody named a key, and not only what a development server takes.
+    pub(crate) has_key: bool,
+    /// What operators prove themselves with.
+    pub(crate) admin_token: Option<String>,
+}
+
+/// What one place says.
+struct Place {
+    name: String,
+    /// Whether it speaks of Holdfast alone, and somebody means it now.
+    is_ours: bool,
+    endpoint: Option<String>,
+    control: Option<String>,
+    key: Option<(String, String)>,
+    session_token: Option<String>,
+    region: Option<String>,
+    admin_token: Option<String>,
+}
+
+impl Access {
+    /// Looks at flags, the environment and the file of contexts.
+    pub(crate) fn find(target: &Target) -> Result<Self, Failure> {
+        let variable = |name: &str| env::var(name).ok();
+        let load = || path(variable).map_or_else(|| Ok(Contexts::default()), |path| Contexts::load(&path));
+        Self::of(target, &variable, load)
+    }
+
+    fn of(
+        target: &Target,
+        variable: &dyn Fn(&str) -> Option<String>,
+        load: impl Fn() -> Result<Contexts, Failure>,
+    ) -> Result<Self, Failure> {
+        let variable = |name: &str| trimmed(variable(name));
+        let places = places(target, &variable, &load()?)?;
+        let named = places
+            .iter()
+            .find_map(|place| Some((place, place.endpoint.as_ref()?)));
+        let Ports {
+            endpoint,
+            control,
+            is_control_inherited,
+            candidate,
+            origin,
+        } = Ports::of(&places)?;
+        // The key that stands beside the address of the server goes before those that are there for other programs.
+        let ours = places.iter().filter(|place| place.is_ours);
+        let by_nearness = || ours.clone().chain(named.map(|(place, _)| place)).chain(&places);
+        let with_key = by_nearness().find(|place| place.key.is_some());
+        let key = with_key.and_then(|place| place.key.clone());
+        let token = with_key
+            .and_then(|place| place.session_token.clone())
+            .map(SessionToken::new);
+        let has_key = key.is_some();
+        let region = by_nearness().find_map(|place| place.region.clone());
+        let credentials = Credentials::new(key, endpoint.aws_region().map(str::to_owned).or(region));
+        if !credentials.is_usable() || token == Some(None) {
+            return Err(Failure::new(
+                Kind::Usage,
+                "the credentials cannot be sent",
+                "an access key id, a session token and a region can only have printable ASCII characters, without spaces",
+                "remove spaces and line breaks from them",
+            ));
+        }
+        let admin_token = places.iter().find_map(|place| {
+            // Nobody named this context now: its token is not for other machines.
+            let host = &control.as_ref().unwrap_or(&endpoint).address.0;
+            let mut its_own = place
+                .endpoint
+                .iter()
+                .chain(&place.control)
+                .flat_map(|text| Endpoint::typed(text));
+            let is_meant = place.name != CURRENT || its_own.any(|own| own.address.0 == *host);
+            place.admin_token.clone().filter(|_| is_meant)
+        });
+        Ok(Self {
+            admin_token,
+            endpoint,
+            control,
+            is_control_inherited,
+            candidate,
+            is_default: origin.is_none(),
+            origin: origin.unwrap_or_else(|| "the default".to_owned()),
+            credentials,
+            session_token: token.flatten(),
+            has_key,
+        })
+    }
+}
+
+/// The addresses of [`Access`].
+struct Ports {
+    endpoint: Endpoint,
+    control: Option<Endpoint>,
+    is_control_inherited: bool,
+    candidate: Option<Endpoint>,
+    origin: Option<String>,
+}
+
+impl Ports {
+    /// The nearest place that names a port chooses the server. A port that a farther one names may be left over from another server.
+    fn of(places: &[Place]) -> Result<Self, Failure> {
+        let nearest = |field: fn(&Place) -> Option<&String>, name: fn(&Place) -> String| {
+            let found = places
+                .iter()
+                .enumerate()
+                .find_map(|(at, place)| Some((at, name(place), field(place)?)));
+            found
+                .map(|(at, name, text)| Ok::<_, Failure>((at, read(text, &name)?, name)))
+                .transpose()
+        };
+        let endpoint = nearest(|place| place.endpoint.as_ref(), |place| place.name.clone())?;
+        let mut control = nearest(|place| place.control.as_ref(), Place::name_for_control)?;
+        let mut is_control_inherited = control
+            .as_ref()
+            .is_some_and(|(_, _, name)| name == CONTROL_VARIABLE);
+        // The variable outlives the server that it was set for, so it never takes the choice from a context or another variable.
+        if let (Some((at, ..)), Some((control_at, url, name))) = (&endpoint, &mut control)
+            && is_control_inherited
+            && *control_at < *at
+        {
+            is_control_inherited = false;
+            match &places[*at].control {
+                Some(own) => (*control_at, *url) = (*at, read(own, name)?),
+                None => *control_at = places.len(),
+            }
+        }
+        let (endpoint, control, candidate, origin) = match (endpoint, control) {
+            (None, None) => (
+                Endpoint::DEFAULT.parse().expect("the default is an endpoint"),
+                None,
+                None,
+                None,
+            ),
+            (Some((_, url, name)), None) => (url, None, None, Some(name)),
+            (Some((at, url, name)), Some((control_at, control, _))) if at < control_at => {
+                (url, None, Some(control), Some(name))
+            }
+            (Some((at, url, name)), Some((control_at, control, _)))
+                if at == control_at || places[at].is_ours =>
+            {
+                (url, Some(control), None, Some(name))
+            }
+            (farther, Some((_, control, name))) => (
+                control.clone(),
+                Some(control),
+                farther.map(|(_, url, _)| url),
+                Some(name),
+            ),
+        };
+        Ok(Self {
+            endpoint,
+            control,
+            is_control_inherited,
+            candidate,
+            origin,
+        })
+    }
+}
+
+/// Returns a token or a variable without the white space that files and Windows add; none if nothing is left.
+pub(crate) fn trimmed(text: Option<String>) -> Option<String> {
+    text.map(|text| text.trim().to_owned())
+        .filter(|text| !text.is_empty())
+}
+
+pub(crate) const CONTROL_VARIABLE: &str = "HOLDFAST_CONTROL_ENDPOINT";
+const CURRENT: &str = "the current context";
+
+/// Returns what says something, the nearest first.
+fn places(
+    target: &Target,
+    variable: &dyn Fn(&str) -> Option<String>,
+    contexts: &Contexts,
+) -> Result<Vec<Place>, Failure> {
+    let of_context = |name: &str, origin: String| -> Result<Place, Failure> {
+        let context = contexts.named(name)?.clone();
+        Ok(Place::of_context(context, origin))
+    };
+    let key = |id: &str, secret: &str| variable(id).zip(variable(secret));
+    let ours = ["HOLDFAST_ACCESS_KEY_ID", "HOLDFAST_SECRET_ACCESS_KEY"];
+    if let [Some(_), None] | [None, Some(_)] = ours.map(variable) {
+        return Err(Failure::new(
+            Kind::Usage,
+            "the access key is incomplete",
+            "only one of HOLDFAST_ACCESS_KEY_ID and HOLDFAST_SECRET_ACCESS_KEY is set",
+            "set both, or unset both",
+        ));
+    }
+    let mut places = vec![Place {
+        name: "--endpoint".to_owned(),
+        is_ours: true,
+        endpoint: target.endpoint.as_ref().map(ToString::to_string),
+        control: target.control_endpoint.clone(),
+        key: None,
+        session_token: None,
+        region: None,
+        admin_token: None,
+    }];
+    if let Some(name) = &target.context {
+        places.push(of_context(name, format!("--context {name}"))?);
+    }
+    places.push(Place {
+        name: "HOLDFAST_ENDPOINT".to_owned(),
+        is_ours: true,
+        endpoint: variable("HOLDFAST_ENDPOINT"),
+        control: variable(CONTROL_VARIABLE),
+        key: key("HOLDFAST_ACCESS_KEY_ID", "HOLDFAST_SECRET_ACCESS_KEY"),
+        session_token: None,
+        region: variable("HOLDFAST_REGION"),
+        admin_token: variable("HOLDFAST_ADMIN_TOKEN").or_else(|| variable("SHARED_SQS_ADMIN_TOKEN")),
+    });
+    if let Some(name) = variable("HOLDFAST_CONTEXT").filter(|_| target.context.is_none()) {
+        places.push(of_context(&name, format!("HOLDFAST_CONTEXT, {name}"))?);
+    }
+    let foreign = FOREIGN_ENDPOINTS
+        .iter()
+        .find_map(|name| Some((*name, variable(name)?)));
+    places.push(Place {
+        name: foreign.as_ref().map_or("AWS_*", |(name, _)| *name).to_owned(),
+        is_ours: false,
+        endpoint: foreign.map(|(_, text)| text),
+        control: None,
+        key: key("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"),
+        session_token: variable("AWS_SESSION_TOKEN"),
+        region: variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION")),
+        admin_token: variable("TINYMQ_API_KEY"),
+    });
+    if let Some(name) = &contexts.current {
+        places.push(of_context(name, CURRENT.to_owned())?);
+    }
+    Ok(places)
+}
+
+impl Place {
+    fn name_for_control(&self) -> String {
+        match self.name.as_str() {
+            "--endpoint" => "--control-endpoint",
+            "HOLDFAST_ENDPOINT" => CONTROL_VARIABLE,
+            context => context,
+        }
+        .to_owned()
+    }
+
+    fn of_context(context: Context, name: String) -> Self {
+        Self {
+            is_ours: name != CURRENT,
+            name,
+            endpoint: Some(context.endpoint),
+            control: context.control_endpoint,
+            key: context.access_key_id.zip(context.secret_access_key),
+            session_token: context.session_token,
+            region: context.region,
+            admin_token: context.admin_token,
+        }
+    }
+}
+
+fn read(text: &str, origin: &str) -> Result<Endpoint, Failure> {
+    Endpoint::typed(text).map_err(|cause| {
+        Failure::new(
+            Kind::Usage,
+            format!("{origin} is not a valid endpoint"),
+            cause,
+            "set it to a URL such as http://127.0.0.1:4100",
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The server, who asks, the region, the token.
+    fn found(flags: [&str; 2], set: &[(&str, &str)], current: &str) -> Result<[String; 4], Failure> {
+        let given = |text: &str| Some(text.to_owned()).filter(|text| !text.is_empty());
+        let context = |name: &str| Context {
+            endpoint: format!("http://{name}:1"),
+            control_endpoint: None,
+            region: Some(format!("r-{name}")),
+            access_key_id: Some(format!("k-{name}")),
+            secret_access_key: Some("secret".to_owned()),
+            session_token: None,
+            admin_token: Some(format!("t-{name}")),
+        };
+        let load = || {
+            Ok(Contexts {
+                current: given(current),
+                by_name: ["one", "two"].map(|name| (name.to_owned(), context(name))).into(),
+            })
+        };
+        let variable = |name: &str| {
+            let found = set.iter().find(|(key, _)| *key == name);
+            found.map(|(_, value)| (*value).to_owned())
+        };
+        let target = Target {
+            endpoint: given(flags[0]).map(|text| text.parse().unwrap()),
+            control_endpoint: None,
+            context: given(flags[1]),
+        };
+        let access = Access::of(&target, &variable, load)?;
+        Ok([
+            access.endpoint.to_string(),
+            access.credentials.access_key_id,
+            access.credentials.region,
+            access.admin_token.unwrap_or_default(),
+        ])
+    }
+
+    #[test]
+    fn the_nearest_place_counts() {
+        let ours = ("HOLDFAST_ENDPOINT", "http://ours:1");
+        let named = ("HOLDFAST_CONTEXT", "two");
+        let tinymq = ("TINYMQ_URL", "http://tinymq:1");
+        let aws = ("AWS_ENDPOINT_URL", "http://aws:1");
+        let key = [
+            ("AWS_ACCESS_KEY_ID", "k-aws"),
+            ("AWS_SECRET_ACCESS_KEY", "s"),
+            ("AWS_REGION", "r-aws"),
+        ];
+        let all = |more: &[(&'static str, &'static str)]| [more, &key].concat();
+        let check = |flags, set: &[(&str, &str)], current, expected: [&str; 4]| {
+            assert_eq!(
+                found(flags, set, current).unwrap(),
+                expected,
+                "{flags:?} {set:?} {current}"
+            );
+        };
+        check(
+            ["", ""],
+            &[],
+            "",
+            [Endpoint::DEFAULT, "holdfast", "us-east-1", ""],
+        );
+        check(["", ""], &[], "one", ["http://one:1", "k-one", "r-one", "t-one"]);
+        // Its own key goes with the address of the context, and not one that is there for AWS.
+        check(
+            ["", ""],
+            &all(&[]),
+            "one",
+            ["http://one:1", "k-one", "r-one", "t-one"],
+        );
+        check(
+            ["", ""],
+            &all(&[aws]),
+            "one",
+            ["http://aws:1", "k-aws", "r-aws", ""],
+        );
+        check(
+            ["", ""],
+            &all(&[aws, tinymq]),
+            "",
+            ["http://tinymq:1", "k-aws", "r-aws", ""],
+        );
+        check(
+            ["", ""],
+            &all(&[aws, named]),
+            "one",
+            ["http://two:1", "k-two", "r-two", "t-two"],
+        );
+        check(
+            ["", ""],
+            &all(&[aws, named, ours]),
+            "",
+            ["http://ours:1", "k-two", "r-two", "t-two"],
+        );
+        check(
+            ["", "one"],
+            &all(&[aws, named, ours]),
+            "",
+            ["http://one:1", "k-one", "r-one", "t-one"],
+        );
+        check(
+            ["http://f:1", "one"],
+            &all(&[ours]),
+            "",
+            ["http://f:1", "k-one", "r-one", "t-one"],
+        );
+        // The token of the current context stays with its machine.
+        check(
+            ["http://f:1", ""],
+            &all(&[]),
+            "one",
+            ["http://f:1", "k-aws", "r-aws", ""],
+        );
+        check(
+            ["http://one:9", ""],
+            &all(&[]),
+            "one",
+            ["http://one:9", "k-aws", "r-aws", "t-one"],
+        );
+        let own_key = [
+            ("HOLDFAST_ACCESS_KEY_ID", "k"),
+            ("HOLDFAST_SECRET_ACCESS_KEY", "s"),
+        ];
+        check(["", ""], &own_key, "one", ["http://one:1", "k", "r-one", "t-one"]);
+        // An empty variable is one that is not set.
+        check(
+            ["", ""],
+            &[("HOLDFAST_ENDPOINT", ""), aws],
+            "",
+            ["http://aws:1", "holdfast", "us-east-1", ""],
+        );
+    }
+
+    #[test]
+    fn what_cannot_be_used_is_named() {
+        let refused = |flags, set: &[(&str, &str)]| found(flags, set, "").unwrap_err().to_string();
+        let text = refused(["", ""], &[("TINYMQ_URL", "nonsense")]);
+        assert!(text.contains("TINYMQ_URL is not a valid endpoint"), "{text}");
+        let text = refused(["", "on"], &[]);
+        assert!(
+            text.contains("no context on") && text.contains("did you mean one?"),
+            "{text}"
+        );
+        let text = refused(
+            ["", ""],
+            &[("AWS_ACCESS_KEY_ID", "a b"), ("AWS_SECRET_ACCESS_KEY", "s")],
+        );
+        assert!(text.contains("credentials cannot be sent"), "{text}");
+    }
+}

@@ -1,0 +1,204 @@
+//! One call of the control API.
+
+use std::time::Duration;
+
+use client::{CallError, Endpoint, Method};
+use http::{HeaderValue, StatusCode};
+use serde_json::{Value, json};
+
+use crate::connection::probe::NO_ANSWER;
+use crate::display::verbatim;
+use crate::invocation::dry_run;
+use crate::invocation::failure::{Failure, Kind, advised};
+
+/// A node may have to be brought up to date before it gets a vote.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(90);
+
+/// Calls, and returns the document that is answered.
+pub(crate) fn call(
+    url: &Endpoint,
+    method: Method,
+    path: &str,
+    token: Option<&str>,
+) -> Result<Value, Failure> {
+    call_within(PATIENCE, url, method, path, token)
+}
+
+/// Does [`call`] with an answer that must come within a time.
+pub(crate) fn call_within(
+    patience: Duration,
+    url: &Endpoint,
+    method: Method,
+    path: &str,
+    token: Option<&str>,
+) -> Result<Value, Failure> {
+    stop_dry_run(url, &method, path)?;
+    exchange(patience, url, method, path, token, None)
+}
+
+/// Does [`call`] for a client of a region. A server that stands in for an emulator has a queue of one name in each.
+pub(crate) fn call_in(
+    region: &str,
+    url: &Endpoint,
+    method: Method,
+    path: &str,
+    token: Option<&str>,
+) -> Result<Value, Failure> {
+    stop_dry_run(url, &method, path)?;
+    exchange(PATIENCE, url, method, path, token, region.parse().ok())
+}
+
+/// Ends a dry run before a call that changes something.
+pub(crate) fn stop_dry_run(url: &Endpoint, method: &Method, path: &str) -> Result<(), Failure> {
+    let (name, input) = method.parts();
+    if name != "GET" {
+        dry_run::stop_before(|| {
+            let change = json!({ "method": name, "path": path, "server": url.to_string(), "input": input });
+            (format!("send: {name} {path} to {url}"), change)
+        })?;
+    }
+    Ok(())
+}
+
+/// Calls also in a dry run: for whoever knows that nothing changes.
+pub(crate) fn read(
+    url: &Endpoint,
+    method: Method,
+    path: &str,
+    token: Option<&str>,
+) -> Result<Value, Failure> {
+    exchange(PATIENCE, url, method, path, token, None)
+}
+
+fn exchange(
+    patience: Duration,
+    url: &Endpoint,
+    method: Method,
+    path: &str,
+    token: Option<&str>,
+    region: Option<HeaderValue>,
+) -> Result<Value, Failure> {
+    let mut request = client::request(url, &method, path, token);
+    if let (Ok(request), Some(region)) = (&mut request, region) {
+        request.headers_mut().insert("x-holdfast-region", region);
+    }
+    let answer = request.map_err(|error| error.to_string());
+    let answer = answer.and_then(|request| client::ask(url, request, patience));
+    let (head, body) = answer.map_err(|cause| unavailable(url, cause))?.into_parts();
+    document(url, head.status, &body)
+}
+
+/// Returns the document of an answer, or the refusal that it is.
+pub(crate) fn document(url: &Endpoint, status: StatusCode, body: &[u8]) -> Result<Value, Failure> {
+    let document = verbatim::read(body);
+    if status.is_success() {
+        return Ok(document);
+    }
+    Err(Failure {
+        document: Some(document.clone()),
+        ..refusal(url, status, &document)
+    })
+}
+
+/// Nobody answers there.
+pub(crate) fn unavailable(url: &Endpoint, cause: String) -> Failure {
+    let (cause, hint) = advised(&cause, NO_ANSWER);
+    Failure::new(Kind::Unavailable, format!("{url} does not answer"), cause, hint)
+}
+
+/// Says what the server says, and ends with the code that tells of it.
+pub(crate) fn refusal(url: &Endpoint, status: StatusCode, document: &Value) -> Failure {
+    let error = &document["error"];
+    let text = |name: &str, otherwise: &str| error[name].as_str().unwrap_or(otherwise).to_owned();
+    let kind = match status {
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Kind::Auth,
+        StatusCode::NOT_FOUND => Kind::NotFound,
+        StatusCode::CONFLICT => Kind::Precondition,
+        StatusCode::BAD_REQUEST => Kind::Usage,
+        StatusCode::SERVICE_UNAVAILABLE => Kind::Unavailable,
+        _ => Kind::Failed,
+    };
+    Failure::new(
+        kind,
+        text("message", "the server refused the request"),
+        text("cause", &format!("{url} answered {status}")),
+        with_verbs(text("hint", "use the control port of a server of this version")),
+    )
+}
+
+/// Returns the refusal of an action of SQS, if this is one: its codes begin with a capital letter.
+pub(crate) fn refused_action(failure: &Failure) -> Option<CallError> {
+    let error = &failure.document.as_ref()?["error"];
+    let text = |name: &str| error[name].as_str().unwrap_or_default().to_owned();
+    let code = text("code");
+    code.starts_with(char::is_uppercase).then(|| CallError::Refused {
+        status: StatusCode::BAD_REQUEST.as_u16(),
+        code,
+        message: text("cause"),
+    })
+}
+
+/// The API hints at its own paths and fields; here are the verbs and options for them.
+fn with_verbs(hint: String) -> String {
+    let verbs = [
+        (
+            "GET /api/v1/tenants/ACCOUNT/keys",
+            "holdfast key list --tenant ACCOUNT",
+        ),
+        ("GET /api/v1/tenants", "holdfast tenant list"),
+        ("GET /api/v1/partitions/moves", "holdfast ops list"),
+        ("GET /api/v1/partitions", "holdfast partition list"),
+        (r#"send {"count": 1}"#, "choose a smaller --count"),
+        ("GET /api/v1/topics", "holdfast topic list"),
+        ("GET /api/v1/queues", "holdfast status"),
+        ("GET /api/v1/operations", "holdfast ops list"),
+        (
+            "check the names in the path",
+            "list the jobs: holdfast jobs list QUEUE",
+        ),
+        (
+            "check the state of the job",
+            "check its state: holdfast jobs show QUEUE/ID",
+        ),
+        ("GET /ready", "holdfast health --ready"),
+        (
+            "list what exists",
+            "list what exists: holdfast status, holdfast tenant list",
+        ),
+        (
+            "send the server's admin.token as `Authorization: Bearer TOKEN`",
+            "set HOLDFAST_ADMIN_TOKEN to the server's admin.token",
+        ),
+        (r#""account": "200000000001""#, "--account 200000000001"),
+        (r#""name": "acme""#, "choose another name, such as acme"),
+        (r#""tenants": ["acme"]"#, "--tenant acme"),
+        ("GET /api/v1/operators", "holdfast operator list"),
+        (r#""scopes": ["send:orders"]"#, "--scope send:orders"),
+    ];
+    let replace = |hint: String, (path, verb): (&str, &str)| hint.replace(path, verb);
+    verbs.into_iter().fold(hint, replace)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_hint_names_a_verb_and_no_path() {
+        for (hint, expected) in [
+            (
+                "list them: GET /api/v1/tenants",
+                "list them: holdfast tenant list",
+            ),
+            (
+                "list them: GET /api/v1/tenants/ACCOUNT/keys",
+                "list them: holdfast key list --tenant ACCOUNT",
+            ),
+            ("GET /api/v1/partitions", "holdfast partition list"),
+            ("GET /api/v1/partitions/moves", "holdfast ops list"),
+            ("did you mean acme?", "did you mean acme?"),
+        ] {
+            assert_eq!(with_verbs(hint.to_owned()), expected);
+        }
+    }
+}

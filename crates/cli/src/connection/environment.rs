@@ -1,0 +1,202 @@
+//! `holdfast env` and `holdfast aws`: other programs at the same server with the same keys.
+
+use std::ffi::OsString;
+use std::io::ErrorKind;
+use std::os::unix::process::CommandExt;
+use std::process::{self, ExitCode};
+use std::time::Duration;
+
+use clap::{ArgMatches, Args, Command, FromArgMatches, Parser};
+use client::named_authorities;
+use serde_json::{Map, Value, json};
+
+use crate::connection::access::{Access, Target};
+use crate::connection::ports;
+use crate::display::output::{complain, print};
+use crate::display::shell::Shell;
+use crate::invocation::failure::{Failure, Kind, finish};
+
+const AFTER_ENV_HELP: &str = "\
+Examples:
+  eval \"$(holdfast env)\"                  # bash, zsh, sh
+  holdfast env --shell fish | source
+  holdfast env --shell pwsh | Out-String | Invoke-Expression
+  holdfast env --shell dotenv > .env
+
+The output contains the secret of the key. Without --all-services, only SQS and SNS clients are redirected. Version 1 of the
+AWS CLI ignores these variables: use `holdfast aws`.
+
+Exit codes: 0 done, 2 invalid argument or setting, 4 no such context, 5 or 7 the SQS port of this control port cannot be found.";
+
+const AFTER_AWS_HELP: &str = "\
+Works with every version of the AWS CLI. Version 1 on its own ignores AWS_ENDPOINT_URL_SQS and would call AWS.
+
+Examples:
+  holdfast aws -- sqs list-queues
+  holdfast aws -- sns list-topics
+  holdfast aws -- sqs send-message --queue-url orders --message-body hello
+
+Exit codes: those of `aws`; 2 invalid argument or setting, 4 `aws` is not installed.";
+
+/// How long a server is asked for its ports: a shell that starts may wait for it.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+#[derive(Debug, Parser)]
+struct Env {
+    /// Syntax of the output [default: that of SHELL].
+    #[arg(long, value_enum)]
+    shell: Option<Shell>,
+    /// Also prints AWS_ENDPOINT_URL, which sends the clients of every AWS service to the server.
+    #[arg(long)]
+    all_services: bool,
+    #[command(flatten)]
+    target: Target,
+    /// Prints JSON.
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Debug, Parser)]
+struct Aws {
+    #[command(flatten)]
+    target: Target,
+    /// Arguments for `aws`.
+    #[arg(
+        required = true,
+        trailing_var_arg = true,
+        allow_hyphen_values = true,
+        value_name = "ARGUMENTS"
+    )]
+    arguments: Vec<OsString>,
+}
+
+/// Returns the command `env`.
+pub fn env_command() -> Command {
+    Env::augment_args(Command::new("env"))
+        .about("Prints the environment variables that point AWS SDKs at the server")
+        .long_about(None)
+        .after_help(AFTER_ENV_HELP)
+}
+
+/// Returns the command `aws`.
+pub fn aws_command() -> Command {
+    Aws::augment_args(Command::new("aws"))
+        .about("Runs the AWS CLI against the server")
+        .long_about(None)
+        .after_help(AFTER_AWS_HELP)
+}
+
+/// Prints the variables, and returns the exit code.
+pub fn run_env(matches: &ArgMatches) -> ExitCode {
+    let arguments = Env::from_arg_matches(matches).expect("the matches are those of this command");
+    let access = match found(&arguments.target) {
+        Ok(access) => access,
+        Err(failure) => return failure.report(arguments.json),
+    };
+    let mut variables = variables(&access);
+    if arguments.all_services {
+        variables.insert(0, ("AWS_ENDPOINT_URL", access.endpoint.to_string()));
+    }
+    if arguments.json {
+        let variables: Map<String, Value> = variables
+            .into_iter()
+            .map(|(name, value)| (name.to_owned(), value.into()))
+            .collect();
+        return print(format_args!(
+            "{}\n",
+            json!({ "schema": "holdfast.env/v1", "variables": variables })
+        ));
+    }
+    let shell = arguments.shell.unwrap_or_else(Shell::of_user);
+    let lines = variables
+        .iter()
+        .map(|(name, value)| assignment(shell, name, value));
+    finish(lines.collect(), false)
+}
+
+fn assignment(shell: Shell, name: &str, value: &str) -> Result<String, Failure> {
+    let line = shell.assignment(name, value).map_err(|cause| {
+        let hint = "correct the value, or use --json or another --shell";
+        Failure::new(
+            Kind::Usage,
+            format!("cannot write {name} in this syntax"),
+            cause,
+            hint,
+        )
+    })?;
+    if shell.is_ambiguous(value) {
+        complain(format_args!(
+            "warning: {name} is written as `docker --env-file` reads it; for Node.js and Compose, put its value in single quotes"
+        ));
+    }
+    Ok(line)
+}
+
+/// Becomes the AWS CLI; returns only if that is not possible.
+pub fn run_aws(matches: &ArgMatches) -> ExitCode {
+    let Aws { target, arguments } =
+        Aws::from_arg_matches(matches).expect("the matches are those of this command");
+    let access = match found(&target) {
+        Ok(access) => access,
+        Err(failure) => return failure.report(false),
+    };
+    let error = process::Command::new("aws")
+        .arg("--endpoint-url")
+        .arg(access.endpoint.to_string())
+        .args(arguments)
+        // A session token belongs to one key, and must not travel with another.
+        .env_remove("AWS_SESSION_TOKEN")
+        .envs(variables(&access))
+        .exec();
+    let (kind, hint) = if error.kind() == ErrorKind::NotFound {
+        let hint = "install the AWS CLI, or use holdfast itself: holdfast queue list";
+        (Kind::NotFound, hint)
+    } else {
+        (Kind::Failed, "check that `aws` works: aws --version")
+    };
+    Failure::new(kind, "cannot run aws", error.to_string(), hint).report(false)
+}
+
+/// Finds the server. If its control port was named, that says where the other one is; a server that does not answer may still be
+/// started.
+fn found(target: &Target) -> Result<Access, Failure> {
+    let mut access = Access::find(target)?;
+    if let Some(sqs) = ports::sqs(&access, PATIENCE)? {
+        access.endpoint = sqs;
+    }
+    Ok(access)
+}
+
+/// Returns what the SDKs of AWS read.
+fn variables(access: &Access) -> Vec<(&'static str, String)> {
+    let (endpoint, credentials) = (access.endpoint.to_string(), &access.credentials);
+    let authorities = named_authorities().filter(|_| access.endpoint.is_https);
+    let mut variables = vec![
+        // Not AWS_ENDPOINT_URL: other services are still those of AWS.
+        ("AWS_ENDPOINT_URL_SQS", endpoint.clone()),
+        ("AWS_ENDPOINT_URL_SNS", endpoint),
+        ("AWS_REGION", credentials.region.clone()),
+        ("AWS_DEFAULT_REGION", credentials.region.clone()),
+        ("AWS_ACCESS_KEY_ID", credentials.access_key_id.clone()),
+        ("AWS_SECRET_ACCESS_KEY", credentials.secret_access_key.clone()),
+    ];
+    let token = access.session_token.as_ref();
+    variables.extend(token.map(|token| ("AWS_SESSION_TOKEN", token.as_str().to_owned())));
+    // Node.js has a variable of its own.
+    for name in ["AWS_CA_BUNDLE", "NODE_EXTRA_CA_CERTS"] {
+        variables.extend(authorities.clone().map(|file| (name, file)));
+    }
+    variables
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_option_has_a_help_text() {
+        [env_command(), aws_command()]
+            .iter()
+            .for_each(crate::invocation::help::check);
+    }
+}

@@ -1,0 +1,13 @@
+//! Finds the server and the credentials, and calls its data port and its control port.
+
+pub(crate) mod access;
+pub mod context;
+pub(crate) mod control;
+pub mod environment;
+pub(crate) mod operator;
+pub(crate) mod outage;
+pub(crate) mod ports;
+pub(crate) mod probe;
+pub(crate) mod queue_lookup;
+pub(crate) mod refusal;
+pub(crate) mod session;

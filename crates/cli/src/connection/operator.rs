@@ -1,0 +1,185 @@
+//! What the verbs of operators share: where the admin API is, and how they prove themselves.
+
+use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use clap::Args;
+use client::{Action, Endpoint, Method};
+use serde_json::Value;
+
+use crate::connection::access::{Access, Target, trimmed};
+use crate::connection::control::{PATIENCE, call, call_in, read};
+use crate::connection::outage;
+use crate::connection::ports;
+use crate::display::output::complain;
+use crate::display::verbatim;
+use crate::invocation::dry_run::is_dry_run;
+use crate::invocation::failure::{Failure, Kind, finish};
+
+/// The exit codes of commands that call the admin API, for `--help`.
+pub(crate) const EXIT_CODES: &str = "\
+Exit codes: 0 done, 2 invalid argument, 4 not found, 5 not possible in the current state, 6 token not accepted, 7 the server
+does not answer.";
+
+/// Options of every verb that uses the admin API.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct OperatorOptions {
+    #[command(flatten)]
+    pub(crate) target: Target,
+    /// Operator token [default: HOLDFAST_ADMIN_TOKEN, then the context's].
+    #[arg(long, global = true)]
+    pub(crate) token: Option<String>,
+    /// Prints JSON.
+    #[arg(long, global = true)]
+    pub(crate) json: bool,
+}
+
+impl OperatorOptions {
+    /// Finds the server, runs a command against it, and prints the result.
+    pub(crate) fn run(&self, command: impl FnOnce(&Operator) -> Result<String, Failure>) -> ExitCode {
+        finish(
+            Operator::open(self).and_then(|operator| command(&operator)),
+            self.json,
+        )
+    }
+}
+
+/// The admin API of a server.
+pub(crate) struct Operator {
+    pub(crate) control: Endpoint,
+    pub(crate) token: Option<String>,
+    region: String,
+    /// Whether the next answer that lacks a partition brings a warning.
+    warns: AtomicBool,
+}
+
+impl Operator {
+    /// Finds the control port: either port says where it is. People are warned once if answers lack a partition; programs read
+    /// that in the document.
+    pub(crate) fn open(options: &OperatorOptions) -> Result<Self, Failure> {
+        let operator = Self::find(&options.target, options.token.clone())?;
+        operator.warns.store(!options.json, Ordering::Relaxed);
+        Ok(operator)
+    }
+
+    /// Does the same without the warning, for a verb that has other options too or shows the outage itself.
+    pub(crate) fn find(target: &Target, token: Option<String>) -> Result<Self, Failure> {
+        let access = Access::find(target)?;
+        let control = ports::control(&access, PATIENCE)?;
+        Ok(Self {
+            control,
+            token: trimmed(token).or(access.admin_token),
+            region: access.credentials.region.clone(),
+            warns: AtomicBool::new(false),
+        })
+    }
+
+    pub(crate) fn call(&self, method: Method, path: &str) -> Result<Value, Failure> {
+        if is_dry_run() && !matches!(method, Method::Get) {
+            self.rehearse(method.clone(), path)?;
+        }
+        let answer = call_in(
+            &self.region,
+            &self.control,
+            method,
+            &format!("/api/v1{path}"),
+            self.token.as_deref(),
+        )?;
+        if let Some(warning) = outage::warning(&answer)
+            && self.warns.swap(false, Ordering::Relaxed)
+        {
+            complain(warning);
+        }
+        Ok(answer)
+    }
+
+    /// Has the server run a call up to its first write. Older servers and some calls have no such path.
+    fn rehearse(&self, method: Method, path: &str) -> Result<(), Failure> {
+        match read(
+            &self.control,
+            method,
+            &format!("/api/v1/dry-run{path}"),
+            self.token.as_deref(),
+        ) {
+            Err(failure) if failure.what != "there is no such path" => Err(failure),
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+
+    /// Carries out an action of SQS in the name of an account. Whoever calls has seen to what a dry run may do.
+    pub(crate) fn act(&self, tenant: &str, action: Action, input: &Value) -> Result<Value, Failure> {
+        self.ask(&format!("/tenants/{}/sqs/{}", part(tenant), action.name()), input)
+    }
+
+    /// Posts a document even in a dry run.
+    pub(crate) fn ask(&self, path: &str, input: &Value) -> Result<Value, Failure> {
+        let path = format!("/api/v1{path}");
+        read(
+            &self.control,
+            Method::Post(input.clone()),
+            &path,
+            self.token.as_deref(),
+        )
+    }
+
+    /// Asks whether the server can serve.
+    pub(crate) fn ready(&self) -> Result<Value, Failure> {
+        call(&self.control, Method::Get, "/ready", None)
+    }
+
+    pub(crate) fn get(&self, path: &str) -> Result<Value, Failure> {
+        self.call(Method::Get, path)
+    }
+
+    pub(crate) fn post(&self, path: &str, body: Value) -> Result<Value, Failure> {
+        self.call(Method::Post(body), path)
+    }
+}
+
+/// Takes an answer for a verb that was answered before: a server that does not answer now may be restarting, which is reported and is
+/// no reason to end.
+pub(crate) fn unless_away<T>(answer: Result<T, Failure>, as_json: bool) -> Result<Option<T>, Failure> {
+    match answer {
+        Err(failure) if failure.kind == Kind::Unavailable => {
+            failure.report(as_json);
+            Ok(None)
+        }
+        answered => answered.map(Some),
+    }
+}
+
+/// Returns a document with its schema, as programs get it.
+pub(crate) fn with_schema(name: &str, mut document: Value) -> String {
+    document["schema"] = format!("holdfast.{name}/v1").into();
+    verbatim::write(document) + "\n"
+}
+
+/// Returns a field as text; `-` if there is none.
+pub(crate) fn text(document: &Value, name: &str) -> String {
+    let value = &document[name];
+    if value.is_null() {
+        return "-".to_owned();
+    }
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+/// Returns how old the oldest message of a queue is.
+pub(crate) fn age(queue: &Value) -> String {
+    let age = queue["oldest_age_seconds"].as_f64();
+    age.map_or_else(|| "-".to_owned(), |age| format!("{age:.0}s"))
+}
+
+/// Returns the items of a list.
+pub(crate) fn items<'a>(document: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> {
+    document[name].as_array().into_iter().flatten()
+}
+
+/// Encodes a part of a path: names may come from people.
+pub(crate) fn part(name: &str) -> String {
+    let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
+    let encode = |byte: u8| match plain(byte) {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    name.bytes().map(encode).collect()
+}

@@ -1,0 +1,234 @@
+//! Finds one port of a server from the other.
+//!
+//! `/health` names both ports as the server has bound them. Behind mapped ports, a tunnel or a proxy, another server may listen at such
+//! an address. So it gets nothing but `GET /health` until the same process has answered there.
+
+use std::net::{SocketAddr, ToSocketAddrs};
+use std::time::Duration;
+
+use client::{Endpoint, Method};
+use serde_json::Value;
+
+use crate::connection::access::{Access, CONTROL_VARIABLE};
+use crate::connection::control::call_within;
+use crate::invocation::failure::{Failure, Kind};
+
+/// Longest wait for an address that nobody has named: a firewall may drop its packets.
+const DERIVED_PATIENCE: Duration = Duration::from_secs(10);
+/// How often both addresses are asked before their processes count as different. Behind a balancer, instances answer in turn.
+const LOOKS: usize = 16;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Port {
+    Sqs,
+    Control,
+}
+
+impl Port {
+    /// Its name in `/health`.
+    const fn field(self) -> &'static str {
+        match self {
+            Self::Sqs => "sqs",
+            Self::Control => "control",
+        }
+    }
+
+    const fn other(self) -> Self {
+        match self {
+            Self::Sqs => Self::Control,
+            Self::Control => Self::Sqs,
+        }
+    }
+
+    const fn name(self) -> &'static str {
+        match self {
+            Self::Sqs => "SQS port",
+            Self::Control => "control port",
+        }
+    }
+}
+
+/// What `/health` says at an address.
+struct Health<'a> {
+    url: &'a Endpoint,
+    document: Value,
+    patience: Duration,
+}
+
+/// Returns the control port.
+pub(crate) fn control(access: &Access, patience: Duration) -> Result<Endpoint, Failure> {
+    let named = access.control.as_ref().unwrap_or(&access.endpoint);
+    let health = Health::ask(named, patience)?;
+    if access.control.is_some() && health.document["port"] == Port::Sqs.field() {
+        let what = format!("{named} is not a control port");
+        let hint = "give the SQS port as --endpoint, and the control port as --control-endpoint";
+        return Err(Failure::new(
+            Kind::Usage,
+            what,
+            "it is the SQS port of a server",
+            hint,
+        ));
+    }
+    if access.is_control_inherited
+        && named.address != access.endpoint.address
+        && is_one_process(&access.endpoint, named) == Some(false)
+    {
+        return Err(Failure::new(
+            Kind::Precondition,
+            format!("{named} is not the control port of {}", access.endpoint),
+            format!(
+                "different processes answer there; {CONTROL_VARIABLE} may be left over from another server"
+            ),
+            "unset it; for two nodes of one cluster, use --control-endpoint or a context",
+        ));
+    }
+    if access.control.is_some() || health.is_control_port() {
+        return Ok(named.clone());
+    }
+    let found = health.find(Port::Control, access)?;
+    found.ok_or_else(|| {
+        let cause = "its /health does not report a control port";
+        let hint = "name the control port of a Holdfast server with --control-endpoint";
+        Failure::new(Kind::Failed, format!("{named} has no admin API"), cause, hint)
+    })
+}
+
+/// Returns the SQS port, if the endpoint is a control port. A server that does not answer may still be started, and is no failure.
+pub(crate) fn sqs(access: &Access, patience: Duration) -> Result<Option<Endpoint>, Failure> {
+    match Health::ask(&access.endpoint, patience) {
+        Ok(health) if health.is_control_port() => health.find(Port::Sqs, access),
+        Ok(_) | Err(_) => Ok(None),
+    }
+}
+
+/// Whether two addresses have the same process behind them; none if one of them does not say.
+pub(crate) fn is_one_process(one: &Endpoint, other: &Endpoint) -> Option<bool> {
+    let [one, other] = [one, other].map(|url| Health::ask(url, DERIVED_PATIENCE).ok());
+    let (one, other) = (one?, other?);
+    one.process_id().and(other.process_id())?;
+    Some(one.shares_process_with(&other))
+}
+
+/// Whether two URLs name the same port of the same machine.
+pub(crate) fn is_same_address(one: &Endpoint, other: &Endpoint) -> bool {
+    let resolve = |url: &Endpoint| -> Vec<SocketAddr> {
+        let addresses = url.address.to_socket_addrs();
+        addresses.map(Iterator::collect).unwrap_or_default()
+    };
+    let overlap = || {
+        let others = resolve(other);
+        resolve(one).iter().any(|address| others.contains(address))
+    };
+    one.address == other.address || one.address.1 == other.address.1 && overlap()
+}
+
+impl<'a> Health<'a> {
+    /// `/health` does not wait behind other requests without a key. Any answer counts: other servers of SQS have no such page.
+    fn ask(url: &'a Endpoint, patience: Duration) -> Result<Self, Failure> {
+        let ask = |path| call_within(patience, url, Method::Get, path, None);
+        let document = match ask("/health") {
+            // In place of ElasticMQ, a server answers `OK` there.
+            Ok(Value::Null) => ask("/healthz").unwrap_or_default(),
+            Ok(document) => document,
+            Err(failure) if failure.document.is_none() => return Err(failure),
+            Err(_) => Value::Null,
+        };
+        Ok(Self {
+            url,
+            document,
+            patience,
+        })
+    }
+
+    fn process_id(&self) -> Option<String> {
+        self.document["process_id"].as_str().map(str::to_owned)
+    }
+
+    fn address_of(&self, port: Port) -> Option<Endpoint> {
+        self.document[port.field()].as_str()?.parse().ok()
+    }
+
+    fn is_control_port(&self) -> bool {
+        if !self.document["port"].is_null() || self.address_of(Port::Control).is_none() {
+            return self.document["port"] == Port::Control.field();
+        }
+        // An older server does not say which port answers, but only its control port describes the admin API.
+        let description = call_within(self.patience, self.url, Method::Get, "/api/v1/openapi.json", None);
+        description.is_ok_and(|document| document["openapi"].is_string())
+    }
+
+    /// Returns the other port of this server; none if it reports none.
+    fn find(&self, port: Port, access: &Access) -> Result<Option<Endpoint>, Failure> {
+        let Some(reported) = self.address_of(port) else {
+            return Ok(None);
+        };
+        let Err((kind, problem)) = self.check(port, &reported) else {
+            return Ok(Some(reported));
+        };
+        if let Some(candidate) = access
+            .candidate
+            .as_ref()
+            .filter(|url| self.check(port, url).is_ok())
+        {
+            return Ok(Some(candidate.clone()));
+        }
+        let (named, name) = (self.url, port.name());
+        let both = match port {
+            Port::Sqs => format!("--endpoint URL --control-endpoint {named}"),
+            Port::Control => format!("--endpoint {named} --control-endpoint URL"),
+        };
+        Err(Failure::new(
+            kind,
+            format!("cannot find the {name} of {named}: its ports seem to be mapped"),
+            format!("it reports its {name} as {reported}, but {problem}"),
+            format!(
+                "name both ports as you reach them: {both}; or set HOLDFAST_ENDPOINT and HOLDFAST_CONTROL_ENDPOINT, or save \
+                 both in a context"
+            ),
+        ))
+    }
+
+    /// Checks that an address is that port of this very server.
+    fn check(&self, port: Port, url: &Endpoint) -> Result<(), (Kind, String)> {
+        let there = Health::ask(url, self.patience.min(DERIVED_PATIENCE));
+        let there = there.map_err(|failure| {
+            (
+                Kind::Unavailable,
+                format!("nothing answers there: {}", failure.cause),
+            )
+        })?;
+        let problem = match (self.process_id(), there.process_id()) {
+            (Some(_), Some(_)) if self.shares_process_with(&there) => None,
+            // Older servers have no id. Without a mapping, the other port reports the very address that was named.
+            (None, None) => {
+                let back = there.address_of(port.other());
+                let leads_back = back.is_some_and(|back| is_same_address(&back, self.url));
+                let is_same_version = self.document["port"].is_null() == there.document["port"].is_null();
+                (!(leads_back && is_same_version)).then_some("what answers there may be another server")
+            }
+            (Some(_) | None, _) => Some("another server answers there"),
+        };
+        let is_crossed = || there.is_control_port() != (port == Port::Control);
+        let problem = problem.or_else(|| is_crossed().then_some("its other port answers there"));
+        problem.map_or(Ok(()), |problem| Err((Kind::Precondition, problem.to_owned())))
+    }
+
+    fn shares_process_with(&self, other: &Health<'_>) -> bool {
+        let again = |health: &Health<'_>| Health::ask(health.url, health.patience).ok()?.process_id();
+        let (mut ours, mut theirs) = (
+            Vec::from_iter(self.process_id()),
+            Vec::from_iter(other.process_id()),
+        );
+        for _ in 0..LOOKS {
+            if ours.iter().any(|id| theirs.contains(id)) {
+                return true;
+            }
+            let (Some(our), Some(their)) = (again(self), again(other)) else {
+                return false;
+            };
+            ours.push(our);
+            theirs.push(their);
+        }
+        false
+    }
+}

@@ -1,0 +1,96 @@
+//! Finds the queue that an argument names. An account in a URL or ARN is honoured or refused, never ignored.
+
+use client::{Action, Endpoint};
+use serde_json::json;
+use types::TenantId;
+
+use crate::connection::operator::text;
+use crate::connection::ports::is_same_address;
+use crate::connection::session::{Session, account_of};
+use crate::invocation::failure::{Failure, Kind};
+use crate::invocation::queue_arg::{QueueArg, is_of_aws, origin};
+
+impl Session {
+    /// Returns the URL of a queue that is given by name, URL or ARN.
+    pub(crate) fn queue_url(&mut self, given: &str) -> Result<String, Failure> {
+        let queue = QueueArg::parse(given)?;
+        self.suggest_account(queue.account);
+        let what = match queue.account {
+            Some(account) => format!("cannot look up queue {} of account {account}", queue.name),
+            None => format!("cannot look up queue {}", queue.name),
+        };
+        let output = self.call(&what, Action::GetQueueUrl, &queue.look_up())?;
+        let url = output["QueueUrl"].as_str().unwrap_or_default().to_owned();
+        // Nobody has chosen this server, so the URL was probably meant to.
+        if self.access.is_default {
+            self.check_server(given, &url)?;
+        }
+        Ok(url)
+    }
+
+    /// Returns the name of an existing queue, for calls that only reach the caller's own account.
+    pub(crate) fn own_queue(&mut self, given: &str) -> Result<String, Failure> {
+        let (queue, url) = (QueueArg::parse(given)?, self.queue_url(given)?);
+        if queue.account.is_some() {
+            match self.queue_url(queue.name) {
+                Ok(own) if own == url => {}
+                Err(failure) if failure.kind != Kind::NotFound => return Err(failure),
+                Ok(_) | Err(_) => return Err(foreign(given, account_of(&url))),
+            }
+        }
+        Ok(queue.name.to_owned())
+    }
+
+    /// Refuses to create something in the caller's account whose URL or ARN names another one.
+    pub(crate) fn check_account(&mut self, given: &str, account: Option<&str>) -> Result<(), Failure> {
+        let Some(account) = account else { return Ok(()) };
+        self.suggest_account(Some(account));
+        let what = format!("cannot check the account of {given}");
+        self.locate(&what)?;
+        let own = match self.operator() {
+            Some((_, tenant)) if tenant.parse::<TenantId>().is_ok() => tenant,
+            Some((operator, tenant)) => text(&operator.get(&format!("/tenants/{tenant}"))?, "account"),
+            None => text(
+                &self.query(&what, "sts", "GetCallerIdentity", &json!({}))?,
+                "Account",
+            ),
+        };
+        match own == account {
+            true => Ok(()),
+            false => Err(foreign(given, account)),
+        }
+    }
+
+    /// Refuses the URL of another server. `url` is what this server calls its queue of that name.
+    pub(crate) fn check_server(&self, given: &str, url: &str) -> Result<(), Failure> {
+        let Some(named) = origin(given).filter(|named| !is_of_aws(named) && !self.is_at(named, url)) else {
+            return Ok(());
+        };
+        Err(Failure::new(
+            Kind::Usage,
+            format!("{given} seems to be a queue of another server"),
+            format!(
+                "the server is {} (from {})",
+                self.access.endpoint, self.access.origin
+            ),
+            format!("add --endpoint {named}, or give only the name for the queue of this server"),
+        ))
+    }
+
+    /// Whether an address is the one that was named, or that in a URL of this server.
+    pub(crate) fn is_at(&self, address: &Endpoint, url: &str) -> bool {
+        is_same_address(address, &self.access.endpoint)
+            || origin(url).is_some_and(|own| is_same_address(address, &own))
+    }
+}
+
+fn foreign(given: &str, account: &str) -> Failure {
+    Failure::new(
+        Kind::Usage,
+        format!("{given} is not in your account"),
+        format!("it is in account {account}, and this works only in your own"),
+        format!(
+            "use a key of that account, or the operator token with --tenant {account}; or give only the name"
+        ),
+    )
+}

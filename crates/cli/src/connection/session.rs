@@ -1,0 +1,646 @@
+//! What every verb that works with queues shares: where the server is, who asks, how the answer is written, and what a refusal
+//! of the server means to the one who asked.
+
+use std::io::{self, BufRead, IsTerminal, Write};
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::thread;
+use std::time::Duration;
+
+use clap::Args;
+use client::{Action, CallError, Client, Credentials, Endpoint, Method};
+use serde_json::{Map, Value, json};
+use tokio::runtime::{Builder, Runtime};
+
+use crate::connection::access::{Access, Target};
+use crate::connection::control;
+use crate::connection::operator::{Operator, OperatorOptions, items, part};
+use crate::connection::outage;
+use crate::connection::ports;
+use crate::connection::probe;
+use crate::connection::refusal::{NO_JOBS_OR_TOPICS, hint_of, is_denied, kind_of};
+use crate::display::suggestion::suggestion;
+use crate::display::terminal::escape;
+use crate::invocation::dry_run;
+use crate::invocation::failure::{Failure, Kind, advised};
+use crate::invocation::queue_arg::{QueueArg, origin};
+
+/// Queues of one page of a list.
+const PAGE: u32 = 1_000;
+/// How often, and after what rest, a first call to this machine is repeated: a script may have started the server a moment ago.
+const START_TRIES: u32 = 20;
+const START_REST: Duration = Duration::from_millis(50);
+/// The account of queues for which none was named.
+pub(crate) const DEFAULT_ACCOUNT: &str = "000000000000";
+
+/// Options of every verb that works with queues.
+#[derive(Debug, Clone, Args)]
+pub(crate) struct Common {
+    #[command(flatten)]
+    pub(crate) target: Target,
+    #[command(flatten)]
+    pub(crate) account: Account,
+    /// Prints JSON.
+    #[arg(long, global = true)]
+    pub(crate) json: bool,
+}
+
+/// Whose queues are meant.
+#[derive(Debug, Clone, Default, Args)]
+pub(crate) struct Account {
+    /// Account that owns the queues, by number or name; needs the operator token [default: the account of the key].
+    #[arg(long, global = true, value_name = "ACCOUNT")]
+    pub(crate) tenant: Option<String>,
+}
+
+impl Account {
+    /// Returns the account of a queue, as a part of a path of the admin API.
+    ///
+    /// It is that of the key. Without a key that the server knows, the operator token finds it: the default account if that has
+    /// queues, else the only one that has. A known key that is refused stays an error.
+    pub(crate) fn of(&self, queue: &str, options: &OperatorOptions) -> Result<String, Failure> {
+        let given = QueueArg::parse(queue)?;
+        if let Some(tenant) = &self.tenant {
+            let Some(account) = given.account.filter(|account| account != tenant) else {
+                return Ok(part(tenant));
+            };
+            let named = Operator::open(options)?.get(&format!("/tenants/{}", part(tenant)));
+            return match named {
+                Ok(named) if named["account"] == account => Ok(part(tenant)),
+                Err(failure) if failure.kind != Kind::NotFound => Err(failure),
+                Ok(_) | Err(_) => {
+                    let cause = format!("it is in account {account}, but --tenant is {tenant}");
+                    Err(Failure::new(
+                        Kind::Usage,
+                        format!("cannot look up queue {}", given.name),
+                        cause,
+                        "leave out --tenant",
+                    ))
+                }
+            };
+        }
+        let common = Common {
+            target: options.target.clone(),
+            account: self.clone(),
+            json: options.json,
+        };
+        let mut session = Session::open(&common)?;
+        // Taken out of the session, which would use it only if no key is set.
+        let token = session.access.admin_token.take();
+        let failure = match session.queue_url(queue) {
+            Ok(url) => return Ok(account_of(&url).to_owned()),
+            Err(failure) => failure,
+        };
+        // Without a token, the operator's first call says that one is needed.
+        let operator = Operator::find(&options.target, options.token.clone().or(token))?;
+        let is_left_to_operator = match session.access.has_key {
+            true => session.is_key_unknown(&failure, &operator, queue)?,
+            // The last two: the SQS port cannot be reached.
+            false => [Kind::Auth, Kind::Unavailable, Kind::Precondition].contains(&failure.kind),
+        };
+        if !is_left_to_operator {
+            return Err(failure);
+        }
+        if let Some(account) = given.account {
+            return Ok(part(account));
+        }
+        let of_default = operator.get(&format!("/queues?max=1&tenant={DEFAULT_ACCOUNT}"))?;
+        match of_default["queues"][0].is_null() {
+            true => sole_account(&operator, &format!("cannot look up queue {queue}")),
+            false => Ok(DEFAULT_ACCOUNT.to_owned()),
+        }
+    }
+}
+
+/// A client with its settings.
+pub(crate) struct Session {
+    client: Client,
+    endpoint: Arc<Endpoint>,
+    credentials: Credentials,
+    runtime: Runtime,
+    /// Whether the endpoint is known to be that of the API.
+    is_found: bool,
+    /// What the flags say of the server.
+    pub(crate) target: Target,
+    /// The account that an operator acts for. Without one whoever has the key acts for himself.
+    tenant: Option<(Operator, String)>,
+    /// The account in a URL or ARN, which an operator without a key means.
+    suggested_account: Option<String>,
+    /// The server and the caller, as they were named.
+    pub(crate) access: Access,
+}
+
+impl Session {
+    pub(crate) fn open(common: &Common) -> Result<Self, Failure> {
+        let access = Access::find(&common.target)?;
+        let runtime = Builder::new_current_thread().enable_all().build();
+        let runtime = runtime.map_err(|error| {
+            let hint = "check the limits of this shell: ulimit -a";
+            Failure::new(Kind::Failed, "cannot start", error.to_string(), hint)
+        })?;
+        let (endpoint, credentials) = (Arc::new(access.endpoint.clone()), access.credentials.clone());
+        let tenant = common.account.tenant.as_ref().map(|tenant| {
+            let operator = Operator::find(&common.target, None)?;
+            Ok((operator, tenant.clone()))
+        });
+        Ok(Self {
+            tenant: tenant.transpose()?,
+            suggested_account: None,
+            client: client(&runtime, &endpoint, &credentials, &access),
+            access,
+            endpoint,
+            credentials,
+            runtime,
+            is_found: false,
+            target: common.target.clone(),
+        })
+    }
+
+    /// Calls an action; `what` says what cannot be done if it is refused.
+    pub(crate) fn call(&mut self, what: &str, action: Action, input: &Value) -> Result<Value, Failure> {
+        if action.is_change() && dry_run::is_dry_run() {
+            self.rehearse(what, action, input)?;
+            dry_run::stop_before(|| would_send(action, input))?;
+        }
+        self.exchange(what, action, input, input)
+    }
+
+    /// Sends an action even in a dry run. Hints refer to `input`.
+    pub(crate) fn exchange(
+        &mut self,
+        what: &str,
+        action: Action,
+        sent: &Value,
+        input: &Value,
+    ) -> Result<Value, Failure> {
+        if let Some((operator, tenant)) = &self.tenant {
+            let output = operator.act(tenant, action, sent);
+            let output =
+                output.map(|output| with_reachable_urls(output, &self.access.endpoint, &operator.control));
+            return output.map_err(|failure| {
+                let refused = control::refused_action(&failure);
+                refused.map_or(failure, |error| self.refused(what, &error, input))
+            });
+        }
+        let body = sent.to_string();
+        let mut result = self
+            .runtime
+            .block_on(self.client.call(action, body.clone().into()));
+        for _ in 0..START_TRIES {
+            if self.is_found || !may_be_starting(&self.endpoint, &result) {
+                break;
+            }
+            thread::sleep(START_REST);
+            result = self
+                .runtime
+                .block_on(self.client.call(action, body.clone().into()));
+        }
+        if !self.is_found && is_no_api(&result) && self.find_api()? {
+            result = self.runtime.block_on(self.client.call(action, body.into()));
+        }
+        self.is_found = true;
+        match result {
+            Ok(output) if output.is_empty() => Ok(Value::Null),
+            Ok(output) => serde_json::from_slice(&output).map_err(|error| {
+                let hint = "use the URL of a server that speaks SQS";
+                Failure::new(
+                    Kind::Failed,
+                    what,
+                    format!("the answer cannot be read: {error}"),
+                    hint,
+                )
+            }),
+            Err(CallError::Refused { code, .. })
+                if is_unknown_key(&code) && !self.access.has_key && self.access.admin_token.is_some() =>
+            {
+                let operator = Operator::find(&self.target, self.access.admin_token.clone())?;
+                let account = self
+                    .suggested_account
+                    .take()
+                    .map_or_else(|| sole_account(&operator, what), Ok)?;
+                self.tenant = Some((operator, account));
+                self.exchange(what, action, sent, input)
+            }
+            Err(error) => Err(self.refused(what, &error, input)),
+        }
+    }
+
+    /// Finds the right port and account for calls that are not SQS actions.
+    pub(crate) fn locate(&mut self, what: &str) -> Result<(), Failure> {
+        match self.call(what, Action::ListQueues, &json!({ "MaxResults": 1 })) {
+            // A key with narrow scopes may still do what follows.
+            Err(failure) if !failure.cause.starts_with("AccessDenied") => Err(failure),
+            Ok(_) | Err(_) => Ok(()),
+        }
+    }
+
+    /// Calls an action of `sns` or `sts` with the parameters of the Query protocol. [`Session::locate`] comes first.
+    pub(crate) fn query(
+        &mut self,
+        what: &str,
+        service: &'static str,
+        action: &str,
+        input: &Value,
+    ) -> Result<Value, Failure> {
+        if dry_run::is_dry_run() && !action.starts_with("Get") && !action.starts_with("List") {
+            self.rehearse_sns(what, action, input)?;
+            dry_run::stop_before(|| {
+                (
+                    format!("send: {action}"),
+                    json!({ "action": action, "input": input }),
+                )
+            })?;
+        }
+        self.exchange_query(what, service, action, input)
+    }
+
+    /// Sends such an action even in a dry run.
+    pub(crate) fn exchange_query(
+        &mut self,
+        what: &str,
+        service: &'static str,
+        action: &str,
+        input: &Value,
+    ) -> Result<Value, Failure> {
+        let result = if let Some((operator, tenant)) = &self.tenant {
+            match operator.ask(&format!("/tenants/{}/{service}/{action}", part(tenant)), input) {
+                Ok(output) => Ok(output),
+                Err(failure) => Err(control::refused_action(&failure).ok_or(failure)?),
+            }
+        } else {
+            let form = form(action, input);
+            let output = self.runtime.block_on(self.client.query(service, form.into()));
+            output.and_then(|output| {
+                serde_json::from_slice(&output).map_err(|error| CallError::Unreadable(error.to_string()))
+            })
+        };
+        result.map_err(|error| self.refused(what, &error, input))
+    }
+
+    /// Returns the region that requests are signed for.
+    pub(crate) fn region(&self) -> &str {
+        &self.credentials.region
+    }
+
+    /// Makes a call of the jobs API. [`Session::queue_url`] comes first: it finds the right port and account.
+    pub(crate) fn rest(&mut self, method: Method, path: &str) -> Result<Value, Failure> {
+        if dry_run::is_dry_run() && !matches!(method, Method::Get) {
+            self.rehearse_rest(&method, path)?;
+        }
+        self.exchange_rest(method, path).map_err(|mut failure| {
+            // A server that has these calls explains its refusals.
+            let is_unexplained = failure
+                .document
+                .as_ref()
+                .is_some_and(|document| document["error"].is_null());
+            if is_unexplained && failure.kind != Kind::Unavailable || failure.what == "there is no such path"
+            {
+                NO_JOBS_OR_TOPICS.clone_into(&mut failure.hint);
+            }
+            failure
+        })
+    }
+
+    fn exchange_rest(&mut self, method: Method, path: &str) -> Result<Value, Failure> {
+        if let Some((operator, tenant)) = &self.tenant {
+            return operator.call(method, &format!("/tenants/{}{path}", part(tenant)));
+        }
+        control::stop_dry_run(&self.endpoint, &method, path)?;
+        let (name, input) = method.parts();
+        let body = if input.is_null() {
+            String::new()
+        } else {
+            input.to_string()
+        };
+        let name = name.parse().expect("it is the name of a method");
+        let answer = self.runtime.block_on(self.client.rest(name, path, body.into()));
+        let (status, body) =
+            answer.map_err(|error| control::unavailable(&self.endpoint, error.to_string()))?;
+        control::document(&self.endpoint, status, &body)
+    }
+
+    /// Whether a look-up failed because the server does not know the key.
+    fn is_key_unknown(
+        &mut self,
+        failure: &Failure,
+        operator: &Operator,
+        queue: &str,
+    ) -> Result<bool, Failure> {
+        let says_so = |failure: &Failure| failure.cause.split(':').next().is_some_and(is_unknown_key);
+        if says_so(failure) || failure.kind != Kind::Auth {
+            return Ok(says_so(failure));
+        }
+        // The server checks the region before the key, and a key of AWS often comes with another region.
+        let config = operator.get("/config")?;
+        let region = items(&config, "settings").find(|setting| setting["name"] == "server.region");
+        let region = region.and_then(|setting| setting["value"].as_str());
+        let Some(region) = region.filter(|region| *region != self.credentials.region) else {
+            return Ok(false);
+        };
+        region.clone_into(&mut self.credentials.region);
+        self.client = client(&self.runtime, &self.endpoint, &self.credentials, &self.access);
+        Ok(self.queue_url(queue).is_err_and(|failure| says_so(&failure)))
+    }
+
+    /// Goes to the SQS port if the control port was named, and says whether it was.
+    fn find_api(&mut self) -> Result<bool, Failure> {
+        let Some(found) = ports::sqs(&self.access, control::PATIENCE)? else {
+            return Ok(false);
+        };
+        self.endpoint = Arc::new(found);
+        self.client = client(&self.runtime, &self.endpoint, &self.credentials, &self.access);
+        Ok(true)
+    }
+
+    /// Returns the SQS port and the key, for a verb with its own client. If the server is down, the endpoint stays as given.
+    pub(crate) fn sqs_access(mut self) -> Result<(Arc<Endpoint>, Credentials), Failure> {
+        let probe = self.client.call(Action::ListQueues, r#"{"MaxResults":1}"#.into());
+        if is_no_api(&self.runtime.block_on(probe)) {
+            self.find_api()?;
+        }
+        Ok((self.endpoint, self.credentials))
+    }
+
+    /// Remembers the account in a URL or ARN, in case nothing else chooses one.
+    pub(crate) fn suggest_account(&mut self, account: Option<&str>) {
+        self.suggested_account = self.suggested_account.take().or(account.map(str::to_owned));
+    }
+
+    /// Returns the admin API and the account as a part of a path, if an operator acts for one.
+    pub(crate) fn operator(&self) -> Option<(&Operator, String)> {
+        self.tenant
+            .as_ref()
+            .map(|(operator, tenant)| (operator, part(tenant)))
+    }
+
+    /// Returns the account that was named, as a part of a path.
+    pub(crate) fn tenant(&self) -> Option<String> {
+        self.tenant.as_ref().map(|(_, tenant)| part(tenant))
+    }
+
+    /// Creates a queue, of the type that its name says, and returns its URL.
+    pub(crate) fn create_queue(
+        &mut self,
+        given: &str,
+        mut attributes: Map<String, Value>,
+    ) -> Result<String, Failure> {
+        let QueueArg { name, account } = QueueArg::parse(given)?;
+        self.check_account(given, account)?;
+        if name.ends_with(".fifo") {
+            attributes.insert("FifoQueue".to_owned(), "true".into());
+        }
+        let input = json!({ "QueueName": name, "Attributes": attributes });
+        let output = self.call(
+            &format!("cannot create queue {name}"),
+            Action::CreateQueue,
+            &input,
+        )?;
+        Ok(output["QueueUrl"].as_str().unwrap_or_default().to_owned())
+    }
+
+    /// Returns the URLs of all queues whose names begin so.
+    pub(crate) fn queue_urls(&mut self, prefix: &str) -> Result<Vec<String>, Failure> {
+        let (mut urls, mut token) = (Vec::new(), Value::Null);
+        loop {
+            let mut input = json!({ "MaxResults": PAGE });
+            if !prefix.is_empty() {
+                input["QueueNamePrefix"] = prefix.into();
+            }
+            if !token.is_null() {
+                input["NextToken"] = token;
+            }
+            let output = self.call("cannot list queues", Action::ListQueues, &input)?;
+            let page = output["QueueUrls"].as_array().into_iter().flatten();
+            urls.extend(page.filter_map(Value::as_str).map(str::to_owned));
+            token = output["NextToken"].clone();
+            if token.is_null() {
+                return Ok(urls);
+            }
+        }
+    }
+
+    /// Returns the failure of a call that the server would refuse with this code and message.
+    pub(crate) fn refusal(&mut self, what: &str, code: &str, message: String, input: &Value) -> Failure {
+        let (status, code) = (http::StatusCode::BAD_REQUEST.as_u16(), code.to_owned());
+        self.refused(
+            what,
+            &CallError::Refused {
+                status,
+                code,
+                message,
+            },
+            input,
+        )
+    }
+
+    fn refused(&mut self, what: &str, error: &CallError, input: &Value) -> Failure {
+        match error {
+            CallError::NoAnswer { reason, .. } => {
+                let (reason, hint) = advised(reason, probe::NO_ANSWER);
+                let what = format!("{} does not answer", self.endpoint);
+                Failure::new(Kind::Unavailable, what, reason, hint)
+            }
+            CallError::Unreadable(_) => Failure::new(
+                Kind::Failed,
+                what,
+                error.to_string(),
+                "use the URL of a server that speaks SQS",
+            ),
+            CallError::Refused { code, message, .. } => {
+                let kind = kind_of(code, message);
+                let hint = if kind == Kind::NotFound && input["QueueName"].is_string() {
+                    self.near(input)
+                } else if kind == Kind::Auth && self.endpoint.aws_region().is_some() {
+                    "use a current key of AWS whose IAM policy allows this; a temporary key also needs AWS_SESSION_TOKEN".to_owned()
+                } else if is_unknown_key(code) && self.access.admin_token.is_some() {
+                    "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to a key of this server, or unset them to use the \
+                     operator token"
+                        .to_owned()
+                } else {
+                    hint_of(code, message, input)
+                };
+                let is_key_refused = kind == Kind::Auth && !is_denied(code);
+                let what = match is_key_refused {
+                    true => "the server does not accept the key",
+                    false => what,
+                };
+                Failure::new(kind, what, format!("{code}: {message}"), hint)
+            }
+        }
+    }
+
+    /// Says which queue was meant, if one has a name like that.
+    fn near(&mut self, input: &Value) -> String {
+        let general =
+            || "create it with `holdfast queue create`, or list the queues: holdfast queue list".to_owned();
+        let Some(wanted) = input["QueueName"].as_str() else {
+            return general();
+        };
+        // Without the list there is no nearer name.
+        let urls = self.queue_urls("").unwrap_or_default();
+        match suggestion(wanted, urls.iter().map(|url| name_of(url))) {
+            Some(name) if name == wanted && input["QueueOwnerAWSAccountId"].is_string() => {
+                format!("your own account has a queue {name}: give only its name")
+            }
+            Some(name) => format!("did you mean {name}?"),
+            None => general(),
+        }
+    }
+}
+
+/// Finds the account that an operator without a key means: the only one that has queues.
+fn sole_account(operator: &Operator, what: &str) -> Result<String, Failure> {
+    let hint = "choose an account with --tenant; `holdfast status` shows the account of each queue";
+    let refused = |cause| Failure::new(Kind::Usage, what, cause, hint);
+    let first = operator.get("/queues?max=1")?;
+    outage::require_whole(&first, what)?;
+    let account = first["queues"][0]["account"].as_str();
+    let account =
+        account.ok_or_else(|| refused("no account has queues yet, and no access key selects one"))?;
+    // Skips to the last name that a queue can have. An older server starts at the top instead, and is read to the end.
+    let mut after = format!("{account}/{}", "z".repeat(80));
+    loop {
+        let page = operator.get(&format!("/queues?max={PAGE}&after={after}"))?;
+        outage::require_whole(&page, what)?;
+        if items(&page, "queues").any(|queue| queue["account"] != account) {
+            return Err(refused(
+                "several accounts have queues, and no access key selects one",
+            ));
+        }
+        match page["next"].as_str() {
+            Some(next) => next.clone_into(&mut after),
+            None => return Ok(account.to_owned()),
+        }
+    }
+}
+
+/// Encodes a call of the Query protocol.
+pub(crate) fn form(action: &str, input: &Value) -> String {
+    let mut form = format!("Action={action}");
+    for (name, value) in input.as_object().into_iter().flatten() {
+        form.extend(["&", name, "=", &part(value.as_str().unwrap_or_default())]);
+    }
+    form
+}
+
+/// The admin API writes queue URLs with the address that the server has bound. If that is 0.0.0.0, they get the caller's address for it.
+fn with_reachable_urls(mut output: Value, named: &Endpoint, control: &Endpoint) -> Value {
+    let mend = |url: &mut Value| {
+        let (bound, text) = (origin(url.as_str()?)?, url.as_str()?);
+        bound
+            .address
+            .0
+            .parse::<IpAddr>()
+            .ok()
+            .filter(IpAddr::is_unspecified)?;
+        let mut base = origin(&named.to_string())?.to_string();
+        if named == control {
+            let host = base
+                .strip_suffix(&format!(":{}", named.address.1))
+                .unwrap_or(&base);
+            base = format!("{host}:{}", bound.address.1);
+        }
+        *url = text.replacen(&bound.to_string(), &base, 1).into();
+        Some(())
+    };
+    for (name, value) in output.as_object_mut().into_iter().flatten() {
+        if name == "QueueUrl" {
+            mend(value);
+        } else if name.eq_ignore_ascii_case("QueueUrls") {
+            for url in value.as_array_mut().into_iter().flatten() {
+                mend(url);
+            }
+        }
+    }
+    output
+}
+
+/// Makes a client, whose timers are those of the runtime.
+fn client(runtime: &Runtime, endpoint: &Arc<Endpoint>, credentials: &Credentials, access: &Access) -> Client {
+    let _in_time = runtime.enter();
+    Client::new(Arc::clone(endpoint), credentials.clone()).with_session_token(access.session_token.clone())
+}
+
+/// Whether a server on this machine does not listen yet, or is not ready. It has not carried out the call then.
+fn may_be_starting(endpoint: &Endpoint, result: &Result<bytes::Bytes, CallError>) -> bool {
+    let is_early = match result {
+        Err(CallError::NoAnswer { code, reason }) => {
+            *code == "connect" && reason.contains("Connection refused")
+        }
+        Err(CallError::Refused { message, .. }) => message.starts_with("The server is starting"),
+        Err(CallError::Unreadable(_)) | Ok(_) => false,
+    };
+    let host = &endpoint.address.0;
+    is_early && (host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback()))
+}
+
+/// Whether a control port has answered, and not the API.
+fn is_no_api(result: &Result<bytes::Bytes, CallError>) -> bool {
+    matches!(result, Err(CallError::Refused { status: 404 | 405, code, .. }) if code.starts_with("HTTP "))
+}
+
+/// Whether nobody has the key that signed: an operator may have none.
+fn is_unknown_key(code: &str) -> bool {
+    ["UnrecognizedClientException", "InvalidClientTokenId"].contains(&code)
+}
+
+/// Says what a dry run does not send.
+fn would_send(action: Action, input: &Value) -> (String, Value) {
+    let name = action.name();
+    let queue = ["QueueName", "QueueUrl", "SourceArn"]
+        .iter()
+        .find_map(|field| input[field].as_str());
+    let queue = queue.and_then(|named| named.rsplit(['/', ':']).next());
+    let to = queue.map_or_else(String::new, |queue| format!(" to {queue}"));
+    let change = json!({ "action": name, "queue": queue, "input": input });
+    (format!("send: {name}{to}"), change)
+}
+
+/// Returns the account of a queue: its URL ends with it and the name.
+pub(crate) fn account_of(url: &str) -> &str {
+    url.rsplit('/').nth(1).unwrap_or_default()
+}
+
+/// Returns the name of a queue by its URL.
+pub(crate) fn name_of(url: &str) -> &str {
+    url.rsplit('/').next().unwrap_or(url)
+}
+
+/// Asks before something is lost. Without a terminal only `--yes` counts. A dry run loses nothing.
+pub(crate) fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
+    if yes || dry_run::is_dry_run() {
+        return Ok(());
+    }
+    let refuse = |cause: &str| {
+        Err(Failure::new(
+            Kind::Precondition,
+            "nothing was done",
+            cause,
+            "pass --yes to confirm",
+        ))
+    };
+    if !io::stdin().is_terminal() {
+        return refuse(&format!(
+            "{question}; cannot ask for confirmation: standard input is not a terminal"
+        ));
+    }
+    eprint!("{}. Continue? [y/N] ", escape(question));
+    let mut answer = String::new();
+    let read = io::stderr()
+        .flush()
+        .and_then(|()| io::stdin().lock().read_line(&mut answer));
+    match read {
+        Ok(_) if ["y", "yes"].contains(&answer.trim().to_ascii_lowercase().as_str()) => Ok(()),
+        Ok(_) | Err(_) => refuse("the answer was not yes"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_queue_is_called_by_the_end_of_its_url() {
+        assert_eq!(name_of("http://h:1/000000000000/orders.fifo"), "orders.fifo");
+    }
+}

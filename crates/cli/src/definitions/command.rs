@@ -1,0 +1,148 @@
+//! `holdfast definitions`: exports, compares and imports accounts, queues and topics.
+
+use std::path::Path;
+use std::process::ExitCode;
+
+use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
+use serde_json::Value;
+
+use crate::connection::operator::{Operator, OperatorOptions, items, text, with_schema};
+use crate::definitions::import::{check_refusals, import};
+use crate::definitions::portable::{Destination, ExportOptions, export};
+use crate::display::output::complain;
+use crate::display::terminal::escape;
+use crate::invocation::failure::{Failure, Kind, finish};
+use crate::invocation::text_source;
+
+const AFTER_HELP: &str = "\
+Exit codes: 0 done, or no differences; 1 `diff` found differences; 2 invalid argument; 4 not found; 5 not possible in the current state;
+6 token not accepted; 7 the server is unavailable or throttling.";
+
+/// Longest file of definitions: room for more than 100,000 queues.
+const DEFINITIONS_BYTES_MAX: usize = 64 << 20;
+
+#[derive(Debug, Subcommand)]
+enum DefinitionsVerb {
+    /// Prints accounts, limits, queues and topics with their settings; no messages, no keys. Also reads AWS and other servers of SQS.
+    Export(ExportOptions),
+    /// Creates what is missing and changes what differs. Deletes no queue; a shorter retention deletes older messages.
+    Import {
+        /// File written by `export`; `-` reads standard input.
+        file: String,
+        #[command(flatten)]
+        into: Destination,
+        /// Only shows the differences, and refuses what the import would. Quotas are not checked.
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Shows what an import of a file would change. Queues and settings that only the server has are not shown.
+    Diff {
+        /// File written by `export`; `-` reads standard input.
+        file: String,
+        #[command(flatten)]
+        into: Destination,
+    },
+}
+
+#[derive(Debug, Parser)]
+struct Definitions {
+    #[command(subcommand)]
+    verb: DefinitionsVerb,
+    #[command(flatten)]
+    access: OperatorOptions,
+}
+
+/// Describes the command.
+pub fn command() -> Command {
+    Definitions::augment_args(Command::new("definitions"))
+        .about("Exports, compares and imports accounts, queues and topics")
+        .long_about(None)
+        .after_help(AFTER_HELP)
+}
+
+/// Runs the command, and returns its exit code.
+pub fn run(matches: &ArgMatches) -> ExitCode {
+    let Definitions { verb, access } =
+        Definitions::from_arg_matches(matches).expect("the matches are those of this command");
+    let (file, into, is_dry, is_diff) = match verb {
+        DefinitionsVerb::Export(options) => return finish(export(&options, &access), access.json),
+        DefinitionsVerb::Import { file, into, dry_run } => (file, into, dry_run, false),
+        DefinitionsVerb::Diff { file, into } => (file, into, true, true),
+    };
+    let mut differs = false;
+    let code = access.run(|operator| {
+        let wanted = into.relocate(read_file(&file)?, operator, &access)?;
+        let shown = definitions(operator, wanted, is_dry, is_diff, access.json)?;
+        differs = shown.differs;
+        Ok(shown.text)
+    });
+    // As `diff` does.
+    if is_diff && differs {
+        ExitCode::FAILURE
+    } else {
+        code
+    }
+}
+
+fn read_file(file: &str) -> Result<Value, Failure> {
+    let refuse = |cause: String| {
+        let hint = "use a file written by `holdfast definitions export`";
+        Failure::new(Kind::Usage, format!("{file} cannot be used"), cause, hint)
+    };
+    let text = text_source::read_large(Path::new(file), DEFINITIONS_BYTES_MAX)
+        .map_err(|error| refuse(error.to_string()))?;
+    serde_json::from_str(&text).map_err(|error| refuse(error.to_string()))
+}
+
+/// What is printed of definitions, and whether the server has others.
+struct Compared {
+    text: String,
+    differs: bool,
+}
+
+fn definitions(
+    operator: &Operator,
+    wanted: Value,
+    is_dry: bool,
+    is_diff: bool,
+    as_json: bool,
+) -> Result<Compared, Failure> {
+    let document = import(operator, wanted, is_dry)?;
+    if is_dry && !is_diff {
+        check_refusals(&document)?;
+    }
+    let differs = items(&document, "differences").next().is_some();
+    if as_json {
+        let text = with_schema("definitions.import", document);
+        return Ok(Compared { text, differs });
+    }
+    warn(&document);
+    for refusal in items(&document, "refusals").filter_map(Value::as_str) {
+        complain(format_args!(
+            "warning: an import would refuse {}",
+            escape(refusal)
+        ));
+    }
+    let line = |difference: &Value| {
+        let changes = difference["changes"].as_object().into_iter().flatten();
+        let changes: Vec<_> = changes.map(|(name, value)| format!("{name}={value}")).collect();
+        let line = format!(
+            "{} {} {}",
+            text(difference, "action"),
+            text(difference, "target"),
+            changes.join(" ")
+        );
+        format!("{}\n", escape(line.trim_end()))
+    };
+    let text = match differs {
+        true => items(&document, "differences").map(line).collect(),
+        false => "no differences\n".to_owned(),
+    };
+    Ok(Compared { text, differs })
+}
+
+fn warn(document: &Value) {
+    for warning in items(document, "warnings").filter_map(Value::as_str) {
+        complain(format_args!("warning: {warning}"));
+    }
+}

@@ -1,0 +1,249 @@
+//! Imports definitions of any size. Accounts decide how large they are, and the server takes only so much in one request.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+use types::Arn;
+
+use crate::connection::operator::{Operator, items, text};
+use crate::invocation::failure::{Failure, Kind};
+
+/// The longest request that the control port reads.
+const REQUEST_BYTES_MAX: usize = 2 << 20;
+/// A part has at most this size, unless a single queue or subscription is larger. It then takes the server seconds at most.
+const PART_BYTES: usize = 256 << 10;
+/// Names a queue that may be in a later part.
+const REDRIVE: &str = "RedrivePolicy";
+/// Most refused parts whose reasons an error names.
+const CAUSES_MAX: usize = 5;
+
+/// Queues by account and name.
+type Names = BTreeSet<(String, String)>;
+
+/// Imports or compares definitions, and returns what the server would answer to all of them at once.
+pub(crate) fn import(operator: &Operator, mut document: Value, is_dry: bool) -> Result<Value, Failure> {
+    if !document.is_object() || bytes(&document) <= PART_BYTES {
+        return post(operator, document, is_dry);
+    }
+    let [tenants, queues, topics, schedules] =
+        ["tenants", "queues", "topics", "schedules"].map(|list| take_list(&mut document, list));
+    let topics = Vec::from_iter(topics.into_iter().flat_map(split_topic));
+    // A comparison comes first in any case, so that nothing of a malformed file is imported.
+    let lists: &[(_, &[_])] = &[
+        ("tenants", &tenants),
+        ("queues", &queues),
+        ("topics", &topics),
+        ("schedules", &schedules),
+    ];
+    let compared = post_all(operator, &document, lists, true)?;
+    if is_dry {
+        return compared.finish(true);
+    }
+    // As on the server, a new account gets its limits last: it can have more than they allow.
+    let created = compared
+        .differences
+        .iter()
+        .filter(|one| one["action"] == "create_tenant");
+    let created = BTreeSet::from_iter(created.map(|one| text(one, "target")));
+    let unlimited =
+        Vec::from_iter(
+            tenants
+                .iter()
+                .map(|tenant| match created.contains(&text(tenant, "account")) {
+                    true => without(tenant, "", "quotas"),
+                    false => tenant.clone(),
+                }),
+        );
+    let unlinked = Vec::from_iter(queues.iter().map(|queue| without(queue, "/attributes", REDRIVE)));
+    let linked = Vec::from_iter(
+        queues
+            .into_iter()
+            .filter(|queue| queue["attributes"].get(REDRIVE).is_some()),
+    );
+    let lists: &[(_, &[_])] = &[
+        ("tenants", &unlimited),
+        ("queues", &unlinked),
+        ("queues", &linked),
+        ("topics", &topics),
+        ("schedules", &schedules),
+        ("tenants", &tenants),
+    ];
+    post_all(operator, &document, lists, false)?.finish(false)
+}
+
+/// Ends a dry run as the import would end, if the server would refuse something.
+pub(crate) fn check_refusals(answer: &Value) -> Result<(), Failure> {
+    let refusals = Vec::from_iter(items(answer, "refusals").filter_map(Value::as_str));
+    if refusals.is_empty() {
+        return Ok(());
+    }
+    let what = format!(
+        "an import would refuse {} of the queues and topics",
+        refusals.len()
+    );
+    let causes = refusals[..refusals.len().min(CAUSES_MAX)].join(" ");
+    let hint = "remove the causes, on the server or in the file; `holdfast definitions diff` lists them all";
+    Err(Failure::new(Kind::Usage, what, causes, hint))
+}
+
+/// The answers to all parts.
+#[derive(Default)]
+struct Answers {
+    differences: Vec<Value>,
+    warnings: Vec<Value>,
+    refusals: BTreeSet<String>,
+    /// What a dry run says that an import would refuse.
+    foreseen: Vec<Value>,
+}
+
+impl Answers {
+    fn finish(mut self, is_dry: bool) -> Result<Value, Failure> {
+        if self.refusals.is_empty() {
+            // Each piece of a missing topic reports it.
+            let mut seen = BTreeSet::new();
+            for list in [&mut self.differences, &mut self.warnings, &mut self.foreseen] {
+                list.retain(|one| seen.insert(one.to_string()));
+            }
+            let mut answer = json!({ "dry_run": is_dry, "differences": self.differences });
+            for (name, list) in [("warnings", self.warnings), ("refusals", self.foreseen)] {
+                if !list.is_empty() {
+                    answer[name] = list.into();
+                }
+            }
+            return Ok(answer);
+        }
+        let what = match is_dry {
+            true => "some queues or topics cannot be compared",
+            false => "some queues or topics are missing or incomplete; all else was imported",
+        };
+        let causes = Vec::from_iter(self.refusals.into_iter().take(CAUSES_MAX));
+        let hint = "remove the causes, on the server or in the file, and try again; there may be more: `holdfast definitions diff` shows what is left";
+        Err(Failure::new(Kind::Usage, what, causes.join(" "), hint))
+    }
+}
+
+fn post(operator: &Operator, document: Value, is_dry: bool) -> Result<Value, Failure> {
+    operator.post(&format!("/definitions?dry_run={is_dry}"), document)
+}
+
+/// Posts lists in parts, each with the rest of the document. A part that is refused does not keep the others out.
+fn post_all(
+    operator: &Operator,
+    rest: &Value,
+    lists: &[(&str, &[Value])],
+    is_dry: bool,
+) -> Result<Answers, Failure> {
+    let mut answers = Answers::default();
+    let queues = lists.iter().find(|(name, _)| is_dry && *name == "queues");
+    let defined = queues.map_or_else(Names::new, |(_, list)| names(list));
+    for (name, list) in lists {
+        for part in parts(list) {
+            let mut document = rest.clone();
+            // Servers without topics do not know that field.
+            if !part.is_empty() {
+                document[name] = [part, &dead_letter_queues(part, &defined)].concat().into();
+            }
+            if *name == "schedules" {
+                document["queues"] = queues_of_schedules(part, &defined).into();
+            }
+            if let [only] = part
+                && bytes(&document) > REQUEST_BYTES_MAX
+            {
+                let (account, name) = (text(only, "account"), text(only, "name"));
+                answers
+                    .refusals
+                    .insert(format!("{account}/{name}: its settings exceed 2 MiB."));
+                continue;
+            }
+            match post(operator, document, is_dry) {
+                Ok(answer) => {
+                    answers.differences.extend(items(&answer, "differences").cloned());
+                    answers.warnings.extend(items(&answer, "warnings").cloned());
+                    answers.foreseen.extend(items(&answer, "refusals").cloned());
+                }
+                Err(failure) if failure.kind == Kind::Usage && !is_dry => {
+                    answers.refusals.insert(failure.cause);
+                }
+                Err(failure) => return Err(failure),
+            }
+        }
+    }
+    Ok(answers)
+}
+
+/// Returns the dead-letter queues that a part names, without their settings. A dry run creates nothing, so the server would not know
+/// them from other parts.
+fn dead_letter_queues(part: &[Value], defined: &Names) -> Vec<Value> {
+    let own = names(part);
+    let named = part.iter().filter_map(|queue| {
+        let policy: Value = serde_json::from_str(queue["attributes"][REDRIVE].as_str()?).ok()?;
+        let arn = Arn::parse(policy["deadLetterTargetArn"].as_str()?)?;
+        Some((text(queue, "account"), arn.resource.to_owned()))
+    });
+    let elsewhere = BTreeSet::from_iter(named.filter(|key| defined.contains(key) && !own.contains(key)));
+    let bare = |(account, name)| json!({ "account": account, "name": name });
+    elsewhere.into_iter().map(bare).collect()
+}
+
+/// Returns the queues that a part's schedules name, without their settings, for the same reason.
+fn queues_of_schedules(part: &[Value], defined: &Names) -> Vec<Value> {
+    let named = Names::from_iter(
+        part.iter()
+            .map(|schedule| (text(schedule, "account"), text(schedule, "queue"))),
+    );
+    let bare = |(account, name): &(String, String)| json!({ "account": account, "name": name });
+    named.intersection(defined).map(bare).collect()
+}
+
+fn names(queues: &[Value]) -> Names {
+    queues
+        .iter()
+        .map(|queue| (text(queue, "account"), text(queue, "name")))
+        .collect()
+}
+
+/// Cuts a list into parts. An empty list is one part.
+fn parts(list: &[Value]) -> Vec<&[Value]> {
+    let (mut parts, mut start, mut part_bytes) = (Vec::new(), 0, 0);
+    for (index, item_bytes) in list.iter().map(bytes).enumerate() {
+        if index > start && part_bytes + item_bytes > PART_BYTES {
+            parts.push(&list[start..index]);
+            (start, part_bytes) = (index, 0);
+        }
+        part_bytes += item_bytes;
+    }
+    parts.push(&list[start..]);
+    parts
+}
+
+/// Returns a topic once for each part of its subscriptions.
+fn split_topic(mut topic: Value) -> Vec<Value> {
+    let subscriptions = take_list(&mut topic, "subscriptions");
+    if subscriptions.is_empty() {
+        return vec![topic];
+    }
+    let piece = |part: &[Value]| {
+        topic["subscriptions"] = part.into();
+        topic.clone()
+    };
+    parts(&subscriptions).into_iter().map(piece).collect()
+}
+
+/// Empties a list. Anything else stays, for the server to refuse.
+fn take_list(document: &mut Value, name: &str) -> Vec<Value> {
+    let list = document.get_mut(name).and_then(Value::as_array_mut);
+    list.map(std::mem::take).unwrap_or_default()
+}
+
+/// Returns a copy without one field of the object at a JSON pointer.
+fn without(item: &Value, pointer: &str, field: &str) -> Value {
+    let mut item = item.clone();
+    if let Some(fields) = item.pointer_mut(pointer).and_then(Value::as_object_mut) {
+        fields.remove(field);
+    }
+    item
+}
+
+fn bytes(value: &Value) -> usize {
+    value.to_string().len()
+}

@@ -1,0 +1,5 @@
+//! Exports and imports the definitions of accounts, queues and topics.
+
+pub mod command;
+pub(crate) mod import;
+pub(crate) mod portable;

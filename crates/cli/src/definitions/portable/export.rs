@@ -1,0 +1,51 @@
+//! `holdfast definitions export`: through the admin API where there is one, and else through SQS and SNS.
+
+use clap::Args;
+use client::Endpoint;
+use serde_json::Value;
+
+use super::reader;
+use crate::connection::access::Access;
+use crate::connection::operator::{Operator, OperatorOptions, items};
+use crate::display::output::complain;
+use crate::display::terminal::escape;
+use crate::invocation::failure::Failure;
+
+/// Options for a server without an admin API.
+#[derive(Debug, Args)]
+pub(crate) struct ExportOptions {
+    /// Reads the account of the access key through SQS and SNS [default: only if the server has no admin API, such as AWS].
+    #[arg(long)]
+    via_sqs: bool,
+    /// Only queues and topics whose names begin with this; implies --via-sqs.
+    #[arg(long, value_name = "TEXT")]
+    prefix: Option<String>,
+    /// URL of SNS; implies --via-sqs [default: at AWS that of the same region, elsewhere the endpoint].
+    #[arg(long, value_name = "URL", value_parser = Endpoint::typed)]
+    sns_endpoint: Option<Endpoint>,
+}
+
+/// Returns the file, and warns of what it leaves out.
+pub(crate) fn export(options: &ExportOptions, server: &OperatorOptions) -> Result<String, Failure> {
+    let mut document = read(options, server)?;
+    for warning in items(&document, "warnings").filter_map(Value::as_str) {
+        complain(format_args!("warning: {}", escape(warning)));
+    }
+    if let Some(fields) = document.as_object_mut() {
+        fields.remove("warnings");
+    }
+    Ok(format!("{document:#}\n"))
+}
+
+fn read(options: &ExportOptions, server: &OperatorOptions) -> Result<Value, Failure> {
+    let access = Access::find(&server.target)?;
+    let is_chosen = options.via_sqs || options.prefix.is_some() || options.sns_endpoint.is_some();
+    if !is_chosen && access.endpoint.aws_region().is_none() {
+        match Operator::open(server) {
+            Err(failure) if failure.what.ends_with("has no admin API") => {}
+            opened => return opened?.get("/definitions"),
+        }
+    }
+    let prefix = options.prefix.as_deref().unwrap_or_default();
+    reader::read(access, options.sns_endpoint.clone(), prefix, server.json)
+}

@@ -1,0 +1,176 @@
+//! Where definitions come from, and how an import moves them to an account and the region of its server.
+
+use clap::Args;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use types::{Arn, TenantId};
+
+use crate::connection::operator::{Operator, OperatorOptions, items, part, text};
+use crate::connection::session::{Account, Common, DEFAULT_ACCOUNT, Session};
+use crate::invocation::failure::{Failure, Kind};
+
+/// The attributes that name accounts, queues and topics. Any other text, such as a filter or a tag, is the user's own.
+const POLICIES: [&str; 3] = ["Policy", "RedrivePolicy", "RedriveAllowPolicy"];
+
+/// The account and region of the ARNs in a file.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Origin {
+    partition: String,
+    region: String,
+    pub(super) account: String,
+}
+
+/// Where an import puts definitions that have an origin.
+#[derive(Debug, Args)]
+pub(crate) struct Destination {
+    /// Account that gets the queues and topics of a file from AWS or another server of SQS, by number or name [default: that of the
+    /// access key, or the only one].
+    #[arg(long, value_name = "ACCOUNT")]
+    tenant: Option<String>,
+}
+
+impl Destination {
+    /// Returns the definitions as this server must get them. Those without an origin name their accounts themselves.
+    pub(crate) fn relocate(
+        &self,
+        mut document: Value,
+        operator: &Operator,
+        server: &OperatorOptions,
+    ) -> Result<Value, Failure> {
+        let Some(origin) = document
+            .as_object_mut()
+            .and_then(|fields| fields.remove("origin"))
+        else {
+            return match self.tenant {
+                None => Ok(document),
+                Some(_) => Err(Failure::new(
+                    Kind::Usage,
+                    "--tenant cannot be used with this file",
+                    "it names its own accounts, as an export through the admin API does",
+                    "leave out --tenant, or export one account with --via-sqs",
+                )),
+            };
+        };
+        let from: Origin = serde_json::from_value(origin).map_err(|error| {
+            let hint = "use a file written by `holdfast definitions export`";
+            Failure::new(
+                Kind::Usage,
+                "the origin of the file cannot be read",
+                error.to_string(),
+                hint,
+            )
+        })?;
+        let config = operator.get("/config")?;
+        let region = items(&config, "settings").find(|setting| setting["name"] == "server.region");
+        let to = Origin {
+            account: self.account(operator, server)?,
+            ..Origin::unknown(
+                region
+                    .and_then(|setting| setting["value"].as_str())
+                    .unwrap_or(&from.region),
+            )
+        };
+        for list in ["queues", "topics"] {
+            for item in items_mut(&mut document, list).filter(|item| item.is_object()) {
+                item["account"] = to.account.as_str().into();
+                from.move_item(item, &to);
+                items_mut(item, "subscriptions").for_each(|subscription| from.move_item(subscription, &to));
+            }
+        }
+        Ok(document)
+    }
+
+    fn account(&self, operator: &Operator, server: &OperatorOptions) -> Result<String, Failure> {
+        match &self.tenant {
+            Some(number) if number.parse::<TenantId>().is_ok() => return Ok(number.clone()),
+            Some(name) => {
+                return Ok(text(
+                    &operator.get(&format!("/tenants/{}", part(name)))?,
+                    "account",
+                ));
+            }
+            None => {}
+        }
+        // The key may well be one of AWS, which this server does not know.
+        let common = Common {
+            target: server.target.clone(),
+            account: Account::default(),
+            json: server.json,
+        };
+        let (mut session, what) = (Session::open(&common)?, "cannot find the account of the key");
+        let caller = session
+            .locate(what)
+            .and_then(|()| session.query(what, "sts", "GetCallerIdentity", &json!({})));
+        if let (Ok(caller), None) = (caller, session.tenant()) {
+            return Ok(text(&caller, "Account"));
+        }
+        let accounts = operator.get("/tenants")?;
+        match Vec::from_iter(items(&accounts, "tenants").chain(items(&accounts, "unmanaged")))[..] {
+            [] => Ok(DEFAULT_ACCOUNT.to_owned()),
+            [only] => Ok(text(only, "account")),
+            _ => Err(Failure::new(
+                Kind::Usage,
+                "cannot choose an account for these definitions",
+                "the server has several, and no access key selects one",
+                "add --tenant; `holdfast tenant list` shows the accounts",
+            )),
+        }
+    }
+}
+
+impl Origin {
+    pub(super) fn of(arn: &str) -> Option<Self> {
+        Arn::parse(arn).map(|arn| Self {
+            partition: arn.partition.to_owned(),
+            region: arn.region.to_owned(),
+            account: arn.account.to_owned(),
+        })
+    }
+
+    /// Returns the origin of which only the region is known.
+    pub(super) fn unknown(region: &str) -> Self {
+        Self {
+            partition: "aws".to_owned(),
+            region: region.to_owned(),
+            account: DEFAULT_ACCOUNT.to_owned(),
+        }
+    }
+
+    /// Rewrites the policies of a queue, a topic or a subscription, and the queue of a subscription.
+    fn move_item(&self, item: &mut Value, to: &Self) {
+        let policies = POLICIES.map(|name| format!("/attributes/{name}"));
+        let endpoint = (item["protocol"] == "sqs").then(|| "/endpoint".to_owned());
+        for pointer in policies.into_iter().chain(endpoint) {
+            if let Some(Value::String(text)) = item.pointer_mut(&pointer) {
+                let moved = self.forms().into_iter().zip(to.forms());
+                *text = moved.fold(text.clone(), |text, (old, new)| text.replace(&old, &new));
+            }
+        }
+    }
+
+    /// Returns the ways in which a policy names this account. Roles and other services stay as they are: they do not move.
+    fn forms(&self) -> [String; 6] {
+        let Self {
+            partition,
+            region,
+            account,
+        } = self;
+        [
+            format!("arn:{partition}:sqs:{region}:{account}:"),
+            format!("arn:{partition}:sns:{region}:{account}:"),
+            format!("arn:{partition}:sqs:*:{account}:"),
+            format!("arn:{partition}:sns:*:{account}:"),
+            format!("arn:{partition}:iam::{account}:root"),
+            format!("\"{account}\""),
+        ]
+    }
+}
+
+fn items_mut<'a>(document: &'a mut Value, name: &str) -> impl Iterator<Item = &'a mut Value> + use<'a> {
+    document
+        .get_mut(name)
+        .and_then(Value::as_array_mut)
+        .into_iter()
+        .flatten()
+}

@@ -1,0 +1,298 @@
+//! Reads queues, topics and subscriptions through SQS and SNS. It calls only actions that change nothing.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use client::{CallError, Endpoint};
+use serde_json::{Map, Value, json};
+
+use super::carried::Carried;
+use super::origin::Origin;
+use crate::aws::{Api, SNS, SQS, Service};
+use crate::connection::access::Access;
+use crate::connection::control::{PATIENCE, unavailable};
+use crate::connection::operator::{items, text};
+use crate::connection::ports;
+use crate::connection::refusal::{hint_of, is_denied, kind_of};
+use crate::connection::session::name_of;
+use crate::display::progress::Progress;
+use crate::invocation::failure::{Failure, Kind};
+
+/// How long a call is repeated. AWS allows only ten calls a second of some actions of SNS.
+const THROTTLED_PATIENCE: Duration = Duration::from_secs(10);
+/// Without a page size, ListQueues ends after 1,000 queues.
+const PAGE: u32 = 1_000;
+
+/// Returns the definitions of the key's account, with the warnings about them.
+pub(super) fn read(
+    mut access: Access,
+    sns_endpoint: Option<Endpoint>,
+    prefix: &str,
+    is_silent: bool,
+) -> Result<Value, Failure> {
+    if access.endpoint.aws_region().is_none() {
+        access.endpoint = ports::sqs(&access, PATIENCE)?.unwrap_or(access.endpoint);
+    }
+    let sns_endpoint = sns_endpoint.unwrap_or_else(|| sns_beside(&access.endpoint));
+    let mut reader = Reader {
+        sqs: api(&SQS, access.endpoint.clone(), &access)?,
+        sns: api(&SNS, sns_endpoint, &access)?,
+        carried: Carried::default(),
+    };
+    let (urls, arns) = (reader.queue_urls(prefix)?, reader.topic_arns(prefix)?);
+    let progress = Progress::new("reading", (urls.len() + arns.len()) as u64, is_silent).quiet_in_logs();
+    let mut found = Vec::new();
+    for url in &urls {
+        found.extend(reader.queue(url)?);
+        progress.add(1);
+    }
+    let queue_arns = BTreeSet::from_iter(found.iter().map(|queue| text(&queue.attributes, "QueueArn")));
+    let origin = queue_arns.iter().chain(&arns).find_map(|arn| Origin::of(arn));
+    let origin = origin.unwrap_or_else(|| Origin::unknown(&access.credentials.region));
+    (reader.carried.account, reader.carried.queue_arns) = (origin.account.clone(), queue_arns);
+    let queues = Vec::from_iter(
+        found
+            .into_iter()
+            .map(|queue| reader.carried.queue(&queue.name, &queue.attributes, queue.tags)),
+    );
+    let mut topics = Vec::new();
+    for arn in &arns {
+        topics.extend(reader.topic(arn)?);
+        progress.add(1);
+    }
+    Ok(json!({
+        "schema": "holdfast.definitions/v1", "origin": origin, "queues": queues, "topics": topics,
+        "warnings": reader.carried.warnings,
+    }))
+}
+
+/// At AWS each service has a host of its own.
+fn sns_beside(sqs: &Endpoint) -> Endpoint {
+    let at_aws = sqs
+        .aws_region()
+        .and_then(|_| sqs.to_string().replacen("://sqs", "://sns", 1).parse().ok());
+    at_aws.unwrap_or_else(|| sqs.clone())
+}
+
+fn api(service: &'static Service, endpoint: Endpoint, access: &Access) -> Result<Api, Failure> {
+    let api = Api::new(
+        service,
+        endpoint,
+        access.credentials.clone(),
+        access.session_token.clone(),
+        THROTTLED_PATIENCE,
+    );
+    api.map_err(|error| {
+        Failure::new(
+            Kind::Failed,
+            "cannot start",
+            error.to_string(),
+            "check the limits of this shell: ulimit -a",
+        )
+    })
+}
+
+struct Reader {
+    sqs: Api,
+    sns: Api,
+    carried: Carried,
+}
+
+/// A queue as its server shows it.
+struct Queue {
+    name: String,
+    attributes: Value,
+    tags: Map<String, Value>,
+}
+
+impl Reader {
+    fn queue_urls(&mut self, prefix: &str) -> Result<Vec<String>, Failure> {
+        let mut input = json!({ "MaxResults": PAGE });
+        if !prefix.is_empty() {
+            input["QueueNamePrefix"] = prefix.into();
+        }
+        let urls = self
+            .sqs
+            .list("ListQueues", input)
+            .map_err(|error| failure("the list of queues", &error, &self.sqs.endpoint))?;
+        Ok(sorted(urls.iter()))
+    }
+
+    /// A server may have SQS alone, and a key may be for SQS alone.
+    fn topic_arns(&mut self, prefix: &str) -> Result<Vec<String>, Failure> {
+        match self.sns.list("ListTopics", json!({})) {
+            Ok(topics) => {
+                let mut arns = sorted(topics.iter().map(|topic| &topic["TopicArn"]));
+                arns.retain(|arn| name_in(arn).starts_with(prefix));
+                Ok(arns)
+            }
+            Err(error) => match failure("the list of topics", &error, &self.sns.endpoint) {
+                failure if failure.kind == Kind::Unavailable => Err(failure),
+                _ => {
+                    let endpoint = &self.sns.endpoint;
+                    self.carried.warnings.push(format!(
+                        "left out all topics; if SNS is not at {endpoint}, add --sns-endpoint: {error}"
+                    ));
+                    Ok(Vec::new())
+                }
+            },
+        }
+    }
+
+    fn queue(&mut self, url: &str) -> Result<Option<Queue>, Failure> {
+        let name = name_of(url).to_owned();
+        let answer = self.sqs.call(
+            "GetQueueAttributes",
+            &json!({ "QueueUrl": url, "AttributeNames": ["All"] }),
+        );
+        let Some(mut output) = self.readable(&format!("queue {name}"), answer, Side::Sqs)? else {
+            return Ok(None);
+        };
+        let answer = self.sqs.call("ListQueueTags", &json!({ "QueueUrl": url }));
+        let tags = self.readable(&format!("the tags of queue {name}"), answer, Side::Sqs)?;
+        Ok(Some(Queue {
+            name,
+            attributes: output["Attributes"].take(),
+            tags: tags
+                .and_then(|output| output["Tags"].as_object().cloned())
+                .unwrap_or_default(),
+        }))
+    }
+
+    fn topic(&mut self, arn: &str) -> Result<Option<Value>, Failure> {
+        let name = name_in(arn);
+        let answer = self.sns.call("GetTopicAttributes", &json!({ "TopicArn": arn }));
+        let Some(output) = self.readable(&format!("topic {name}"), answer, Side::Sns)? else {
+            return Ok(None);
+        };
+        let answer = self
+            .sns
+            .call("ListTagsForResource", &json!({ "ResourceArn": arn }));
+        let tags = self
+            .readable(&format!("the tags of topic {name}"), answer, Side::Sns)?
+            .unwrap_or_default();
+        let tags = items(&tags, "Tags")
+            .map(|tag| (text(tag, "Key"), tag["Value"].as_str().unwrap_or_default().into()));
+        let mut topic = self.carried.topic(name, &output["Attributes"], tags.collect());
+        // Only AWS has these policies, and only for standard topics: a refusal means that there is none to lose.
+        let protection = self.sns.endpoint.aws_region().is_some().then(|| {
+            self.sns
+                .call("GetDataProtectionPolicy", &json!({ "ResourceArn": arn }))
+        });
+        if let Some(Ok(output)) = protection
+            && output["DataProtectionPolicy"]
+                .as_str()
+                .is_some_and(|policy| !policy.is_empty())
+        {
+            self.carried.warnings.push(format!(
+                "topic {name}: left out DataProtectionPolicy: Holdfast does not inspect messages"
+            ));
+        }
+        topic["subscriptions"] = self.subscriptions(arn)?.into();
+        Ok(Some(topic))
+    }
+
+    fn subscriptions(&mut self, arn: &str) -> Result<Vec<Value>, Failure> {
+        let name = name_in(arn);
+        let answer = self
+            .sns
+            .list("ListSubscriptionsByTopic", json!({ "TopicArn": arn }));
+        let mut listed = self
+            .readable(&format!("the subscriptions of topic {name}"), answer, Side::Sns)?
+            .unwrap_or_default();
+        listed.sort_by_key(|one| text(one, "Endpoint"));
+        let mut subscriptions = Vec::new();
+        for one in listed {
+            let Some(subject) = self.carried.admit_subscription(name, &one) else {
+                continue;
+            };
+            // Without its filter a subscription would deliver too much, so it is left out as a whole.
+            let answer = self.sns.call(
+                "GetSubscriptionAttributes",
+                &json!({ "SubscriptionArn": one["SubscriptionArn"] }),
+            );
+            if let Some(output) = self.readable(&subject, answer, Side::Sns)? {
+                subscriptions.push(self.carried.subscription(&subject, &one, &output["Attributes"]));
+            }
+        }
+        Ok(subscriptions)
+    }
+
+    /// Returns an answer, or warns of something that was deleted meanwhile, or that the key may not read.
+    fn readable<T>(
+        &mut self,
+        subject: &str,
+        answer: Result<T, CallError>,
+        side: Side,
+    ) -> Result<Option<T>, Failure> {
+        let error = match answer {
+            Ok(output) => return Ok(Some(output)),
+            Err(error) => error,
+        };
+        let endpoint = match side {
+            Side::Sqs => &self.sqs.endpoint,
+            Side::Sns => &self.sns.endpoint,
+        };
+        let failure = failure(subject, &error, endpoint);
+        if failure.kind == Kind::Unavailable || failure.kind == Kind::Auth && !is_denied(error.code()) {
+            return Err(failure);
+        }
+        self.carried.warnings.push(format!("left out {subject}: {error}"));
+        Ok(None)
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Side {
+    Sqs,
+    Sns,
+}
+
+fn failure(subject: &str, error: &CallError, endpoint: &Endpoint) -> Failure {
+    let what = format!("cannot read {subject}");
+    match error {
+        CallError::NoAnswer { reason, .. } => unavailable(endpoint, reason.clone()),
+        CallError::Unreadable(_) => Failure::new(
+            Kind::Failed,
+            what,
+            error.to_string(),
+            "use the URL of a server that speaks SQS",
+        ),
+        CallError::Refused { code, message, .. } => Failure::new(
+            kind_of(code, message),
+            what,
+            error.to_string(),
+            hint_of(code, message, &Value::Null),
+        ),
+    }
+}
+
+/// Sorts texts, so that two exports of the same definitions are the same file.
+fn sorted<'a>(texts: impl Iterator<Item = &'a Value>) -> Vec<String> {
+    BTreeSet::from_iter(texts.filter_map(Value::as_str))
+        .into_iter()
+        .map(str::to_owned)
+        .collect()
+}
+
+fn name_in(arn: &str) -> &str {
+    arn.rsplit(':').next().unwrap_or(arn)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sns_has_its_own_host_only_at_aws() {
+        for (sqs, sns) in [
+            (
+                "https://sqs.eu-west-1.amazonaws.com",
+                "https://sns.eu-west-1.amazonaws.com",
+            ),
+            ("http://sqs.example.org:4100", "http://sqs.example.org:4100"),
+        ] {
+            assert_eq!(sns_beside(&sqs.parse().unwrap()).to_string(), sns);
+        }
+    }
+}

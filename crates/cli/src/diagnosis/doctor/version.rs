@@ -1,0 +1,27 @@
+//! Compares the version and the feature level of the server with those of this binary.
+
+use super::Finding;
+use crate::connection::operator::Operator;
+use crate::connection::session::Common;
+
+/// Returns the highest feature level that the server supports; nothing without an operator token, or from an older server.
+///
+/// A server reports the level in effect. Only on a single server is that also the highest: several nodes wait for the oldest of them.
+pub(super) fn supported_level(common: &Common) -> Option<u64> {
+    let server = Operator::find(&common.target, None).ok()?.get("/server").ok()?;
+    server["feature_level"]
+        .as_u64()
+        .filter(|_| server["mode"] == "single")
+}
+
+pub(super) fn compare(server: &str, server_level: Option<u64>, our_level: u32) -> Finding {
+    let ours = env!("CARGO_PKG_VERSION");
+    let found = match server_level.filter(|level| *level != u64::from(our_level)) {
+        Some(level) => format!(
+            "the server is version {server} at feature level {level}, the client {ours} at feature level {our_level}"
+        ),
+        None if server != ours => format!("the server is version {server}, the client {ours}"),
+        None => return Finding::ok("version", format!("client and server are version {ours}")),
+    };
+    Finding::warning("version", found, "install the same version on both")
+}

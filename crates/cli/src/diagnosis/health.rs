@@ -1,0 +1,150 @@
+//! `holdfast health`: whether a server lives and can serve, for people and for container health checks.
+
+use std::process::ExitCode;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use clap::{ArgMatches, Args, Command, FromArgMatches, Parser};
+use client::{Endpoint, Method};
+use serde_json::{Value, json};
+
+use crate::connection::access::{Access, Target};
+use crate::connection::control::call_within;
+use crate::display::output::print_line;
+use crate::display::time::seconds;
+use crate::invocation::failure::{Failure, Kind};
+
+/// How long one answer is waited for: a health check that hangs is a failed one.
+const PATIENCE: Duration = Duration::from_secs(3);
+
+/// How long it rests between two tries.
+const PAUSE: Duration = Duration::from_millis(50);
+
+const AFTER_HELP: &str = "\
+Examples:
+  holdfast health
+  holdfast health --ready --wait 30s
+  holdfast health http://10.0.1.11:4101 --ready
+
+Exit codes: 0 alive (with --ready: ready), 2 invalid argument, 7 not alive or not ready, or no answer within 3 s.";
+
+#[derive(Debug, Parser)]
+struct Arguments {
+    /// URL of the server, either port [default: as for other commands].
+    #[arg(value_parser = Endpoint::typed)]
+    url: Option<Endpoint>,
+    /// Checks that it is ready to serve, not only alive.
+    #[arg(long)]
+    ready: bool,
+    /// Keeps trying for up to this long.
+    #[arg(long, value_parser = seconds, value_name = "TIME")]
+    wait: Option<u64>,
+    /// Prints JSON.
+    #[arg(long)]
+    json: bool,
+}
+
+/// Returns the command.
+pub fn command() -> Command {
+    Arguments::augment_args(Command::new("health"))
+        .about("Checks whether a server is alive, or ready to serve")
+        .long_about(None)
+        .after_help(AFTER_HELP)
+}
+
+/// Does what the arguments say, and returns the exit code.
+pub fn run(matches: &ArgMatches) -> ExitCode {
+    let arguments = Arguments::from_arg_matches(matches).expect("the matches are those of this command");
+    match perform(&arguments) {
+        Ok(text) => print_line(text),
+        Err(failure) => failure.report(arguments.json),
+    }
+}
+
+/// Asks until the answer is good or the time is over.
+fn perform(arguments: &Arguments) -> Result<String, Failure> {
+    let until = Instant::now() + Duration::from_secs(arguments.wait.unwrap_or_default());
+    loop {
+        match ask(arguments) {
+            Err(failure) if failure.kind == Kind::Unavailable && Instant::now() < until => {
+                thread::sleep(PAUSE)
+            }
+            answered => return answered,
+        }
+    }
+}
+
+fn ask(arguments: &Arguments) -> Result<String, Failure> {
+    let Arguments { url, ready, json, .. } = arguments;
+    let url = &match url {
+        Some(url) => url.clone(),
+        None => Access::find(&Target::default())?.endpoint,
+    };
+    let path = if *ready { "/ready" } else { "/health" };
+    let document = call_within(PATIENCE, url, Method::Get, path, None).or_else(|failure| {
+        // It serves, and only keeps a load balancer away.
+        let standby = failure
+            .document
+            .as_ref()
+            .filter(|document| document["status"] == "standby");
+        standby.cloned().ok_or_else(|| explained(failure, url))
+    })?;
+    if *json {
+        return Ok(
+            json!({ "schema": "holdfast.health/v1", "url": url.to_string(), "server": document }).to_string(),
+        );
+    }
+    let status = document["status"].as_str().unwrap_or("ok");
+    let details = document
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(name, _)| *name != "status");
+    let details: Vec<String> = details
+        .map(|(name, value)| format!("{name}={}", plain(value)))
+        .collect();
+    Ok(format!("{url}  {status}  {}", details.join("  "))
+        .trim_end()
+        .to_owned())
+}
+
+fn plain(value: &Value) -> String {
+    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+}
+
+/// Says why a server that answers does not serve: it tells in other words than the control API.
+fn explained(failure: Failure, url: &Endpoint) -> Failure {
+    let reason = failure
+        .document
+        .as_ref()
+        .and_then(|document| document["reason"].as_str());
+    match failure
+        .document
+        .as_ref()
+        .and_then(|document| document["status"].as_str())
+    {
+        Some(status) => Failure {
+            what: format!("{url} cannot serve now"),
+            cause: format!("its status is: {status}"),
+            hint: reason.map_or_else(
+                || "wait, or check its log; in a cluster, also `holdfast cluster status URL` with the URL of its control port".to_owned(),
+                str::to_owned,
+            ),
+            ..failure
+        },
+        None => failure,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_option_has_a_help_text() {
+        command().debug_assert();
+        for argument in command().get_arguments() {
+            assert!(argument.get_help().is_some(), "{}", argument.get_id());
+        }
+    }
+}

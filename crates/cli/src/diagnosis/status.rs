@@ -1,0 +1,131 @@
+//! `holdfast status`: the state of a server, its findings, its busiest accounts and its queues.
+
+use std::process::ExitCode;
+
+use clap::{ArgMatches, Args, Command, FromArgMatches, Parser};
+use serde_json::{Value, json};
+
+use crate::accounts::activity;
+use crate::connection::operator::{EXIT_CODES, Operator, OperatorOptions, age, items, text, with_schema};
+use crate::connection::outage;
+use crate::diagnosis::findings;
+use crate::display::table::Table;
+use crate::invocation::failure::Failure;
+use crate::operations::partition;
+
+#[derive(Debug, Parser)]
+struct Status {
+    /// Number of queues to show, oldest messages first.
+    #[arg(long, default_value_t = 20, value_name = "N")]
+    queues: u32,
+    #[command(flatten)]
+    access: OperatorOptions,
+}
+
+/// Describes the command.
+pub fn command() -> Command {
+    Status::augment_args(Command::new("status"))
+        .about("Shows the state of a server, what needs attention, its busiest accounts and its queues")
+        .long_about(None)
+        .after_help(EXIT_CODES)
+}
+
+/// Runs the command, and returns its exit code.
+pub fn run(matches: &ArgMatches) -> ExitCode {
+    let arguments = Status::from_arg_matches(matches).expect("the matches are those of this command");
+    arguments.access.run(|operator| status(operator, &arguments))
+}
+
+fn status(operator: &Operator, arguments: &Status) -> Result<String, Failure> {
+    let ready = match operator.ready() {
+        Ok(document) => document,
+        // It says why it cannot serve; that is what was asked for.
+        Err(Failure {
+            document: Some(document),
+            ..
+        }) if document["status"].is_string() => document,
+        Err(failure) => return Err(failure),
+    };
+    let found = findings::ask(operator)?;
+    let queues = operator.get(&format!("/queues?sort=oldest&max={}", arguments.queues.max(1)));
+    if queues.is_err() && !arguments.access.json {
+        // They may say why there are no queues to show.
+        crate::display::output::print(findings::lines(&found));
+    }
+    let queues = queues?;
+    let accounts = activity::busiest(operator, activity::ACCOUNTS)?;
+    let is_redis = ready["durability"] == "redis";
+    let partitions = is_redis.then(|| partition::several(operator)).flatten();
+    if arguments.access.json {
+        let mut document = json!({
+            "server": ready, "findings": found["findings"], "accounts": accounts["accounts"], "queues": queues["queues"],
+        });
+        if let Some(list) = &partitions {
+            document["partitions"] = list["partitions"].clone();
+        }
+        outage::carry_over(&queues, &mut document);
+        return Ok(with_schema("status", document));
+    }
+    let redundant = activity::redundant_column(&accounts, &queues);
+    let reason = ready["reason"].as_str();
+    let reason = reason.map_or_else(String::new, |reason| format!("\n{reason}"));
+    let promise = ready["promise"].as_str();
+    let promise = promise.map_or_else(String::new, |promise| format!("\npromise: {promise}"));
+    Ok(format!(
+        "server: {}, durability: {}{reason}{promise}\n{}\n{}{}{}",
+        text(&ready, "status"),
+        text(&ready, "durability"),
+        partitions.as_ref().map_or_else(String::new, partition::summary),
+        findings::lines(&found),
+        activity::lines(&accounts, redundant),
+        queue_lines(&queues, redundant)
+    ))
+}
+
+fn queue_lines(queues: &Value, redundant: Option<&str>) -> String {
+    let row = |queue: &Value| {
+        [
+            text(queue, "account"),
+            text(queue, "name"),
+            text(queue, "partition"),
+            text(queue, "type"),
+            text(queue, "visible"),
+            text(queue, "in_flight"),
+            text(queue, "delayed"),
+            age(queue),
+            text(queue, "dead_letter_queue"),
+            text(queue, "state"),
+            findings::outlook(queue),
+        ]
+    };
+    let rows: Vec<_> = items(queues, "queues").map(row).collect();
+    let header = [
+        "ACCOUNT",
+        "NAME",
+        "PARTITION",
+        "TYPE",
+        "VISIBLE",
+        "IN-FLIGHT",
+        "DELAYED",
+        "OLDEST",
+        "DLQ",
+        "STATE",
+        "OUTLOOK",
+    ];
+    let more = if queues["next"].is_null() {
+        ""
+    } else {
+        "more queues: --queues N\n"
+    };
+    let optional = [
+        "IN-FLIGHT",
+        "OLDEST",
+        "DELAYED",
+        "DLQ",
+        "TYPE",
+        "STATE",
+        "PARTITION",
+    ];
+    let table = Table::new(header, &rows).optional(&optional).redundant(redundant);
+    table.unused(partition::unused_column(queues)).text() + more
+}

@@ -1,0 +1,180 @@
+//! `holdfast docs`: prints the pages that hints and log lines refer to, since no package contains `docs/`.
+
+use std::process::ExitCode;
+
+use clap::{Arg, ArgMatches, Command};
+
+use crate::display::output::print;
+use crate::display::suggestion::suggestion;
+use crate::invocation::failure::{Failure, Kind};
+
+const AFTER_HELP: &str = "\
+The pages are Markdown, and part of the binary. The `runbook` of a finding or an alert is a section of `runbooks`.
+
+Examples:
+  holdfast docs
+  holdfast docs redis | less
+  holdfast docs runbooks disk-full
+
+Exit codes: 0 done, 2 invalid argument, 4 no such page or section.";
+
+/// A page of the documentation.
+#[derive(Debug)]
+pub struct Page {
+    /// The name on the command line.
+    pub name: &'static str,
+    /// Markdown, with the title in its first line.
+    pub text: &'static str,
+}
+
+struct Heading {
+    offset: usize,
+    depth: usize,
+    anchor: String,
+}
+
+/// Returns the command.
+pub fn command() -> Command {
+    let page = Arg::new("page")
+        .value_name("PAGE")
+        .help("Page to print, or PAGE#SECTION; without it, the pages are listed");
+    let section = Arg::new("section")
+        .value_name("SECTION")
+        .help("Prints only this section, named by its anchor or heading");
+    Command::new("docs")
+        .about("Prints the runbooks and the other pages that hints refer to")
+        .after_help(AFTER_HELP)
+        .args([page, section])
+}
+
+/// Prints the list of pages, a page or a section, and returns the exit code.
+pub fn run(matches: &ArgMatches, pages: &[Page]) -> ExitCode {
+    let argument = |id| matches.get_one::<String>(id).map(String::as_str);
+    match argument("page").map(|name| find(pages, name, argument("section"))) {
+        None => print(list(pages)),
+        Some(Ok(text)) => print(text),
+        Some(Err(failure)) => failure.report(false),
+    }
+}
+
+fn list(pages: &[Page]) -> String {
+    let width = pages.iter().map(|page| page.name.len()).max().unwrap_or_default();
+    let line = |page: &Page| {
+        let title = page.text.lines().next().unwrap_or_default();
+        format!("{:width$}  {}\n", page.name, title.trim_start_matches("# "))
+    };
+    pages.iter().map(line).collect()
+}
+
+fn find(pages: &[Page], name: &str, section: Option<&str>) -> Result<&'static str, Failure> {
+    let (name, section) = match (name.split_once('#'), section) {
+        (None, section) => (name, section),
+        (Some((name, section)), None) => (name, Some(section)),
+        (Some((_, first)), Some(second)) => {
+            let cause = format!("both {first:?} and {second:?} are given");
+            return Err(Failure::new(
+                Kind::Usage,
+                "cannot print two sections",
+                cause,
+                "leave out one of them",
+            ));
+        }
+    };
+    // The pages link each other by their file names.
+    let name = name.trim_end_matches(".md");
+    let Some(page) = pages.iter().find(|page| page.name.eq_ignore_ascii_case(name)) else {
+        let names = Vec::from_iter(pages.iter().map(|page| page.name));
+        return Err(unknown("page", name, &names, "holdfast docs"));
+    };
+    section.map_or(Ok(page.text), |section| page.section(section))
+}
+
+impl Page {
+    /// Returns a section with its subsections.
+    fn section(&self, name: &str) -> Result<&'static str, Failure> {
+        let (headings, wanted) = (headings(self.text), anchor(name));
+        let mut rest = headings.iter();
+        let Some(start) = rest.find(|heading| heading.anchor == wanted) else {
+            let anchors = Vec::from_iter(headings.iter().map(|heading| heading.anchor.as_str()));
+            return Err(unknown(
+                "section",
+                name,
+                &anchors,
+                &format!("holdfast docs {}", self.name),
+            ));
+        };
+        let next = rest.find(|heading| heading.depth <= start.depth);
+        Ok(&self.text[start.offset..next.map_or(self.text.len(), |next| next.offset)])
+    }
+}
+
+/// Returns the failure for a name that is not among those that may follow `command`.
+fn unknown(noun: &str, name: &str, known: &[&str], command: &str) -> Failure {
+    let hint = match suggestion(name, known.iter().copied()) {
+        Some(meant) => format!("{command} {meant}"),
+        None => command.to_owned(),
+    };
+    let cause = format!("the {noun}s are {}", known.join(", "));
+    Failure::new(
+        Kind::NotFound,
+        format!("there is no {noun} {name:?}"),
+        cause,
+        hint,
+    )
+}
+
+fn headings(text: &str) -> Vec<Heading> {
+    let (mut headings, mut offset, mut is_code) = (Vec::new(), 0, false);
+    for line in text.split_inclusive('\n') {
+        // A shell comment in a code block looks like a heading.
+        is_code ^= line.trim_start().starts_with("```");
+        let title = line.trim_start_matches('#');
+        let depth = line.len() - title.len();
+        if !is_code && depth > 0 && title.starts_with(' ') {
+            let anchor = anchor(title);
+            headings.push(Heading {
+                offset,
+                depth,
+                anchor,
+            });
+        }
+        offset += line.len();
+    }
+    headings
+}
+
+/// Returns the anchor by which Markdown links name a heading.
+fn anchor(title: &str) -> String {
+    let mut anchor = title.trim().to_lowercase().replace(' ', "-");
+    anchor.retain(|letter| letter.is_alphanumeric() || matches!(letter, '-' | '_'));
+    anchor
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_option_has_a_help_text() {
+        crate::invocation::help::check(&command());
+    }
+
+    #[test]
+    fn a_section_ends_at_the_next_heading_that_is_not_below_it() {
+        let page = Page {
+            name: "page",
+            text: "# Title\n## What \"200\" means\n```sh\n# comment\n```\n### Inner\né\n## Last\nend\n",
+        };
+        let first = "## What \"200\" means\n```sh\n# comment\n```\n### Inner\né\n";
+        for (name, expected) in [
+            ("title", Some(page.text)),
+            ("what-200-means", Some(first)),
+            ("Inner", Some("### Inner\né\n")),
+            ("last", Some("## Last\nend\n")),
+            ("comment", None),
+            ("", None),
+        ] {
+            assert_eq!(page.section(name).ok(), expected, "{name}");
+        }
+    }
+}

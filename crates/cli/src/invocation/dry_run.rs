@@ -1,0 +1,129 @@
+//! `--dry-run`: reading goes on, and the first change is checked and said, but not made. That ends the verb.
+//!
+//! The switch is one for the process. Changes leave it in few places, calls of SQS and of the admin API foremost, and those ask
+//! here; so a verb has nothing to hand on, and cannot forget to.
+
+use std::io::{self, ErrorKind};
+use std::path::Path;
+use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use clap::{Arg, ArgAction};
+use serde_json::Value;
+
+use crate::invocation::failure::{Failure, Kind};
+
+static IS_ON: AtomicBool = AtomicBool::new(false);
+
+/// Returns the option, whose id is its own: a few verbs have a `--dry-run` that says more.
+pub fn dry_run_argument(id: &'static str) -> Arg {
+    Arg::new(id)
+        .long("dry-run")
+        .action(ArgAction::SetTrue)
+        .help("Shows what would change, and changes nothing")
+}
+
+/// Makes everything that this process does from now on a dry run.
+pub fn begin_dry_run() {
+    IS_ON.store(true, Ordering::Relaxed);
+}
+
+/// Whether nothing may be changed.
+pub fn is_dry_run() -> bool {
+    IS_ON.load(Ordering::Relaxed)
+}
+
+/// Ends a dry run before a change, which is told in words for people and as a document for programs.
+pub(crate) fn stop_before(change: impl FnOnce() -> (String, Value)) -> Result<(), Failure> {
+    if is_dry_run() {
+        let (would, change) = change();
+        return Err(said(&would, change));
+    }
+    Ok(())
+}
+
+/// Refuses a dry run that would have to create or write to a directory, and could not.
+pub(crate) fn check_writable(directory: &Path) -> Result<(), Failure> {
+    if !is_dry_run() {
+        return Ok(());
+    }
+    let nearest = directory
+        .ancestors()
+        .find(|path| path.exists())
+        .unwrap_or(Path::new("."));
+    let checked = match nearest.is_dir() {
+        true => rustix::fs::access(nearest, rustix::fs::Access::WRITE_OK).map_err(io::Error::from),
+        false => Err(ErrorKind::NotADirectory.into()),
+    };
+    checked.map_err(|error| {
+        let what = format!("cannot write to {}", directory.display());
+        Failure::new(
+            Kind::Failed,
+            what,
+            error.to_string(),
+            "use a directory that you may write to",
+        )
+    })
+}
+
+/// Says what a verb would do that is none of a server, and returns its exit code.
+pub fn print_dry_run(would: &str, change: Value, as_json: bool) -> ExitCode {
+    said(would, change).report(as_json)
+}
+
+/// Returns what a dry run says instead of a change.
+fn said(would: &str, mut change: Value) -> Failure {
+    mask(&mut change);
+    let input = &change["input"];
+    let text = if input.is_null() {
+        format!("would {would}")
+    } else {
+        format!("would {would}\n{input:#}")
+    };
+    change["schema"] = "holdfast.dry_run/v1".into();
+    Failure {
+        document: Some(change),
+        ..Failure::new(Kind::DryRun, text, "", "")
+    }
+}
+
+/// Hides the texts of secrets, at whatever depth.
+fn mask(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            for (name, value) in fields {
+                let is_secret = name.contains("secret") || name.ends_with("token");
+                if is_secret && value.is_string() {
+                    *value = "***".into();
+                } else {
+                    mask(value);
+                }
+            }
+        }
+        Value::Array(items) => items.iter_mut().for_each(mask),
+        Value::Null | Value::Bool(_) | Value::Number(_) | Value::String(_) => {}
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_change_is_said_without_its_secrets() {
+        let input = json!({ "name": "prod", "keys": [{ "secret_access_key": "hidden", "id": "HF1" }] });
+        let said = said("send: POST /keys", json!({ "method": "POST", "input": input }));
+        let document = said.document.unwrap();
+        assert_eq!(
+            document["input"]["keys"][0],
+            json!({ "secret_access_key": "***", "id": "HF1" })
+        );
+        assert!(
+            said.what.starts_with("would send: POST /keys\n{") && !said.what.contains("hidden"),
+            "{}",
+            said.what
+        );
+    }
+}

@@ -1,0 +1,185 @@
+//! Why a verb ends without success: four lines for people, one object for programs, and an exit code.
+
+use std::fmt;
+use std::process::ExitCode;
+
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::display::output::{complain, print, print_line};
+
+/// The ways to fail that a script may tell apart, each with its exit code.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Kind {
+    /// Something went wrong that has no code of its own.
+    Failed,
+    /// An argument is invalid.
+    Usage,
+    /// A part was done, and the rest cannot be.
+    Partial,
+    /// What was named does not exist.
+    NotFound,
+    /// What was named is not in the state that the verb needs.
+    Precondition,
+    /// The server does not accept the credentials.
+    Auth,
+    /// The server did not answer. It may be tried again.
+    Unavailable,
+    /// Checked data is not as it must be.
+    Damage,
+    /// The user ended it.
+    Interrupted,
+    /// It was only to say what would be done: no failure, and still the end of the verb.
+    DryRun,
+}
+
+impl Kind {
+    pub(crate) const fn exit_code(self) -> u8 {
+        match self {
+            Self::Failed => 1,
+            Self::Usage => 2,
+            Self::Partial => 3,
+            Self::NotFound => 4,
+            Self::Precondition => 5,
+            Self::Auth => 6,
+            Self::Unavailable => 7,
+            Self::Damage => 8,
+            Self::Interrupted => 130,
+            Self::DryRun => 0,
+        }
+    }
+
+    const fn word(self) -> &'static str {
+        match self {
+            Self::Failed => "failed",
+            Self::Usage => "usage",
+            Self::Partial => "partial",
+            Self::NotFound => "not_found",
+            Self::Precondition => "precondition",
+            Self::Auth => "auth",
+            Self::Unavailable => "unavailable",
+            Self::Damage => "damage",
+            Self::Interrupted => "interrupted",
+            Self::DryRun => "dry_run",
+        }
+    }
+}
+
+/// A failure of a verb: what, why, what to try.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Failure {
+    pub(crate) kind: Kind,
+    pub(crate) what: String,
+    pub(crate) cause: String,
+    pub(crate) hint: String,
+    /// What the server said, if it said anything; of a dry run what would be changed.
+    pub(crate) document: Option<Value>,
+}
+
+#[derive(Serialize)]
+struct Document<'a> {
+    error: Fields<'a>,
+}
+
+#[derive(Serialize)]
+struct Fields<'a> {
+    code: Kind,
+    message: &'a str,
+    cause: &'a str,
+    hint: &'a str,
+    retryable: bool,
+}
+
+impl Failure {
+    pub(crate) fn new(
+        kind: Kind,
+        what: impl Into<String>,
+        cause: impl Into<String>,
+        hint: impl Into<String>,
+    ) -> Self {
+        Self {
+            kind,
+            what: what.into(),
+            cause: cause.into(),
+            hint: hint.into(),
+            document: None,
+        }
+    }
+
+    /// Writes it to the standard error stream, and returns the exit code that tells of it. What a dry run says was asked for: it
+    /// goes to the standard output.
+    pub(crate) fn report(&self, as_json: bool) -> ExitCode {
+        match &self.document {
+            Some(change) if self.kind == Kind::DryRun && as_json => return print_line(change),
+            _ if self.kind == Kind::DryRun => return print_line(&self.what),
+            Some(_) | None => {}
+        }
+        if as_json {
+            complain(self.json());
+        } else {
+            complain(self);
+        }
+        ExitCode::from(self.kind.exit_code())
+    }
+
+    fn json(&self) -> String {
+        let document = Document {
+            error: Fields {
+                code: self.kind,
+                message: &self.what,
+                cause: &self.cause,
+                hint: &self.hint,
+                retryable: self.kind == Kind::Unavailable,
+            },
+        };
+        serde_json::to_string(&document).expect("plain values always encode")
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        // A server's message may quote any text, whose lines must not pass for ours.
+        let indented = |text: &str| text.replace('\n', "\n         ");
+        writeln!(f, "error: {}", indented(&self.what))?;
+        writeln!(f, "  cause: {}", indented(&self.cause))?;
+        writeln!(f, "  try:   {}", indented(&self.hint))?;
+        write!(
+            f,
+            "  code:  {} (exit {})",
+            self.kind.word(),
+            self.kind.exit_code()
+        )
+    }
+}
+
+/// Splits a cause that says after a semicolon what to do about it. Any other one gets the usual advice.
+pub(crate) fn advised<'a>(cause: &'a str, usual: &'a str) -> (&'a str, &'a str) {
+    cause.rsplit_once("; ").unwrap_or((cause, usual))
+}
+
+/// Prints what a verb came to, and returns its exit code.
+pub(crate) fn finish(done: Result<String, Failure>, as_json: bool) -> ExitCode {
+    match done {
+        Ok(text) => print(text),
+        Err(failure) => failure.report(as_json),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn both_forms_say_the_same() {
+        let failure = Failure::new(Kind::Unavailable, "no \"answer\"", "refused", "start a server");
+        assert_eq!(
+            failure.to_string(),
+            "error: no \"answer\"\n  cause: refused\n  try:   start a server\n  code:  unavailable (exit 7)"
+        );
+        assert_eq!(
+            failure.json(),
+            r#"{"error":{"code":"unavailable","message":"no \"answer\"","cause":"refused","hint":"start a server","retryable":true}}"#
+        );
+    }
+}

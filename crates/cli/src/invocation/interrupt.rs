@@ -1,0 +1,48 @@
+//! Ctrl-C during work that is done in steps: the step is finished, and the rest is left. A second one ends the process.
+
+use std::io;
+use std::process;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+
+use tokio::runtime::Builder;
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::invocation::failure::Kind;
+
+/// Whether the user wants to stop.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Interrupt(Arc<AtomicBool>);
+
+impl Interrupt {
+    /// Listens from now on for Ctrl-C, and for the signal by which an init system ends a process.
+    pub(crate) fn listen() -> io::Result<Self> {
+        let interrupt = Self::default();
+        let heard = interrupt.0.clone();
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        let (mut ctrl_c, mut terminate) = {
+            let _in_runtime = runtime.enter();
+            (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?)
+        };
+        thread::spawn(move || {
+            let mut next = || {
+                runtime.block_on(async {
+                    tokio::select! {
+                        _ = ctrl_c.recv() => {}
+                        _ = terminate.recv() => {}
+                    }
+                });
+            };
+            next();
+            heard.store(true, Ordering::Relaxed);
+            next();
+            process::exit(i32::from(Kind::Interrupted.exit_code()));
+        });
+        Ok(interrupt)
+    }
+
+    pub(crate) fn is_heard(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}

@@ -1,0 +1,99 @@
+//! A queue as a verb is given it: by name, URL or ARN.
+
+use client::Endpoint;
+use serde_json::{Value, json};
+use types::{QueueAddress, TenantId};
+
+use crate::invocation::failure::{Failure, Kind};
+
+/// What an argument says of a queue.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct QueueArg<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) account: Option<&'a str>,
+}
+
+impl<'a> QueueArg<'a> {
+    /// Reads a URL or an ARN. Anything else is a name, which the server judges.
+    pub(crate) fn parse(text: &'a str) -> Result<Self, Failure> {
+        if !text.contains("://") && !text.starts_with("arn:") && !text.starts_with('/') {
+            return Ok(Self {
+                name: text,
+                account: None,
+            });
+        }
+        let address = QueueAddress::parse(text.trim()).map_err(|error| {
+            let hint =
+                "give a name, a URL such as http://127.0.0.1:4100/000000000000/orders, or an ARN of SQS";
+            Failure::new(Kind::Usage, "this is not a queue", error.to_string(), hint)
+        })?;
+        let name = address.name.as_str();
+        let start = text.rfind(name).expect("the name is a part of the text");
+        Ok(Self {
+            name: &text[start..start + name.len()],
+            account: address.account,
+        })
+    }
+
+    /// Returns the input of GetQueueUrl.
+    pub(crate) fn look_up(self) -> Value {
+        let mut input = json!({ "QueueName": self.name });
+        if let Some(account) = self.account {
+            input["QueueOwnerAWSAccountId"] = account.into();
+        }
+        input
+    }
+}
+
+/// Returns the name alone, for what a verb prints.
+pub(crate) fn queue_name(text: &str) -> &str {
+    QueueArg::parse(text).map_or(text, |queue| queue.name)
+}
+
+/// Splits `QUEUE/ID`, where the queue may be a URL, and the id may have slashes.
+pub(crate) fn split_job(text: &str) -> Option<(&str, &str)> {
+    let Some((scheme, rest)) = text.split_once("://").filter(|(scheme, _)| !scheme.contains('/')) else {
+        return text.split_once('/');
+    };
+    // The host, perhaps a path, the account, the name.
+    let segments = Vec::from_iter(rest.split('/'));
+    let account = segments
+        .iter()
+        .position(|segment| segment.parse::<TenantId>().is_ok());
+    let queue = segments.get(..account.unwrap_or(1) + 2)?.join("/");
+    let (queue, id) = text.split_at(scheme.len() + "://".len() + queue.len());
+    Some((queue, id.strip_prefix('/').filter(|id| !id.is_empty())?))
+}
+
+/// Returns the scheme, host and port of a URL.
+pub(crate) fn origin(url: &str) -> Option<Endpoint> {
+    let (scheme, rest) = url.trim().split_once("://")?;
+    format!("{scheme}://{}", rest.split('/').next()?).parse().ok()
+}
+
+/// Whether it is an address of SQS at AWS. Configurations carry those, and they name no server of ours.
+pub(crate) fn is_of_aws(origin: &Endpoint) -> bool {
+    let host = origin.address.0.trim_end_matches(".cn");
+    host.ends_with("queue.amazonaws.com") || host.starts_with("sqs") && host.ends_with(".amazonaws.com")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_job_follows_its_queue_in_every_form() {
+        for queue in [
+            "q",
+            "arn:aws:sqs:eu-west-1:123456789012:q",
+            "http://host:1/123456789012/q",
+            "https://host/mq/123456789012/q",
+            "http://host/queue/q",
+        ] {
+            assert_eq!(split_job(queue), None, "{queue}");
+            for id in ["a", "a/b", "http://x/1"] {
+                assert_eq!(split_job(&format!("{queue}/{id}")), Some((queue, id)));
+            }
+        }
+    }
+}

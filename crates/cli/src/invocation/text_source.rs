@@ -1,0 +1,52 @@
+//! The text that a verb is given in a file or on standard input.
+
+use std::fs::File;
+use std::io::{self, Read};
+use std::path::Path;
+
+use input::TextError;
+use types::limits::MESSAGE_BYTES;
+
+use crate::invocation::failure::{Failure, Kind};
+
+/// The name of standard input where a file is expected.
+pub(crate) const STANDARD_INPUT: &str = "-";
+
+/// Reads a file, or standard input, and stops at the limit.
+pub(crate) fn read(path: &Path, bytes_max: u64) -> Result<String, TextError> {
+    input::read(open(path)?, bytes_max)
+}
+
+/// Does the same for a limit of many megabytes, which counts the bytes of the file. A buffer that grows would take a multiple of it.
+pub(crate) fn read_large(path: &Path, bytes_max: usize) -> Result<String, TextError> {
+    let (mut bytes, limit) = (Vec::with_capacity(bytes_max + 1), bytes_max as u64);
+    match open(path)?.take(limit + 1).read_to_end(&mut bytes)? > bytes_max {
+        true => Err(TextError::TooLong { bytes_max: limit }),
+        false => input::decode(&bytes),
+    }
+}
+
+fn open(path: &Path) -> io::Result<Box<dyn Read>> {
+    Ok(match path == Path::new(STANDARD_INPUT) {
+        true => Box::new(io::stdin()),
+        false => Box::new(File::open(path)?),
+    })
+}
+
+/// Reads the body of a message or the payload of a job. A byte order mark belongs to the file; all else stays, also the last line break.
+pub(crate) fn read_body(path: &Path) -> Result<String, Failure> {
+    read(path, u64::from(*MESSAGE_BYTES.end())).map_err(|error| {
+        let hint = match error {
+            TextError::Io(_) => "check the name of the file, and that you may read it",
+            TextError::Encoding { .. } => "a body is text: encode other data, for example with base64",
+            TextError::TooLong { .. } | TextError::LineTooLong { .. } => {
+                "store the data elsewhere, and send its address; to send one message a line, use `holdfast import`"
+            }
+        };
+        let what = match path == Path::new(STANDARD_INPUT) {
+            true => "cannot read standard input".to_owned(),
+            false => format!("cannot read {}", path.display()),
+        };
+        Failure::new(Kind::Usage, what, error.to_string(), hint)
+    })
+}

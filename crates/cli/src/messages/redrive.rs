@@ -1,0 +1,316 @@
+//! `holdfast redrive`: moves the messages of a dead-letter queue back, or elsewhere.
+
+use std::process::ExitCode;
+use std::thread;
+use std::time::{Duration, Instant};
+
+use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
+use client::Action;
+use serde_json::{Value, json};
+
+use crate::connection::operator::{OperatorOptions, text, with_schema};
+use crate::connection::session::{Common, Session, confirm};
+use crate::display::output::text_or_json;
+use crate::display::output::{counted, print};
+use crate::display::progress::Progress;
+use crate::display::table::table;
+use crate::invocation::failure::{Failure, Kind};
+use crate::invocation::queue_arg::queue_name;
+use crate::messages::chosen::{self, Choice, Disposal};
+use crate::transfer::rate;
+
+const AFTER_HELP: &str = "\
+The server moves the messages, so a redrive continues after this command has ended, even if it is interrupted during --wait.
+
+Examples:
+  holdfast redrive start orders-dlq
+  holdfast redrive start orders-dlq --to orders-new --rate 50/s --yes --wait
+  holdfast redrive start orders-dlq --from returns
+  holdfast redrive list orders-dlq
+
+Exit codes: 0 done, 1 failed, 2 invalid argument, 4 no such queue or redrive, 5 not possible in the current state or not
+confirmed, 6 key not accepted, 7 the server is unavailable or throttling.";
+
+/// Pauses between two looks at a redrive. The first are short, because most redrives end at once.
+const PAUSE_MIN: Duration = Duration::from_millis(20);
+const PAUSE_MAX: Duration = Duration::from_millis(500);
+/// How long `--wait` bears with a server that does not answer: a redrive continues after a restart.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    /// Starts moving all messages, or those of one source, out of a dead-letter queue.
+    Start {
+        /// The dead-letter queue.
+        queue: String,
+        /// Only messages that were dead-lettered from this queue; needs the operator token.
+        #[arg(long, value_name = "QUEUE")]
+        from: Option<String>,
+        /// Destination queue [default: the queue each message came from].
+        #[arg(long, value_name = "QUEUE")]
+        to: Option<String>,
+        /// Maximum rate, 1/s to 500/s [default: as fast as the server can].
+        #[arg(long, value_name = "N/s", value_parser = rate)]
+        rate: Option<u64>,
+        /// Skips the confirmation.
+        #[arg(long)]
+        yes: bool,
+        /// Shows progress until the redrive ends; fails if it did not complete.
+        #[arg(long)]
+        wait: bool,
+    },
+    /// Lists recent redrives of a dead-letter queue.
+    List {
+        /// The dead-letter queue.
+        queue: String,
+    },
+    /// Stops a running redrive. Messages already moved stay moved.
+    Cancel {
+        /// The dead-letter queue.
+        queue: String,
+    },
+}
+
+#[derive(Debug, Parser)]
+struct Arguments {
+    #[command(subcommand)]
+    verb: Verb,
+    #[command(flatten)]
+    common: Common,
+}
+
+/// Returns the command with its verbs.
+pub fn command() -> Command {
+    Arguments::augment_args(Command::new("redrive"))
+        .about("Moves messages out of a dead-letter queue")
+        .long_about(None)
+        .after_help(AFTER_HELP)
+}
+
+/// Does what the arguments say, and returns the exit code.
+pub fn run(matches: &ArgMatches) -> ExitCode {
+    let arguments = Arguments::from_arg_matches(matches).expect("the matches are those of this command");
+    let as_json = arguments.common.json;
+    let by_sqs = || perform(Session::open(&arguments.common)?, &arguments.verb, as_json);
+    match start_from_source(&arguments).unwrap_or_else(by_sqs) {
+        Ok(text) => print(text),
+        Err(failure) => failure.report(as_json),
+    }
+}
+
+/// Does what `start --from` says, for which SQS has no action; `None` for all other arguments.
+fn start_from_source(Arguments { verb, common }: &Arguments) -> Option<Result<String, Failure>> {
+    let Verb::Start {
+        queue,
+        from: from @ Some(_),
+        to,
+        rate,
+        yes,
+        wait,
+    } = verb
+    else {
+        return None;
+    };
+    let choice = Choice {
+        queue: queue.clone(),
+        from: from.clone(),
+        rate: *rate,
+        wait: *wait,
+        yes: *yes,
+        ..Choice::default()
+    };
+    let access = OperatorOptions {
+        target: common.target.clone(),
+        token: None,
+        json: common.json,
+    };
+    let disposal = Disposal::Move(to.as_deref());
+    let answer = chosen::dispose(&choice, disposal, &common.account, &access);
+    Some(answer.map(|document| match common.json {
+        true => with_schema("messages.move", document),
+        false => chosen::summary(&document, disposal),
+    }))
+}
+
+fn perform(mut session: Session, verb: &Verb, as_json: bool) -> Result<String, Failure> {
+    match verb {
+        Verb::Start {
+            queue,
+            to,
+            rate,
+            yes,
+            wait,
+            ..
+        } => {
+            let source = attributes(&mut session, queue)?;
+            let mut input = json!({ "SourceArn": source["QueueArn"] });
+            if let Some(to) = to {
+                input["DestinationArn"] = attributes(&mut session, to)?["QueueArn"].clone();
+            }
+            if let Some(rate) = rate {
+                input["MaxNumberOfMessagesPerSecond"] = (*rate).into();
+            }
+            let queue = queue_name(queue);
+            let messages = counted(text(&source, "ApproximateNumberOfMessages"), "message");
+            let to = to.as_deref().map_or("their original queues", queue_name);
+            let question = format!("This will move about {messages} from {queue} to {to}");
+            confirm(&question, *yes)?;
+            let what = format!("cannot move the messages of {queue}");
+            let output = session.call(&what, Action::StartMessageMoveTask, &input)?;
+            let handle = &output["TaskHandle"];
+            let mut document =
+                json!({ "schema": "holdfast.redrive.start/v1", "queue": queue, "task": handle });
+            let mut text = format!("moving messages out of {queue}; see `holdfast redrive list {queue}`\n");
+            if *wait {
+                let task = watch(&mut session, queue, &source["QueueArn"], handle, as_json)?;
+                let moved = completed(queue, &task)?;
+                document["moved"] = moved.into();
+                text = format!("moved {} out of {queue}\n", counted(moved, "message"));
+            }
+            Ok(text_or_json(as_json, &document, text))
+        }
+        Verb::List { queue } => list(&mut session, queue, as_json),
+        Verb::Cancel { queue } => {
+            let (tasks, queue) = (tasks(&mut session, queue)?, queue_name(queue));
+            let Some(running) = tasks.iter().find(|task| task["TaskHandle"].is_string()) else {
+                return Err(Failure::new(
+                    Kind::NotFound,
+                    format!("no redrive of {queue} is running"),
+                    "there is nothing to cancel",
+                    format!("list recent redrives: holdfast redrive list {queue}"),
+                ));
+            };
+            let input = json!({ "TaskHandle": running["TaskHandle"] });
+            let what = format!("cannot cancel the redrive of {queue}");
+            let output = session.call(&what, Action::CancelMessageMoveTask, &input)?;
+            let moved = &output["ApproximateNumberOfMessagesMoved"];
+            let document = json!({ "schema": "holdfast.redrive.cancel/v1", "queue": queue, "moved": moved });
+            Ok(text_or_json(
+                as_json,
+                &document,
+                format!("cancelled; {} already moved\n", counted(moved, "message")),
+            ))
+        }
+    }
+}
+
+fn list(session: &mut Session, queue: &str, as_json: bool) -> Result<String, Failure> {
+    let (tasks, queue) = (tasks(session, queue)?, queue_name(queue));
+    let rows: Vec<[String; 5]> = tasks
+        .iter()
+        .map(|task| {
+            let to = task["DestinationArn"]
+                .as_str()
+                .and_then(|arn| arn.rsplit(':').next());
+            [
+                text(task, "Status"),
+                text(task, "ApproximateNumberOfMessagesMoved"),
+                text(task, "ApproximateNumberOfMessagesToMove"),
+                to.unwrap_or("original queues").to_owned(),
+                text(task, "FailureReason"),
+            ]
+        })
+        .collect();
+    let document = json!({ "schema": "holdfast.redrive.list/v1", "queue": queue, "tasks": tasks });
+    Ok(text_or_json(
+        as_json,
+        &document,
+        table(["STATUS", "MOVED", "OF", "TO", "FAILURE"], &rows),
+    ))
+}
+
+/// Returns where a queue is, and how much waits in it.
+fn attributes(session: &mut Session, queue: &str) -> Result<Value, Failure> {
+    let url = session.queue_url(queue)?;
+    let input = json!({ "QueueUrl": url, "AttributeNames": ["QueueArn", "ApproximateNumberOfMessages"] });
+    let output = session.call(
+        &format!("cannot read the attributes of queue {queue}"),
+        Action::GetQueueAttributes,
+        &input,
+    )?;
+    Ok(output["Attributes"].clone())
+}
+
+fn tasks(session: &mut Session, queue: &str) -> Result<Vec<Value>, Failure> {
+    let arn = attributes(session, queue)?["QueueArn"].take();
+    tasks_of(session, queue, &arn)
+}
+
+fn tasks_of(session: &mut Session, queue: &str, arn: &Value) -> Result<Vec<Value>, Failure> {
+    let input = json!({ "SourceArn": arn, "MaxResults": 10 });
+    let what = format!("cannot list the redrives of {queue}");
+    let output = session.call(&what, Action::ListMessageMoveTasks, &input)?;
+    Ok(output["Results"].as_array().cloned().unwrap_or_default())
+}
+
+/// Shows the progress of the task with this handle, and returns it when it has ended.
+fn watch(
+    session: &mut Session,
+    queue: &str,
+    arn: &Value,
+    handle: &Value,
+    is_silent: bool,
+) -> Result<Value, Failure> {
+    let progress = Progress::new("moving", 0, is_silent);
+    let (mut pause, mut answered, mut started) = (PAUSE_MIN, Instant::now(), None);
+    loop {
+        match tasks_of(session, queue, arn) {
+            Ok(tasks) => {
+                answered = Instant::now();
+                let Some(task) = tasks.iter().find(|task| task["TaskHandle"] == *handle) else {
+                    // A task loses its handle when it ends, and a newer one may have begun since.
+                    let mut ended = tasks.into_iter().filter(|task| task["TaskHandle"].is_null());
+                    let task =
+                        ended.find(|task| started.is_none() || task["StartedTimestamp"].as_u64() == started);
+                    return Ok(task.unwrap_or_default());
+                };
+                started = task["StartedTimestamp"].as_u64();
+                if let Some(total) = task["ApproximateNumberOfMessagesToMove"].as_u64() {
+                    progress.of(total);
+                }
+                progress.at(moved(task));
+            }
+            Err(failure) if failure.kind == Kind::Unavailable && answered.elapsed() < PATIENCE => {}
+            Err(failure) => {
+                let hint = format!("the redrive was started; see: holdfast redrive list {queue}");
+                return Err(Failure { hint, ..failure });
+            }
+        }
+        thread::sleep(pause);
+        pause = (pause * 2).min(PAUSE_MAX);
+    }
+}
+
+/// Returns how many messages a task that has ended has moved, if that was all of them.
+fn completed(queue: &str, task: &Value) -> Result<u64, Failure> {
+    let status = task["Status"].as_str().unwrap_or("no longer listed");
+    if status == "COMPLETED" {
+        return Ok(moved(task));
+    }
+    let reason = task["FailureReason"].as_str();
+    let reason = reason.map_or_else(String::new, |reason| format!(": {reason}"));
+    Err(Failure::new(
+        Kind::Failed,
+        format!("the redrive of {queue} did not complete"),
+        format!(
+            "{} after {}{reason}",
+            status.to_lowercase(),
+            counted(moved(task), "message")
+        ),
+        "what it has moved stays moved; start it again for the rest",
+    ))
+}
+
+fn moved(task: &Value) -> u64 {
+    task["ApproximateNumberOfMessagesMoved"]
+        .as_u64()
+        .unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn every_verb_and_option_has_a_help_text() {
+        crate::invocation::help::check(&super::command());
+    }
+}

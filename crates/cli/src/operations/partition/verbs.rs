@@ -1,0 +1,159 @@
+//! The arguments of `holdfast partition`, and the call that each verb makes.
+
+use std::process::ExitCode;
+
+use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
+use serde_json::{Value, json};
+
+use super::{copies, lists, moves};
+use crate::connection::operator::{Operator, OperatorOptions, with_schema};
+use crate::invocation::failure::{Failure, Kind, finish};
+
+const AFTER_HELP: &str = "\
+An account lives in one partition, with all its queues, topics and jobs. Only instances over Redis can have more than one partition.
+The server carries out a move, so it continues if this command is interrupted. `holdfast ops cancel` stops it.
+
+Examples:
+  holdfast partition add --count 3
+  holdfast partition list --accounts
+  holdfast partition move shop --to 2
+  holdfast partition rebalance --dry-run
+
+Exit codes: 0 done, 1 the move was cancelled, 2 invalid argument, 3 only some moves were done, 4 no such partition or account name,
+5 not possible in the current state or not confirmed, 6 token not accepted, 7 the server or a partition is unavailable.";
+
+#[derive(Debug, Parser)]
+struct Arguments {
+    #[command(subcommand)]
+    verb: Verb,
+    #[command(flatten)]
+    access: OperatorOptions,
+}
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    /// Shows each partition with its owner, its shard of Redis, and what it holds.
+    List {
+        /// Shows the partition of each account instead.
+        #[arg(long)]
+        accounts: bool,
+    },
+    /// Adds empty partitions, which new accounts go to. A partition cannot be removed.
+    Add {
+        /// Number of partitions to add.
+        #[arg(long, default_value_t = 1, value_name = "N", value_parser = at_least_one)]
+        count: u32,
+    },
+    /// Moves an account to another partition while it is in use.
+    Move {
+        /// The account, by number or name. A number that nobody uses yet is placed in advance.
+        account: String,
+        /// Number of the partition to move it to.
+        #[arg(long, value_name = "N")]
+        to: u32,
+        /// Only starts the move.
+        #[arg(long)]
+        no_wait: bool,
+    },
+    /// Keeps one of the copies that an account has after a loss in Redis, and deletes the others.
+    KeepCopy {
+        /// The account, by number or name.
+        account: String,
+        /// Number of the partition whose copy is served from now on.
+        #[arg(long = "in", value_name = "N")]
+        partition: u32,
+        /// Skips the confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
+    /// Evens out the partitions by moving accounts, one at a time.
+    Rebalance {
+        /// Only shows the moves.
+        #[arg(long)]
+        dry_run: bool,
+        /// Skips the confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
+}
+
+/// Returns the command with its verbs.
+pub fn command() -> Command {
+    Arguments::augment_args(Command::new("partition"))
+        .about("Adds partitions over Redis, and moves accounts between them")
+        .long_about(None)
+        .after_help(AFTER_HELP)
+}
+
+/// Does what the arguments say, and returns the exit code.
+pub fn run(matches: &ArgMatches) -> ExitCode {
+    let arguments = Arguments::from_arg_matches(matches).expect("the matches are those of this command");
+    finish(perform(&arguments).map_err(explained), arguments.access.json)
+}
+
+fn perform(Arguments { verb, access }: &Arguments) -> Result<String, Failure> {
+    let operator = Operator::open(access)?;
+    let (schema, document, text): (&str, Value, fn(&Value) -> String) = match verb {
+        Verb::List { accounts: false } => ("partition.list", operator.get("/partitions")?, lists::partitions),
+        Verb::List { accounts: true } => (
+            "partition.accounts",
+            operator.get("/partitions/accounts")?,
+            lists::accounts,
+        ),
+        Verb::Add { count } => (
+            "partition.add",
+            operator.post("/partitions", json!({ "count": count }))?,
+            lists::partitions,
+        ),
+        Verb::Move { account, to, no_wait } => {
+            let mut moved = moves::start(&operator, account, u64::from(*to))?;
+            if !no_wait {
+                moved = moves::watch(&operator, moved, access.json)?;
+            }
+            ("partition.move", moved, moves::line)
+        }
+        Verb::KeepCopy {
+            account,
+            partition,
+            yes,
+        } => (
+            "partition.keep_copy",
+            copies::keep(&operator, account, *partition, *yes)?,
+            copies::line,
+        ),
+        Verb::Rebalance { dry_run: true, .. } => {
+            ("partition.plan", moves::propose(&operator)?, moves::proposed)
+        }
+        Verb::Rebalance { dry_run: false, yes } => (
+            "partition.rebalance",
+            moves::rebalance(&operator, *yes, access.json)?,
+            moves::rebalanced,
+        ),
+    };
+    Ok(match access.json {
+        true => with_schema(schema, document),
+        false => text(&document),
+    })
+}
+
+/// The upper limit is left to the server, which knows how many partitions there are.
+fn at_least_one(text: &str) -> Result<u32, &'static str> {
+    let count = text.parse::<u32>().ok().filter(|count| *count > 0);
+    count.ok_or("expected a number of partitions, at least 1")
+}
+
+fn explained(failure: Failure) -> Failure {
+    if failure.what != "there is no such path" {
+        return failure;
+    }
+    let (cause, hint) = ("it is too old for them", "upgrade the server");
+    Failure::new(Kind::Precondition, "the server has no partitions", cause, hint)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn every_verb_and_option_has_a_help_text() {
+        crate::invocation::help::check(&super::command());
+    }
+}

@@ -1,0 +1,148 @@
+//! `holdfast redis`: the instances that share a Redis, and going on after it has lost data.
+
+use std::process::ExitCode;
+
+use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
+use serde_json::{Value, json};
+
+use crate::connection::operator::{Operator, OperatorOptions, items, text, with_schema};
+use crate::connection::session::confirm;
+use crate::display::output::counted;
+use crate::display::table::Table;
+use crate::invocation::failure::{Failure, finish};
+
+const GONE_WITH_FIRST: &str = "\
+What partition 0 has lost is gone. It held the names, quotas and access keys of ALL accounts, the operators with their tokens, the audit
+log, and the queues of the accounts that lived in it. Keys in the configuration file and admin.token still work.
+See what is left with `holdfast tenant list`. Create accounts and keys again, or take them from a backup:
+  holdfast restore DIR --account ID --with-keys [--record-only]
+";
+
+const AFTER_HELP: &str = "\
+Examples:
+  holdfast redis status
+  holdfast redis accept-loss --endpoint http://10.0.1.11:4101
+  holdfast redis accept-loss --partition 2
+
+Exit codes: 0 done, 2 invalid argument, 4 the server does not run over Redis, 5 not possible on this instance or not confirmed,
+6 token not accepted, 7 the server or Redis does not answer.";
+
+#[derive(Debug, Parser)]
+struct Arguments {
+    #[command(subcommand)]
+    verb: Verb,
+    #[command(flatten)]
+    access: OperatorOptions,
+}
+
+#[derive(Debug, Subcommand)]
+enum Verb {
+    /// Shows all instances and shards, the owner, and what can be lost.
+    Status,
+    /// Goes on after Redis has lost data, with the accounts, queues and messages that this instance can still read.
+    AcceptLoss {
+        /// The partition that has lost data [default: 0].
+        #[arg(long, value_name = "N")]
+        partition: Option<u32>,
+        /// Skips the confirmation.
+        #[arg(long)]
+        yes: bool,
+    },
+}
+
+/// Returns the command with its verbs.
+pub fn command() -> Command {
+    Arguments::augment_args(Command::new("redis"))
+        .about("Manages instances that share a Redis")
+        .long_about(None)
+        .after_help(AFTER_HELP)
+}
+
+/// Does what the arguments say, and returns the exit code.
+pub fn run(matches: &ArgMatches) -> ExitCode {
+    let arguments = Arguments::from_arg_matches(matches).expect("the matches are those of this command");
+    finish(perform(&arguments), arguments.access.json)
+}
+
+fn perform(Arguments { verb, access }: &Arguments) -> Result<String, Failure> {
+    let operator = Operator::open(access)?;
+    match verb {
+        Verb::Status => {
+            let status = operator.get("/redis")?;
+            Ok(if access.json {
+                with_schema("redis.status", status)
+            } else {
+                status_text(&status)
+            })
+        }
+        Verb::AcceptLoss { partition, yes } => {
+            confirm("What Redis has lost will be gone for good", *yes)?;
+            let query = partition.map_or_else(String::new, |number| format!("?partition={number}"));
+            let accepted = operator.post(&format!("/redis/accept-loss{query}"), json!({}))?;
+            Ok(if access.json {
+                with_schema("redis.accept-loss", accepted)
+            } else {
+                accepted_text(&accepted)
+            })
+        }
+    }
+}
+
+fn status_text(status: &Value) -> String {
+    let lines = ["version", "promise", "term", "problem"]
+        .into_iter()
+        .filter(|name| !status[name].is_null());
+    let lines: String = lines
+        .map(|name| format!("{name:9}{}\n", text(status, name)))
+        .collect();
+    let warnings = items(status, "warnings").filter_map(Value::as_str);
+    let warnings: String = warnings.map(|warning| format!("warning  {warning}\n")).collect();
+    let row = |instance| ["name", "address", "version", "role", "entry"].map(|name| text(instance, name));
+    format!(
+        "{lines}{warnings}{}\n{}",
+        crate::operations::shards::lines(status),
+        Table::new(
+            ["INSTANCE", "ADDRESS", "VERSION", "ROLE", "ENTRY"],
+            &Vec::from_iter(items(status, "instances").map(row))
+        )
+        .optional(&["ENTRY", "VERSION"])
+        .text()
+    )
+}
+
+/// Says which partitions are back after the loss of partition 0, and what is not; none if there are no others.
+fn attached_text(accepted: &Value) -> Option<String> {
+    let attached = Vec::from_iter(items(accepted, "attached").map(Value::to_string));
+    let mut lines = String::new();
+    if !attached.is_empty() {
+        lines += &format!(
+            "Attached again, with their queues and messages: partition {}.\n",
+            attached.join(", ")
+        );
+    }
+    if let Some(count) = accepted["attaching"].as_u64() {
+        lines += &format!(
+            "Not attached yet: {}. See `holdfast partition list` and `holdfast doctor`.\n",
+            counted(count, "partition")
+        );
+    }
+    (!lines.is_empty()).then(|| lines + GONE_WITH_FIRST)
+}
+
+fn accepted_text(accepted: &Value) -> String {
+    if let Some(text) = attached_text(accepted) {
+        return text;
+    }
+    if accepted["kept"].is_null() {
+        return "Going on with what Redis and this instance have of the log, which may be empty: check with `holdfast status`.\n"
+            .to_owned();
+    }
+    let dropped = accepted["dropped"].as_object().into_iter().flatten();
+    let dropped: String = dropped
+        .map(|(queue, count)| format!("Dropped {} of {queue}.\n", counted(count, "message")))
+        .collect();
+    format!(
+        "Kept all accounts, keys and queues, and {}.\n{dropped}",
+        counted(&accepted["kept"], "message")
+    )
+}

@@ -1,0 +1,5 @@
+//! Commands that manage queues.
+
+pub(crate) mod protection;
+pub mod queue;
+pub(crate) mod rehearsal;

@@ -1,0 +1,140 @@
+//! The checks of a dry run. The server runs the real call up to its first write (its action `DryRun`); what it decides only in the write
+//! itself is read here.
+
+use std::ops::RangeInclusive;
+
+use client::{Action, Method};
+use http::StatusCode;
+use serde_json::{Value, json};
+use types::limits::{VISIBILITY_SECONDS, WAIT_SECONDS};
+
+use crate::connection::control;
+use crate::connection::operator::text;
+use crate::connection::session::{Session, form};
+use crate::display::output::complain;
+use crate::invocation::failure::{Failure, Kind};
+use crate::queues::queue::attributes_of;
+
+impl Session {
+    /// Refuses an action of SQS as the server would.
+    pub(crate) fn rehearse(&mut self, what: &str, action: Action, input: &Value) -> Result<(), Failure> {
+        // A receive is no write, so the server has no dry run of it.
+        let refusal = if action == Action::ReceiveMessage {
+            receive_refusal(input)
+        } else {
+            let call = json!({ "Call": action.name(), "Input": input.to_string() });
+            unless_unknown(self.exchange(what, Action::DryRun, &call, input))?;
+            self.state_refusal(action, input)
+        };
+        refusal.map_or(Ok(()), |(code, message)| {
+            Err(self.refusal(what, code, message, input))
+        })
+    }
+
+    /// Refuses an action of SNS as the server would.
+    pub(crate) fn rehearse_sns(&mut self, what: &str, action: &str, input: &Value) -> Result<(), Failure> {
+        let call = json!({ "Call": action, "Input": form(action, input) });
+        unless_unknown(self.exchange_query(what, "sns", "DryRun", &call)).map(drop)
+    }
+
+    /// Refuses a REST call as the server would.
+    pub(crate) fn rehearse_rest(&mut self, method: &Method, path: &str) -> Result<(), Failure> {
+        let (name, input) = method.parts();
+        let body = if input.is_null() {
+            String::new()
+        } else {
+            input.to_string()
+        };
+        let call = json!({ "Call": name, "Path": path, "Input": body });
+        let output = unless_unknown(self.call("cannot check the request", Action::DryRun, &call))?;
+        let status = output["Status"]
+            .as_u64()
+            .and_then(|status| u16::try_from(status).ok());
+        match status.and_then(|status| StatusCode::from_u16(status).ok()) {
+            Some(status) => {
+                control::document(&self.access.endpoint, status, text(&output, "Body").as_bytes()).map(drop)
+            }
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the code and message of a refusal that follows from the settings of the queue, if the key may read them.
+    fn state_refusal(&mut self, action: Action, input: &Value) -> Option<(&'static str, String)> {
+        let mut fields = ["QueueName", "QueueUrl", "SourceArn"].iter();
+        let (url, present) = attributes_of(self, fields.find_map(|field| input[field].as_str())?).ok()?;
+        if action == Action::CreateQueue {
+            let mut wanted = input["Attributes"].as_object()?.iter();
+            let (name, _) = wanted.find(|(name, value)| differs(value, &present[name]))?;
+            let message = format!(
+                "A queue already exists with the same name and a different value for attribute {name}"
+            );
+            Some(("QueueNameExists", message))
+        } else if action == Action::SendMessage {
+            send_refusal(input, &present).map(|message| ("InvalidParameterValue", message))
+        } else if action == Action::StartMessageMoveTask {
+            let sources = self.call(
+                "",
+                Action::ListDeadLetterSourceQueues,
+                &json!({ "QueueUrl": url }),
+            );
+            let message = "Source queue must be configured as a Dead Letter Queue.";
+            sources.ok()?["queueUrls"][0]
+                .is_null()
+                .then(|| ("InvalidParameterValue", message.to_owned()))
+        } else {
+            None
+        }
+    }
+}
+
+/// A server without dry runs has checked nothing, which the user has to know.
+fn unless_unknown(answer: Result<Value, Failure>) -> Result<Value, Failure> {
+    match answer {
+        Err(failure) if failure.kind != Kind::Auth && failure.cause.contains("action DryRun") => {
+            complain("note: this server is too old to check a dry run, so it may still refuse the change");
+            Ok(Value::Null)
+        }
+        answered => answered,
+    }
+}
+
+/// Compares numbers and flags. Policies have many spellings, which only the server knows.
+fn differs(wanted: &Value, present: &Value) -> bool {
+    let plain = |value: &Value| {
+        let text = value.as_str()?.to_ascii_lowercase();
+        let flag = text.parse::<bool>().ok().map(u64::from);
+        text.parse().ok().or(flag)
+    };
+    plain(wanted)
+        .zip(plain(present))
+        .is_some_and(|(wanted, present)| wanted != present)
+}
+
+fn receive_refusal(input: &Value) -> Option<(&'static str, String)> {
+    let outside = |(name, range): (&str, RangeInclusive<u32>)| {
+        let (value, max) = (input[name].as_u64()?, *range.end());
+        (value > max.into()).then(|| {
+            format!("Value {value} for parameter {name} is invalid. Reason: Must be between 0 and {max}.")
+        })
+    };
+    let ranges = [
+        ("WaitTimeSeconds", WAIT_SECONDS),
+        ("VisibilityTimeout", VISIBILITY_SECONDS),
+    ];
+    Some(("InvalidParameterValue", ranges.into_iter().find_map(outside)?))
+}
+
+fn send_refusal(input: &Value, queue: &Value) -> Option<String> {
+    let length = |value: &Value| value.as_str().map_or(0, str::len);
+    let attributes = input["MessageAttributes"].as_object().into_iter().flatten();
+    let attributes = attributes
+        .map(|(name, value)| name.len() + length(&value["DataType"]) + length(&value["StringValue"]));
+    let max: usize = queue["MaximumMessageSize"].as_str()?.parse().ok()?;
+    if length(&input["MessageBody"]) + attributes.sum::<usize>() > max {
+        return Some(format!("The message must not be longer than {max} bytes."));
+    }
+    let has_id =
+        !input["MessageDeduplicationId"].is_null() || !input["MessageAttributes"]["Holdfast.JobId"].is_null();
+    (queue["ContentBasedDeduplication"] == "false" && !has_id)
+        .then(|| "The queue should either have ContentBasedDeduplication enabled or MessageDeduplicationId provided explicitly".to_owned())
+}
