@@ -1,0 +1,6 @@
+//! The documents of the admin API that the server and the command line share, one module per subject.
+//!
+//! Either side may be the newer one, so responses accept unknown fields and codes.
+
+#![forbid(unsafe_code)]
+
