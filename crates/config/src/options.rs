@@ -90,7 +90,7 @@ pub struct ServerOptions {
     pub region: Region,
     /// What queue URLs begin with, without a slash at the end; `None` for the Host of the request.
     pub public_url: Option<String>,
-    /// The proxies whose forwarded headers are believed.
+    /// The proxies whose forwarded headers are trusted.
     pub trusted_proxies: Vec<IpNet>,
     /// How long a connection stays open without a request.
     pub idle_timeout: Duration,

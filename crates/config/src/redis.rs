@@ -42,7 +42,7 @@ pub struct RedisOptions {
     pub leader_ttl: Duration,
     /// How often it is renewed.
     pub leader_interval: Duration,
-    /// How long Redis may take to answer.
+    /// The timeout of a Redis command.
     pub timeout: Duration,
     /// How much of the log is kept on disk while Redis is without its replica.
     pub spill_bytes_max: u64,

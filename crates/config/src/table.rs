@@ -45,7 +45,7 @@ pub(crate) static COMPAT: Declared = Declared {
     kind: Kind::Choice(&["localstack", "elasticmq", "tinymq", "shared-sqs"]),
     variable: Some("HOLDFAST_COMPAT"),
     flag: Some("compat"),
-    doc: "Stands in for another server, with its ports, variables and files. They rank below every flag, variable and \
+    doc: "Emulates another server, with its ports, variables and files. They rank below every flag, variable and \
           file of Holdfast. `localstack` and `elasticmq` need `--dev`, or `server.open` on a server without keys and \
           tokens. See [LocalStack](../migrate/localstack.md), [ElasticMQ](../migrate/elasticmq.md), \
           [TinyMQ](../migrate/tinymq.md) and [shared-sqs](../migrate/shared-sqs.md).",
@@ -80,7 +80,7 @@ pub(crate) static FAULTS: Declared = Declared {
     kind: Kind::Text("a path"),
     variable: Some("HOLDFAST_FAULTS"),
     flag: Some("faults"),
-    doc: "A file that makes the disk and the clock fail, for tests; only with `--dev`. See [faults](faults.md) for \
+    doc: "A file that injects disk and clock faults, for tests; only with `--dev`. See [faults](faults.md) for \
           its format.",
     ..Declared::BLANK
 };
@@ -117,7 +117,7 @@ pub(crate) static PORT: Declared = Declared {
         words: &[],
     }],
     flag: Some("port"),
-    doc: "The port for SQS clients. 0 picks a free port; `endpoints.json` in the data directory and the first line \
+    doc: "The data port, for clients of SQS, SNS and jobs. 0 picks a free port; `endpoints.json` in the data directory and the first line \
           of output show which.",
     ..Declared::BLANK
 };
@@ -128,7 +128,7 @@ pub(crate) static CONTROL_PORT: Declared = Declared {
     default: Some("4101"),
     variable: Some("HOLDFAST_CONTROL_PORT"),
     flag: Some("control-port"),
-    doc: "The port for operators: health, readiness, metrics. 0 picks a free port.",
+    doc: "The control port: health, metrics, admin API and console. 0 picks a free port.",
     ..Declared::BLANK
 };
 
@@ -161,7 +161,7 @@ pub(crate) static TRUSTED_PROXIES: Declared = Declared {
     ),
     variable: Some("HOLDFAST_TRUSTED_PROXIES"),
     flag: Some("trusted-proxies"),
-    doc: "The reverse proxies whose forwarded headers are believed. For requests from them, the client's address, \
+    doc: "The reverse proxies whose forwarded headers are trusted. For requests from them, the client's address, \
           scheme and host come from those headers, and count for policies, queue URLs and limits per address. The \
           headers of all other peers are ignored. See [behind a proxy](../operations/proxy.md).",
     ..Declared::BLANK
@@ -222,7 +222,7 @@ pub(crate) static LIMITS: Declared = Declared {
     default_dev: Some("relaxed"),
     variable: Some("HOLDFAST_LIMITS"),
     flag: Some("limits"),
-    doc: "Whether to enforce the waiting times of SQS: 60 seconds before the name of a deleted queue can be used \
+    doc: "Whether to enforce the cooldowns of SQS: 60 seconds before the name of a deleted queue can be used \
           again, and between two purges of a queue. `relaxed` drops them.",
     ..Declared::BLANK
 };
@@ -299,7 +299,7 @@ pub(crate) static REQUESTS_PER_TENANT_MAX: Declared = Declared {
         range: 0..=1_000_000,
     },
     variable: Some("HOLDFAST_REQUESTS_PER_TENANT_MAX"),
-    doc: "The maximum number of concurrent requests of one tenant, including waiting long polls. Further requests \
+    doc: "The maximum number of concurrent requests of one account, including waiting long polls. Further requests \
           get 403 `RequestThrottled`, and clients retry them. By default, a tenant can use at most as much of \
           `server.connections_max` as it leaves free, so at most half; with `--dev` there is no limit. 0 means no \
           limit. A tenant can also have no more open streams than this.",
@@ -350,7 +350,7 @@ pub(crate) static FSYNC: Declared = Declared {
         words: &[("true", "always"), ("false", "off")],
     }],
     flag: Some("fsync"),
-    doc: "Whether to answer a request only after its changes are on disk. `off` answers as soon as the operating \
+    doc: "Whether to acknowledge a write only after it is synced to disk. `off` answers as soon as the operating \
           system has them: this is faster, but a power cut can lose requests that were answered.",
     ..Declared::BLANK
 };
@@ -584,7 +584,7 @@ pub(crate) static LOG_FORMAT: Declared = Declared {
     default: Some("text"),
     variable: Some("HOLDFAST_LOG_FORMAT"),
     flag: Some("log-format"),
-    doc: "The format of the log on standard error: lines to read, or one JSON object per line.",
+    doc: "The format of the log on standard error: plain text, or one JSON object per line.",
     ..Declared::BLANK
 };
 

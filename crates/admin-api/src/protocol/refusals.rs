@@ -180,7 +180,7 @@ pub(crate) fn too_large(status: StatusCode, cause: String) -> AdminAnswer {
         code: "invalid",
         message: "the body cannot be read".to_owned(),
         cause,
-        hint: "send less at once".to_owned(),
+        hint: "send a smaller request".to_owned(),
         retryable: false,
     };
     AdminAnswer::refused(status, &error)

@@ -39,7 +39,7 @@ struct Arguments {
 enum Verb {
     /// Shows all instances and shards, the owner, and what can be lost.
     Status,
-    /// Goes on after Redis has lost data, with the accounts, queues and messages that this instance can still read.
+    /// Resumes after Redis has lost data, with the accounts, queues and messages that this instance can still read.
     AcceptLoss {
         /// The partition that has lost data [default: 0].
         #[arg(long, value_name = "N")]
@@ -76,7 +76,7 @@ fn perform(Arguments { verb, access }: &Arguments) -> Result<String, Failure> {
             })
         }
         Verb::AcceptLoss { partition, yes } => {
-            confirm("What Redis has lost will be gone for good", *yes)?;
+            confirm("This permanently discards the data that Redis has lost", *yes)?;
             let query = partition.map_or_else(String::new, |number| format!("?partition={number}"));
             let accepted = operator.post(&format!("/redis/accept-loss{query}"), json!({}))?;
             Ok(if access.json {
@@ -134,7 +134,7 @@ fn accepted_text(accepted: &Value) -> String {
         return text;
     }
     if accepted["kept"].is_null() {
-        return "Going on with what Redis and this instance have of the log, which may be empty: check with `holdfast status`.\n"
+        return "Resumed with the log that Redis and this instance still have, which may be empty: check with `holdfast status`.\n"
             .to_owned();
     }
     let dropped = accepted["dropped"].as_object().into_iter().flatten();

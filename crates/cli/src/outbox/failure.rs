@@ -29,6 +29,6 @@ pub(super) fn unusable(error: Error) -> Failure {
 }
 
 pub(super) fn cannot_start(error: io::Error) -> Failure {
-    let hint = "check the limits of this shell: ulimit -a";
+    let hint = "check the resource limits: ulimit -a";
     Failure::new(Kind::Failed, "cannot start", error.to_string(), hint)
 }

@@ -46,13 +46,13 @@ struct Arguments {
     /// Number of requests to run at once.
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = value_parser!(u16).range(1..=1_000))]
     concurrency: u16,
-    /// Time that the endpoint has to answer, 1s to 3h.
+    /// Timeout of each request, 1s to 3h.
     #[arg(long, value_name = "TIME", default_value = "15m", value_parser = answer_limit)]
     timeout: Duration,
     /// Adds a header to each request; can be repeated.
     #[arg(long, value_name = "NAME: VALUE")]
     header: Vec<String>,
-    /// Time that running requests get to finish after Ctrl-C or SIGTERM.
+    /// Grace period for running requests after Ctrl-C or SIGTERM.
     #[arg(long, value_name = "TIME", default_value = "25s", value_parser = seconds)]
     grace: u64,
     /// Exits when no message is visible.
@@ -146,7 +146,7 @@ async fn join(lanes: &mut JoinSet<Result<(), Failure>>) -> Result<(), Failure> {
 }
 
 fn cannot_start(error: io::Error) -> Failure {
-    let hint = "check the limits of this shell: ulimit -a";
+    let hint = "check the resource limits: ulimit -a";
     Failure::new(Kind::Failed, "cannot start", error.to_string(), hint)
 }
 

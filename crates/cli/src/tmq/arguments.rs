@@ -7,13 +7,13 @@ use clap::{ArgAction, Args, Parser, Subcommand};
 #[command(
     name = "tmq",
     version,
-    after_help = "TINYMQ_URL is the server's SQS port [default: http://127.0.0.1:4100], and TINYMQ_API_KEY its auth.api_key. \
+    after_help = "TINYMQ_URL is the server's data port [default: http://127.0.0.1:4100], and TINYMQ_API_KEY its auth.api_key. \
     The variables, contexts and exit codes of `holdfast` apply too."
 )]
 pub(super) enum Verb {
     #[command(flatten)]
     Call(Call),
-    /// Prints what is published to a topic, and consumes nothing
+    /// Prints a topic's messages without consuming them
     Tail { topic: String },
     /// Shows the cluster, or drains a node
     #[command(subcommand)]
@@ -74,10 +74,10 @@ pub(super) enum Call {
     /// Consumes messages
     #[command(alias = "consume")]
     Sub(Consume),
-    /// Shows waiting messages, and consumes nothing
+    /// Shows messages without consuming them
     Peek {
         queue: String,
-        /// Most messages, up to 100
+        /// Maximum number of messages, up to 100
         #[arg(long, default_value = "10")]
         limit: String,
     },
@@ -122,7 +122,7 @@ pub(super) struct Consume {
     /// How long to wait for a message, up to 20s
     #[arg(long, default_value = "0s")]
     pub(super) timeout: String,
-    /// Most messages, up to 100
+    /// Maximum number of messages, up to 100
     #[arg(long, default_value = "1")]
     pub(super) limit: String,
     /// Whether the messages are deleted
@@ -132,7 +132,7 @@ pub(super) struct Consume {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Webhook {
-    /// Has each message posted to a URL
+    /// Posts each message to a URL
     Add { topic: String, url: String },
     /// Lists the URLs
     List { topic: String },

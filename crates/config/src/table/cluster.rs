@@ -134,7 +134,7 @@ pub(crate) static ELECTION_SILENCE: Declared = Declared {
     default: Some("0.9s-1.2s"),
     variable: Some("HOLDFAST_CLUSTER_ELECTION_SILENCE"),
     flag: Some("cluster-election-silence"),
-    doc: "How long a node hears nothing from the leader before it starts an election: a random time between these \
+    doc: "The election timeout, after which a node without a leader starts an election: a random time between these \
           two. Longer times tolerate slow machines and networks, but a cluster that loses its leader waits longer \
           for a new one.",
     ..Declared::BLANK

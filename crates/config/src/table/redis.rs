@@ -110,7 +110,7 @@ pub(crate) static PREFIX: Declared = Declared {
     kind: Kind::Text("1 to 64 letters, digits and the characters - _ . :"),
     default: Some("ssq"),
     variable: Some("HOLDFAST_REDIS_PREFIX"),
-    doc: "What the names of all keys in Redis begin with. Instances with different prefixes share nothing.",
+    doc: "The prefix of all keys in Redis. Instances with different prefixes share nothing.",
     ..Declared::BLANK
 };
 
@@ -119,7 +119,7 @@ pub(crate) static REPLICAS: Declared = Declared {
     kind: Kind::Text("\"auto\", \"majority\", or a number from 0 to 255"),
     default: Some("auto"),
     variable: Some("HOLDFAST_REDIS_REPLICAS"),
-    doc: "How many replicas of Redis must have a change before it is answered. `auto` waits for all that answer within a \
+    doc: "How many replicas of Redis must have a write before it is acknowledged. `auto` waits for all that answer within a \
           second. It goes on without the others only while a majority of the Sentinels or of the Cluster's primaries confirms \
           the primary, or if there are none to ask. `majority` also serves nothing while the primary and the replicas that \
           answer are not a majority of the copies. A number waits for exactly so many. If Redis refuses `WAIT`, `auto` waits for none.",
@@ -190,7 +190,7 @@ pub(crate) static TIMEOUT: Declared = Declared {
     kind: Kind::Duration(Duration::from_secs(2)..=Duration::from_mins(1)),
     default: Some("5s"),
     variable: Some("HOLDFAST_REDIS_TIMEOUT"),
-    doc: "How long Redis may take to answer. After that, a request gets an error that says that its outcome is \
+    doc: "The timeout of a Redis command. After that, a request gets an error that says that its outcome is \
           unknown, and the instance connects again.",
     ..Declared::BLANK
 };

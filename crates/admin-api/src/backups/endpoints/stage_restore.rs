@@ -38,7 +38,7 @@ struct RestoreBytes {
 impl Endpoint for StageRestore {
     const METHOD: Method = Method::POST;
     const PATH: &'static str = "/api/v1/tenants/{tenant}/restores/{id}/pieces";
-    const SUMMARY: &'static str = "Takes a piece of an account that is being restored";
+    const SUMMARY: &'static str = "Uploads a piece of an account that is being restored";
     const RUNS: Runs = Runs::Here;
     type Path = RestorePath;
     type Query = Nothing;

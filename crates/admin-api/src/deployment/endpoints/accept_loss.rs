@@ -48,7 +48,7 @@ pub(crate) struct AcceptedLoss {
 impl Endpoint for AcceptLoss {
     const METHOD: Method = Method::POST;
     const PATH: &'static str = "/api/v1/redis/accept-loss";
-    const SUMMARY: &'static str = "Goes on with what is left after Redis has lost the log";
+    const SUMMARY: &'static str = "Resumes with the remaining data after Redis has lost the log";
     const RUNS: Runs = Runs::AtPartition;
     type Path = Nothing;
     type Query = LossQuery;

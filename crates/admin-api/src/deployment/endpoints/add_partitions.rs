@@ -20,7 +20,7 @@ use crate::routing::endpoint::{
 /// How long new partitions are waited for. Clients wait a little longer for an answer.
 const AVAILABLE_WITHIN: Duration = Duration::from_secs(25);
 const REFUSED: &str = "no partition was added";
-const LOOK: &str = "look before you add more: holdfast partition list";
+const LOOK: &str = "check before you add more: holdfast partition list";
 
 pub(crate) struct AddPartitions;
 
@@ -39,7 +39,7 @@ const fn one() -> usize {
 impl Endpoint for AddPartitions {
     const METHOD: Method = Method::POST;
     const PATH: &'static str = "/api/v1/partitions";
-    const SUMMARY: &'static str = "Adds partitions, and answers once they are available";
+    const SUMMARY: &'static str = "Adds partitions, and waits until they are available";
     type Path = Nothing;
     type Query = Nothing;
     type Body = NewPartitions;

@@ -33,7 +33,7 @@ struct PlacedAccount {
 impl Endpoint for ListPlacements {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/partitions/accounts";
-    const SUMMARY: &'static str = "Lists the accounts with the partitions that they live in";
+    const SUMMARY: &'static str = "Lists the accounts with their partitions";
     const ACCESS: Access = Access::Viewer;
     type Path = Nothing;
     type Query = PartitionsQuery;

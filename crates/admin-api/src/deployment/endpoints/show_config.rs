@@ -34,7 +34,7 @@ struct DeclaredQueue {
 impl Endpoint for ShowConfig {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/config";
-    const SUMMARY: &'static str = "Shows the settings in force and where each comes from; secrets are masked";
+    const SUMMARY: &'static str = "Shows the effective settings and their sources; secrets are masked";
     const SHOWS_STATE: bool = false;
     type Path = Nothing;
     type Query = Nothing;

@@ -10,7 +10,7 @@ pub(crate) struct TransferLeadership;
 impl Endpoint for TransferLeadership {
     const METHOD: Method = Method::POST;
     const PATH: &'static str = "/api/cluster/transfer";
-    const SUMMARY: &'static str = "Hands leadership over, by default to the node heard from last";
+    const SUMMARY: &'static str = "Transfers leadership, by default to the most recently active node";
     type Path = Nothing;
     type Query = Nothing;
     type Body = NodeChoice;

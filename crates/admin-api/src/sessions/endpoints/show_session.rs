@@ -8,7 +8,7 @@ pub(crate) struct ShowSession;
 impl Endpoint for ShowSession {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/session";
-    const SUMMARY: &'static str = "Shows who asks, with their role and accounts";
+    const SUMMARY: &'static str = "Shows the caller, with their role and accounts";
     const ACCESS: Access = Access::Viewer;
     const SHOWS_STATE: bool = false;
     type Path = Nothing;

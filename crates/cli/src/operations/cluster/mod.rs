@@ -38,11 +38,11 @@ enum Verb {
     Status(Asked),
     /// Drains this node: it hands over leadership and finishes accepted requests, and serves again after a restart.
     Drain(Asked),
-    /// Hands leadership over.
+    /// Transfers leadership to another node.
     Transfer {
         #[command(flatten)]
         asked: Asked,
-        /// The new leader [default: the node heard from last].
+        /// The new leader [default: the most recently active node].
         #[arg(long)]
         to: Option<String>,
     },

@@ -141,7 +141,7 @@ fn stopped(failure: Failure, done: usize, planned: usize) -> Failure {
         Kind::Partial,
         format!("moved only {done} of {planned} accounts"),
         format!("{}: {}", failure.what, failure.cause),
-        "what was moved stays moved; check `holdfast ops list`, and rebalance again for the rest",
+        "completed moves are kept; check `holdfast ops list`, and rebalance again for the rest",
     )
 }
 

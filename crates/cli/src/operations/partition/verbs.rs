@@ -46,7 +46,7 @@ enum Verb {
     },
     /// Moves an account to another partition while it is in use.
     Move {
-        /// The account, by number or name. A number that nobody uses yet is placed in advance.
+        /// The account, by number or name. An unused number is placed in advance.
         account: String,
         /// Number of the partition to move it to.
         #[arg(long, value_name = "N")]
@@ -66,7 +66,7 @@ enum Verb {
         #[arg(long)]
         yes: bool,
     },
-    /// Evens out the partitions by moving accounts, one at a time.
+    /// Balances the partitions by moving accounts, one at a time.
     Rebalance {
         /// Only shows the moves.
         #[arg(long)]
