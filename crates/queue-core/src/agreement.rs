@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// The highest feature level of this version.
-pub const LEVEL: u32 = 18;
+pub const LEVEL: u32 = 19;
 
 /// The version that this process acts as.
 static UNDERSTOOD: AtomicU32 = AtomicU32::new(LEVEL);
@@ -84,6 +84,9 @@ pub const RECOVERY_LEVEL: u32 = 16;
 pub const KEYS_LEVEL: u32 = 17;
 
 pub use job_core::WORKERS_LEVEL;
+
+/// The feature level from which on the state records what was lost, and operators can act on many jobs or messages at once.
+pub const DIAGNOSIS_LEVEL: u32 = 19;
 
 impl OperatorChange {
     /// Returns the feature level that it needs.
