@@ -65,8 +65,18 @@ fn messages_are_sent_looked_at_and_moved_back() -> Result<()> {
 }
 
 #[test]
-fn jobs_topics_and_accounts_are_found_and_changed() -> Result<()> {
-    run("jobs_and_topics.cjs", &mut Server::dev()?, None)
+fn jobs_are_found_and_changed() -> Result<()> {
+    run("jobs.cjs", &mut Server::dev()?, None)
+}
+
+#[test]
+fn topics_are_tried_and_changed() -> Result<()> {
+    run("topics.cjs", &mut Server::dev()?, None)
+}
+
+#[test]
+fn accounts_get_limits_and_keys() -> Result<()> {
+    run("accounts.cjs", &mut Server::dev()?, None)
 }
 
 #[test]

@@ -1,4 +1,4 @@
-// Jobs, topics, accounts and Find, in the demo scene.
+// Jobs and Find, in the demo scene.
 const assert = require("node:assert/strict");
 const { test } = require("node:test");
 const { api, eventually, visit } = require("../harness.cjs");
@@ -153,49 +153,4 @@ visit("w21: a schedule with ambiguous days shows a spelling for each meaning", a
   await shop.rest("PUT", "/schedules/sundays/first", { cron: "0 0 1-7 * */7" });
   await page.open("/schedules/shop/sundays");
   for (const text of ["matches: 0 0 1-7 * 0.", "requires both: 0 0 1-7 * +0."]) await page.sees(text, page.rows("Schedules"));
-});
-
-visit("a message is tried on a topic without being published", async (page) => {
-  const topic = page.role("region", "order-events");
-  const published = async () => (await api.call("GET", "/topics?text=order-events")).topics[0].published_total;
-  await page.open("/topics");
-  await page.push("Subscribe…", topic);
-  await page.field("Queue name or webhook URL").fill("reminders");
-  await page.field("Filter").fill('{"kind":["<b>late</b>"]}');
-  await assertGoodDialog(page);
-  await page.submit("Subscribe");
-  await page.sees("<b>late</b>", topic);
-  await page.push("Try a message", topic);
-  await page.field("Attribute").fill("kind");
-  await page.field("Value").first().fill("refund");
-  await page.push("Try");
-  await page.sees("gets it", page.dialog);
-  const results = await page.dialog.locator("dt").evaluateAll((terms) => terms.map((it) => [it.innerText, /gets it/.test(it.nextElementSibling.innerText)]));
-  assert.deepEqual(Object.fromEntries(results), { orders: false, refunds: true, audit: true, reminders: false });
-  await assertGoodDialog(page);
-  assert.equal(await published(), 0);
-});
-
-visit("an account is made, limited, and given a key that is shown once and revoked", async (page) => {
-  const account = page.role("region", "games");
-  await page.open("/accounts");
-  await page.push("New account");
-  await page.field("Name").fill("games");
-  await page.field("Number, 12 digits").fill("200000000003");
-  await page.submit("Create");
-  await page.choose("Change limits…", account);
-  await page.field("Queues").fill("7");
-  await page.submit("Save");
-  await page.sees("0 of 7", account);
-  await page.choose("New key…", account);
-  await page.field("Scopes").fill("send:scores");
-  await page.push("Create");
-  const [, key, secret] = /ID=(\S+)\s+\w+=(\S+)/.exec(await page.dialog.locator("pre").innerText());
-  await page.submit("Close");
-  await page.sees(key, account);
-  await eventually(async () => (await page.content()).includes(secret), false);
-  await page.push("Revoke…", account);
-  await page.field(`Type ${key} to confirm`).fill(key);
-  await page.submit("Revoke");
-  assert.deepEqual((await api.call("GET", "/tenants/games/keys")).keys, []);
 });
