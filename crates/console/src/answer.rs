@@ -85,7 +85,8 @@ fn page(depth: usize, words: &str) -> Option<Response<Bytes>> {
 
 /// Without preloading, each level of imports costs a round trip.
 fn is_preloaded(path: &str, words: &str) -> bool {
-    path.ends_with(".js") && (!path.starts_with("words/") || path == words)
+    let is_in_language = path.starts_with(words.trim_end_matches(".js"));
+    path.ends_with(".js") && (!path.starts_with("words/") || is_in_language)
 }
 
 /// Returns the file of the first language that the browser asks for and the console has. The page chooses in the same way.

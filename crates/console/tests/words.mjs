@@ -1,4 +1,5 @@
-// Fails if a translation's template has other placeholders than the English one. tsc compares only their keys.
+// Fails if a translation has other keys or placeholders than the English text, or if two subjects define the same key.
+// ESLint finds a key that one file defines twice.
 import assert from "node:assert/strict";
 import { readFileSync, readdirSync } from "node:fs";
 
@@ -12,7 +13,23 @@ const placeholders = (words) =>
     ? [...new Set(words.match(/(?<=\{)\w+/g))].sort().join(" ")
     : Object.fromEntries(Object.entries(words).map(([key, value]) => [key, placeholders(value)]));
 
-const english = placeholders(await load("en.js"));
-for (const file of readdirSync(folder).filter((file) => file !== "en.js")) {
-  assert.deepEqual({ [file]: placeholders(await load(file)) }, { [file]: english });
+/** Returns the placeholders of a language, by file and key. */
+async function shapeOf(language) {
+  const index = readFileSync(new URL(`${language}.js`, folder), "utf8");
+  const definedIn = new Map();
+  const shape = {};
+  for (const file of readdirSync(new URL(language, folder))) {
+    assert.ok(index.includes(`"./${language}/${file}"`), `${language}.js does not import ${file}`);
+    shape[file] = placeholders(await load(`${language}/${file}`));
+    for (const key of Object.keys(shape[file])) {
+      assert.ok(!definedIn.has(key), `${language}: both ${definedIn.get(key)} and ${file} define ${key}`);
+      definedIn.set(key, file);
+    }
+  }
+  return shape;
+}
+
+const english = await shapeOf("en");
+for (const language of readdirSync(folder).filter((name) => !name.includes("."))) {
+  assert.deepEqual({ [language]: await shapeOf(language) }, { [language]: english });
 }

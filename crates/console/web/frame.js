@@ -4,6 +4,7 @@ import { call, go, page, root, stored, withQuery } from "./page.js";
 import { button, menu, notify } from "./parts/controls.js";
 import { find } from "./parts/find.js";
 import { changeTheme, help, openRow, pause, setTheme } from "./parts/keys.js";
+import { dropStaleSelections } from "./parts/selection.js";
 import { language, languages, reason, say, w, word } from "./parts/words.js";
 import { signIn } from "./screens/sign-in.js";
 
@@ -25,6 +26,7 @@ let place = "", owner = "", turn = 0, failures = 0, timer = 0, opened = 0, answe
 const route = () => {
   const now = location.pathname.slice(root.length - 1);
   page.query = Object.fromEntries(new URLSearchParams(location.search));
+  dropStaleSelections();
   if (now == place) return;
   if (place) {
     scrollTo(0, 0);
@@ -151,10 +153,10 @@ export const start = (all) => {
   addEventListener("popstate", () => refresh());
   document.addEventListener("visibilitychange", () => document.hidden || page.isPaused || refresh());
   addEventListener("click", (event) => {
-    const to = /** @type {Element} */ (event.target).closest("a, button, tr[tabindex]");
+    const to = /** @type {Element} */ (event.target).closest("a, button, label, summary, tr[tabindex]");
     if (event.ctrlKey || event.metaKey || event.shiftKey) return;
     if (to?.matches("tr") && getSelection()?.isCollapsed) openRow(to);
-    if (!(to instanceof HTMLAnchorElement)) return;
+    if (!(to instanceof HTMLAnchorElement) || to.hasAttribute("download")) return;
     event.preventDefault();
     to.closest("dialog")?.close();
     go(to.href);

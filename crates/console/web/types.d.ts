@@ -67,6 +67,19 @@ declare global {
     options?: { key?: (row: Row) => unknown; detail?: (row: Row) => View; sort?: string; order?: string },
   ) => View;
 
+  interface SelectionOptions<Row> {
+    key: (row: Row) => string;
+    /** Names a row for screen readers. The default is its key. */
+    label?: (row: Row) => string;
+    /** How many rows match on all pages, if that is known. */
+    total?: number | null;
+    /** Whether to offer "Select all that match". By default, if `total` exceeds the rows shown. */
+    hasMore?: boolean;
+  }
+  /** With `isAll`, an action applies to everything that matches the filter, and `rows` are only those on this page. */
+  type Selected<Row> = { rows: Row[]; isAll: boolean; count?: number | null; clear(): void };
+  type RowSelection<Row> = { column: Column<Row>; bar(actions: (selected: Selected<Row>) => View): View };
+
   type Series = (number | null)[];
   interface Chart {
     name: string;
@@ -80,6 +93,8 @@ declare global {
     /** Drawn again after each input. */
     body?: (typed: Values) => View;
     submit: string;
+    /** The label of the button that closes the dialog, where "Cancel" would be ambiguous. */
+    dismiss?: string;
     /** The name to type before what cannot be undone. */
     confirm?: string;
     danger?: boolean;

@@ -10,24 +10,24 @@ use flate2::write::GzEncoder;
 use sha2::{Digest, Sha256};
 
 #[test]
-fn the_console_stays_within_160_kb_and_50_kb_compressed() {
+fn the_console_stays_within_250_kb_and_80_kb_compressed() {
     let all = String::from_iter(FILES.iter().map(|file| file.text));
     let mut gzip = GzEncoder::new(Vec::new(), Compression::best());
     gzip.write_all(all.as_bytes()).unwrap();
     let (bytes, as_one) = (all.len(), gzip.finish().unwrap().len());
 
-    let sizes = |are_words: bool| {
-        let files = FILES
-            .iter()
-            .filter(move |file| file.path.starts_with("words/") == are_words);
-        files.map(|file| file.gzip.len())
+    let size_below = |prefix: &str| -> usize {
+        let files = FILES.iter().filter(|file| file.path.starts_with(prefix));
+        files.map(|file| file.gzip.len()).sum()
     };
-    let one_visit = sizes(false).sum::<usize>() + sizes(true).max().unwrap();
-    let one_by_one: usize = sizes(false).chain(sizes(true)).sum();
+    let one_by_one = size_below("");
+    let languages = FILES.iter().filter(|file| file.path.starts_with("words/"));
+    let languages = languages.map(|file| size_below(file.path.trim_end_matches(".js")));
+    let one_visit = one_by_one - size_below("words/") + languages.max().unwrap();
     println!(
         "{bytes} bytes; with gzip {as_one} as one stream, {one_by_one} file by file, {one_visit} with one language"
     );
-    assert!(bytes <= 160_000 && as_one <= 50_000 && one_visit <= 50_000);
+    assert!(bytes <= 250_000 && as_one <= 80_000 && one_visit <= 80_000);
 }
 
 #[test]

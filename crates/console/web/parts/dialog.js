@@ -22,7 +22,7 @@ export const tell = (title, body) => {
 };
 
 /** Asks before an action. `run` may return a line that says what it did; if it fails, the reason stays in the dialog. @type {(ask: Ask) => void} */
-export const ask = ({ title, body, submit, confirm, danger = !!confirm, staysOpen, run }) => {
+export const ask = ({ title, body, submit, dismiss, confirm, danger = !!confirm, staysOpen, run }) => {
   const [dialog, draw] = open(title);
   let failure = "", isBusy = false;
   /** @type {View} */
@@ -51,7 +51,7 @@ export const ask = ({ title, body, submit, confirm, danger = !!confirm, staysOpe
   const show = () => draw(html`<form class="form" autocomplete="off" @submit=${send} @input=${show}>
     <h2>${title}</h2>${body?.(values())}${confirm ? field(say(w.typeName, { name: confirm }), "confirm") : ""}
     ${failure ? html`<p role="alert" class="critical">${failure}</p>` : ""}${staysOpen ? html`<div aria-live="polite">${result}</div>` : ""}
-    <p class="row end">${button(staysOpen ? w.close : w.cancel, () => dialog.close())}
+    <p class="row end">${button(dismiss ?? (staysOpen ? w.close : w.cancel), () => dialog.close())}
       <button class="button main ${danger ? "danger" : ""}" aria-busy=${isBusy} ?disabled=${confirm && values().confirm != confirm}>${submit}</button></p>
   </form>`);
   show();
@@ -66,12 +66,12 @@ export const field = (label, name, { value = "", required, max, min = 0 } = {}) 
 export const area = (label, name, value = "", required) =>
   html`<label>${label}<textarea name=${name} aria-label=${label} rows="5" spellcheck="false" ?required=${required} .value=${value}></textarea></label>`;
 
-/** @type {(label: string, name: string, choices: string[][]) => View} */
-export const select = (label, name, choices) =>
-  html`<label>${label}<select name=${name} aria-label=${label}>${choices.map(([value, shown]) => html`<option value=${value}>${shown ?? value}</option>`)}</select></label>`;
+/** @type {(label: string, name: string, choices: string[][], chosen?: string) => View} */
+export const select = (label, name, choices, chosen) =>
+  html`<label>${label}<select name=${name} aria-label=${label}>${choices.map(([value, shown]) => html`<option value=${value} ?selected=${value == chosen}>${shown ?? value}</option>`)}</select></label>`;
 
-/** @type {(label: string, name: string) => View} */
-export const check = (label, name) => html`<label><input type="checkbox" name=${name}>${label}</label>`;
+/** @type {(label: string, name: string, isChecked?: boolean) => View} */
+export const check = (label, name, isChecked) => html`<label><input type="checkbox" name=${name} ?checked=${isChecked}>${label}</label>`;
 
 /** A text area changes line ends, so a text that was not edited is sent as it was. @type {(typed: string, original?: string | null) => string} */
 export const edited = (typed, original) => (original && original.replace(/\r\n?/g, "\n") == typed ? original : typed);

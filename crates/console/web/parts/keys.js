@@ -38,6 +38,7 @@ const shortcuts = {
   j: () => step("tr[tabindex]", 1),
   k: () => step("tr[tabindex]", -1),
   Escape: () => (page.query.open ? set({ open: "" }) : all("main nav a")[0]?.click()),
+  x: () => all("tr:focus-within .pick input")[0]?.click(),
   p: pause,
   t: changeTheme,
   "?": help,
@@ -56,7 +57,7 @@ const meaning = ({ key, ctrlKey, metaKey, altKey, target }) => {
   }
   if (all("dialog[open], :popover-open").length || !page.session || altKey) return;
   if (ctrlKey || metaKey) return key == "k" ? find : undefined;
-  if (focused.matches("input, textarea, select")) return key == "Escape" ? () => focused.blur() : undefined;
+  if (focused.matches("input:not([type=checkbox]), textarea, select")) return key == "Escape" ? () => focused.blur() : undefined;
   if (key == "Enter" && focused.matches("tr")) return () => openRow(focused);
   return place == null ? shortcuts[key] : () => go(root + place);
 };
