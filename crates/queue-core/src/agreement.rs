@@ -109,6 +109,9 @@ impl OperatorChange {
             } => KEYS_LEVEL,
             Self::AddOperator { .. } | Self::RemoveOperator { .. } => CONSOLE_LEVEL,
             Self::RestoreTenant { .. } => RECOVERY_LEVEL,
+            Self::Bulk(..) => DIAGNOSIS_LEVEL,
+            Self::RecordLoss(_) | Self::ForgetLosses(_) => DIAGNOSIS_LEVEL,
+            Self::LabelKey { .. } | Self::ReportKeyUses(_) => DIAGNOSIS_LEVEL,
         }
     }
 }

@@ -11,7 +11,9 @@ use types::{LeaseToken, MessageId, QueueId, Slot, WallTime};
 
 use crate::codec::DecodeError;
 use crate::header::{Aging, Delivery};
-use crate::{Effect, EnqueueEntry, Enqueued, Handle, JOBS_2_LEVEL, Partition, QueueError, WORKERS_LEVEL};
+use crate::{
+    Effect, EnqueueEntry, Enqueued, Handle, JOBS_2_LEVEL, LossCause, Partition, QueueError, WORKERS_LEVEL,
+};
 
 /// How long a job is held back that cannot go to a quarantine, until that is tried again.
 pub(crate) const HELD_SECONDS: u32 = 15 * 60;
@@ -24,6 +26,19 @@ impl Partition {
 
     /// Changes a job, reports its new events, and counts its bytes for its account. Its message stays as it is.
     pub(crate) fn update_job<T>(&mut self, row: RowId, change: impl FnOnce(&mut Job, Moment) -> T) -> T {
+        let reported = self.effects.len();
+        let result = self.update_job_unrecorded(row, change);
+        let has = |event| self.effects[reported..].contains(&Effect::Job { row, event });
+        if has(EventKind::Cancelled) {
+            self.record_loss_in(self.jobs.home(row).queue, LossCause::JobCancelled, 1);
+        } else if has(EventKind::Discarded) {
+            self.record_loss_in(self.jobs.home(row).queue, LossCause::JobDiscarded, 1);
+        }
+        result
+    }
+
+    /// Does the same without recording a loss, for a job that goes with its message.
+    fn update_job_unrecorded<T>(&mut self, row: RowId, change: impl FnOnce(&mut Job, Moment) -> T) -> T {
         let now = self.moment();
         let report = |event| self.effects.push(Effect::Job { row, event });
         let result = self
@@ -394,14 +409,14 @@ impl Partition {
             self.tell_job(slot, Job::expire);
             return false;
         }
-        self.give_up(slot, "expired");
+        self.lose(slot, LossCause::Expired);
         true
     }
 
-    /// Removes a message, and discards its job for this reason.
+    /// Removes a message that its consumer has finished. If it is that of a quarantined job, the job is discarded for this reason.
     pub(crate) fn give_up(&mut self, slot: Slot, reason: &'static str) {
         if self.slab.header(slot).is_job {
-            self.discard_job(slot, reason);
+            self.lose_job(slot, reason);
         }
         self.remove(slot);
     }
@@ -411,7 +426,7 @@ impl Partition {
         self.slab.header_mut(slot).is_job = false;
         match self.jobs.at(slot) {
             Some((row, _)) => {
-                let ended = self.update_job(row, |job, now| job.discard(Word::known(reason), now));
+                let ended = self.update_job_unrecorded(row, |job, now| job.discard(Word::known(reason), now));
                 debug_assert!(ended.is_ok(), "a job that has ended has no message");
             }
             None => self.jobs.free_forgotten(slot),
@@ -435,7 +450,7 @@ impl Partition {
                 debug_assert!(replayed.is_ok(), "a job elsewhere is in quarantine");
             }
             Some((_, home, State::Quarantined)) if self.stays_quarantined(home, from, target) => {}
-            Some(_) | None => self.discard_job(slot, "moved"),
+            Some(_) | None => self.lose_job(slot, "moved"),
         }
     }
 

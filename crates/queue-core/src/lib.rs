@@ -21,6 +21,8 @@ mod agreement;
 mod amend;
 mod attempts;
 pub mod attributes;
+mod blocked_group;
+mod bulk;
 mod chunked;
 pub mod codec;
 mod column;
@@ -36,6 +38,7 @@ pub mod entry;
 mod error;
 mod exported_account;
 mod fair;
+mod fate;
 mod fifo;
 mod gate;
 mod group;
@@ -57,10 +60,14 @@ mod job_template;
 mod job_timeouts;
 mod job_timers;
 mod jobs;
+mod key_details;
 mod leases;
 mod lifecycle;
 mod limiter;
 mod line;
+mod losing;
+mod loss_cause;
+mod losses;
 mod memory;
 mod operator;
 mod order;
@@ -108,6 +115,11 @@ pub use agreement::{
     entry_hash, level_max,
 };
 pub use attributes::{AttributeChange, AttributeName, QueueAttributes, RedrivePolicy};
+pub use blocked_group::BlockedGroup;
+pub use bulk::{
+    ACCOUNT_BULKS_MAX, BULK_SILENCE_MILLIS, BULKS_MAX, Bulk, BulkChange, BulkKind, BulkPlan, BulkProgress,
+    BulkStatus, RUNNING_BULKS_MAX,
+};
 pub use command::{COMMAND_BYTES_MAX, CONTENT_BYTES_MAX, Command};
 pub use content::{Content, Publication};
 pub use disposal::{Chosen, Disposal, DisposalAction, Origins, Selection, SelectiveTask, Skipped};
@@ -116,12 +128,16 @@ pub use enqueue_entry::{Deduplication, EnqueueEntry};
 pub use entry::{DecodeError, Entry, EntryEncoder};
 pub use error::{FollowUpError, QueueError};
 pub use exported_account::ExportedAccount;
+pub use fate::{Fate, Obstacle, TopicTotals};
 pub use handle::Handle;
 pub use host_change::{HostChange, TransferStep};
 pub use hosting::{Mark, MarkState};
 pub use job_call::{JobAnswer, JobCall, JobStep, JobSummary};
 pub use job_growth::JobGrowth;
+pub use key_details::{KeyDetails, KeyUse};
 pub use limiter::{JobLimits, LimitsStatus};
+pub use loss_cause::LossCause;
+pub use losses::{LossSite, Losses, RecentLoss};
 pub use operator::{
     BackupReport, KEYS_MAX, NOTES_MAX, Note, OPERATOR_LEVEL, OPERATORS_MAX, Operations, Operator,
     OperatorChange, OperatorRole, Operators, Tenants,

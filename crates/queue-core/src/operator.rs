@@ -8,9 +8,10 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use types::{QueueKey, TenantId, WallTime};
 
+use crate::key_details::{KeyDetails, KeyUse};
 use crate::placement::Placement;
 use crate::tenant::{Quotas, Tenant};
-use crate::{SealChange, Sealing};
+use crate::{Bulk, BulkChange, LossCause, Losses, SealChange, Sealing, TaskId};
 
 /// The feature level from which on operators can change the state.
 pub const OPERATOR_LEVEL: u32 = 2;
@@ -126,6 +127,23 @@ pub enum OperatorChange {
         /// The id of the backup.
         id: Box<str>,
     },
+    /// Labels an access key. From feature level 19 on.
+    LabelKey {
+        /// The account.
+        tenant: TenantId,
+        /// The id of the key.
+        id: Box<str>,
+        /// `None` removes the label.
+        label: Option<Box<str>>,
+    },
+    /// Records when a node last accepted these keys. From feature level 19 on.
+    ReportKeyUses(Vec<KeyUse>),
+    /// Records that the log has lost entries. From feature level 19 on.
+    RecordLoss(LossCause),
+    /// Forgets the recent losses of an account, or of all. From feature level 19 on.
+    ForgetLosses(Option<TenantId>),
+    /// Changes the record of a bulk action. From feature level 19 on.
+    Bulk(TaskId, BulkChange),
 }
 
 /// Somebody with a personal token. The state only keeps the rights; the admin API enforces them.
@@ -195,6 +213,12 @@ pub struct Operations {
     pub copied_quotas: Arc<BTreeMap<TenantId, Quotas>>,
     /// The id of the seal key, and the data keys.
     pub sealing: Arc<Sealing>,
+    /// Labels and last uses, by the ids of access keys.
+    pub key_details: Arc<BTreeMap<Box<str>, KeyDetails>>,
     /// The last backup that was reported.
     pub last_backup: Option<BackupReport>,
+    /// The latest bulk actions, the oldest first.
+    pub bulks: Arc<Vec<Bulk>>,
+    /// Private, because the copies that a broker hands out are renewed only by operators' changes.
+    pub(crate) losses: Arc<Losses>,
 }

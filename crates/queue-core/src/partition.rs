@@ -1,6 +1,7 @@
 //! The partition: all queues of one unit of order, and what every command does before and after its own work.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use job_core::Ledger;
@@ -21,7 +22,7 @@ use crate::task::MoveTask;
 use crate::timers::Timers;
 use crate::topic_table::TopicTable;
 use crate::usage::Accounts;
-use crate::{Applied, Command, Effect, Handle, Operations, Outcome, Payload, RunningHash, commands};
+use crate::{Applied, Command, Effect, Handle, Losses, Operations, Outcome, Payload, RunningHash, commands};
 
 /// When and where in the journal a command is applied.
 #[derive(Debug, Clone, Copy)]
@@ -149,6 +150,8 @@ pub struct Partition {
     pub(crate) first_ticket: i64,
     pub(crate) seal_keys: Vec<[u8; 32]>,
     pub(crate) operations: Operations,
+    /// What was lost below the level at which losses are stored. Not part of the state.
+    pub(crate) unstored_losses: Arc<Losses>,
     /// What it keeps as one of several partitions.
     pub(crate) hosting: Hosting,
     /// What accounts use and may use.

@@ -35,6 +35,9 @@ const HOSTING: u8 = 7;
 const SEALING: u8 = 8;
 const LAST_BACKUP: u8 = 9;
 const HOLDS: u8 = 10;
+const LOSSES: u8 = 11;
+const KEY_DETAILS: u8 = 12;
+const BULKS: u8 = 13;
 
 /// What the sections hold. The selections of move tasks go by the numbers of the tasks.
 pub(crate) type Sections = (
@@ -104,6 +107,15 @@ pub(crate) fn write(
     if !holds.is_empty() {
         write_value(out, HOLDS, holds)?;
     }
+    if !operations.losses.is_empty() {
+        write_value(out, LOSSES, &*operations.losses)?;
+    }
+    if !operations.key_details.is_empty() {
+        write_value(out, KEY_DETAILS, &*operations.key_details)?;
+    }
+    if !operations.bulks.is_empty() {
+        write_value(out, BULKS, &*operations.bulks)?;
+    }
     write_block(out, &[END])
 }
 
@@ -141,8 +153,16 @@ pub(crate) fn read(
                 operations.sealing = Arc::new(postcard(&mut decoder)?);
                 decoder.finish()?;
             }
+            KEY_DETAILS => {
+                operations.key_details = Arc::new(postcard(&mut decoder)?);
+                decoder.finish()?;
+            }
             LAST_BACKUP => {
                 operations.last_backup = Some(postcard(&mut decoder)?);
+                decoder.finish()?;
+            }
+            BULKS => {
+                operations.bulks = Arc::new(postcard(&mut decoder)?);
                 decoder.finish()?;
             }
             SELECTIONS => {
@@ -155,6 +175,10 @@ pub(crate) fn read(
             }
             HOLDS => {
                 holds = postcard(&mut decoder)?;
+                decoder.finish()?;
+            }
+            LOSSES => {
+                operations.losses = Arc::new(postcard(&mut decoder)?);
                 decoder.finish()?;
             }
             JOBS => {

@@ -10,7 +10,7 @@ use std::ops::Bound;
 use types::{QueueId, Sequence, Slot};
 
 use crate::header::Delivery;
-use crate::{Partition, PartitionSnapshot, Selection, SelectiveTask, TaskStatus};
+use crate::{LossCause, Partition, PartitionSnapshot, Selection, SelectiveTask, TaskStatus};
 
 /// Slots that one step scans, and collected messages that it looks at.
 const SEEN_MAX: u32 = 64;
@@ -82,7 +82,7 @@ impl Partition {
     /// Moves or deletes one message. Returns whether the task can go on at once.
     fn take_selected(&mut self, key: (QueueId, u64), slot: Slot, deletes: bool) -> bool {
         if deletes {
-            self.give_up(slot, "deleted");
+            self.lose(slot, LossCause::Deleted);
             if let Some(task) = self.tasks.get_mut(&key) {
                 task.moved += 1;
             }

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use cow::CowVec;
 use job_core::{Counts, Home, State};
-use types::{MessageId, QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime};
+use types::{LeaseToken, MessageId, QueueId, QueueKey, Sequence, Slot, Timestamp, WallTime};
 
 use crate::attributes::QueueAttributes;
+use crate::blocked_group::BlockedGroup;
 use crate::group::Group;
 use crate::header::{Delivery, Header, NO_GROUP};
 use crate::history::{self, History};
@@ -44,8 +45,12 @@ pub struct QueueView {
     pub oldest_from: Option<Timestamp>,
     /// The age of the message that expires first. Jobs count only while they are due, unclaimed and not held back.
     pub oldest_expiring: Option<Duration>,
+    /// Whether that message is a job that cannot expire yet, because it waits behind another one of its FIFO group.
+    pub is_expiry_deferred: bool,
     /// How many submissions its quarantined jobs have kept out with their unique keys.
     pub blocked_submissions: u64,
+    /// The message group that has waited longest behind a message in flight.
+    pub blocked_group: Option<Box<BlockedGroup>>,
     /// How many receives wait for its messages. Only an owner that leads knows.
     pub listeners: Option<u32>,
     jobs: Counts,
@@ -140,6 +145,8 @@ pub struct MessageView {
     pub visible_at: Option<Timestamp>,
     /// How often it was received.
     pub receive_count: u32,
+    /// The token of its latest receive, with which an operator can end that lease.
+    pub token: LeaseToken,
     /// When it was sent.
     pub sent: WallTime,
     /// Its age, as retention counts it.
@@ -194,11 +201,13 @@ impl Partition {
 
     fn view_of(&mut self, id: QueueId) -> Option<QueueView> {
         let held = self.recent_hold(id);
+        let blocked_group = self.blocked_group(id).map(Box::new);
         let Self {
             queues,
             slab,
             clock,
             jobs,
+            groups,
             ..
         } = self;
         let queue = queues.get_mut(&id)?;
@@ -209,6 +218,8 @@ impl Partition {
         let expiring = queue.oldest(slab).filter(|_| queue.counters.total() > 0);
         // A hold does not protect plain messages, which may stand right behind the oldest job.
         let has_only_jobs = queue.counters.total() <= queue.open_jobs;
+        let is_behind = |slot| queue.is_fifo() && groups.head(slab.header(slot).group) != Some(slot);
+        let is_expiry_deferred = has_only_jobs && expiring.is_some_and(|(_, slot)| is_behind(slot));
         let expiring = expiring.map(|(age_from, slot)| match held {
             Some(held) if has_only_jobs && slab.header(slot).is_job => age_from.max(held),
             Some(_) | None => age_from,
@@ -229,6 +240,8 @@ impl Partition {
             oldest_from: oldest,
             oldest_expiring: expiring.map(|age_from| clock.since(age_from)),
             blocked_submissions: jobs.blocked_submissions(home),
+            is_expiry_deferred,
+            blocked_group,
             listeners: None,
         })
     }
@@ -346,6 +359,7 @@ impl Tables<'_> {
                 visible_in: visible_at.map(|at| at.since(self.clock)),
                 visible_at,
                 receive_count: history.receive_count,
+                token: history.token,
                 sent: header.sent,
                 age: self.clock.since(header.age_from),
                 age_from: header.age_from,

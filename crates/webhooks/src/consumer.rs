@@ -204,6 +204,13 @@ async fn recreate_queue(hook: Arc<Hook>, change: AttributeChange) -> Result<(), 
     Ok(())
 }
 
+/// What becomes of a message after an attempt.
+enum Next {
+    Delete,
+    Drop,
+    Retry(Duration),
+}
+
 /// Makes one attempt, then deletes the message or sets the time of the next.
 async fn deliver(hook: Arc<Hook>, message: ReceivedMessage, (_permit, slot): Room) {
     let Some(settings) = hook.settings() else { return };
@@ -212,22 +219,22 @@ async fn deliver(hook: Arc<Hook>, message: ReceivedMessage, (_permit, slot): Roo
         message.delivery.receive_count,
         Arc::new(slot),
     );
-    let delay = match hook.notification(&settings, message) {
-        Ok(post) => hook
-            .post(&settings, post, &slot)
-            .await
-            .err()
-            .and_then(|failure| after_failure(&hook, attempts, &failure)),
+    let next = match hook.notification(&settings, message) {
+        Ok(post) => match hook.post(&settings, post, &slot).await.err() {
+            None => Next::Delete,
+            Some(failure) => after_failure(&hook, attempts, &failure).map_or(Next::Drop, Next::Retry),
+        },
         Err(error) => {
             hook.options().metrics.webhook_undelivered.increment("kept");
             hook.warn("cannot prepare a webhook request: the message is kept", &error);
-            Some(KEPT_DELAY)
+            Next::Retry(KEPT_DELAY)
         }
     };
     let (broker, queue) = (&hook.options().broker, hook.queue.clone());
-    let settled = match delay {
-        None => broker.delete(queue, vec![handle]).await,
-        Some(delay) => {
+    let settled = match next {
+        Next::Delete => broker.delete(queue, vec![handle]).await,
+        Next::Drop => broker.drop_undelivered(queue, handle).await.map(|()| Vec::new()),
+        Next::Retry(delay) => {
             // A visibility timeout is in whole seconds.
             sleep_until(Instant::now() + Duration::new(0, delay.subsec_nanos())).await;
             broker

@@ -23,7 +23,7 @@ const HEARD_WITHIN: Duration = Duration::from_secs(2);
 /// What operators have said.
 #[derive(Debug)]
 pub struct Directory {
-    verifier: Arc<Verifier>,
+    pub(super) verifier: Arc<Verifier>,
     /// The seal keys of this node.
     pub secrets: Arc<SecretBox>,
     census: watch::Sender<Arc<KeyCensus>>,
@@ -156,6 +156,11 @@ impl Directory {
         drop(self.said.subscribe().wait_for(is_removed).await);
     }
 
+    /// Waits for at most this time until a condition holds.
+    pub(crate) async fn wait_until(&self, within: Duration, holds: impl FnMut(&Operations) -> bool) {
+        drop(timeout(within, self.said.subscribe().wait_for(holds)).await);
+    }
+
     /// Waits until this node has heard of a change that is committed: whoever asked for it finds it in force here.
     pub(crate) async fn heard(&self, change: &OperatorChange) {
         let mut said = self.said.subscribe();
@@ -188,8 +193,18 @@ fn is_said(said: &Operations, change: &OperatorChange) -> bool {
         OperatorChange::RemoveKey { tenant, id } => key(tenant, id).is_none(),
         OperatorChange::AddOperator { name, .. } => said.operators.contains_key(name),
         OperatorChange::RemoveOperator { name } => !said.operators.contains_key(name),
+        OperatorChange::Bulk(id, _) => said.bulks.iter().any(|bulk| bulk.id == *id),
         OperatorChange::ReportBackup { id } => said.last_backup.as_ref().is_some_and(|last| last.id == *id),
         OperatorChange::Seal(SealChange::UseSealKey { id }) => said.sealing.seal_key == Some(*id),
-        OperatorChange::Seal(_) | OperatorChange::PauseQueue { .. } | OperatorChange::Note(_) => true,
+        OperatorChange::LabelKey { id, label, .. } => said
+            .key_details
+            .get(id)
+            .is_some_and(|details| details.label == *label),
+        OperatorChange::ReportKeyUses(_)
+        | OperatorChange::Seal(_)
+        | OperatorChange::PauseQueue { .. }
+        | OperatorChange::RecordLoss(_)
+        | OperatorChange::ForgetLosses(_)
+        | OperatorChange::Note(_) => true,
     }
 }

@@ -1,26 +1,32 @@
 //! Findings: what needs attention, on any node and in any queue. Clients make the sentences from a code and its numbers.
 //!
-//! `code.rs` has the table, and the files `of_*.rs` have the rules. `checkup` gathers what they judge.
+//! `admin_model::findings` has the table of codes, and the files `of_*.rs` have the rules. `checkup` gathers what they judge.
 
 pub(crate) mod certificate_status;
-mod code;
 mod finding;
 mod meters;
 mod nodes;
+mod of_losses;
 mod of_nodes;
 mod of_queues;
 mod of_redis;
+mod of_settings;
+mod of_subscriptions;
+mod of_symptoms;
 pub(crate) mod seal_report;
 mod vitals;
 mod watch;
 
-pub(crate) use code::FindingCode;
-pub(crate) use finding::{Finding, FirstSeen, SentFinding, WebhookCause, lines};
-pub(crate) use meters::Reading;
+pub(crate) use admin_model::findings::FindingCode;
+pub(crate) use finding::{Finding, FindingLevel, FirstSeen, SentFinding, WebhookCause, lines};
+pub(crate) use meters::{Reading, Symptoms};
 pub(crate) use nodes::{Node, NodeRole};
 pub(crate) use of_nodes::{of_nodes, of_overdue_backup, of_partition, of_single_voter, of_traffic};
 pub(crate) use of_queues::QueueFindings;
 pub(crate) use of_redis::{of_instances, of_orphans, of_shards};
+pub(crate) use of_settings::{of_settings, of_suspended};
+pub(crate) use of_subscriptions::of_subscription;
+pub(crate) use of_symptoms::{of_symptoms, of_unread_queues};
 pub(crate) use vitals::{FailingTopic, Vitals, account};
 pub use vitals::{Host, NodeStatus};
 pub(crate) use watch::Survey;

@@ -1,12 +1,13 @@
-//! The findings in a sample of the queues: outlooks with a level, quarantines, and accounts at their limits.
+//! The findings in a sample of the queues: outlooks with a level, quarantines, losses, and accounts at their limits.
 
 use std::collections::BTreeMap;
 
+use admin_model::findings::FindingCode;
 use queue_core::{Quotas, Tenants, Usage, WEBHOOK_QUEUE_PREFIX};
 use types::{TenantId, WallTime};
 
-use super::code::FindingCode;
 use super::finding::{Finding, FindingLevel, FindingLimit, FindingSubject, FirstSeen, Numbers, lines};
+use super::of_losses::of_losses;
 use crate::protocol::caller::Caller;
 use crate::samples::{OutlookLevel, OutlookState, Sample, SampledQueue};
 
@@ -17,6 +18,8 @@ const LIMIT_PARTS: u64 = 20;
 #[derive(Debug, Default)]
 pub(crate) struct QueueFindings {
     all: Vec<Finding>,
+    /// Losses that may be those of any account.
+    of_partition: Vec<Finding>,
     /// By account, and whether they name the queue of a webhook, which viewers are not shown.
     by_account: BTreeMap<(TenantId, bool), Vec<Finding>>,
 }
@@ -27,6 +30,7 @@ impl QueueFindings {
         sample: &Sample,
         tenants: &Tenants,
         usage: impl Fn(TenantId) -> Option<Usage>,
+        of_subscriptions: Vec<Finding>,
         seen: &mut FirstSeen,
     ) -> Self {
         let mut findings = Vec::from_iter(
@@ -43,23 +47,35 @@ impl QueueFindings {
                 findings.extend(limits(*id, tenant.quotas, usage, sample.wall));
             }
         }
+        findings.extend(of_subscriptions);
+        findings.extend(sample.troubled().filter_map(|queue| expiring(queue, sample.wall)));
         seen.date(&mut findings);
         findings.extend(sample.troubled().filter_map(|queue| outlook(queue, sample)));
+        findings.extend(of_losses(sample));
+        let mut of_partition = Vec::new();
         let mut by_account = BTreeMap::<_, Vec<_>>::new();
         for mut finding in findings {
+            finding.is_subject_gone = is_queue_gone(&finding.subject, sample);
             if let Some(account) = finding.subject.account {
                 finding.subject.tenant = tenants.get(&account).map(|managed| managed.name.to_string());
                 let is_webhook = finding.subject.queue.as_deref().is_some_and(is_webhook);
                 by_account.entry((account, is_webhook)).or_default().push(finding);
+            } else {
+                of_partition.push(finding);
             }
         }
         for findings in by_account.values_mut() {
             *findings = lines(findings.iter(), sample.wall);
         }
         Self {
-            all: lines(by_account.values().flatten(), sample.wall),
+            all: lines(by_account.values().flatten().chain(&of_partition), sample.wall),
+            of_partition,
             by_account,
         }
+    }
+
+    pub(crate) fn all(&self) -> &[Finding] {
+        &self.all
     }
 
     /// Returns the lines that a caller may see, of one of its accounts or of all.
@@ -73,8 +89,24 @@ impl QueueFindings {
         };
         let of_account = |account| self.by_account.range((account, false)..=(account, sees_webhooks));
         let own = accounts.into_iter().flat_map(of_account);
-        own.flat_map(|(_, lines)| lines).collect()
+        // A count without an account is a sum over accounts that the caller may not see, or has not asked for.
+        let is_of_all = only.is_none() && caller.accounts().is_none();
+        let shared = self
+            .of_partition
+            .iter()
+            .filter(|finding| is_of_all || finding.numbers.count.is_none());
+        own.flat_map(|(_, lines)| lines).chain(shared).collect()
     }
+}
+
+/// Whether a finding is about a queue that has been deleted since.
+fn is_queue_gone(subject: &FindingSubject, sample: &Sample) -> bool {
+    let name = subject.queue.as_ref().and_then(|name| name.parse().ok());
+    let key = subject
+        .account
+        .zip(name)
+        .map(|(tenant, name)| types::QueueKey { tenant, name });
+    subject.topic.is_none() && key.is_some_and(|key| sample.queue(&key).is_none())
 }
 
 fn is_webhook(queue: &str) -> bool {
@@ -110,7 +142,20 @@ fn outlook(queue: &SampledQueue, sample: &Sample) -> Option<Finding> {
             numbers.source = only.map(|source| source.view.key().name.to_string());
             numbers.source.take_if(|name| is_webhook(name));
             numbers.count = outlook.number;
+            numbers.first_expires_in_seconds = queue.first_expires_in_seconds();
             FindingCode::NewDeadLetters
+        }
+        OutlookState::DeadLetters => {
+            numbers.count = Some(counters.total());
+            numbers.first_expires_in_seconds = queue.first_expires_in_seconds();
+            FindingCode::DeadLetters
+        }
+        OutlookState::Blocked => {
+            let blocked = queue.view.blocked_group.as_ref()?;
+            numbers.group = Some(blocked.group.to_string());
+            numbers.sequence = Some(blocked.sequence.0);
+            numbers.count = Some(blocked.waiting);
+            FindingCode::GroupBlocked
         }
         OutlookState::Unread => {
             numbers.first_expires_in_seconds = queue.first_expires_in_seconds();
@@ -126,6 +171,8 @@ fn outlook(queue: &SampledQueue, sample: &Sample) -> Option<Finding> {
             numbers.per_minute = outlook.number;
             FindingCode::Growing
         }
+        // `expiring` makes that finding, because it also goes with other outlooks.
+        OutlookState::Expiring => return None,
         OutlookState::Quiet | OutlookState::Draining | OutlookState::Idle | OutlookState::KeepsUp => {
             return None;
         }
@@ -136,6 +183,28 @@ fn outlook(queue: &SampledQueue, sample: &Sample) -> Option<Finding> {
         sample.wall_of(outlook.since),
         numbers,
     ))
+}
+
+/// Warns of the end of the retention, unless the finding of the queue's outlook does.
+fn expiring(queue: &SampledQueue, now: WallTime) -> Option<Finding> {
+    let is_told = matches!(
+        queue.outlook.state,
+        OutlookState::DeadLetters | OutlookState::Unread
+    );
+    (queue.is_expiring() && !is_told).then(|| {
+        let numbers = Numbers {
+            visible: Some(queue.view.counters.visible),
+            in_flight: Some(queue.view.counters.in_flight),
+            first_expires_in_seconds: queue.first_expires_in_seconds(),
+            ..Numbers::default()
+        };
+        Finding::new(
+            (FindingCode::Expiring, FindingLevel::Critical),
+            subject(queue),
+            now,
+            numbers,
+        )
+    })
 }
 
 fn quarantine(queue: &SampledQueue, now: WallTime) -> impl Iterator<Item = Finding> {

@@ -10,6 +10,8 @@ use super::track::{MINUTE, Reading, TREND, Track};
 
 /// How long consumers may be silent.
 const PATIENCE: Duration = Duration::from_secs(300);
+/// How long one message may hold up its group. Slow work is no trouble, so it is longer than [`PATIENCE`].
+const BLOCKED_AFTER: Duration = Duration::from_secs(900);
 const IDLE_AFTER: Duration = Duration::from_secs(3_600);
 
 /// How a queue is doing; the first that fits
@@ -18,10 +20,13 @@ const IDLE_AFTER: Duration = Duration::from_secs(3_600);
 pub(crate) enum OutlookState {
     Paused,
     NewDeadLetters,
+    DeadLetters,
     Quiet,
     Unread,
+    Blocked,
     Undeleted,
     Growing,
+    Expiring,
     Draining,
     Idle,
     KeepsUp,
@@ -41,7 +46,7 @@ pub(crate) enum OutlookLevel {
 pub(crate) struct Outlook {
     pub(crate) state: OutlookState,
     pub(crate) level: Option<OutlookLevel>,
-    /// Never before the first sample.
+    /// Never before the first sample, except for a blocked group.
     pub(crate) since: Timestamp,
     /// How many dead letters are new, by how many messages a minute it grows, or in how many seconds it will be empty.
     pub(crate) number: Option<u64>,
@@ -52,9 +57,14 @@ impl Outlook {
     pub(super) fn new(reading: &Reading, track: &Track, before: Option<Self>, now: Timestamp) -> Self {
         let case = Case { reading, track, now };
         let found = case.paused().or_else(|| case.dead_letters());
-        let found = found.or_else(|| case.unread()).or_else(|| case.undeleted());
-        let found = found.or_else(|| case.trend()).unwrap_or_else(|| case.calm());
-        let Some(before) = before.filter(|before| before.state == found.state) else {
+        let found = found.or_else(|| case.unread()).or_else(|| case.blocked());
+        let found = found.or_else(|| case.undeleted()).or_else(|| case.trend());
+        let trouble = found.filter(|found| found.state != OutlookState::Draining);
+        let found = trouble.or_else(|| case.expiring()).or(found);
+        let found = found.unwrap_or_else(|| case.calm());
+        // A block has its own date, and may be that of another group by now.
+        let goes_on = |before: &Self| before.state == found.state && found.state != OutlookState::Blocked;
+        let Some(before) = before.filter(goes_on) else {
             return found;
         };
         // A receive between two samples ends one silence, although the next may be long enough already.
@@ -100,11 +110,15 @@ impl Case<'_> {
     fn dead_letters(&self) -> Option<Outlook> {
         // Those that were moved back or deleted need no more attention.
         let held = self.reading.stock.counters.total();
+        let waiting = |level| Outlook::plain(OutlookState::DeadLetters, Some(level), self.now);
         let outlook = match self.track.new_dead_letters().filter(|_| held > 0) {
+            _ if self.reading.is_expiring() => waiting(OutlookLevel::Critical),
             Some((since, count)) => {
                 Outlook::plain(OutlookState::NewDeadLetters, Some(OutlookLevel::Warning), since)
                     .with(count.min(held))
             }
+            None if self.reading.oldest_expiring.is_some() => waiting(OutlookLevel::Warning),
+            // Quarantined jobs never expire, and have a finding at their own queue.
             None => Outlook::plain(OutlookState::Quiet, None, self.now),
         };
         self.reading.is_dead_letter_queue.then_some(outlook)
@@ -122,6 +136,17 @@ impl Case<'_> {
         };
         let since = from.max(self.reading.stock.oldest_from.unwrap_or_default());
         Some(Outlook::plain(OutlookState::Unread, Some(level), since))
+    }
+
+    fn blocked(&self) -> Option<Outlook> {
+        let from = self.reading.blocked_from?;
+        let outlook = Outlook::plain(OutlookState::Blocked, Some(OutlookLevel::Warning), from);
+        (self.now.since(from) >= BLOCKED_AFTER).then_some(outlook)
+    }
+
+    fn expiring(&self) -> Option<Outlook> {
+        let outlook = Outlook::plain(OutlookState::Expiring, Some(OutlookLevel::Critical), self.now);
+        self.reading.is_expiring().then_some(outlook)
     }
 
     fn undeleted(&self) -> Option<Outlook> {

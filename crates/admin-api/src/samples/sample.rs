@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use broker::KnownTopic;
-use queue_core::QueueView;
+use queue_core::{Losses, QueueView};
 use schemars::JsonSchema;
 use serde::Serialize;
 use types::{QueueKey, QueueName, TenantId, Timestamp, TopicName, WallTime};
@@ -24,6 +24,7 @@ pub(super) struct Found {
     /// In the order of account and name.
     pub(super) queues: Vec<QueueView>,
     pub(super) topics: Vec<Arc<KnownTopic>>,
+    pub(super) losses: Arc<Losses>,
     pub(super) at: Timestamp,
     pub(super) wall: WallTime,
     pub(super) taken: Instant,
@@ -36,6 +37,7 @@ pub(crate) struct Sample {
     /// Its time on the state clock.
     pub(crate) at: Timestamp,
     pub(crate) wall: WallTime,
+    pub(crate) losses: Arc<Losses>,
     pub(super) taken: Instant,
     pub(super) step: Step,
     /// What turns its state clock into the time of day, in milliseconds; 0 with one partition.
@@ -145,6 +147,7 @@ impl Sample {
         let sample = Self {
             at: step.now,
             wall: found.wall,
+            losses: found.losses,
             taken: found.taken,
             step,
             offset: 0,
@@ -333,6 +336,11 @@ impl SampledQueue {
             view,
         };
         (queue, flow)
+    }
+
+    /// Whether a message is close to the end of the retention, whatever the outlook.
+    pub(crate) fn is_expiring(&self) -> bool {
+        Reading::new(&self.view, self.is_dead_letter_queue).is_expiring()
     }
 
     /// Returns the seconds until its oldest message reaches the end of the retention.

@@ -200,6 +200,7 @@ impl Sampler {
         };
         let found = Found {
             queues,
+            losses: self.broker.losses().await?,
             topics: self.broker.topics().all(),
             at: self.broker.time().ok_or(BrokerError::Recovering)?,
             wall: self.broker.wall_now(),

@@ -357,6 +357,7 @@ mod tests {
         let found = Found {
             queues: partition.queue_views(),
             topics: Vec::new(),
+            losses: partition.losses().clone(),
             at: partition.clock(),
             wall: WallTime::default(),
             taken: Instant::now(),

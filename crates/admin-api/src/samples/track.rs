@@ -29,6 +29,10 @@ pub(super) struct Reading {
     pub(super) retention_seconds: u32,
     pub(super) visibility_timeout_seconds: u32,
     pub(super) delay_seconds: u32,
+    /// The age of the message that expires first; `None` if none can.
+    pub(super) oldest_expiring: Option<Duration>,
+    /// Since when a message group has waited behind a message in flight.
+    pub(super) blocked_from: Option<Timestamp>,
 }
 
 impl Reading {
@@ -46,7 +50,16 @@ impl Reading {
             retention_seconds: attributes.message_retention_seconds,
             visibility_timeout_seconds: attributes.visibility_timeout_seconds,
             delay_seconds: attributes.delay_seconds,
+            oldest_expiring: view.oldest_expiring.filter(|_| !view.is_expiry_deferred),
+            blocked_from: view.blocked_group.as_ref().map(|blocked| blocked.since),
         }
+    }
+
+    /// Whether a message has used three quarters of the retention. A dead letter waits for a person, so half is enough.
+    pub(super) fn is_expiring(&self) -> bool {
+        let quarter = Duration::from_secs(self.retention_seconds.into()) / 4;
+        let quarters = if self.is_dead_letter_queue { 2 } else { 3 };
+        self.oldest_expiring >= Some(quarter * quarters)
     }
 
     /// Whether messages could be received, and there is no sign of a consumer.

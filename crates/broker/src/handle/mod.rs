@@ -11,6 +11,7 @@ mod forwarded;
 mod frozen;
 mod jobs;
 mod listing;
+mod losses;
 mod operators;
 mod partitions;
 mod permitted;

@@ -12,11 +12,11 @@ use journal::{
     Disk, Event, Journal, JournalError, LocalJournal, LocalOptions, Lock, LogRepair, ProposeError,
     damage_of_kept, keep_aside, repair_log, segment_name,
 };
-use queue_core::{Command, Entry, Handle};
+use queue_core::{Command, Entry, Handle, LossCause};
 use types::{LogIndex, QueueId, QueueKey};
 
 use crate::offline::inspect::{messages, read_contents, read_stored, slots};
-use crate::offline::rewrite::{COPIES_BYTES, DISCARD_MAX, entry_of, store_whole, write_copies};
+use crate::offline::rewrite::{COPIES_BYTES, DISCARD_MAX, entry_of, loss_report, store_whole, write_copies};
 use crate::offline::salvage::cancel_restore;
 use crate::store::{Recovered, Sharers, copies, recover};
 
@@ -95,6 +95,7 @@ pub fn repair(disk: Arc<dyn Disk>, lock: Box<dyn Lock>, folder: &str) -> Result<
             ..Repair::default()
         },
     };
+    work.report_dropped_entries()?;
     work.mend_contents(folder)?;
     work.journal.seal()?;
     work.repair.queues = work.recovered.partition.queue_count() as u64;
@@ -110,6 +111,12 @@ struct Work<'a> {
 }
 
 impl Work<'_> {
+    fn report_dropped_entries(&mut self) -> Result<(), JournalError> {
+        let has_dropped = self.repair.log.dropped_to.is_some() || !self.repair.log.unreadable.is_empty();
+        let report = loss_report(&self.recovered, LossCause::LogRepaired).filter(|_| has_dropped);
+        report.map_or(Ok(()), |report| self.commit(&report))
+    }
+
     fn mend_contents(&mut self, folder: &str) -> Result<(), JournalError> {
         let lost = read_contents(self.disk, &self.recovered, &|segment| {
             self.journal.segment(segment)

@@ -3,7 +3,7 @@
 use std::io;
 
 use journal::{Journal, JournalError, SnapshotReceipt, SnapshotSink};
-use queue_core::{Command, EntryEncoder};
+use queue_core::{Command, DIAGNOSIS_LEVEL, EntryEncoder, LossCause, OperatorChange};
 
 use crate::maintenance::store;
 use crate::store::{Copies, Recovered, copies, write_snapshot};
@@ -20,6 +20,12 @@ pub(super) fn entry_of(state: &Recovered, command: &Command) -> Vec<u8> {
     encoder.push(command);
     encoder.finish();
     entry
+}
+
+/// Returns the command that records a loss of entries, if the feature level of the state has one.
+pub(super) fn loss_report(state: &Recovered, cause: LossCause) -> Option<Command> {
+    let command = Command::Operate(Box::new(OperatorChange::RecordLoss(cause)));
+    (state.partition.level() >= DIAGNOSIS_LEVEL).then_some(command)
 }
 
 /// Writes a record of copies to the log, notes their new places in the state, and begins the next record.

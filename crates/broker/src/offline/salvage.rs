@@ -5,12 +5,12 @@ use std::io;
 use std::sync::Arc;
 
 use journal::{Journal, Replay};
-use queue_core::{Command, Handle, HostChange, MarkState, Partition, PayloadId, TransferStep};
+use queue_core::{Command, Handle, HostChange, LossCause, MarkState, Partition, PayloadId, TransferStep};
 use types::{LeaseToken, LogIndex, QueueId, QueueKey, Slot, TenantId};
 
 use crate::handle::Broker;
 use crate::offline::inspect::{messages, slots};
-use crate::offline::rewrite::{DISCARD_MAX, entry_of, write_whole};
+use crate::offline::rewrite::{DISCARD_MAX, entry_of, loss_report, write_whole};
 use crate::store::{Contents, Held, Recovered, Stored, recover, write_snapshot};
 
 /// Returns those of some contents that another partition still has.
@@ -84,6 +84,9 @@ impl Broker {
         self.driver().handle().inbox().nudge();
         drop_damaged_copies(&mut copy, &mut lost)?;
         let dropped = discard(&mut copy, &lost)?;
+        if let Some(report) = loss_report(&copy, LossCause::RedisLossAccepted) {
+            apply(&mut copy, &report)?;
+        }
         snapshot.clear();
         write_whole(&copy, &mut snapshot)?;
         Ok(Salvage {

@@ -9,11 +9,11 @@ use journal::{
     Discarding, Disk, EntryKind, JournalError, LocalOptions, Lock, LogId, LogReader, Overlay, RaftSnapshot,
     Replay, ReplicatedLog, StoredCopies, verify_replicated,
 };
-use queue_core::{Command, Handle};
+use queue_core::{Command, Handle, LossCause};
 use types::{LogIndex, QueueId, WallTime};
 
 use crate::offline::inspect::{Inspection, StateInspection, inspect_state, read_contents};
-use crate::offline::rewrite::{DISCARD_MAX, entry_of, store_whole};
+use crate::offline::rewrite::{DISCARD_MAX, entry_of, loss_report, store_whole};
 use crate::offline::salvage::cancel_restore;
 use crate::store::{Recovered, Restoring, recover};
 
@@ -124,6 +124,9 @@ impl Survivor {
     ) -> Result<(), JournalError> {
         if self.has_lost_contents {
             self.discard_lost(&*disk)?;
+        }
+        if let Some(report) = loss_report(&self.state, LossCause::ClusterRecovered) {
+            self.apply(&report)?;
         }
         let segments = self.state.contents.segments();
         // Or the file of every segment would be open twice.

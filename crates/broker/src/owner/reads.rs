@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use job_core::JobId;
-use queue_core::{Delivery, Handle, JobAnswer, Queue, QueueError, QueueView};
+use queue_core::{Delivery, Handle, JobAnswer, Queue, QueueError, QueueView, TopicError};
 use types::{LeaseToken, QueueKey, QueueName, Slot, Timestamp, WallTime};
 
 use crate::owner::state::{Owner, Turn, elsewhere, missing};
@@ -49,6 +49,10 @@ impl<R> Owner<R> {
             Read::Schedule { key, name } => self.show_schedule(&key, name),
             Read::Schedules { key, after, max } => self.list_schedules(&key, after, max),
             Read::LastEntry | Read::LastEntryFor { .. } => Reply::LastEntry(self.index),
+            Read::TopicTotals { key } => match self.partition.topic(&key) {
+                Some(topic) => Reply::TopicTotals(Box::new(self.topic_tally.totals(&self.partition, topic))),
+                None => Reply::Refused(TopicError::NoSuchTopic.into()),
+            },
             Read::Mark { tenant } => Reply::Mark(self.partition.marks().get(&tenant).copied()),
             Read::RequireEmpty { tenant } => match self.partition.queues_and_topics(tenant) {
                 (_, 0) => Reply::Done,
@@ -124,6 +128,7 @@ impl<R> Owner<R> {
             | Read::LastEntryFor { .. }
             | Read::RequireEmpty { .. }
             | Read::Mark { .. }
+            | Read::TopicTotals { .. }
             | Read::Settle => Reply::Done,
         };
         turn.replies.push((reply, answer));
@@ -181,6 +186,7 @@ impl<R> Owner<R> {
                 self.complete_views(&mut queues);
                 Reply::Queues(Shown(Arc::new(queues)))
             }
+            Look::Losses => Reply::Losses(Shown(Arc::clone(self.partition.losses()))),
             Look::State | Look::StateFor(_) => {
                 Reply::State(self.shown.state.at(self.index, || self.partition.snapshot()))
             }

@@ -86,10 +86,12 @@ impl From<Reply> for BrokerError {
             | Reply::Page(_)
             | Reply::Description(_)
             | Reply::Queues(_)
+            | Reply::Losses(_)
             | Reply::State(_)
             | Reply::Messages(_)
             | Reply::Clock(_)
             | Reply::LastEntry(_)
+            | Reply::TopicTotals(_)
             | Reply::Mark(_) => Self::Unknown,
         }
     }

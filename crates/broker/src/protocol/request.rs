@@ -8,11 +8,12 @@ use job_core::{Job, JobId, Picture, Word};
 use journal::File;
 use queue_core::{
     AttributeChange, Command, Counters, Delivery, Enqueued, HostChange, JobAnswer, JobSummary, LimitsStatus,
-    Mark, MessageView, MoveTask, OperatorChange, PartitionSnapshot, PeekOptions, Published, QueueAttributes,
-    QueueError, QueueView, ScheduleAnswer, SchedulePage, TopicStep, TransferStep,
+    Losses, Mark, MessageView, MoveTask, OperatorChange, PartitionSnapshot, PeekOptions, Published,
+    QueueAttributes, QueueError, QueueView, ScheduleAnswer, SchedulePage, TopicStep, TopicTotals,
+    TransferStep,
 };
 use tokio::sync::oneshot;
-use types::{LogIndex, QueueId, QueueKey, QueueName, TenantId, Term, Timestamp, WallTime, limits};
+use types::{LogIndex, QueueId, QueueKey, QueueName, TenantId, Term, Timestamp, TopicKey, WallTime, limits};
 
 use crate::store::Held;
 
@@ -165,6 +166,10 @@ pub enum Read {
     /// Refused if the account has a queue or a topic.
     RequireEmpty {
         tenant: TenantId,
+    },
+    /// What became of the messages of a topic.
+    TopicTotals {
+        key: TopicKey,
     },
     /// The mark of an account, served or not.
     Mark {
@@ -367,6 +372,7 @@ impl Read {
             | Self::Schedules { key, .. }
             | Self::ListMoveTasks { source: key, .. }
             | Self::ListDeadLetterSources { key, .. } => Some(key.tenant),
+            Self::TopicTotals { key } => Some(key.tenant),
             Self::ListQueues { tenant, .. }
             | Self::LastEntryFor { tenant }
             | Self::RequireEmpty { tenant } => Some(*tenant),
@@ -382,6 +388,8 @@ pub enum Look {
     Queues,
     /// A page of them: those that follow a key, or the first.
     QueuesAfter(Option<QueueKey>),
+    /// The record of losses.
+    Losses,
     /// All of it.
     State,
     /// The same, if the partition serves this account.
@@ -413,6 +421,7 @@ impl Look {
             Self::StateFor(tenant) | Self::QueueName(tenant, _) => Some(*tenant),
             Self::Queues
             | Self::QueuesAfter(_)
+            | Self::Losses
             | Self::State
             | Self::Contents(_)
             | Self::Slots(_)
@@ -515,12 +524,14 @@ pub enum Reply {
     Page(QueuePage),
     Description(Box<QueueDescription>),
     Queues(Shown<Vec<QueueView>>),
+    Losses(Shown<Losses>),
     State(Shown<PartitionSnapshot>),
     /// `None` if only a scan can find them.
     Messages(Option<(QueueId, Vec<MessageView>)>),
     Clock(Timestamp),
     LastEntry(LogIndex),
     Mark(Option<Mark>),
+    TopicTotals(Box<TopicTotals>),
     Refused(QueueError),
     /// It may have happened or not, and may still happen: the client has to ask again.
     Unknown,
@@ -576,11 +587,13 @@ answers! {
     Page: QueuePage,
     Description: Box<QueueDescription>,
     Queues: Shown<Vec<QueueView>>,
+    Losses: Shown<Losses>,
     State: Shown<PartitionSnapshot>,
     Messages: Option<(QueueId, Vec<MessageView>)>,
     Clock: Timestamp,
     LastEntry: LogIndex,
     Mark: Option<Mark>,
+    TopicTotals: Box<TopicTotals>,
 }
 
 impl Reply {

@@ -268,8 +268,10 @@ pub(crate) fn received(reply: Reply) -> Vec<Taken> {
         | Reply::Page(_)
         | Reply::Description(_)
         | Reply::Queues(_)
+        | Reply::Losses(_)
         | Reply::State(_)
         | Reply::LastEntry(_)
+        | Reply::TopicTotals(_)
         | Reply::Mark(_)
         | Reply::ReceivedAfter { .. }
         | Reply::Refused(_)

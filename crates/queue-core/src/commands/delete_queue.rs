@@ -2,9 +2,16 @@
 
 use types::QueueId;
 
-use crate::{Effect, Outcome, Partition, QueueError};
+use crate::{Effect, LossCause, Outcome, Partition, QueueError};
 
 pub(super) fn apply(partition: &mut Partition, id: QueueId) -> Result<Outcome, QueueError> {
+    let messages = partition.queue(id).map_or(0, |queue| queue.counters.total());
+    partition.record_loss_in(id, LossCause::QueueDeleted, messages);
+    delete(partition, id)
+}
+
+/// Deletes a queue whose messages the caller has recorded as lost.
+pub(super) fn delete(partition: &mut Partition, id: QueueId) -> Result<Outcome, QueueError> {
     let key = partition.queue(id).ok_or(QueueError::NoSuchQueue)?.key().clone();
     partition.remove_queue(id);
     partition.deleted_names.add(key, partition.clock);

@@ -2,7 +2,7 @@
 
 use types::QueueId;
 
-use crate::{Handle, Outcome, Partition, QueueError};
+use crate::{Handle, LossCause, Outcome, Partition, QueueError};
 
 pub(super) fn apply(
     partition: &mut Partition,
@@ -16,7 +16,7 @@ pub(super) fn apply(
             .find(handle.queue, handle.sequence, handle.slot)
             .is_some();
         if is_there && partition.is_live(handle.slot) {
-            partition.give_up(handle.slot, "content_lost");
+            partition.lose(handle.slot, LossCause::ContentLost);
         } else {
             partition.discard_output(id, handle.slot);
         }

@@ -7,8 +7,8 @@ use crate::disposal::SelectiveTask;
 use crate::header::Delivery;
 use crate::task::{MoveTask, TaskFailure, TaskStatus, new_id};
 use crate::{
-    CONSOLE_LEVEL, Chosen, Context, Disposal, DisposalAction, Outcome, Partition, QueueError, Selection,
-    Skipped,
+    CONSOLE_LEVEL, Chosen, Context, Disposal, DisposalAction, LossCause, Outcome, Partition, QueueError,
+    Selection, Skipped,
 };
 
 pub(super) fn apply(
@@ -82,7 +82,7 @@ fn take(
         return Err(Skipped::InFlight);
     }
     if disposal.action == DisposalAction::Delete {
-        partition.give_up(slot, "deleted");
+        partition.lose(slot, LossCause::Deleted);
         return Ok(());
     }
     let target = partition.move_target(slot, disposal.destination());

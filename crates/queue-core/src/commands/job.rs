@@ -10,7 +10,9 @@ use crate::header::Delivery;
 use crate::job_call::{JobAnswer, JobCall, JobStep};
 use crate::jobs::HELD_SECONDS;
 use crate::work_step::WorkStep;
-use crate::{Context, Handle, Outcome, Partition, QueueError};
+use crate::{
+    Context, DIAGNOSIS_LEVEL, Handle, LossCause, Outcome, Partition, QueueError, WEBHOOK_QUEUE_PREFIX,
+};
 
 /// How long a message is held back that is no job, and whose worker says nothing of a time.
 const RETRY_SECONDS: u32 = 5;
@@ -24,9 +26,11 @@ pub(super) fn apply(
     partition.queue(queue).ok_or(QueueError::NoSuchQueue)?;
     let answer = match &call.step {
         JobStep::Work(handle, step) => work(partition, context, queue, &call.id, handle, step)?,
-        JobStep::Cancel { .. } | JobStep::Replay | JobStep::Discard { .. } | JobStep::Run => {
-            decide(partition, queue, &call.id, &call.step)?
-        }
+        JobStep::Cancel { .. }
+        | JobStep::Replay
+        | JobStep::Discard { .. }
+        | JobStep::Run
+        | JobStep::IfUnchanged { .. } => decide(partition, queue, &call.id, &call.step)?,
     };
     Ok(Outcome::Job(Box::new(answer)))
 }
@@ -56,6 +60,12 @@ fn decide(
         JobStep::Cancel { is_forced } => partition.change_job(row, |job, now| job.cancel(*is_forced, now)),
         JobStep::Discard { code } => partition.change_job(row, |job, now| job.discard(code.clone(), now)),
         JobStep::Run => partition.run_job_now(row),
+        JobStep::IfUnchanged { stamp, action } => {
+            return match partition.jobs.read(row).job.stamp() == *stamp {
+                true => decide(partition, queue, id, &JobStep::from(*action)),
+                false => Err(QueueError::JobConflict),
+            };
+        }
         JobStep::Work(..) => Ok(()),
     };
     Ok(answer(partition, row, refused))
@@ -238,6 +248,10 @@ fn work_on_message(
             ..
         } => match (failure.class, partition.quarantine_of(queue)) {
             (FailureClass::Permanent, Some(target)) => partition.dead_letter(slot, target),
+            (FailureClass::Permanent, None) if is_last_webhook_failure(partition, queue, &failure.code) => {
+                partition.lose(slot, LossCause::WebhookFailed);
+                count_deleted(partition, queue);
+            }
             (FailureClass::Permanent, None) => hide(partition, HELD_SECONDS),
             (FailureClass::Transient | FailureClass::Unsupported, _) => {
                 hide(partition, retry_after_seconds.unwrap_or(RETRY_SECONDS));
@@ -245,6 +259,14 @@ fn work_on_message(
         },
     }
     Ok(answer)
+}
+
+/// Whether a webhook gives a message up. It reports a failure instead of deleting the message, so that the loss is recorded.
+fn is_last_webhook_failure(partition: &Partition, queue: QueueId, code: &str) -> bool {
+    let name = partition.queues[&queue].key().name.as_str();
+    partition.level >= DIAGNOSIS_LEVEL
+        && name.starts_with(WEBHOOK_QUEUE_PREFIX)
+        && code == LossCause::WebhookFailed.name()
 }
 
 fn own_seconds(partition: &Partition, queue: QueueId) -> u32 {

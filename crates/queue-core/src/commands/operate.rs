@@ -8,7 +8,7 @@ use types::{QueueKey, TenantId};
 use super::seal;
 use crate::operator::{BackupReport, KEYS_MAX, NOTES_MAX, Note, OPERATORS_MAX, Operator, OperatorChange};
 use crate::tenant::{AccessKey, Quotas, Tenant};
-use crate::{Context, Effect, Outcome, Partition, QueueError, RECOVERY_LEVEL};
+use crate::{Context, Effect, LossSite, Outcome, Partition, QueueError, RECOVERY_LEVEL};
 
 pub(super) fn apply(
     partition: &mut Partition,
@@ -22,6 +22,13 @@ pub(super) fn apply(
     match change {
         OperatorChange::Seal(change) => seal::apply(partition, context, change)?,
         OperatorChange::ReportBackup { id } => report_backup(partition, context, id),
+        OperatorChange::RecordLoss(cause) => partition.record_loss(*cause, LossSite::default(), 1),
+        OperatorChange::ForgetLosses(account) => {
+            Arc::make_mut(&mut partition.operations.losses).forget(*account)
+        }
+        OperatorChange::Bulk(id, change) => {
+            change.apply(*id, &mut partition.operations.bulks, context.wall)?
+        }
         OperatorChange::CreateTenant { tenant, name } => create(partition, context, *tenant, name)?,
         OperatorChange::RestoreTenant { tenant, record } => restore(partition, *tenant, record)?,
         OperatorChange::DeleteTenant { tenant } => delete(partition, *tenant)?,
@@ -50,10 +57,11 @@ pub(super) fn apply(
             let key = managed(partition, *tenant)?.keys.get_mut(id);
             key.ok_or(QueueError::NoSuchKey)?.expires = *expires;
         }
-        OperatorChange::RemoveKey { tenant, id } => {
-            let key = managed(partition, *tenant)?.keys.remove(id);
-            key.ok_or(QueueError::NoSuchKey)?;
+        OperatorChange::RemoveKey { tenant, id } => remove_key(partition, *tenant, id)?,
+        OperatorChange::LabelKey { tenant, id, label } => {
+            partition.operations.label_key(*tenant, id, label.as_deref())?;
         }
+        OperatorChange::ReportKeyUses(uses) => partition.operations.record_key_uses(uses, context.wall),
         OperatorChange::PauseQueue { key, is_paused } => pause(partition, key, *is_paused)?,
         OperatorChange::Note(note) => add_note(partition, context, note),
         OperatorChange::AddOperator {
@@ -167,7 +175,10 @@ fn delete(partition: &mut Partition, id: TenantId) -> Result<(), QueueError> {
         return Err(QueueError::TenantHasQueues);
     }
     partition.accounts.set_quotas(id, Quotas::default());
-    Arc::make_mut(&mut partition.operations.tenants).remove(&id);
+    let removed = Arc::make_mut(&mut partition.operations.tenants).remove(&id);
+    for key in removed.iter().flat_map(|tenant| tenant.keys.keys()) {
+        partition.operations.forget_key(key);
+    }
     // The number may be given to somebody else later.
     for operator in Arc::make_mut(&mut partition.operations.operators).values_mut() {
         operator.accounts.remove(&id);
@@ -185,6 +196,13 @@ fn add_key(partition: &mut Partition, tenant: TenantId, id: &str, key: AccessKey
         return Err(QueueError::TooManyKeys);
     }
     keys.insert(id.into(), key);
+    Ok(())
+}
+
+fn remove_key(partition: &mut Partition, tenant: TenantId, id: &str) -> Result<(), QueueError> {
+    let key = managed(partition, tenant)?.keys.remove(id);
+    key.ok_or(QueueError::NoSuchKey)?;
+    partition.operations.forget_key(id);
     Ok(())
 }
 

@@ -145,6 +145,7 @@ fn fan_out(
             .filter(|_| !is_dead_letter && !topic.subscriptions[number].owns_queue);
         let Some(Ok(added)) = id.map(|id| enqueue::add(partition, context, id, &entry, None, via)) else {
             published.dropped += 1;
+            partition.lose_delivery(topic, denied, *number);
             continue;
         };
         if is_dead_letter && let Some(queue) = id.and_then(|id| partition.queues.get_mut(&id)) {

@@ -3,7 +3,7 @@
 use job_core::Home;
 use types::QueueId;
 
-use crate::{Outcome, Partition, QueueError};
+use crate::{LossCause, Outcome, Partition, QueueError};
 
 pub(super) fn apply(
     partition: &mut Partition,
@@ -30,5 +30,6 @@ pub(super) fn apply(
     partition.recount_jobs(id);
     partition.garbage += counters.total();
     partition.hidden -= usize::try_from(counters.delayed + counters.in_flight).unwrap_or(usize::MAX);
+    partition.record_loss_in(id, LossCause::Purged, counters.total());
     Ok(Outcome::Done)
 }

@@ -43,6 +43,7 @@ pub(super) fn apply(
         ScheduleStep::Advance(advance) => {
             check_revision(&schedule, *advance)?;
             schedule.advance(*advance);
+            partition.lose_ticks(queue, *advance);
         }
         ScheduleStep::Delete => {}
     }
@@ -152,10 +153,12 @@ fn submit(
         return Ok(outcome);
     };
     if let Some(advance) = tick {
-        schedule.advance(Advance {
+        let advance = Advance {
             is_overlap: !is_added,
             ..advance
-        });
+        };
+        schedule.advance(advance);
+        partition.lose_ticks(queue, advance);
     }
     if is_added {
         let at = tick.map_or(context.wall, |advance| advance.to);

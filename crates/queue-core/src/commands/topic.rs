@@ -12,8 +12,8 @@ use crate::history::NO_HISTORY;
 use crate::topic::{SUBSCRIPTION_BYTES, TEXT_COPIES, TOPIC_BYTES, WEBHOOK_QUEUE_PREFIX, text_bytes};
 use crate::usage::QUEUE_BYTES;
 use crate::{
-    Backfill, Context, DELIVERY_LEVEL, Effect, Held, Outcome, Partition, QueueError, Quota,
-    SUBSCRIPTIONS_DELETED, Subscription, Topic, TopicChange, TopicError, TopicStep, Via,
+    Backfill, Context, DELIVERY_LEVEL, Effect, Held, LossCause, LossSite, Outcome, Partition, QueueError,
+    Quota, SUBSCRIPTIONS_DELETED, Subscription, Topic, TopicChange, TopicError, TopicStep, Via,
 };
 
 pub(super) fn apply(
@@ -223,7 +223,11 @@ fn delete_own_queue(
         key,
         subscription.queue.as_ref().filter(|_| subscription.owns_queue),
     ) {
-        Some(queue) => delete_queue::apply(partition, queue.id()).map(drop),
+        Some(queue) => {
+            let (id, messages) = (queue.id(), queue.counters.total());
+            partition.record_loss(LossCause::Unsubscribed, LossSite::of_topic(key), messages);
+            delete_queue::delete(partition, id).map(drop)
+        }
         None => Ok(()),
     }
 }

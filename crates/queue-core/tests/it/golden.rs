@@ -29,9 +29,13 @@ fn every_kind_of_entry_keeps_its_bytes() {
     let later = later.chain(crate::job_extras::examples());
     let later = later.chain(crate::job_workers::examples());
     let later = later.chain(crate::placement::examples());
+    let later = later.chain(crate::bulk_actions::examples());
     let later = later.chain(crate::marks::examples());
     let later = later.chain(crate::recovery::examples());
-    let later = later.chain(crate::sealing::examples());
+    let later = later
+        .chain(crate::sealing::examples())
+        .chain(crate::losses::examples());
+    let later = later.chain(crate::key_details::examples());
     for (name, command) in entries().into_iter().chain(job_calls::examples()).chain(later) {
         let mut bytes = Vec::new();
         let mut encoder = EntryEncoder::begin(&mut bytes, AT, WALL);
@@ -114,6 +118,7 @@ fn a_snapshot_keeps_its_bytes() {
         ("snapshot-5-job-extras.hex", crate::job_extras::partition()),
         ("snapshot-5-workers.hex", crate::job_workers::partition()),
         ("snapshot-5-placement.hex", crate::placement::partition()),
+        ("snapshot-5-bulk.hex", crate::bulk_actions::partition()),
         ("snapshot-5-hosting.hex", crate::marks::partition()),
         ("snapshot-5-operators.hex", partition_with_operator()),
         ("snapshot-5-output.hex", crate::successes::partition_with_output()),

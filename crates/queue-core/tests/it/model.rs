@@ -25,7 +25,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
 
 use queue_core::attributes::DeduplicationScope;
-use queue_core::{Applied, AttributeChange, Command, Context, Counters, Handle, PayloadId, RedrivePolicy};
+use queue_core::{
+    Applied, AttributeChange, Command, Context, Counters, Handle, LossCause, PayloadId, RedrivePolicy,
+};
 use types::{MessageId, QueueId, QueueKey};
 
 use attempts::Attempt;
@@ -44,6 +46,8 @@ pub(crate) struct Model {
     pub(crate) now: u64,
     /// The feature level, by which some rules differ.
     level: u32,
+    /// The cause of each loss, from the level on at which they are stored.
+    pub(crate) losses: Option<Vec<LossCause>>,
     pub(crate) queues: Vec<Queue>,
     /// Names of deleted queues, and when each was deleted.
     deleted: Vec<(QueueKey, u64)>,
@@ -243,11 +247,20 @@ impl Model {
                 queue.messages.remove(at);
                 queue.order_groups();
                 self.seen.expiries += 1;
+                self.losses
+                    .iter_mut()
+                    .for_each(|losses| losses.push(LossCause::Expired));
             }
             let known = queue.remembered.len();
             queue.remembered.retain(|entry| now < entry.accepted_at + 300_000);
             self.seen.forgotten_ids += (known - queue.remembered.len()) as u64;
             queue.attempts.retain(|attempt| now < attempt.at + 300_000);
+        }
+    }
+
+    fn lose(&mut self, cause: LossCause, messages: usize) {
+        if let Some(losses) = &mut self.losses {
+            losses.extend(std::iter::repeat_n(cause, messages));
         }
     }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use queue_core::{
-    Applied, Command, Context, Counters, Effect, Entry, EntryEncoder, MessageState, MoveTask, Outcome, Page,
-    Partition, PeekOptions,
+    Applied, Command, Context, Counters, Effect, Entry, EntryEncoder, LossCause, MessageState, MoveTask,
+    Outcome, Page, Partition, PeekOptions,
 };
 use types::{MessageId, QueueId, Sequence, Slot, Timestamp};
 
@@ -198,6 +198,7 @@ impl<S: Subject> Run<S> {
             self.compare_pages(want.id)?;
         }
         self.compare_timers()?;
+        self.compare_losses()?;
         match &self.twin {
             Some(twin) if twin.state_hash() != self.subject.partition().state_hash() => {
                 Err("the state hash of a second partition differs".to_owned())
@@ -259,6 +260,20 @@ impl<S: Subject> Run<S> {
             (place, (task.started, task.status, task.to_move, task.moved))
         });
         must_be("move tasks", &shown.collect(), &known.collect::<Vec<_>>())
+    }
+
+    fn compare_losses(&self) -> Verdict {
+        let Some(known) = &self.model.losses else {
+            return Ok(());
+        };
+        LossCause::ALL.iter().try_for_each(|cause| {
+            let count = known.iter().filter(|known| *known == cause).count() as u64;
+            must_be(
+                cause.name(),
+                &self.subject.partition().losses().total(*cause),
+                &count,
+            )
+        })
     }
 
     /// The owner must be woken no later than something happens by itself.

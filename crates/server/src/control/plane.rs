@@ -237,11 +237,13 @@ async fn metrics_page(plane: &ControlPlane, queues: usize) -> String {
     plane.admin_api.measure_backups();
     let admin_api = plane.admin_api.clone();
     let queues = queue_page(plane, move |samples| {
+        admin_api.watch.note_scrape(samples.len(), queues);
         let topics = Vec::from_iter(admin_api.held_topics().iter().map(|topic| topic_sample(topic)));
         telemetry::render_queues(samples, queues) + &telemetry::render_topics(&topics, queues)
     });
     let queues = queues.await;
-    plane.metrics.render() + &queues
+    let losses = telemetry::render_losses(&plane.admin_api.loss_samples().await);
+    plane.metrics.render() + &losses + &queues
 }
 
 async fn reset(State(reset): State<Reset>, method: Method, uri: Uri, headers: HeaderMap) -> Response {

@@ -89,6 +89,7 @@ impl Reset {
                 self.delete(&partition, &is_meant, &mut deleted)
                     .await
                     .map_err(text)?;
+                partition.forget_losses(account).await.map_err(text)?;
             }
             self.declare(&is_meant).await.map(|()| deleted)
         };

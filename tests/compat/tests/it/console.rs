@@ -28,6 +28,7 @@ fn run(scenario: &str, server: &mut Server, token: Option<&str>) -> Result<()> {
         .args([server.sqs_url(), server.control_url()])
         .args(token)
         .env("NODE_PATH", modules)
+        .env("HOLDFAST_TEST_BINARY", harness::holdfast()?.get_program())
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .spawn()?;
@@ -62,6 +63,21 @@ fn every_screen_is_accessible_in_every_state_size_and_language() -> Result<()> {
 #[test]
 fn messages_are_sent_looked_at_and_moved_back() -> Result<()> {
     run("messages.cjs", &mut Server::dev()?, None)
+}
+
+#[test]
+fn failed_jobs_are_explained_and_handled_in_bulk() -> Result<()> {
+    run("failed_jobs.cjs", &mut Server::dev()?, None)
+}
+
+#[test]
+fn schedules_are_listed_found_and_edited() -> Result<()> {
+    run("schedules.cjs", &mut Server::dev()?, None)
+}
+
+#[test]
+fn dead_letters_are_counted_downloaded_and_resent() -> Result<()> {
+    run("dead_letters.cjs", &mut Server::dev()?, None)
 }
 
 #[test]
@@ -105,4 +121,25 @@ fn an_instance_over_redis_shows_itself_the_owner_and_the_partitions() -> Result<
     let owner = Server::start(launch.clone())?;
     owner.add_partitions(1)?;
     run("redis.cjs", &mut Server::start(launch)?, Some(TOKEN))
+}
+
+#[test]
+fn the_first_steps_of_empty_screens_work_with_and_without_dev() -> Result<()> {
+    run("first_steps.cjs", &mut Server::dev()?, None)?;
+    run("first_steps.cjs", &mut crate::operators::managed()?, Some(TOKEN))
+}
+
+#[test]
+fn a_server_without_a_token_says_how_to_set_one() -> Result<()> {
+    run("no_token.cjs", &mut Server::start(Launch::with_keys())?, None)
+}
+
+#[test]
+fn findings_have_remedies_and_an_incomplete_diagnosis_says_so() -> Result<()> {
+    run("findings.cjs", &mut Server::dev()?, None)
+}
+
+#[test]
+fn losses_are_shown_before_and_afterwards() -> Result<()> {
+    run("losses.cjs", &mut Server::dev()?, None)
 }

@@ -2,7 +2,9 @@
 //!
 //! `cargo xtask test --rest` runs them: it builds the binary, installs the SDKs of other languages and says where they are.
 
+mod access_keys;
 mod addresses;
+mod all_schedules;
 mod awslocal;
 mod background;
 mod backup;
@@ -24,9 +26,11 @@ mod console;
 #[cfg(test)]
 mod contexts;
 mod convert;
+mod dead_letter_triage;
 mod declared_queues;
 mod deploy;
 mod destructive_calls;
+mod diagnosis;
 #[cfg(test)]
 mod disasters;
 #[cfg(test)]
@@ -36,9 +40,11 @@ mod documents;
 mod dry_run_rights;
 mod emulation;
 mod erasure;
+mod error_reasons;
 mod fan_out;
 mod faults;
 mod findings;
+mod followed_hints;
 mod front_door;
 mod full_disk;
 mod gateway;
@@ -47,6 +53,7 @@ mod hash_groups;
 mod hot_tenant;
 mod http_rules;
 mod imports;
+mod job_actions;
 mod job_api;
 mod job_clients;
 mod job_keeping;
@@ -61,6 +68,7 @@ mod job_workers;
 mod keda;
 mod leaving_aws;
 mod long_poll;
+mod losses;
 mod manifests;
 mod mapped_ports;
 mod names;
@@ -106,6 +114,7 @@ mod strangers;
 mod stress;
 mod terminal;
 mod tls;
+mod topic_deliveries;
 mod topic_operations;
 #[cfg(test)]
 mod traces;

@@ -155,7 +155,7 @@ fn each_queue_gets_the_outlook_that_fits_and_the_worst_come_first() -> Result<()
     server.advance(60 * MINUTE)?;
     let (orders, dlq) = (queue(&server, "orders")?, queue(&server, "orders-dlq")?);
     ensure!(
-        orders["outlook"]["state"] == "idle" && dlq["outlook"]["state"] == "quiet",
+        orders["outlook"]["state"] == "idle" && dlq["outlook"]["state"] == "dead_letters",
         "{orders} {dlq}"
     );
     ensure!(
@@ -320,7 +320,7 @@ fn after_a_restart_nothing_is_claimed_that_was_not_seen_and_outlooks_need_no_his
     };
     ensure!(states(&server)? == json!(["keeps_up", "new_dead_letters"]));
     server.advance(6 * MINUTE)?;
-    ensure!(states(&server)? == json!(["unread", "quiet"]));
+    ensure!(states(&server)? == json!(["unread", "dead_letters"]));
     send(&mut server.sqs(), "orders", 1)?;
     wait_for("a new dead letter", LIMIT, || {
         receive(&mut server.sqs(), "orders", 1)?;
@@ -333,9 +333,9 @@ fn after_a_restart_nothing_is_claimed_that_was_not_seen_and_outlooks_need_no_his
     );
     server.set_variable("HOLDFAST_HISTORY_BYTES", "0");
     server.restart()?;
-    ensure!(states(&server)? == json!(["keeps_up", "quiet"]));
+    ensure!(states(&server)? == json!(["keeps_up", "dead_letters"]));
     server.advance(6 * MINUTE)?;
-    ensure!(states(&server)? == json!(["unread", "quiet"]));
+    ensure!(states(&server)? == json!(["unread", "dead_letters"]));
     ensure!(known(&queue(&server, "invoices/history")?["visible"]).is_empty());
     Ok(())
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use instances::{Instance, PartitionStatus};
 use journal_redis::AcceptError;
-use queue_core::{Placement, RECOVERY_LEVEL};
+use queue_core::{LossCause, Placement, RECOVERY_LEVEL};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
@@ -99,12 +99,26 @@ impl Endpoint for AcceptLoss {
                 "the accepted loss is missing from the audit log"
             );
         }
+        // A salvaged state has the record already.
+        if accepted.is_none() {
+            record_loss(api, partition).await;
+        }
         Ok(AcceptedLoss {
             kept: accepted.map(|accepted| accepted.kept),
             dropped,
             attached,
             attaching: (attaching > 0).then_some(attaching),
         })
+    }
+}
+
+async fn record_loss(api: &AdminApi, partition: PartitionId) {
+    let recorded = async {
+        let broker = api.broker.in_partition(partition)?;
+        broker.record_loss(LossCause::RedisLossAccepted).await
+    };
+    if let Err(error) = recorded.await {
+        tracing::warn!(%error, "the accepted loss is missing from the findings");
     }
 }
 

@@ -50,6 +50,8 @@ mod kind {
     pub(super) const SCHEDULES: u8 = 25;
     /// From [`PARTITIONS_LEVEL`](queue_core::PARTITIONS_LEVEL) on.
     pub(super) const MARK: u8 = 26;
+    /// From [`DIAGNOSIS_LEVEL`](queue_core::DIAGNOSIS_LEVEL) on.
+    pub(super) const TOPIC_TOTALS: u8 = 30;
     /// Never decoded: what a node shows of itself.
     pub(super) const NONE: u8 = 0;
 }
@@ -81,9 +83,12 @@ fn kind_of(reply: &Reply) -> u8 {
         Reply::Tasks(_) => kind::TASKS,
         Reply::Page(_) => kind::PAGE,
         Reply::Description(_) => kind::DESCRIPTION,
-        Reply::Queues(_) | Reply::State(_) | Reply::Messages(_) | Reply::Clock(_) | Reply::Picture(_) => {
-            kind::NONE
-        }
+        Reply::Queues(_)
+        | Reply::Losses(_)
+        | Reply::State(_)
+        | Reply::Messages(_)
+        | Reply::Clock(_)
+        | Reply::Picture(_) => kind::NONE,
         Reply::Refused(_) => kind::REFUSED,
         Reply::Unknown => kind::UNKNOWN,
         Reply::NotTaken => kind::NOT_TAKEN,
@@ -91,6 +96,7 @@ fn kind_of(reply: &Reply) -> u8 {
         Reply::Throttled(_) => kind::THROTTLED,
         Reply::NotLeader { .. } => kind::NOT_LEADER,
         Reply::LastEntry(_) => kind::LAST_ENTRY,
+        Reply::TopicTotals(_) => kind::TOPIC_TOTALS,
         Reply::Mark(_) => kind::MARK,
     }
 }
@@ -144,6 +150,7 @@ pub fn encode_reply(reply: &Reply) -> Vec<u8> {
             put_postcard(out, &jobs);
         }
         Reply::LastEntry(index) => put_u64(out, index.0),
+        Reply::TopicTotals(totals) => put_postcard(out, totals),
         Reply::Mark(mark) => put_postcard(out, mark),
         Reply::Tasks(tasks) => put_postcard(out, tasks),
         Reply::Page(page) => {
@@ -161,6 +168,7 @@ pub fn encode_reply(reply: &Reply) -> Vec<u8> {
         | Reply::NotTaken
         | Reply::NoRoom
         | Reply::Queues(_)
+        | Reply::Losses(_)
         | Reply::State(_)
         | Reply::Messages(_)
         | Reply::Clock(_)
@@ -205,6 +213,7 @@ pub fn decode_reply(bytes: &[u8]) -> Result<Reply, DecodeError> {
         kind::ENTRIES => Reply::Entries(results(&mut decoder, |_| Ok(()))?),
         kind::MOVED => Reply::Moved(decoder.u64()?),
         kind::LAST_ENTRY => Reply::LastEntry(LogIndex(decoder.u64()?)),
+        kind::TOPIC_TOTALS => Reply::TopicTotals(postcard(&mut decoder)?),
         kind::MARK => Reply::Mark(postcard(&mut decoder)?),
         kind::TASKS => Reply::Tasks(postcard(&mut decoder)?),
         kind::PAGE => Reply::Page(QueuePage {

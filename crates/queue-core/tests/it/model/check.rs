@@ -6,8 +6,8 @@ use std::mem::discriminant;
 
 use queue_core::attributes::{DeduplicationScope, FifoThroughputLimit};
 use queue_core::{
-    AttributeChange, Command, Context, Deduplication, EnqueueEntry, Enqueued, Handle, Outcome, PayloadId,
-    QueueError,
+    AttributeChange, Command, Context, Deduplication, EnqueueEntry, Enqueued, Handle, LossCause, Outcome,
+    PayloadId, QueueError,
 };
 use types::{QueueId, QueueKey};
 
@@ -158,6 +158,7 @@ impl Model {
             Command::RaiseLevel { level } => {
                 self.seen.levels_raised += u64::from(*level > self.level);
                 self.level = self.level.max(*level);
+                self.losses = self.losses.take().or((*level >= 19).then(Vec::new));
                 if self.level >= 5 {
                     self.queues.iter_mut().for_each(|queue| queue.delay_anew(1));
                 }
@@ -285,6 +286,7 @@ impl Model {
             .position(|queue| queue.id == id)
             .ok_or(QueueError::NoSuchQueue)?;
         let queue = self.queues.remove(at);
+        self.lose(LossCause::QueueDeleted, queue.messages.len());
         self.deleted.push((queue.key, self.now));
         self.tasks.retain(|task| task.source != id);
         self.seen.queues_deleted += 1;
@@ -303,11 +305,12 @@ impl Model {
         }
         queue.purged_at = Some(now);
         let had = queue.messages.len() + queue.remembered.len();
-        queue.messages.clear();
+        let purged = std::mem::take(&mut queue.messages).len();
         queue.remembered.clear();
         queue.attempts.clear();
         queue.is_fair = false;
         queue.order_groups();
+        self.lose(LossCause::Purged, purged);
         self.seen.purges += u64::from(had > 0);
         Ok(Outcome::Done)
     }
@@ -539,6 +542,7 @@ impl Model {
             queue.messages.remove(at);
             queue.order_groups();
             self.seen.discarded += 1;
+            self.lose(LossCause::ContentLost, 1);
         }
     }
 

@@ -1,8 +1,8 @@
 //! Moving and deleting the messages that an operator chose: listed ones at once, a selection by a task.
 
 use queue_core::{
-    CONSOLE_LEVEL, Chosen, Context, Disposal, DisposalAction, Origins, Outcome, QueueError, Selection,
-    Skipped, TaskFailure, TaskStatus,
+    CONSOLE_LEVEL, Chosen, Context, Disposal, DisposalAction, LossCause, Origins, Outcome, QueueError,
+    Selection, Skipped, TaskFailure, TaskStatus,
 };
 use types::{QueueId, QueueKey, Sequence, Slot};
 
@@ -117,6 +117,7 @@ impl Model {
         if !deletes {
             return self.move_message(context, source, place, destination);
         }
+        self.lose(LossCause::Deleted, 1);
         self.queues[source].messages.remove(place);
         self.queues[source].order_groups();
         Ok(())

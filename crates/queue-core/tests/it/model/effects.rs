@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use queue_core::{Applied, Command, Effect};
+use queue_core::{Applied, Command, Effect, LossCause};
 use types::QueueId;
 
 use super::check::{New, News, must_be};
@@ -100,6 +100,10 @@ impl Model {
             let retention = queue.retention_millis();
             let is_gone = |message: &Message| message.uid == uid && now >= message.age_from + retention;
             let held = queue.messages.len();
+            if let Some(losses) = &mut self.losses {
+                let gone = queue.messages.iter().filter(|message| is_gone(message));
+                losses.extend(gone.map(|_| LossCause::Expired));
+            }
             queue.messages.retain(|message| !is_gone(message));
             queue.order_groups();
             queue.messages.len() < held

@@ -10,6 +10,7 @@ use harness::{Launch, Scratch, Server, holdfast, run_to_end, wait_for};
 use serde_json::{Value, json};
 
 use super::nodes::{destroy, send, status, take_all, wait_for_replication, wait_for_votes};
+use crate::losses::check_shown;
 use crate::redis::fleet::eventually;
 
 const QUEUE: &str = "orders.fifo";
@@ -167,6 +168,7 @@ fn o1_a_cluster_that_runs_is_not_recovered_and_an_old_node_is_refused() -> Resul
     })?;
     nodes[1].restart_unready()?;
     wait_for_votes(&mut nodes[..2])?;
+    check_shown(&nodes[1], "cluster_recovered", 1)?;
     assert_eq!(nodes[2].get("/ready")?.status, 503);
     assert_eq!(take_all(&mut nodes[1].sqs(), QUEUE)?, Vec::from_iter(0..10));
     Ok(())

@@ -8,6 +8,7 @@ use harness::cluster::{QUEUE, patiently};
 use serde_json::{Value, json};
 
 use super::fleet::{Fleet, drain, eventually, in_parallel, launch, launch_with_snapshots, redis_verb, sqs};
+use crate::losses::check_shown;
 use crate::operators::{done, make_key};
 
 #[derive(Debug, PartialEq)]
@@ -154,6 +155,8 @@ fn a_loss_beyond_the_tail_stops_all_instances_until_it_is_accepted() -> Result<(
     fleet.wait_until_ready()?;
     ensure!(fleet.metric("holdfast_redis_log_lost")? == 0);
     ensure!(eventually(|| sqs(&fleet.instances[2]).counters(QUEUE))? == [kept, 0, 0]);
+    check_shown(&fleet.instances[2], "content_lost", total - kept)?;
+    check_shown(&fleet.instances[2], "redis_loss_accepted", 1)?;
 
     fleet.send(3)?;
     fleet.replace(1)?;
@@ -185,6 +188,7 @@ fn a_lone_instance_notices_what_redis_lost_while_it_was_stopped() -> Result<()> 
         // The next start must not report the same loss again.
         fleet.instances[0].kill()?;
         fleet.instances[0].restart()?;
+        check_shown(&fleet.instances[0], "redis_loss_accepted", 1)?;
         fleet.acknowledged = saved;
         if *loss == Loss::Flushed {
             fleet.acknowledged.clear();

@@ -1,0 +1,91 @@
+//! Where the state machine records a loss. Whatever removes an accepted message that no consumer has finished goes through here.
+
+use std::sync::Arc;
+
+use job_core::Advance;
+use types::{QueueId, Slot, TopicKey};
+
+use crate::{DIAGNOSIS_LEVEL, Denied, LossCause, LossSite, Losses, Partition, Topic};
+
+impl Partition {
+    /// Returns what the partition has lost.
+    pub fn losses(&self) -> &Arc<Losses> {
+        match self.level >= DIAGNOSIS_LEVEL {
+            true => &self.operations.losses,
+            false => &self.unstored_losses,
+        }
+    }
+
+    /// Removes a live message unprocessed. Its job, if it has one, is discarded with the name of the cause as its code.
+    pub(crate) fn lose(&mut self, slot: Slot, cause: LossCause) {
+        self.record_loss_in(self.slab.header(slot).queue, cause, 1);
+        if self.slab.header(slot).is_job {
+            self.discard_job(slot, cause.name());
+        }
+        self.remove(slot);
+    }
+
+    /// Discards the job of a message that a client deletes or moves out of its quarantine.
+    #[cold]
+    pub(crate) fn lose_job(&mut self, slot: Slot, reason: &'static str) {
+        if let Some((_, home)) = self.jobs.at(slot) {
+            self.record_loss_in(home.queue, LossCause::JobDiscarded, 1);
+        }
+        self.discard_job(slot, reason);
+    }
+
+    /// Records that neither the queue of a subscription nor its dead-letter queue took a copy.
+    #[cold]
+    pub(crate) fn lose_delivery(&mut self, topic: &Topic, denied: &Denied, number: u32) {
+        let subscription = &topic.subscriptions[&number];
+        let name = subscription.queue.as_ref();
+        let cause = match name.and_then(|name| self.queue_id(&topic.key.queue(name))) {
+            None => LossCause::DeliveryNoQueue,
+            Some(_) if denied.queues.contains(&number) => LossCause::DeliveryDenied,
+            Some(_) => LossCause::DeliveryInvalid,
+        };
+        let site = LossSite {
+            // The name of a webhook's queue is a secret.
+            queue: name.filter(|_| !subscription.owns_queue).cloned(),
+            ..LossSite::of_topic(&topic.key)
+        };
+        self.record_loss(cause, site, 1);
+    }
+
+    /// Records the ticks that a step of a schedule leaves out.
+    pub(crate) fn lose_ticks(&mut self, queue: QueueId, advance: Advance) {
+        self.record_loss_in(queue, LossCause::TickMissed, advance.missed);
+        self.record_loss_in(queue, LossCause::TickOverlap, advance.is_overlap.into());
+    }
+
+    pub(crate) fn record_loss_in(&mut self, id: QueueId, cause: LossCause, count: u64) {
+        if let Some(queue) = self.queue(id).filter(|_| count > 0) {
+            let site = LossSite {
+                account: Some(queue.key().tenant),
+                queue: Some(queue.key().name.clone()),
+                topic: None,
+            };
+            self.record_loss(cause, site, count);
+        }
+    }
+
+    pub(crate) fn record_loss(&mut self, cause: LossCause, site: LossSite, count: u64) {
+        let losses = match self.level >= DIAGNOSIS_LEVEL {
+            true => &mut self.operations.losses,
+            false => &mut self.unstored_losses,
+        };
+        if count > 0 {
+            Arc::make_mut(losses).add(cause, site, count, self.clock);
+        }
+    }
+}
+
+impl LossSite {
+    pub(crate) fn of_topic(key: &TopicKey) -> Self {
+        Self {
+            account: Some(key.tenant),
+            queue: None,
+            topic: Some(key.name.clone()),
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! Every way in which an accepted message or job can go away unprocessed. A test compares it with the table in `docs/guarantees.md`.
+
+use serde::{Deserialize, Serialize};
+
+/// Makes the causes and their names from one list, so that [`LossCause::ALL`] cannot miss one.
+macro_rules! causes {
+    ($($cause:ident: $name:literal, $meaning:literal;)+) => {
+        /// Why something was lost. Variants are stored by their place: a new one comes last, with a new feature level.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        pub enum LossCause {
+            $(#[doc = $meaning] $cause,)+
+        }
+
+        impl LossCause {
+            /// All causes, in their stored order.
+            pub const ALL: &[Self] = &[$(Self::$cause,)+];
+
+            /// Returns its name in metrics and findings.
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Self::$cause => $name,)+
+                }
+            }
+        }
+    };
+}
+
+causes! {
+    Expired: "expired", "A message or dead letter reached the retention of its queue.";
+    Purged: "purged", "Its queue was purged.";
+    QueueDeleted: "queue_deleted", "Its queue was deleted, perhaps as that of a consumer group.";
+    Unsubscribed: "unsubscribed", "The webhook that it waited for was removed, perhaps with its topic.";
+    Deleted: "deleted", "An operator deleted it.";
+    JobCancelled: "job_cancelled", "A job was cancelled.";
+    JobDiscarded: "job_discarded", "A job was discarded, or a client took its message out of quarantine.";
+    DeliveryNoQueue: "delivery_no_queue", "The queue of a subscription did not exist.";
+    DeliveryDenied: "delivery_denied", "The policy of a subscribed queue refused the topic.";
+    DeliveryInvalid: "delivery_invalid", "A subscribed queue could not take such a message.";
+    WebhookFailed: "webhook_failed", "A webhook without a dead-letter queue failed its last retry.";
+    ContentLost: "content_lost", "A message was removed because its stored content was damaged or gone.";
+    TickMissed: "tick_missed", "A schedule left out a late tick.";
+    TickOverlap: "tick_overlap", "A schedule left out a tick because of an earlier job.";
+    LogRepaired: "log_repaired", "A repair dropped entries. This and the next two count events: nobody knows how many messages they lost.";
+    ClusterRecovered: "cluster_recovered", "A cluster was recovered from one node, which may have lacked entries.";
+    RedisLossAccepted: "redis_loss_accepted", "A partition went on after Redis had lost entries.";
+}

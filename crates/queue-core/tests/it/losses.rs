@@ -1,0 +1,186 @@
+//! The record of losses: its day, its limits and its stored forms. The model checks the totals of messages.
+
+use job_core::Word;
+use queue_core::{Command, DIAGNOSIS_LEVEL, JobStep, LossCause, OperatorChange, Outcome, QueueError};
+use types::{QueueKey, TenantId};
+
+use crate::fixture::fixture;
+use crate::job_queue::{JobQueue, entry, permanent};
+use crate::node::Node;
+
+const HOUR_MILLIS: u64 = 3_600_000;
+
+/// The commands that have golden files.
+pub(crate) fn examples() -> [(&'static str, Command); 2] {
+    [
+        (
+            "operate-record-loss",
+            OperatorChange::RecordLoss(LossCause::RedisLossAccepted),
+        ),
+        (
+            "operate-forget-losses",
+            OperatorChange::ForgetLosses(Some(account(7))),
+        ),
+    ]
+    .map(|(name, change)| (name, Command::Operate(Box::new(change))))
+}
+
+fn account(number: u32) -> TenantId {
+    TenantId::from_digits(&format!("{number:012}")).unwrap()
+}
+
+fn recent(node: &Node) -> Vec<(LossCause, u64)> {
+    let losses = node.partition.losses().recent(node.partition.clock());
+    losses.map(|loss| (loss.cause, loss.count)).collect()
+}
+
+fn purge(queue: &mut JobQueue, messages: u32) {
+    queue.node.send(queue.home, messages, 0, None);
+    queue.purge(queue.home);
+}
+
+fn delete_queue_with_a_message(node: &mut Node, tenant: TenantId, number: u32) {
+    let name = format!("q{number}").parse().unwrap();
+    let created = node.apply(&Command::CreateQueue {
+        key: QueueKey { tenant, name },
+        attributes: Vec::new(),
+        tags: Vec::new(),
+        deleted_name_wait_seconds: 0,
+    });
+    let Ok(Outcome::Queue(queue)) = created.outcome else {
+        panic!("{created:?}")
+    };
+    node.send(queue, 1, 0, None);
+    node.apply(&Command::DeleteQueue { queue }).outcome.unwrap();
+}
+
+#[test]
+fn each_loss_is_listed_for_a_day_and_counted_for_good() {
+    let mut queue = JobQueue::new(false, false);
+    purge(&mut queue, 3);
+    queue.node.tick(23 * HOUR_MILLIS);
+    purge(&mut queue, 2);
+    queue.restart();
+    assert_eq!(recent(&queue.node), [(LossCause::Purged, 5)]);
+    queue.node.tick(HOUR_MILLIS);
+    assert_eq!(recent(&queue.node), [(LossCause::Purged, 2)]);
+    queue.node.tick(23 * HOUR_MILLIS);
+    queue.purge(queue.home);
+    assert_eq!(recent(&queue.node), [], "an empty queue loses nothing");
+    assert_eq!(queue.node.partition.losses().total(LossCause::Purged), 5);
+}
+
+#[test]
+fn a_full_record_drops_names_but_no_counts_and_has_room_again_after_a_day() {
+    let mut node = JobQueue::new(false, false).node;
+    for tenant in 0..10 {
+        (0..40).for_each(|number| delete_queue_with_a_message(&mut node, account(tenant), number));
+    }
+    let named = |node: &Node, tenant| {
+        let sites = node
+            .partition
+            .losses()
+            .recent(node.partition.clock())
+            .map(|loss| loss.site);
+        sites
+            .filter(|site| site.account == Some(account(tenant)) && site.queue.is_some())
+            .count()
+    };
+    let rows = recent(&node);
+    assert_eq!(
+        (rows.len(), rows.iter().map(|(_, count)| count).sum::<u64>()),
+        (257, 400)
+    );
+    assert_eq!([0, 1, 9].map(|tenant| named(&node, tenant)), [32, 32, 0]);
+    node.apply(&Command::Operate(Box::new(OperatorChange::ForgetLosses(Some(
+        account(0),
+    )))));
+    assert_eq!([0, 1].map(|tenant| named(&node, tenant)), [0, 32]);
+    node.tick(24 * HOUR_MILLIS);
+    delete_queue_with_a_message(&mut node, account(1), 99);
+    assert_eq!(named(&node, 1), 1);
+}
+
+#[test]
+fn a_job_is_counted_once_however_it_goes() {
+    let mut queue = JobQueue::new(false, true);
+    (0..3).for_each(|id| queue.run(entry(id, |_| {}), permanent("bad")));
+    assert_eq!(recent(&queue.node), [], "a quarantine loses nothing");
+    let code = Word::known("purged");
+    queue.call(0, JobStep::Discard { code }).unwrap();
+    let handle = queue.node.take(queue.dead, 1, 30)[0].handle;
+    queue.node.delete(handle).outcome.unwrap();
+    queue.purge(queue.dead);
+    queue.node.tick(1);
+    queue.submit(entry(3, |_| {}));
+    let running = queue.claim(1)[0];
+    queue.call(3, JobStep::Cancel { is_forced: false }).unwrap();
+    assert_eq!(
+        recent(&queue.node),
+        [(LossCause::Purged, 1), (LossCause::JobDiscarded, 2)]
+    );
+    queue.work(running, permanent("stopped")).unwrap();
+    assert_eq!(queue.node.partition.losses().total(LossCause::JobCancelled), 1);
+}
+
+#[test]
+fn below_its_level_the_record_is_shown_but_is_no_part_of_the_state() {
+    let states = [false, true].map(|restarts| {
+        let mut queue = JobQueue::at_level(DIAGNOSIS_LEVEL - 1, false, false);
+        purge(&mut queue, 3);
+        for (name, command) in examples() {
+            assert_eq!(
+                queue.node.apply(&command).outcome,
+                Err(QueueError::LevelTooLow),
+                "{name}"
+            );
+        }
+        if restarts {
+            queue.restart();
+        }
+        assert_eq!(recent(&queue.node).is_empty(), restarts);
+        let before = queue.node.partition.state_hash();
+        queue.node.apply(&Command::RaiseLevel {
+            level: DIAGNOSIS_LEVEL,
+        });
+        (before, queue.node.partition.state_hash())
+    });
+    assert_eq!(states[0], states[1]);
+}
+
+#[test]
+fn a_snapshot_with_losses_keeps_its_bytes() {
+    let mut queue = JobQueue::at_level(DIAGNOSIS_LEVEL, false, false);
+    purge(&mut queue, 3);
+    queue.operate(OperatorChange::RecordLoss(LossCause::LogRepaired));
+    let mut bytes = Vec::new();
+    queue.node.partition.snapshot().write(&mut bytes).unwrap();
+    assert_eq!(bytes, fixture("snapshot-5-losses.hex", &bytes));
+}
+
+#[test]
+fn a_group_stays_blocked_while_its_first_message_is_received_again() {
+    let JobQueue { mut node, home, .. } = JobQueue::new(true, false);
+    let blocked = |node: &mut Node| {
+        let mut views = node.partition.queue_views().into_iter();
+        views.find_map(|view| view.blocked_group)
+    };
+    node.send_as(home, "alone", "0");
+    node.take(home, 1, 40_000);
+    ["1", "2", "3"]
+        .into_iter()
+        .for_each(|id| node.send_as(home, "g", id));
+    assert_eq!(blocked(&mut node), None);
+    node.tick(HOUR_MILLIS);
+    let since = node.partition.clock();
+    for _ in 0..3 {
+        let handle = node.take(home, 1, 30)[0].handle;
+        let found = blocked(&mut node).unwrap();
+        assert_eq!(
+            (&*found.group, found.sequence, found.waiting, found.since),
+            ("g", handle.sequence, 2, since)
+        );
+        node.wall += 60_000;
+        node.tick(60_000);
+    }
+}

@@ -1,0 +1,36 @@
+//! The counter of losses. It is read from the state for each page, so it also has what a repair dropped while the server was stopped.
+
+use crate::declared::{Declared, Kind, Page};
+
+/// What one partition has lost for one cause.
+#[derive(Debug, Clone, Copy)]
+pub struct LossSample {
+    /// The partition.
+    pub partition: u32,
+    /// The name of the cause.
+    pub cause: &'static str,
+    /// How many.
+    pub total: u64,
+}
+
+pub(crate) static DECLARED: Declared = Declared {
+    name: "holdfast_losses_total",
+    kind: Kind::Counter,
+    unit: "losses",
+    meaning: "Messages, jobs and scheduled runs that went away unprocessed, by the causes in docs/guarantees.md. It survives a restart, \
+              and is the same on every node that holds the partition: aggregate nodes with max.",
+    labels: &["cause", "partition"],
+    since: "0.2",
+};
+
+/// Returns the part of the page about losses.
+pub fn render_losses(losses: &[LossSample]) -> String {
+    let mut page = Page::default();
+    page.head(&DECLARED);
+    for loss in losses {
+        let partition = loss.partition.to_string();
+        let labels = [("cause", loss.cause), ("partition", &*partition)];
+        page.sample(DECLARED.name, "", &labels, loss.total);
+    }
+    page.into_text()
+}
