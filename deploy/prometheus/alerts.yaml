@@ -14,7 +14,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Consumers of {{ $labels.queue }} fall behind"
+          summary: "Consumers of {{ $labels.queue }} are falling behind"
           description: "The oldest message of queue {{ $labels.queue }} (account {{ $labels.tenant }}) is {{ $value | humanizeDuration }} old and grows older, while messages are sent."
           runbook: docs/operations/runbooks.md#age-rising
 
@@ -24,9 +24,9 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Messages of {{ $labels.queue }} were too old and are gone"
+          summary: "Messages of {{ $labels.queue }} have expired"
           description: "About {{ $value | humanize }} messages of queue {{ $labels.queue }} (account {{ $labels.tenant }}) reached the queue's retention in 15 minutes without being deleted by a consumer."
-          runbook: docs/operations/runbooks.md#age-rising
+          runbook: docs/operations/runbooks.md#messages-expiring
 
       - alert: HoldfastDeadLetters
         expr: max by (job, tenant, queue) (increase(holdfast_queue_dead_lettered_total[15m])) > 0
@@ -76,7 +76,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Jobs of {{ $labels.job }} were discarded without anybody asking"
+          summary: "Jobs of {{ $labels.job }} were dropped"
           description: "About {{ $value | humanize }} jobs were discarded as {{ $labels.reason }} in the last 15 minutes. The leader's log names each one."
           runbook: docs/operations/runbooks.md#jobs-dropped
 
@@ -111,7 +111,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $value | humanizePercentage }} of requests to {{ $labels.job }} fail"
-          description: "Requests are answered 500 or 503 by fault of the server. Clients repeat them."
+          description: "Requests fail with 500 or 503. SDKs retry them."
           runbook: docs/operations/runbooks.md#errors
 
       - alert: HoldfastBackpressure
@@ -196,11 +196,13 @@ groups:
           runbook: docs/operations/runbooks.md#disk-full
 
       # Sends are refused when the reserve is reached. An older server does not report its reserve, which then counts as 0.
+      # A server that exports findings must agree: it can tell its own growth from other programs' writes.
       - alert: HoldfastDiskFullSoon
         expr: |
           predict_linear(holdfast_disk_available_bytes[1h], 4 * 3600)
             < (holdfast_disk_reserve_bytes or 0 * holdfast_disk_available_bytes)
           and deriv(holdfast_disk_available_bytes[1h]) < 0
+          unless on (job) (holdfast_findings_complete == 1 unless on (job) holdfast_findings{code=~"disk_low|disk_full"})
         for: 30m
         labels:
           severity: warning
@@ -217,7 +219,7 @@ groups:
           severity: warning
         annotations:
           summary: "The disk of {{ $labels.instance }} is slow"
-          description: "One sync in a hundred takes {{ $value | humanizeDuration }} or more, and every answer waits for one. In a cluster it can cost the leader its office."
+          description: "One sync in a hundred takes {{ $value | humanizeDuration }} or more, and every answer waits for one. In a cluster it can cause an election."
           runbook: docs/operations/runbooks.md#slow-disk
 
       - alert: HoldfastContentsDamaged
@@ -237,7 +239,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "No node of {{ $labels.job }} leads"
+          summary: "{{ $labels.job }} has no leader"
           description: "Calls are answered 503 until a majority of the nodes hears each other; what was answered before is safe. If the metrics of a node cannot be read, that one may lead."
           runbook: docs/operations/runbooks.md#no-leader
 
@@ -250,7 +252,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "{{ $labels.instance }} hears no majority of its cluster"
+          summary: "{{ $labels.instance }} cannot reach a majority of its cluster"
           description: "With three nodes, both others are gone or cut off from it. It answers every call 503."
           runbook: docs/operations/runbooks.md#no-leader
 
@@ -259,7 +261,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }} elects leaders again and again"
+          summary: "{{ $labels.job }} keeps electing leaders"
           description: "{{ $value | humanize }} elections in 15 minutes. Each one costs clients a second or two; a slow disk or network is the usual cause."
           runbook: docs/operations/runbooks.md#no-leader
 
@@ -326,7 +328,7 @@ groups:
         annotations:
           summary: "No instance of {{ $labels.job }} owns the log in Redis"
           description: "No requests are served. /ready of any instance says why."
-          runbook: docs/operations/runbooks.md#redis
+          runbook: docs/operations/runbooks.md#no-leader
 
       - alert: HoldfastRedisLogLost
         expr: holdfast_redis_log_lost == 1
@@ -432,3 +434,30 @@ groups:
           summary: "{{ $labels.instance }} cannot use its new certificate"
           description: "The files of the certificate cannot be used, and the one before is served until it expires."
           runbook: docs/operations/runbooks.md#certificate
+
+  # Whatever the console and `holdfast status` show, unless an operator chose it or its own alert above is firing.
+  - name: holdfast-findings
+    rules:
+      - alert: HoldfastCriticalFinding
+        expr: |
+          max by (job, code, runbook, alert) (holdfast_findings{level="critical"}) > 0
+          unless on (job, alert) label_replace(ALERTS{alertstate="firing", severity="critical"}, "alert", "$1", "alertname", "(.+)")
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }} reports {{ $labels.code }}"
+          description: "`holdfast status` shows where, and what to try. Details: `holdfast docs runbooks {{ $labels.runbook }}`."
+          runbook: docs/operations/runbooks.md#any-finding
+
+      - alert: HoldfastFinding
+        expr: |
+          max by (job, code, runbook, alert) (holdfast_findings{level="warning"}) > 0
+          unless on (job, alert) label_replace(ALERTS{alertstate="firing"}, "alert", "$1", "alertname", "(.+)")
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.job }} reports {{ $labels.code }}"
+          description: "`holdfast status` shows where, and what to try. Details: `holdfast docs runbooks {{ $labels.runbook }}`."
+          runbook: docs/operations/runbooks.md#any-finding

@@ -54,7 +54,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: holdfast, tenant: '000000000000', queue: orders}
             exp_annotations:
-              summary: Consumers of orders fall behind
+              summary: Consumers of orders are falling behind
               description: The oldest message of queue orders (account 000000000000) is 15m 0s old and grows older, while messages are sent.
               runbook: docs/operations/runbooks.md#age-rising
     promql_expr_test:
@@ -287,3 +287,33 @@ tests:
           - {labels: '{alertname="HoldfastCertificateExpiring"}', value: 1}
           - {labels: '{alertname="HoldfastCertificateStale"}', value: 1}
           - {labels: '{alertname="HoldfastNodeWithoutVote"}', value: 1}
+
+  - name: every finding alerts once, unless it was chosen
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_findings{job="holdfast", instance="a", code="missing_queue", level="warning"}', values: '1x60'}
+      - {series: 'holdfast_findings{job="holdfast", instance="a", code="unread", level="critical", alert="HoldfastAgeRising"}', values: '1x60'}
+      - {series: 'holdfast_findings{job="holdfast", instance="a", code="paused", level="held"}', values: '1x60'}
+      - {series: 'holdfast_findings{job="holdfast", instance="a", code="keys_rejected", level="critical", alert="HoldfastKeysRejected"}', values: '1x60'}
+      - {series: 'holdfast_access_keys_rejected{job="holdfast", instance="a"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname, code) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="HoldfastFinding", code="missing_queue"}', value: 1}
+          - {labels: '{alertname="HoldfastCriticalFinding", code="unread"}', value: 1}
+          - {labels: '{alertname="HoldfastKeysRejected"}', value: 1}
+
+  - name: one disk is filled by its server, and one by other programs
+    interval: 1m
+    input_series:
+      - {series: 'holdfast_disk_available_bytes{job="own", instance="a"}', values: '40000000000-200000000x60'}
+      - {series: 'holdfast_findings_complete{job="own", instance="a"}', values: '1x60'}
+      - {series: 'holdfast_disk_available_bytes{job="others", instance="a"}', values: '40000000000-200000000x60'}
+      - {series: 'holdfast_findings_complete{job="others", instance="a"}', values: '1x60'}
+      - {series: 'holdfast_findings{job="own", instance="a", code="disk_low", level="warning", alert="HoldfastDiskFullSoon"}', values: '1x60'}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples:
+          - {labels: '{alertname="HoldfastDiskFullSoon", job="own"}', value: 1}

@@ -4,3 +4,9 @@
 
 #![forbid(unsafe_code)]
 
+pub mod error;
+pub mod findings;
+pub mod jobs;
+pub mod messages;
+pub mod schedules;
+pub mod topics;

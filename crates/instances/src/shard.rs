@@ -125,6 +125,12 @@ impl Shard {
         self.grades != UNKNOWN_GRADES
     }
 
+    /// Whether its settings let it lose all its data: by eviction, or in a restart.
+    pub fn may_lose_everything(&self) -> bool {
+        let [by_eviction, ..] = self.grades;
+        by_eviction > 0 || self.storage >= Storage::Memory
+    }
+
     /// Returns what sentences call it.
     pub fn name(&self) -> String {
         match self.partitions.first().filter(|_| self.address.is_empty()) {

@@ -73,6 +73,14 @@ impl Requests {
         self.counts[action.0 * CODES_MAX + self.codes.place_of(code)].load(Ordering::Relaxed)
     }
 
+    /// Returns how many requests of any action were answered with a code that `is_meant` accepts.
+    pub fn total(&self, is_meant: impl Fn(&str) -> bool) -> u64 {
+        let places =
+            (0..CODES_MAX).filter(|place| self.codes.0[*place].get().is_some_and(|code| is_meant(code)));
+        let counts = places.flat_map(|place| self.counts.iter().skip(place).step_by(CODES_MAX));
+        counts.map(|count| count.load(Ordering::Relaxed)).sum()
+    }
+
     pub(crate) fn counts(&self) -> Counts<'_> {
         Counts(self)
     }

@@ -161,6 +161,10 @@ metrics! {
         "Whether requests are answered after the disk has stored them (always) or before (off). With Redis (redis), `promise` says what can be lost on the weakest shard.";
     encryption: Info as Gauge, "holdfast_encryption_info", "1", ["mode"],
         "The setting `store.encryption`. Absent if it is off on a development server.";
+    findings: Info as Gauge, "holdfast_findings", "findings", ["code", "level", "runbook", "alert"],
+        "Findings by code, at their worst level, renewed every 10 s. `alert` is the code's own alert, if it has one. Covers all nodes, and the queues of the partitions that this node holds.";
+    findings_complete: Reading as Gauge, "holdfast_findings_complete", "", [],
+        "1 if `holdfast_findings` covers all those nodes and queues, 0 if some did not answer. Absent for the first 10 s.";
     backup_last_success: Reading as Gauge, "holdfast_backup_last_success_seconds", "seconds", [],
         "When `holdfast backup create` last reported a complete backup, in Unix time; 0 if it never has. Absent below feature level 17.";
     backup_overdue: Reading as Gauge, "holdfast_backup_overdue", "", [],

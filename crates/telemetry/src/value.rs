@@ -66,6 +66,12 @@ impl Counters {
         self.add(value, 1);
     }
 
+    /// Returns the count for a value of the label.
+    pub fn get(&self, value: &str) -> u64 {
+        let found = self.counts.iter().find(|(known, _)| *known == value);
+        found.map_or(0, |(_, count)| count.load(Ordering::Relaxed))
+    }
+
     /// Counts so many for a value of the label.
     pub fn add(&self, value: &str, more: u64) {
         let found = self.counts.iter().find(|(known, _)| *known == value);
@@ -281,6 +287,14 @@ impl Refusals {
     /// Counts one refusal.
     pub fn increment(&self, reason: RefusalReason) {
         self.counts[reason as usize].fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns how many were refused for any reason.
+    pub fn total(&self) -> u64 {
+        RefusalReason::ALL
+            .into_iter()
+            .map(|reason| self.get(reason))
+            .sum()
     }
 
     /// Returns how many were refused for a reason.

@@ -48,6 +48,7 @@ async fn of_cluster(cluster: &Cluster) -> Vec<Node> {
                     .leader
                     .map_or(NodeStatus::NoLeader, |_| NodeStatus::Serving),
                 disk_used_percent: report.disk_used_percent,
+                is_unreported: true,
                 ..Vitals::default()
             }),
         };
@@ -81,6 +82,7 @@ async fn over_redis(instance: &Instance) -> Vec<Node> {
                         true => NodeStatus::Serving,
                         false => NodeStatus::Starting,
                     },
+                    is_unreported: true,
                     ..Vitals::default()
                 })
             }
@@ -110,6 +112,7 @@ fn decode(bytes: Option<&[u8]>) -> Option<Vitals> {
 fn unreachable() -> Vitals {
     Vitals {
         status: NodeStatus::Unreachable,
+        is_unreported: true,
         ..Vitals::default()
     }
 }

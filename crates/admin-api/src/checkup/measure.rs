@@ -8,7 +8,7 @@ use broker::{Broker, Writable};
 use instances::Instance;
 
 use crate::findings::certificate_status::CertificateStatus;
-use crate::findings::{FailingTopic, Reading, Vitals, WebhookCause, account};
+use crate::findings::{FailingTopic, Reading, Symptoms, Vitals, WebhookCause, account};
 use crate::state::api::AdminApi;
 
 /// A webhook is failing after so many failed requests in a row.
@@ -22,28 +22,19 @@ impl AdminApi {
     /// Measures this node.
     pub(crate) fn vitals(&self) -> Vitals {
         let (metrics, host) = (&self.metrics, &self.watch.host);
-        let syncs = match self.instance {
-            Some(_) => &metrics.redis_append,
-            None => &metrics.fsync,
-        };
         let (free, size) = (metrics.disk_available.get(), metrics.disk_size.get());
-        let above_reserve = free.map(|free| free.saturating_sub(metrics.disk_reserve.get().unwrap_or(0)));
-        let (disk_seconds_left, (syncs, sync_millis), refusals) = {
+        let (disk_seconds_left, (syncs, sync_millis), refusals, symptoms) = {
             // Read under the lock, so that readings are kept in their order.
             let mut meters = self.watch.meters();
-            let mut reading = Reading {
-                uptime: self.watch.uptime(),
-                free_bytes: free,
-                syncs: syncs.count(),
-                sync_nanos: syncs.sum(),
-                ..Reading::default()
-            };
-            for resource in Resource::all() {
-                reading.refusals[resource as usize] = metrics.resources.read(resource).refusals;
-            }
+            let reading = self.reading();
             meters.record(reading);
-            let seconds_left = above_reserve.and_then(|bytes| meters.seconds_for(bytes));
-            (seconds_left, meters.syncs(reading), meters.refusals(reading))
+            let seconds_left = meters.disk_seconds_left(reading, metrics.disk_reserve.get().unwrap_or(0));
+            (
+                seconds_left,
+                meters.syncs(reading),
+                meters.refusals(reading),
+                meters.symptoms(reading),
+            )
         };
         let (memory_bytes, memory_max_bytes) = host.memory_bytes();
         let now = self.broker.wall_now().as_seconds();
@@ -80,6 +71,45 @@ impl AdminApi {
                 .take(NAMED_MAX)
                 .copied()
                 .collect(),
+            symptoms,
+            rejected_keys: metrics.access_keys_rejected.get().unsigned_abs(),
+            unencrypted_keys: metrics.access_keys_unsealed.get().unsigned_abs(),
+            skips_sync: !host.syncs(),
+            has_insecure_links: self.cluster.as_ref().is_some_and(cluster::Cluster::is_insecure),
+            jobs_remembered_seconds: metrics.jobs_remembered.get(),
+            unwatched_queues: self.watch.unwatched_queues(),
+            is_unreported: false,
+        }
+    }
+
+    fn reading(&self) -> Reading {
+        let (metrics, requests) = (&self.metrics, &self.metrics.requests);
+        let syncs = match self.instance {
+            Some(_) => &metrics.redis_append,
+            None => &metrics.fsync,
+        };
+        let mut refusals = [0; Resource::COUNT];
+        for resource in Resource::all() {
+            refusals[resource as usize] = metrics.resources.read(resource).refusals;
+        }
+        let node = self.cluster.as_ref().and_then(|cluster| cluster.started());
+        Reading {
+            uptime: self.watch.uptime(),
+            free_bytes: metrics.disk_available.get(),
+            syncs: syncs.count(),
+            sync_nanos: syncs.sum(),
+            refusals,
+            stored_bytes: metrics.resources.read(Resource::Disk).used,
+            requests: requests.total(|_| true),
+            symptoms: Symptoms {
+                server_errors: requests
+                    .total(|code| matches!(code, "InternalFailure" | "ServiceUnavailable")),
+                expired_signatures: requests.total(|code| code == "RequestExpired"),
+                overloads: metrics.backpressure_refusals.total(),
+                refused_ticks: metrics.schedule_ticks.get("refused"),
+                damaged_contents: metrics.damaged_contents.get(),
+                elections: node.map_or(0, |node| node.view().term),
+            },
         }
     }
 

@@ -3,7 +3,9 @@
 
 mod ask_nodes;
 mod backups;
+mod export;
 mod measure;
 mod rounds;
 mod seal_keys;
 mod second_copies;
+mod subscriptions;

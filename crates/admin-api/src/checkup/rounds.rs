@@ -8,9 +8,10 @@ use std::time::{Duration, Instant};
 use tokio::time::{MissedTickBehavior, interval, timeout};
 use turns::aside;
 
+use super::export::export;
 use crate::findings::{
     NodeStatus, QueueFindings, Survey, of_instances, of_nodes, of_orphans, of_overdue_backup, of_partition,
-    of_shards, of_single_voter, of_traffic,
+    of_settings, of_shards, of_single_voter, of_suspended, of_symptoms, of_traffic, of_unread_queues,
 };
 use crate::state::api::AdminApi;
 
@@ -51,14 +52,26 @@ impl AdminApi {
             ticks.tick().await;
             loop {
                 ticks.tick().await;
-                self.survey(Some(LOOK_EVERY_SECONDS / 2)).await;
-                // Old enough to be the sample that is taken anyway.
-                for api in self.held() {
-                    api.queue_findings(Some(2 * LOOK_EVERY_SECONDS)).await;
-                }
+                self.renew_findings().await;
             }
         };
         tokio::join!(offer, look, self.follow_partitions(), self.watch_second_copies());
+    }
+
+    async fn renew_findings(&self) {
+        let survey = self.survey(Some(LOOK_EVERY_SECONDS / 2)).await;
+        let (mut findings, mut knows_queues) = (survey.findings.clone(), true);
+        for api in self.held() {
+            // Old enough to be the sample that is taken anyway.
+            match api.queue_findings(Some(2 * LOOK_EVERY_SECONDS)).await {
+                Some(found) => findings.extend_from_slice(found.all()),
+                None => knows_queues = false,
+            }
+        }
+        if !knows_queues {
+            findings.extend(of_unread_queues(&survey.findings, self.broker.wall_now()));
+        }
+        export(&findings, knows_queues && survey.is_complete(), &self.metrics);
     }
 
     /// Returns a survey that began at most so many seconds ago; without an age, one that begins now or later.
@@ -67,7 +80,7 @@ impl AdminApi {
             Instant::now(),
             Duration::from_secs(max_age_seconds.unwrap_or(0).into()),
         );
-        let (last, seen) = &mut *self.watch.survey.lock().await;
+        let (last, seen, replicas) = &mut *self.watch.survey.lock().await;
         if let Some(last) = last.as_ref().filter(|last| last.began + max_age >= asked) {
             return Arc::clone(last);
         }
@@ -77,8 +90,18 @@ impl AdminApi {
         let mut findings = of_nodes(&nodes, self.instance.is_some(), now);
         let tenants = self.directory.said().tenants;
         findings.extend(of_traffic(&nodes, &tenants, now));
+        findings.extend(of_symptoms(&nodes, now));
+        findings.extend(of_settings(&nodes, now));
+        findings.extend(of_suspended(&tenants, now));
         if let Some(instance) = &self.instance {
-            findings.extend(of_shards(instance.shards().all(), &nodes, now));
+            let shards = instance.shards();
+            findings.extend(
+                shards
+                    .all()
+                    .iter()
+                    .filter_map(|shard| replicas.observe(shard, now)),
+            );
+            findings.extend(of_shards(shards.all(), &nodes, now));
             findings.extend(of_instances(&nodes, &tenants, now));
             findings.extend(of_orphans(&instance.orphan_logs(), now));
         }
@@ -125,10 +148,11 @@ impl AdminApi {
         let sample = timeout(within, sample).await.ok()??;
         let (of, findings, seen) = &mut *self.lookups.findings.lock().await;
         if !of.ptr_eq(&Arc::downgrade(&sample)) {
+            let subscriptions = self.subscription_findings(&sample).await;
             let (tenants, usage) = (self.directory.said().tenants, |id| {
                 self.is_home_of(id).then(|| self.usage_in(&sample, id))
             });
-            let mut work_out = || Arc::new(QueueFindings::new(&sample, &tenants, usage, seen));
+            let work_out = || Arc::new(QueueFindings::new(&sample, &tenants, usage, subscriptions, seen));
             *findings = match sample.queues().len() > QUEUES_INLINE_MAX {
                 true => aside(work_out),
                 false => work_out(),

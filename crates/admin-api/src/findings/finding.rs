@@ -2,149 +2,37 @@
 
 use std::collections::BTreeMap;
 
-use schemars::JsonSchema;
-use serde::{Deserialize, Serialize, Serializer};
+use admin_model::findings::{self as model, FindingCode};
+pub(crate) use admin_model::findings::{FindingLevel, FindingLimit, Numbers, WebhookCause};
+use serde::{Deserialize, Serialize};
 use types::{TenantId, WallTime};
-
-use super::code::FindingCode;
 
 /// More findings of one code than this are one line.
 const LINES_PER_CODE_MAX: u64 = 3;
 
-/// Something that needs attention
-#[derive(Debug, Clone, PartialEq, Serialize, JsonSchema)]
+/// A finding with typed ids and times. [`model::Finding`] is its public form, and describes the fields.
+#[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Finding {
     pub(crate) code: FindingCode,
     pub(crate) level: FindingLevel,
     pub(crate) subject: FindingSubject,
-    /// Since when this node has seen it
-    #[serde(serialize_with = "rfc3339")]
-    #[schemars(with = "String")]
     pub(crate) since: WallTime,
     age_seconds: u64,
-    /// How many findings this line stands for. More than three with one code are one line: the worst and oldest of them
-    total: u64,
-    /// The Prometheus alert for the same trouble
-    alert: Option<&'static str>,
-    /// Anchor in docs/operations/runbooks.md
-    runbook: &'static str,
-    #[serde(flatten)]
+    pub(crate) total: u64,
     pub(crate) numbers: Numbers,
+    /// Whether its queue has been deleted, so that no command can show it.
+    pub(crate) is_subject_gone: bool,
 }
 
-/// critical: requests are refused, or messages are about to be lost; held: an operator has stopped something
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum FindingLevel {
-    Critical,
-    Warning,
-    Held,
-}
-
-/// What a finding is about; empty for a single server, and for a whole deployment
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, JsonSchema)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct FindingSubject {
-    /// Account number, 12 digits
-    #[serde(skip_serializing_if = "Option::is_none", serialize_with = "digits")]
-    #[schemars(with = "Option<String>")]
     pub(crate) account: Option<TenantId>,
-    /// The name of the account, if it is managed
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) tenant: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) queue: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) topic: Option<String>,
-    /// The address of a node, or the name of an instance over Redis
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) node: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) partition: Option<u32>,
-    /// The address of a primary of Redis
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) shard: Option<String>,
-}
-
-// Each code has a few of these.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct Numbers {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) visible: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) in_flight: Option<u64>,
-    /// Until the oldest message reaches the retention
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) first_expires_in_seconds: Option<u64>,
-    /// Growth of the visible messages
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) per_minute: Option<u64>,
-    /// New dead letters, quarantined jobs, blocked submissions, failed requests in a row, throttled requests per second, dropped entries, or logs
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) count: Option<u64>,
-    /// The queue that dead letters came from, if it is only one
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) source: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) free_bytes: Option<u64>,
-    /// Until the disk is full at this pace, or the certificate expires
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) seconds_left: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) sync_millis: Option<f64>,
-    /// Usage of a limit, or bytes of memory
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) used: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) max: Option<u64>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) limit: Option<FindingLimit>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) cause: Option<WebhookCause>,
-    /// A shared resource, as in docs/reference/resources.md
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) resource: Option<String>,
-    /// The option that raises its capacity, or that names the certificate
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) option: Option<String>,
-    /// The option that raises the limit of one account or address
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) client_option: Option<String>,
-    /// Requests that it refused within the last minute
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) refusals: Option<u64>,
-    /// Where the node has saved dropped entries
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) file: Option<String>,
-    /// How far a clock is ahead; negative if it is behind
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) ahead_seconds: Option<i64>,
-    /// The numbers in the hash tags of logs
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) tags: Option<Vec<u32>>,
-    /// Since the last backup was reported; absent if none was
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub(crate) backup_age_seconds: Option<u64>,
-}
-
-/// A limit on what an account holds
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum FindingLimit {
-    Queues,
-    Messages,
-    Bytes,
-    InFlight,
-}
-
-/// Why the last request to a webhook failed
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum WebhookCause {
-    Rejected,
-    Timeout,
-    Blocked,
-    #[serde(other)]
-    Failed,
 }
 
 /// When each finding was first seen, for those that last.
@@ -161,11 +49,6 @@ impl Finding {
         since: WallTime,
         numbers: Numbers,
     ) -> Self {
-        let (alert, runbook) = match numbers.resource.as_deref() {
-            Some("disk") => (Some("HoldfastDiskRefusesAccount"), "disk-full"),
-            Some(_) => (Some("HoldfastResourceShort"), "hot-tenant"),
-            None => code.alert_and_runbook(),
-        };
         Self {
             code,
             level,
@@ -173,10 +56,47 @@ impl Finding {
             since,
             age_seconds: 0,
             total: 1,
-            alert,
-            runbook,
             numbers,
+            is_subject_gone: false,
         }
+    }
+
+    pub(crate) fn alert_and_runbook(&self) -> (Option<&'static str>, &'static str) {
+        match self.numbers.resource.as_deref() {
+            Some("disk") => (Some("HoldfastDiskRefusesAccount"), "disk-full"),
+            Some(_) => (Some("HoldfastResourceShort"), "hot-tenant"),
+            None => self.code.alert_and_runbook(),
+        }
+    }
+
+    /// Returns the public form, with its remedy.
+    pub(crate) fn document(&self) -> model::Finding {
+        let ((alert, runbook), subject) = (self.alert_and_runbook(), self.subject.clone());
+        let mut document = model::Finding {
+            code: self.code.name().to_owned(),
+            level: self.level,
+            subject: model::FindingSubject {
+                account: subject.account.map(|account| account.to_string()),
+                tenant: subject.tenant,
+                queue: subject.queue,
+                topic: subject.topic,
+                node: subject.node,
+                partition: subject.partition,
+                shard: subject.shard,
+            },
+            since: self.since.to_rfc3339(),
+            age_seconds: self.age_seconds,
+            total: self.total,
+            alert: alert.map(str::to_owned),
+            runbook: runbook.to_owned(),
+            remedy: None,
+            numbers: self.numbers.clone(),
+        };
+        // The audit log outlives a queue.
+        if !self.is_subject_gone || self.code == FindingCode::MessagesRemoved {
+            document.remedy = model::remedy(&document);
+        }
+        document
     }
 }
 
@@ -187,6 +107,10 @@ pub(crate) struct SentFinding {
     account: Option<TenantId>,
     tenant: Option<String>,
     queue: Option<String>,
+    topic: Option<String>,
+    partition: Option<u32>,
+    #[serde(default)]
+    is_subject_gone: bool,
     since: WallTime,
     total: u64,
     numbers: Numbers,
@@ -199,6 +123,9 @@ impl From<&Finding> for SentFinding {
             account: finding.subject.account,
             tenant: finding.subject.tenant.clone(),
             queue: finding.subject.queue.clone(),
+            topic: finding.subject.topic.clone(),
+            partition: finding.subject.partition,
+            is_subject_gone: finding.is_subject_gone,
             since: finding.since,
             total: finding.total,
             numbers: finding.numbers.clone(),
@@ -212,10 +139,13 @@ impl From<SentFinding> for Finding {
             account: sent.account,
             tenant: sent.tenant,
             queue: sent.queue,
+            topic: sent.topic,
+            partition: sent.partition,
             ..FindingSubject::default()
         };
         Self {
             total: sent.total,
+            is_subject_gone: sent.is_subject_gone,
             ..Self::new(sent.kind, subject, sent.since, sent.numbers)
         }
     }
@@ -238,8 +168,14 @@ impl FirstSeen {
 pub(crate) fn lines<'a>(findings: impl Iterator<Item = &'a Finding>, now: WallTime) -> Vec<Finding> {
     let mut findings = Vec::from_iter(findings);
     findings.sort_by_key(|finding| (finding.level, finding.since, finding.code));
-    // Each resource keeps its own line, so that a list of throttled accounts cannot hide the cause.
-    let kind = |finding: &Finding| (finding.code, finding.numbers.resource.clone());
+    // Each resource and each cause of loss keeps its own line, so that a frequent one cannot hide another.
+    let kind = |finding: &Finding| {
+        (
+            finding.code,
+            finding.numbers.resource.clone(),
+            finding.numbers.loss.clone(),
+        )
+    };
     let mut totals = BTreeMap::<_, u64>::new();
     for finding in &findings {
         *totals.entry(kind(finding)).or_default() += finding.total;
@@ -256,14 +192,6 @@ pub(crate) fn lines<'a>(findings: impl Iterator<Item = &'a Finding>, now: WallTi
         })
     };
     findings.into_iter().filter_map(line).collect()
-}
-
-fn rfc3339<S: Serializer>(time: &WallTime, to: S) -> Result<S::Ok, S::Error> {
-    to.serialize_str(&time.to_rfc3339())
-}
-
-fn digits<S: Serializer>(account: &Option<TenantId>, to: S) -> Result<S::Ok, S::Error> {
-    account.map(|account| account.to_string()).serialize(to)
 }
 
 #[cfg(test)]

@@ -1,9 +1,10 @@
-//! What takes more than one reading to know: how fast the disk fills, how long syncs take, and which resources refuse requests.
+//! What takes more than one reading to know: how fast the disk fills, how long syncs take, and which errors are recent.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use admission::Resource;
+use serde::{Deserialize, Serialize};
 
 /// A little less than the time between two looks, so that the reading of each is kept.
 const KEPT_EVERY: Duration = Duration::from_secs(9);
@@ -15,6 +16,25 @@ const PACE_AFTER: Duration = Duration::from_secs(600);
 const YEAR_SECONDS: f64 = 365.0 * 86_400.0;
 /// So many of the last readings cover about a minute.
 const MINUTE_READINGS: usize = 6;
+
+const MINUTE: Duration = Duration::from_secs(60);
+/// With less free space than so many reserves, it does not matter who fills the disk.
+const LOW_RESERVES: u64 = 3;
+/// With more, the server's own data must account for one part in so many of the lost space.
+const OWN_PARTS: u64 = 4;
+
+/// Counts of bad events: since the start in a [`Reading`], and recent ones in a node's vitals.
+#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Symptoms {
+    pub(crate) server_errors: u64,
+    pub(crate) expired_signatures: u64,
+    pub(crate) overloads: u64,
+    pub(crate) refused_ticks: u64,
+    pub(crate) damaged_contents: u64,
+    /// In a reading, the Raft term.
+    pub(crate) elections: u64,
+}
 
 /// The readings of the last hour.
 #[derive(Debug, Default)]
@@ -29,6 +49,10 @@ pub(crate) struct Reading {
     pub(crate) sync_nanos: u64,
     /// Refusals since the start, in the order of [`Resource::all`].
     pub(crate) refusals: [u64; Resource::COUNT],
+    /// What all accounts store.
+    pub(crate) stored_bytes: u64,
+    pub(crate) requests: u64,
+    pub(crate) symptoms: Symptoms,
 }
 
 impl Meters {
@@ -43,8 +67,67 @@ impl Meters {
         }
     }
 
+    /// Returns how long the space above the reserve lasts. Other programs' writes predict nothing while there is plenty.
+    pub(crate) fn disk_seconds_left(&self, now: Reading, reserve_bytes: u64) -> Option<u64> {
+        let (first, free) = (
+            self.0.iter().find(|kept| kept.free_bytes.is_some())?,
+            now.free_bytes?,
+        );
+        let grown = now.stored_bytes.saturating_sub(first.stored_bytes);
+        let lost = first.free_bytes?.saturating_sub(free);
+        let matters = free / LOW_RESERVES < reserve_bytes || (lost > 0 && grown > lost / OWN_PARTS);
+        self.seconds_for(free.saturating_sub(reserve_bytes))
+            .filter(|_| matters)
+    }
+
+    /// Returns the recent symptoms, each over the time that its finding names.
+    pub(crate) fn symptoms(&self, now: Reading) -> Symptoms {
+        let ago = |time: Duration| match now.uptime > time {
+            true => self.within(time, now).next().unwrap_or(now),
+            false => Reading::default(),
+        };
+        let (total, minute_ago, before) = (now.symptoms, ago(MINUTE).symptoms, ago(5 * MINUTE));
+        let errors = total.server_errors - before.symptoms.server_errors;
+        // The errors of one failover are over within seconds, and clients retry them.
+        let lasts = self
+            .within(5 * MINUTE, now)
+            .find(|kept| kept.symptoms.server_errors > before.symptoms.server_errors)
+            .is_some_and(|first| {
+                let mut later = self.0.iter().filter(|kept| kept.uptime >= first.uptime + MINUTE);
+                later.any(|kept| kept.symptoms.server_errors < total.server_errors)
+            });
+        // A split vote raises the term several times, so changes are counted. A term of 0 is not known yet.
+        let mut terms = Vec::from_iter(
+            self.within(15 * MINUTE, now)
+                .chain([now])
+                .map(|kept| kept.symptoms.elections),
+        );
+        terms.retain(|term| *term > 0);
+        terms.dedup();
+        Symptoms {
+            server_errors: if lasts && errors * 100 > now.requests - before.requests {
+                errors
+            } else {
+                0
+            },
+            expired_signatures: total.expired_signatures - minute_ago.expired_signatures,
+            overloads: total.overloads - minute_ago.overloads,
+            // A refused tick is retried at least once a minute.
+            refused_ticks: total.refused_ticks - ago(2 * MINUTE).symptoms.refused_ticks,
+            damaged_contents: total.damaged_contents - ago(PACE_OVER).symptoms.damaged_contents,
+            elections: terms.len().saturating_sub(1) as u64,
+        }
+    }
+
+    fn within(&self, time: Duration, now: Reading) -> impl Iterator<Item = Reading> {
+        self.0
+            .iter()
+            .filter(move |kept| kept.uptime + time >= now.uptime)
+            .copied()
+    }
+
     /// Returns how long so many bytes last, by a least-squares line through the readings; none if the disk is not filling.
-    pub(crate) fn seconds_for(&self, bytes: u64) -> Option<u64> {
+    fn seconds_for(&self, bytes: u64) -> Option<u64> {
         let point = |kept: &Reading| Some((kept.uptime.as_secs_f64(), kept.free_bytes? as f64));
         let points = Vec::from_iter(self.0.iter().filter_map(point));
         if points.last()?.0 - points.first()?.0 < PACE_AFTER.as_secs_f64() {
@@ -116,6 +199,41 @@ mod tests {
         let stopped = after(5_000, |second| filling(second.min(1_000)));
         assert_eq!(stopped.seconds_for(5_000), None);
         assert!(stopped.0.len() <= 361);
+    }
+
+    #[test]
+    fn the_writes_of_other_programs_count_only_when_space_is_short() {
+        let meters = after(600, |second| 10_000_000 - 1_000 * second);
+        let now = |stored_bytes| Reading {
+            stored_bytes,
+            ..*meters.0.back().unwrap()
+        };
+        assert_eq!(meters.disk_seconds_left(now(0), 400_000), None);
+        assert_eq!(meters.disk_seconds_left(now(1_000), 400_000), None);
+        assert_eq!(meters.disk_seconds_left(now(500_000), 400_000), Some(9_000));
+        assert_eq!(meters.disk_seconds_left(now(0), 4_400_000), Some(5_000));
+    }
+
+    #[test]
+    fn errors_count_once_they_last_and_symptoms_age_out() {
+        let (mut meters, mut now) = (Meters::default(), Reading::default());
+        let mut run = |seconds: u64, errors: u64| {
+            for _ in 0..seconds / 10 {
+                now.uptime += Duration::from_secs(10);
+                now.requests += 1_000;
+                now.symptoms.server_errors += errors;
+                now.symptoms.overloads += errors;
+                now.symptoms.elections += errors;
+                meters.record(now);
+            }
+            let recent = meters.symptoms(now);
+            [recent.server_errors, recent.overloads, recent.elections]
+        };
+        assert_eq!(run(20, 500), [0, 1_000, 1]);
+        assert_eq!(run(100, 0), [0, 0, 1]);
+        assert_eq!(run(900, 0), [0, 0, 0]);
+        assert_eq!(run(300, 10), [0, 60, 30]);
+        assert_eq!(run(300, 11), [330, 66, 60]);
     }
 
     #[test]

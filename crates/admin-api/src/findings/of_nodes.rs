@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use admin_model::findings::FindingCode;
 use admission::Resource;
 use queue_core::Tenants;
 use types::{PartitionId, WallTime};
 
-use super::code::FindingCode;
 use super::finding::FindingLevel::{Critical, Held, Warning};
 use super::finding::{Finding, FindingLevel, FindingSubject, Numbers};
 use super::nodes::{Node, NodeRole};
@@ -223,6 +223,8 @@ fn seal_key(vitals: &Vitals, nodes: &[Node]) -> Found {
     let own = vitals.seal.as_ref()?;
     let mut all = nodes.iter().filter_map(|node| node.vitals.seal.as_ref());
     let level = match own.is_locked_out || own.rejected > 0 {
+        // That is reported as `keys_rejected`.
+        true if !own.is_locked_out && vitals.rejected_keys > 0 => return None,
         true => Critical,
         false if all.any(|other| !other.is_locked_out && !own.can_open_for(other)) => Warning,
         false => return None,
@@ -276,7 +278,7 @@ mod tests {
                 vitals: serde_json::from_value(json!({ "refusals": [[name, 2]] })).unwrap(),
                 ..Node::default()
             };
-            let finding = json!(of_nodes(&[node], false, WallTime::default())[0]);
+            let finding = json!(of_nodes(&[node], false, WallTime::default())[0].document());
             json!(["option", "client_option", "alert"].map(|field| &finding[field]))
         };
         let (all, one) = ("server.connections_max", "server.connections_per_address_max");

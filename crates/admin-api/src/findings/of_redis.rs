@@ -1,16 +1,52 @@
 //! The findings that only a deployment over Redis can have.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
+use admin_model::findings::FindingCode;
 use instances::{OrphanLog, SKEW_MILLIS_MAX, Shard};
 use queue_core::Tenants;
 use types::WallTime;
 
-use super::code::FindingCode;
-use super::finding::FindingLevel::{Critical, Warning};
+use super::finding::FindingLevel::{Critical, Held, Warning};
 use super::finding::{Finding, FindingSubject, Numbers};
 use super::nodes::Node;
 use super::of_nodes::{Found, disk};
+
+/// After this long without a replica, a shard is taken to run without one on purpose.
+const REPLICA_MISSED_SECONDS: u64 = 86_400;
+
+/// When the shard of each partition last had a replica. Addresses would not do: a failover changes them.
+#[derive(Debug, Default)]
+pub(crate) struct ReplicaHistory(BTreeMap<u32, WallTime>);
+
+impl ReplicaHistory {
+    /// Records the replicas of a shard, and returns a finding if it has lost the last one.
+    pub(crate) fn observe(&mut self, shard: &Shard, now: WallTime) -> Option<Finding> {
+        if shard.replicas.filter(|_| shard.is_up)? > 0 {
+            self.0
+                .extend(shard.partitions.iter().map(|partition| (*partition, now)));
+            return None;
+        }
+        let last = shard
+            .partitions
+            .iter()
+            .filter_map(|partition| self.0.get(partition))
+            .max()?;
+        let is_recent = now.as_seconds() < last.as_seconds() + REPLICA_MISSED_SECONDS;
+        let subject = FindingSubject {
+            shard: Some(shard.address.clone()),
+            ..FindingSubject::default()
+        };
+        is_recent.then(|| {
+            Finding::new(
+                (FindingCode::NoReplica, Warning),
+                subject,
+                now,
+                Numbers::default(),
+            )
+        })
+    }
+}
 
 /// Returns what is wrong with the shards that answer. One that does not shows as its partitions, or as `redis_down`.
 pub(crate) fn of_shards(shards: &[Shard], nodes: &[Node], now: WallTime) -> Vec<Finding> {
@@ -22,6 +58,8 @@ pub(crate) fn of_shards(shards: &[Shard], nodes: &[Node], now: WallTime) -> Vec<
             warning(FindingCode::NoMajority, shard.lacks_majority),
             warning(FindingCode::NoWitnesses, shard.lacks_witnesses),
             warning(FindingCode::ReplicasBelowMajority, shard.waits_for_too_few),
+            (shard.is_described() && shard.may_lose_everything())
+                .then(|| ((FindingCode::WeakDurability, Held), Numbers::default())),
             clock(shard.clock_ahead_millis),
         ];
         let subject = FindingSubject {
@@ -141,11 +179,33 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_lost_replica_is_missed_for_a_day() {
+        let mut history = ReplicaHistory::default();
+        for (hour, replicas, expected) in [
+            (0, 0, false),
+            (1, 1, false),
+            (2, 0, true),
+            (24, 0, true),
+            (25, 0, false),
+        ] {
+            let shard =
+                from_value(json!({ "is_up": true, "partitions": [0], "replicas": replicas })).unwrap();
+            assert_eq!(
+                history
+                    .observe(&shard, WallTime::from_millis(hour * 3_600_000))
+                    .is_some(),
+                expected,
+                "{hour}"
+            );
+        }
+    }
+
+    #[test]
     fn each_shard_is_named_once_for_its_memory() {
         let shards: Vec<Shard> = from_value(json!([
-            { "address": "a", "is_up": true, "available_bytes": 900 },
-            { "address": "b", "is_up": true, "available_bytes": 10, "refuses_sends": true },
-            { "address": "c", "is_up": true, "available_bytes": 400 },
+            { "address": "a", "is_up": true, "storage": "synced", "available_bytes": 900 },
+            { "address": "b", "is_up": true, "storage": "synced", "available_bytes": 10, "refuses_sends": true },
+            { "address": "c", "is_up": true, "storage": "synced", "available_bytes": 400 },
         ]))
         .unwrap();
         let full = json!({ "disk_free_bytes": 11, "is_disk_short": true, "refuses_sends": true });
@@ -167,7 +227,7 @@ mod tests {
             ..Node::default()
         }];
         for (grades, count) in [([0; 4], 0), ([u8::MAX; 4], 1)] {
-            let row = json!({ "is_up": true, "available_bytes": 900, "grades": grades });
+            let row = json!({ "is_up": true, "storage": "synced", "available_bytes": 900, "grades": grades });
             let shard: Shard = from_value(row).unwrap();
             assert_eq!(of_shards(&[shard], &nodes, WallTime::default()).len(), count);
         }

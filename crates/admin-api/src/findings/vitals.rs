@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::finding::WebhookCause;
+use super::meters::Symptoms;
 
 /// What only the process around the API knows.
 pub trait Host: Debug + Send + Sync {
@@ -83,6 +84,17 @@ pub(crate) struct Vitals {
     pub(crate) dropped: Vec<(Option<String>, u64)>,
     /// Partitions that it owns, and accounts of which they have a second copy.
     pub(crate) second_copies: Vec<(u32, types::TenantId)>,
+    pub(crate) symptoms: Symptoms,
+    pub(crate) rejected_keys: u64,
+    pub(crate) unencrypted_keys: u64,
+    /// Whether `store.fsync` is off.
+    pub(crate) skips_sync: bool,
+    pub(crate) has_insecure_links: bool,
+    pub(crate) jobs_remembered_seconds: Option<u64>,
+    /// Queues that the last scrape of its metrics left out.
+    pub(crate) unwatched_queues: u64,
+    /// Set by the node that asked, if this one sent no vitals.
+    pub(crate) is_unreported: bool,
 }
 
 /// A topic, with the one of its webhooks that has failed most often.

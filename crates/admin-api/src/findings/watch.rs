@@ -8,7 +8,11 @@ use types::TenantId;
 use super::finding::{Finding, FirstSeen};
 use super::meters::Meters;
 use super::nodes::Node;
+use super::of_redis::ReplicaHistory;
 use super::vitals::{Host, NodeStatus};
+
+/// After this long without a scrape, nobody relies on the metrics.
+const SCRAPE_COUNTS_FOR: Duration = Duration::from_secs(300);
 
 /// What a node remembers for its findings.
 #[derive(Debug)]
@@ -20,7 +24,9 @@ pub struct Watch {
     meters: Mutex<Meters>,
     last_backup: Mutex<Option<Instant>>,
     second_copies: Mutex<Vec<(u32, TenantId)>>,
-    pub(crate) survey: tokio::sync::Mutex<(Option<Arc<Survey>>, FirstSeen)>,
+    /// When the metrics were last scraped, and how many queues they left out.
+    last_scrape: Mutex<Option<(Instant, u64)>>,
+    pub(crate) survey: tokio::sync::Mutex<(Option<Arc<Survey>>, FirstSeen, ReplicaHistory)>,
 }
 
 /// All nodes at one moment, and what is wrong with them.
@@ -41,6 +47,7 @@ impl Watch {
             meters: Mutex::default(),
             last_backup: Mutex::default(),
             second_copies: Mutex::default(),
+            last_scrape: Mutex::default(),
             survey: tokio::sync::Mutex::default(),
         }
     }
@@ -52,6 +59,21 @@ impl Watch {
             backup_interval,
             ..self
         }
+    }
+
+    /// Notes a scrape that asked for the series of at most `wanted` of the `queues`. One that wants none misses none.
+    pub fn note_scrape(&self, queues: usize, wanted: usize) {
+        if wanted > 0 {
+            let left_out = queues.saturating_sub(wanted) as u64;
+            *self.last_scrape.lock().unwrap_or_else(PoisonError::into_inner) =
+                Some((Instant::now(), left_out));
+        }
+    }
+
+    pub(crate) fn unwatched_queues(&self) -> u64 {
+        let last = *self.last_scrape.lock().unwrap_or_else(PoisonError::into_inner);
+        last.filter(|(at, _)| at.elapsed() < SCRAPE_COUNTS_FOR)
+            .map_or(0, |(_, left_out)| left_out)
     }
 
     pub(crate) fn uptime(&self) -> Duration {
@@ -79,6 +101,11 @@ impl Watch {
 }
 
 impl Survey {
+    /// Whether every node has sent its vitals.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.nodes.iter().all(|node| !node.vitals.is_unreported)
+    }
+
     pub(crate) fn serving(&self) -> usize {
         let nodes = self.nodes.iter();
         nodes

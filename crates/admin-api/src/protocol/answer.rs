@@ -23,19 +23,7 @@ pub struct AdminAnswer {
 }
 
 /// Why a request failed, for programs and people.
-#[derive(Debug, Serialize, JsonSchema)]
-pub struct AdminError {
-    /// A fixed word for programs.
-    pub code: &'static str,
-    /// What failed.
-    pub message: String,
-    /// Why.
-    pub cause: String,
-    /// What to try.
-    pub hint: String,
-    /// Whether a retry can succeed.
-    pub retryable: bool,
-}
+pub type AdminError = admin_model::error::AdminError<&'static str>;
 
 /// An error response.
 #[derive(Serialize, JsonSchema)]
@@ -63,6 +51,9 @@ pub(crate) struct Missing {
     /// True if the caller lacks the right to read bodies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) reads_bodies: Option<bool>,
+    /// True if nobody can sign in, because the server has no token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) no_token: Option<bool>,
 }
 
 impl AdminAnswer {

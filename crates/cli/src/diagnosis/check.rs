@@ -109,7 +109,7 @@ struct Measured {
 /// Returns the command.
 pub fn command() -> Command {
     Arguments::augment_args(Command::new("check"))
-        .about("Checks one thing for a monitoring system, with an exit code")
+        .about("Runs one monitoring check, and reports the result as an exit code")
         .long_about(None)
         .after_help(AFTER_HELP)
 }
@@ -167,7 +167,7 @@ impl Arguments {
             check,
             subject: None,
             status: Status::Unknown,
-            says: match failure.hint.contains("--control-endpoint") {
+            says: match failure.is_about_ports() {
                 true => format!("{}: {}; {}", failure.what, failure.cause, failure.hint),
                 false => format!("{}: {}", failure.what, failure.cause),
             },
@@ -201,8 +201,8 @@ impl Arguments {
             subject: Some(name.to_owned()),
             status: Status::of(reaches(warn), reaches(crit)),
             says: match value {
-                1 => format!("1 message waits in {name}"),
-                _ => format!("{value} messages wait in {name}"),
+                1 => format!("1 message waiting in {name}"),
+                _ => format!("{value} messages waiting in {name}"),
             },
             value: Some(Measured {
                 name: "messages",
@@ -223,7 +223,7 @@ impl Arguments {
                 let unavailable = outage::sentence(&document["unavailable_partitions"]);
                 let status = Status::of(unavailable.is_some(), is_down);
                 let unavailable = unavailable.map_or_else(String::new, |sentence| format!("; {sentence}"));
-                (status, format!("{endpoint} says: {said}{unavailable}"))
+                (status, format!("{endpoint} status: {said}{unavailable}"))
             }
             // Whoever does not answer cannot serve: that is known.
             Err(failure) => (Status::Critical, format!("{}: {}", failure.what, failure.cause)),
@@ -258,9 +258,7 @@ impl Arguments {
             (true, true) => ", and sends are refused",
             (true, false) => ", less than the reserve; the other nodes still accept sends",
             (false, true) => ", but sends are refused: too few nodes have space",
-            (false, false) if refuses_account => {
-                ", and the sends of an account are refused: the log names it"
-            }
+            (false, false) if refuses_account => ", and an account's sends are refused: the log names it",
             (false, false) => "",
         };
         Ok(Verdict {
@@ -270,7 +268,7 @@ impl Arguments {
                 refuses_account || below(warn),
                 is_short || refuses_sends || below(crit),
             ),
-            says: format!("{} MiB are free{more}", free >> 20),
+            says: format!("{} MiB free{more}", free >> 20),
             value: Some(Measured {
                 name: "free_bytes",
                 value: free,
@@ -281,9 +279,9 @@ impl Arguments {
     }
 }
 
-/// Returns the metrics of a server, which either port leads to.
+/// Returns the metrics of a server, which either port leads to, without the series of queues.
 pub(crate) fn metrics(access: &Access) -> Result<probe::Page, Failure> {
-    probe::get(&ports::control(access, probe::PATIENCE)?, "metrics")
+    probe::get(&ports::control(access, probe::PATIENCE)?, "metrics?queues=0")
 }
 
 impl Status {
@@ -397,7 +395,7 @@ mod tests {
             check: "queue",
             subject: Some("orders".to_owned()),
             status: Status::of(true, false),
-            says: "12 messages wait in orders".to_owned(),
+            says: "12 messages waiting in orders".to_owned(),
             value: Some(Measured {
                 name: "messages",
                 value: 12,
@@ -406,14 +404,14 @@ mod tests {
             }),
         };
         for (format, expected) in [
-            (Format::Text, "warning: 12 messages wait in orders"),
+            (Format::Text, "warning: 12 messages waiting in orders"),
             (
                 Format::Nagios,
-                "HOLDFAST QUEUE WARNING - 12 messages wait in orders | messages=12;10;",
+                "HOLDFAST QUEUE WARNING - 12 messages waiting in orders | messages=12;10;",
             ),
             (
                 Format::Json,
-                r#"{"check":"queue","code":1,"measured":{"crit":null,"name":"messages","value":12,"warn":10},"message":"12 messages wait in orders","schema":"holdfast.check/v1","status":"warning","subject":"orders"}"#,
+                r#"{"check":"queue","code":1,"measured":{"crit":null,"name":"messages","value":12,"warn":10},"message":"12 messages waiting in orders","schema":"holdfast.check/v1","status":"warning","subject":"orders"}"#,
             ),
             (
                 Format::Prometheus,

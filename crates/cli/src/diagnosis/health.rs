@@ -36,7 +36,7 @@ struct Arguments {
     /// Checks that it is ready to serve, not only alive.
     #[arg(long)]
     ready: bool,
-    /// Keeps trying for up to this long.
+    /// Retries for up to this long.
     #[arg(long, value_parser = seconds, value_name = "TIME")]
     wait: Option<u64>,
     /// Prints JSON.
@@ -124,8 +124,8 @@ fn explained(failure: Failure, url: &Endpoint) -> Failure {
         .and_then(|document| document["status"].as_str())
     {
         Some(status) => Failure {
-            what: format!("{url} cannot serve now"),
-            cause: format!("its status is: {status}"),
+            what: format!("{url} is not ready"),
+            cause: format!("status: {status}"),
             hint: reason.map_or_else(
                 || "wait, or check its log; in a cluster, also `holdfast cluster status URL` with the URL of its control port".to_owned(),
                 str::to_owned,

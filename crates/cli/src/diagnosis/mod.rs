@@ -2,7 +2,8 @@
 
 pub mod check;
 pub mod doctor;
-pub(crate) mod findings;
+mod findings;
 pub mod health;
+mod sentences;
 pub mod status;
 pub mod top;

@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use crate::accounts::activity;
 use crate::connection::operator::{EXIT_CODES, Operator, OperatorOptions, age, items, text, with_schema};
 use crate::connection::outage;
-use crate::diagnosis::findings;
+use crate::diagnosis::findings::Diagnosis;
+use crate::diagnosis::sentences::outlook;
 use crate::display::table::Table;
 use crate::invocation::failure::Failure;
 use crate::operations::partition;
@@ -25,7 +26,7 @@ struct Status {
 /// Describes the command.
 pub fn command() -> Command {
     Status::augment_args(Command::new("status"))
-        .about("Shows the state of a server, what needs attention, its busiest accounts and its queues")
+        .about("Shows server status, what needs attention, and the busiest accounts and queues")
         .long_about(None)
         .after_help(EXIT_CODES)
 }
@@ -46,11 +47,16 @@ fn status(operator: &Operator, arguments: &Status) -> Result<String, Failure> {
         }) if document["status"].is_string() => document,
         Err(failure) => return Err(failure),
     };
-    let found = findings::ask(operator)?;
+    let found = Diagnosis::fetch(operator);
+    if let Err(failure) = &found.list
+        && !found.is_unsupported()
+    {
+        return Err(failure.clone());
+    }
     let queues = operator.get(&format!("/queues?sort=oldest&max={}", arguments.queues.max(1)));
     if queues.is_err() && !arguments.access.json {
         // They may say why there are no queues to show.
-        crate::display::output::print(findings::lines(&found));
+        crate::display::output::print(found.lines(usize::MAX));
     }
     let queues = queues?;
     let accounts = activity::busiest(operator, activity::ACCOUNTS)?;
@@ -58,11 +64,12 @@ fn status(operator: &Operator, arguments: &Status) -> Result<String, Failure> {
     let partitions = is_redis.then(|| partition::several(operator)).flatten();
     if arguments.access.json {
         let mut document = json!({
-            "server": ready, "findings": found["findings"], "accounts": accounts["accounts"], "queues": queues["queues"],
+            "server": ready, "accounts": accounts["accounts"], "queues": queues["queues"],
         });
         if let Some(list) = &partitions {
             document["partitions"] = list["partitions"].clone();
         }
+        found.add_to(&mut document);
         outage::carry_over(&queues, &mut document);
         return Ok(with_schema("status", document));
     }
@@ -76,7 +83,7 @@ fn status(operator: &Operator, arguments: &Status) -> Result<String, Failure> {
         text(&ready, "status"),
         text(&ready, "durability"),
         partitions.as_ref().map_or_else(String::new, partition::summary),
-        findings::lines(&found),
+        found.lines(usize::MAX),
         activity::lines(&accounts, redundant),
         queue_lines(&queues, redundant)
     ))
@@ -95,7 +102,7 @@ fn queue_lines(queues: &Value, redundant: Option<&str>) -> String {
             age(queue),
             text(queue, "dead_letter_queue"),
             text(queue, "state"),
-            findings::outlook(queue),
+            outlook(queue),
         ]
     };
     let rows: Vec<_> = items(queues, "queues").map(row).collect();

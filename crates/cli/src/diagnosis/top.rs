@@ -13,7 +13,8 @@ use crate::accounts::activity;
 use crate::connection::operator::age;
 use crate::connection::operator::{Operator, OperatorOptions, items, text, unless_away, with_schema};
 use crate::connection::outage;
-use crate::diagnosis::findings::outlook;
+use crate::diagnosis::findings::Diagnosis;
+use crate::diagnosis::sentences::outlook;
 use crate::display::output::{print_on, print_screen};
 use crate::display::quit_key::QuitKey;
 use crate::display::screen;
@@ -22,14 +23,14 @@ use crate::invocation::failure::Failure;
 use crate::operations::partition;
 
 const AFTER_HELP: &str = "\
-Press q to quit. A terminal shows the columns and queues that fit; a pipe gets all of them.
+Press q to quit. A terminal shows the findings, columns and queues that fit; a pipe gets all of them.
 
 Examples:
   holdfast top --sort visible
   holdfast top --json --count 2 | tail -1 | jq '.queues[0]'
 
-Exit codes: 0 done, 2 invalid argument, 6 token not accepted, 7 the server is unavailable or throttling at the start (later, it keeps
-trying).";
+Exit codes: 0 done, 2 invalid argument, 6 token not accepted, 7 the server is unavailable or throttling at the start
+(later failures are retried).";
 
 #[derive(Debug, Parser)]
 struct Top {
@@ -63,6 +64,11 @@ const TOTALS: [(&str, &str); 3] = [
 /// How long messages are counted for the first rates, if the server has none.
 const FIRST_RATES: Duration = Duration::from_secs(1);
 
+/// Lets the server judge the sample that it has just taken for the list of queues.
+const FINDINGS_AGE_SECONDS: u32 = 1;
+/// A terminal shows one finding for so many of its lines, which leaves most of them to the queues.
+const LINES_PER_FINDING: usize = 12;
+
 fn interval(text: &str) -> Result<u64, String> {
     match crate::display::time::seconds(text)? {
         seconds @ 1..=3_600 => Ok(seconds),
@@ -73,7 +79,7 @@ fn interval(text: &str) -> Result<u64, String> {
 /// Returns the command.
 pub fn command() -> Command {
     Top::augment_args(Command::new("top"))
-        .about("Shows the busiest accounts and queues, updated continuously")
+        .about("Shows findings and the busiest accounts and queues, updated continuously")
         .long_about(None)
         .after_help(AFTER_HELP)
 }
@@ -117,12 +123,17 @@ fn watch(arguments: &Top) -> Result<ExitCode, Failure> {
             let now = Instant::now();
             let (then, known) = before.take().unwrap_or_else(|| (now, HashMap::new()));
             before = Some((now, add_rates(&mut document, &known, now - then)));
+            let found = Diagnosis::new(operator.get(&format!("/findings?max_age={FINDINGS_AGE_SECONDS}")));
             let printed = if arguments.access.json {
+                found.add_to(&mut document);
                 print_on(with_schema("top", document))
             } else if is_once {
-                print_on(lines(&document, &arguments.sort))
+                print_on(found.lines(usize::MAX) + &lines(&document, &arguments.sort))
             } else {
-                print_screen(one_screen(lines(&document, &arguments.sort)))
+                let fitting = screen::size().map_or(usize::MAX, |size| size.lines / LINES_PER_FINDING);
+                print_screen(one_screen(
+                    found.lines(fitting) + &lines(&document, &arguments.sort),
+                ))
             };
             if let ControlFlow::Break(code) = printed {
                 return Ok(code);

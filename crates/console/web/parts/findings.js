@@ -1,29 +1,91 @@
-// What needs attention, and the outlook of a queue, in words.
+// What needs attention, and the outlook of a queue, in words. The server decides what is a finding, and sends its remedy.
 import { html } from "../lit/lit-html.js";
-import { link } from "../page.js";
+import { link, page } from "../page.js";
+import { addresses } from "./address.js";
 import { flagged, section } from "./controls.js";
-import { bytes, say, w } from "./words.js";
+import { bytes, say, w, word } from "./words.js";
+
+/** Further findings about chosen states are folded, so that they do not push the queues off the screen. */
+const NOTICES_SHOWN = 3;
 
 /** @type {(queue: Api.Queue) => View} */
-export const outlook = (queue) => flagged(queue.outlook.level ?? "soft", say(w.outlooks[queue.outlook.state], { ...queue, ...queue.outlook }));
+export const outlook = (queue) => flagged(queue.outlook.level ?? "soft", say(word(w.outlooks, queue.outlook.state), { ...queue, ...queue.outlook }));
+
+/**
+ * Lists the findings. It reports no issues only if the server has just checked everything.
+ * @type {(list: Api.FindingList) => View}
+ */
+export function attention(list) {
+  const isComplete = list.complete && !page.isOld;
+  const folded = list.findings.filter(({ level }) => level == "held").slice(NOTICES_SHOWN);
+  const rows = list.findings.filter((finding) => !folded.includes(finding)).map(row);
+  if (folded.length) {
+    rows.push(html`<li><details><summary>${say(w.moreNotices, { n: folded.length })}</summary><ul>${folded.map(row)}</ul></details></li>`);
+  }
+  if (!isComplete && !list.findings.some(({ code }) => code == "incomplete")) {
+    rows.push(html`<li>${flagged("warning", w.findings.incomplete)}</li>`);
+  }
+  if (!rows.length) {
+    const values = { serving: list.nodes_serving, nodes: list.nodes > 1 ? list.nodes : null, seconds: list.disk_seconds_left };
+    rows.push(html`<li class="soft">${flagged("done", "")}${say(w.calm, values)}</li>`);
+  }
+  return section(w.needsAttention, html`<ul class="findings">${rows}</ul>`);
+}
 
 /** @type {(finding: Api.Finding) => View} */
-const show = (finding) => {
-  const { code, level, limit, total, subject: { account, tenant = account, queue, topic, node, partition, shard } } = finding;
-  const [label, to] = code == "quarantine" || code == "blocked_submissions" ? [w.lookAtThem, link("jobs", [], { state: "quarantined" })]
-    : total > 1 && queue ? [w.lookAtThem, link("", [], { sort: "outlook" })]
-    : queue ? [code == "new_dead_letters" ? w.lookAtThem : w.openQueue, link("queues", [`${tenant}`, queue])]
-    : topic ? [w.open, link("topics", [], { text: topic })]
-    : account ? [w.open, link("accounts", [])] : [w.openServer, link("server", [])];
-  const sizes = limit == "bytes" || code == "memory_low" ? { used: bytes(finding.used), max: bytes(finding.max) } : {};
-  const template = finding.resource ? w.shortResource : code == "certificate" && !finding.seconds_left ? w.badCertificate : w.findings[code];
-  return html`<li class="finding"><span role="img" aria-label=${w.levels[level]}>${flagged(level, "")}</span>
-    <b>${partition == null ? queue ?? topic ?? node ?? shard ?? tenant ?? w.tabs.server : `${w.partition} ${partition}`}</b>
-    <p>${say(template, { ...finding, ...sizes, tenant, seconds: finding.seconds_left, limit: limit && w.limits[limit] })} ${total > 1 ? say(w.andMore, { n: total - 1 }) : ""}</p>
-    <span class="faint">${say(w.since, finding)}</span><a class="act" href=${to}>${label}</a></li>`;
-};
+function row(finding) {
+  const { level, total, remedy, runbook } = finding;
+  const [label, address] = destination(finding);
+  const others = total > 1 ? say(w.andMore, { n: total - 1 }) : "";
+  // The age of a past event is in its sentence.
+  const age = template(finding).includes("{age_seconds}") ? "" : say(w.since, finding);
+  return html`<li class="finding"><span role="img" aria-label=${word(w.levels, level)}>${flagged(level, "")}</span>
+    <b>${subjectName(finding.subject)}</b>
+    <details><summary>${problem(finding)} ${others} <span class="act">${w.whatToDo}</span></summary>
+      ${addresses([[w.remedyCommand, remedy], [w.runbook, `holdfast docs runbooks ${runbook}`]])}</details>
+    <span class="faint">${age}</span><a class="act" href=${address}>${label}</a></li>`;
+}
 
-/** @type {(list: Api.FindingList) => View} */
-export const attention = (list) => section(w.needsAttention, html`<ul class="findings">${list.findings.map(show)}
-  ${list.findings.length ? "" : html`<li class="soft">${list.knows_queues ? html`${flagged("done", "")}${say(w.calm, {
-    serving: list.nodes_serving, nodes: list.nodes > 1 ? list.nodes : null, seconds: list.disk_seconds_left })}` : w.loading}</li>`}</ul>`);
+/** @type {(subject: Api.FindingSubject) => string} */
+function subjectName({ account, tenant, queue, topic, node, partition, shard }) {
+  return topic ?? queue ?? node ?? shard ?? (partition == null ? tenant ?? account ?? w.tabs.server : `${w.partition} ${partition}`);
+}
+
+/** Chooses the sentence. An unknown code is shown by its name. @type {(finding: Api.Finding) => string} */
+function template({ code, loss, resource, seconds_left, subject }) {
+  if (resource) return w.shortResource;
+  if (code == "certificate" && !seconds_left) return w.badCertificate;
+  if (code == "weak_durability" && subject.shard) return w.weakShard;
+  if (loss && Object.hasOwn(w.lossEvents, loss)) return word(w.lossEvents, loss);
+  return Object.hasOwn(w.findings, code) ? word(w.findings, code) : w.findings.unknown;
+}
+
+/** @type {(finding: Api.Finding) => string} */
+function problem(finding) {
+  const { code, limit, subject } = finding;
+  const sizes = limit == "bytes" || code == "memory_low" ? { used: bytes(finding.used), max: bytes(finding.max) } : {};
+  return say(template(finding), {
+    ...finding,
+    ...sizes,
+    queue: subject.queue,
+    tenant: subject.tenant ?? subject.account,
+    seconds: finding.seconds_left,
+    limit: limit && word(w.limits, limit),
+    why: word(w.lossCauses, finding.loss),
+  });
+}
+
+/** Returns the label and the address of the screen that shows more. @type {(finding: Api.Finding) => [string, string]} */
+function destination({ code, total, sequence, remedy, subject }) {
+  const { account, queue, topic } = subject;
+  const tenant = subject.tenant ?? account ?? "";
+  if (code == "quarantine" || code == "blocked_submissions") return [w.look, link("jobs", [], { state: "quarantined" })];
+  if (code == "schedule_refused" || code == "runs_skipped") return [w.look, link("schedules", [])];
+  if (topic) return [w.look, link("topics", [], { text: topic })];
+  // A finding about a queue lacks a remedy only if the queue has been deleted.
+  if (code == "messages_removed" || (queue && !remedy)) return [w.tabs.activity, link("activity", [])];
+  if (queue && sequence != null) return [w.viewBlocker, link("queues", [tenant, queue], { message: sequence })];
+  if (queue && total > 1) return [w.look, link("", [], { sort: "outlook" })];
+  if (queue) return [code.endsWith("dead_letters") ? w.look : w.openQueue, link("queues", [tenant, queue])];
+  return account ? [w.look, link("accounts", [])] : [w.openServer, link("server", [])];
+}

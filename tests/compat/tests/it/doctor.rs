@@ -167,7 +167,12 @@ fn a_check_answers_with_its_exit_code() -> Result<()> {
         );
         Ok(())
     };
-    check(&shell, &["queue", "orders"], 0, "ok: 3 messages wait in orders")?;
+    check(
+        &shell,
+        &["queue", "orders"],
+        0,
+        "ok: 3 messages waiting in orders",
+    )?;
     check(&shell, &["queue", "orders", "--warn", "4"], 0, "ok")?;
     check(
         &shell,
@@ -182,13 +187,13 @@ fn a_check_answers_with_its_exit_code() -> Result<()> {
         &shell,
         &nagios,
         2,
-        "HOLDFAST QUEUE CRITICAL - 3 messages wait in orders | messages=3;1;3",
+        "HOLDFAST QUEUE CRITICAL - 3 messages waiting in orders | messages=3;1;3",
     )?;
     check(&shell, &["queue", "none"], 3, "unknown")?;
     let reversed = ["queue", "orders", "--warn", "9", "--crit", "3"];
     check(&shell, &reversed, 2, "the lower of the two")?;
     check(&shell, &["ready", "--format", "json"], 0, "\"status\":\"ok\"")?;
-    check(&shell, &["disk"], 0, "MiB are free")?;
+    check(&shell, &["disk"], 0, "MiB free")?;
     check(&shell, &["disk", "--crit", "1000000GiB"], 2, "critical")?;
     check(
         &shell,

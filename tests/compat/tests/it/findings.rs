@@ -31,7 +31,7 @@ fn until(server: &Server, path: &str, is_it: impl Fn(&Value) -> bool) -> Result<
 }
 
 /// Waits for a finding, and returns it.
-fn found(server: &Server, code: &str) -> Result<Value> {
+pub(crate) fn found(server: &Server, code: &str) -> Result<Value> {
     let find = |list: &Value| {
         list["findings"]
             .as_array()?
@@ -91,7 +91,7 @@ fn troubled_queues_are_listed_worst_first_and_the_terminal_says_the_same() -> Re
     );
 
     let sentence =
-        "queue short of account 000000000000: nobody receives, with 1 message waiting; the first expires in";
+        "queue short of account 000000000000: no consumers, 1 message waiting; the first expires in";
     let status = shell.done(&["status"])?;
     ensure!(
         status.contains(sentence) && status.contains("(and 3 more like it)"),
@@ -99,17 +99,18 @@ fn troubled_queues_are_listed_worst_first_and_the_terminal_says_the_same() -> Re
     );
     ensure!(field(&shell.json(&["status"])?["findings"], "code") == ["unread", "paused"]);
     for shown in [status, shell.done(&words("top --count 1"))?] {
-        let rows = shown.lines().filter(|line| line.ends_with("nobody receives"));
+        let rows = shown.lines().filter(|line| line.ends_with("no consumers"));
         ensure!(shown.contains("OUTLOOK") && rows.count() == 4, "{shown}");
     }
-    // A backlog does not make doctor fail, and the pause is among its own checks.
+    // A backlog does not make doctor fail.
     let doctor = shell.done(&["doctor"])?;
     ensure!(doctor.contains(&format!("warning  {sentence}")), "{doctor}");
     ensure!(doctor.matches("queue held of").count() == 1, "{doctor}");
 
     shell.done(&words("queue delete a --yes"))?;
     let list = get(&server, "/findings")?;
-    ensure!(field(&list["findings"], "total") == [1, 1, 1, 1], "{list}");
+    ensure!(field(&list["findings"], "total") == [1; 5], "{list}");
+    found(&server, "messages_removed")?;
     ensure!(call_as(&server, None, "GET", "/findings?max_age=soon", &Value::Null)?.0 == 400);
     Ok(())
 }
@@ -170,6 +171,7 @@ fn dead_letters_quarantined_jobs_and_a_failing_webhook_are_found() -> Result<()>
         failing["subject"]["topic"] == "events" && failing["cause"] == "failed",
         "{failing}"
     );
+    crate::diagnosis::run_remedies(&server)?;
     shell.done(&["sub", "delete", "events", &url, "--yes"])?;
     let list = get(&server, "/findings")?;
     ensure!(!list.to_string().contains("webhook_failing"), "{list}");
@@ -251,6 +253,7 @@ fn a_single_server_reports_its_backup_a_full_disk_and_one_that_hangs() -> Result
         full["level"] == "critical" && full["subject"] == json!({}),
         "{full}"
     );
+    crate::diagnosis::run_remedies(&server)?;
     let (doctor, _) = Shell::of(&server).run(&["doctor"])?;
     ensure!(
         doctor.contains("the disk is") && !doctor.contains("server: storage is full"),
@@ -265,7 +268,7 @@ fn a_single_server_reports_its_backup_a_full_disk_and_one_that_hangs() -> Result
         list.to_string().contains("slow_disk")
     })?;
     ensure!(
-        list["knows_queues"] == false && list["nodes_serving"] == 0,
+        list["knows_queues"] == false && list["complete"] == false && list["nodes_serving"] == 0,
         "{list}"
     );
     ensure!(get(&server, "/server")?["status"] == "stalled");
@@ -339,7 +342,10 @@ fn a_follower_shows_all_nodes_and_still_answers_without_a_leader() -> Result<()>
     let list = until(&trio.nodes[asked], "/findings", |list| {
         list["findings"][0]["code"] == "no_leader"
     })?;
-    ensure!(list["knows_queues"] == false, "{list}");
+    ensure!(
+        list["knows_queues"] == false && list["complete"] == false,
+        "{list}"
+    );
     let info = get(&trio.nodes[asked], "/server")?;
     ensure!(
         info["status"] == "no_leader" && info["nodes_serving"] == 0,

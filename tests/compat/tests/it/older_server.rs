@@ -82,6 +82,27 @@ fn status_and_top_show_what_an_older_server_has() -> Result<()> {
 }
 
 #[test]
+fn doctor_reads_the_lists_of_an_older_server() -> Result<()> {
+    let server = Server::dev()?;
+    for line in [
+        "queue create orders",
+        "queue pause orders",
+        "tenant create shop --account 200000000001 --max-queues 0",
+    ] {
+        Shell::of(&server).done(&Vec::from_iter(line.split(' ')))?;
+    }
+    let (report, _) = through_older_control_port(&server)?.run(&["doctor"])?;
+    for text in [
+        "queue resume orders",
+        "using 0 of 0 queues",
+        "does not report findings",
+    ] {
+        ensure!(report.matches(text).count() == 1, "{text}: {report}");
+    }
+    Ok(())
+}
+
+#[test]
 fn the_control_port_of_an_older_server_is_recognised() -> Result<()> {
     let server = Server::dev()?;
     let printed = through_older_control_port(&server)?.json(&["env"])?;

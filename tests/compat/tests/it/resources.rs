@@ -57,9 +57,8 @@ fn the_resource_that_throttles_a_client_is_named_everywhere() -> Result<()> {
         "{list}"
     );
 
-    let sentence = format!(
-        "the resource deduplication_ids refused 3 requests within a minute; {option} raises the limit"
-    );
+    let sentence =
+        format!("3 requests throttled in the last minute by the limit on deduplication_ids; raise {option}");
     for verb in ["doctor", "status"] {
         let shown = Shell::of(&server).done(&[verb])?;
         ensure!(shown.contains(&sentence), "{shown}");

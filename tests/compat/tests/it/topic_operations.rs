@@ -138,7 +138,7 @@ fn the_verbs_work_with_an_access_key() -> Result<()> {
         "group delete orders emails --yes\nsub delete orders billing --yes",
     )?;
     assert_eq!(shell.json(&words("sub list orders"))?["items"], json!([]));
-    ensure!(run(&shell, "topic publish orders m")?.contains("nobody gets"));
+    ensure!(run(&shell, "topic publish orders m")?.contains("was discarded"));
     run(&shell, "topic delete orders --yes")?;
     assert_eq!(shell.json(&words("topic list"))?["items"], json!([]));
 
@@ -230,7 +230,7 @@ fn a_test_predicts_what_the_metrics_count() -> Result<()> {
         column(tested, "result"),
         json!(["delivered", "filtered", "dead_lettered", "dropped", "dropped"])
     );
-    assert_eq!(tested[1]["reason"], "no match for kind in the attributes");
+    assert_eq!(tested[1]["reason"], "no attribute kind");
     run(&shell, &format!("topic publish t {message}"))?;
     let (page, labels) = (
         server.get("/metrics")?.text(),
@@ -251,7 +251,7 @@ fn a_test_predicts_what_the_metrics_count() -> Result<()> {
     }
     let (found, _) = shell.run(&["doctor"])?;
     ensure!(
-        found.matches("cannot deliver").count() == 1 && found.contains("sub delete t gone"),
+        found.matches("cannot deliver to gone").count() == 1 && found.contains("queue create gone"),
         "{found}"
     );
 

@@ -1,14 +1,26 @@
 //! `GET /api/v1/findings`.
 
+use admin_model::findings::{FindingCode, FindingList};
 use broker::BrokerError;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use types::TenantId;
 
-use crate::findings::{Finding, SentFinding, lines};
+use crate::findings::{Finding, SentFinding, lines, of_unread_queues};
 use crate::parts::{Question, numbers};
 use crate::protocol::refusals::refused;
 use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+
+/// The codes that instances of version 0.1 accept from a partition. Any other would make them report it as unavailable.
+const FIRST_CODES: [FindingCode; 7] = [
+    FindingCode::AccountLimit,
+    FindingCode::Unread,
+    FindingCode::Undeleted,
+    FindingCode::Growing,
+    FindingCode::NewDeadLetters,
+    FindingCode::Quarantine,
+    FindingCode::Paused,
+];
 
 pub(crate) struct ListFindings;
 
@@ -21,27 +33,12 @@ pub(crate) struct FindingsQuery {
     max_age: Option<u32>,
 }
 
-#[derive(Debug, Serialize, JsonSchema)]
-pub(crate) struct FindingList {
-    /// The worst first, then the oldest
-    findings: Vec<Finding>,
-    /// False while this node cannot read its queues: their findings are missing then
-    knows_queues: bool,
-    /// The node that answers, as findings name it
-    node: Option<String>,
-    nodes: usize,
-    nodes_serving: usize,
-    /// Until the first disk is full, at the pace of the last hour; null if none is filling
-    disk_seconds_left: Option<u64>,
-    /// Partitions that are unavailable, and so are not covered
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    missing_partitions: Vec<u32>,
-}
-
 /// Asks for the findings of a partition's queues.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct FindingsQuestion {
+pub(crate) struct FindingsQuestion {
     only: Option<TenantId>,
+    #[serde(default)]
+    accepts_any_code: bool,
     max_age: Option<u32>,
 }
 
@@ -59,7 +56,11 @@ impl Endpoint for ListFindings {
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<FindingList, AdminAnswer> {
         let FindingsQuery { tenant, max_age } = call.query;
         let only = tenant.map(|named| api.tenant(&named)).transpose()?;
-        let question = FindingsQuestion { only, max_age };
+        let question = FindingsQuestion {
+            only,
+            accepts_any_code: true,
+            max_age,
+        };
         let (survey, gathered) = tokio::join!(api.survey(max_age), api.gather(&question, only));
         // Trouble must be shown, most of all when the queues cannot be read.
         let (parts, missing) = gathered.map(|all| (all.parts, all.missing)).unwrap_or_default();
@@ -68,9 +69,13 @@ impl Endpoint for ListFindings {
         let of_nodes = of_nodes.filter(|finding| finding.subject.account.is_none_or(is_wanted));
         let knows_queues = !parts.is_empty();
         let of_queues = Vec::from_iter(parts.into_iter().flat_map(|(_, part)| part).map(Finding::from));
+        let (has_all_queues, now) = (knows_queues && missing.is_empty(), api.broker.wall_now());
+        let unread = of_unread_queues(&survey.findings, now).filter(|_| !has_all_queues);
+        let findings = lines(of_nodes.chain(&of_queues).chain(&unread), now);
         let nodes = || survey.nodes.iter();
         Ok(FindingList {
-            findings: lines(of_nodes.chain(&of_queues), api.broker.wall_now()),
+            findings: findings.iter().map(Finding::document).collect(),
+            complete: Some(has_all_queues && survey.is_complete()),
             knows_queues,
             node: nodes()
                 .find(|node| node.is_self)
@@ -93,6 +98,7 @@ impl Question for FindingsQuestion {
         Ok(found
             .seen_by(&api.caller, self.only)
             .into_iter()
+            .filter(|finding| self.accepts_any_code || FIRST_CODES.contains(&finding.code))
             .map(SentFinding::from)
             .collect())
     }

@@ -1,6 +1,6 @@
 //! Compares the version and the feature level of the server with those of this binary.
 
-use super::Finding;
+use super::check::Check;
 use crate::connection::operator::Operator;
 use crate::connection::session::Common;
 
@@ -14,14 +14,14 @@ pub(super) fn supported_level(common: &Common) -> Option<u64> {
         .filter(|_| server["mode"] == "single")
 }
 
-pub(super) fn compare(server: &str, server_level: Option<u64>, our_level: u32) -> Finding {
+pub(super) fn compare(server: &str, server_level: Option<u64>, our_level: u32) -> Check {
     let ours = env!("CARGO_PKG_VERSION");
     let found = match server_level.filter(|level| *level != u64::from(our_level)) {
         Some(level) => format!(
             "the server is version {server} at feature level {level}, the client {ours} at feature level {our_level}"
         ),
         None if server != ours => format!("the server is version {server}, the client {ours}"),
-        None => return Finding::ok("version", format!("client and server are version {ours}")),
+        None => return Check::ok("version", format!("client and server are version {ours}")),
     };
-    Finding::warning("version", found, "install the same version on both")
+    Check::warning("version", found, "install the same version on both")
 }

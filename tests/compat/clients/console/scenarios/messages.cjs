@@ -79,7 +79,7 @@ visit("dead letters go back to their own queues, but not one that came after the
     await failAll(name);
   }
   await page.open("/");
-  await page.role("link", "Look at them", page.role("region", "Needs attention")).click();
+  await page.role("link", "View", page.role("region", "Needs attention")).click();
   await page.role("button", "Move back…").first().click();
   await page.role("dialog", "Move 3 messages back to orders (2), returns (1)").waitFor();
   await assertGoodDialog(page);
@@ -102,15 +102,16 @@ visit("only the chosen messages are moved and deleted", async (page) => {
   const shows = (count) => eventually(() => page.rows("Messages").count(), count);
   await open(page, "mixed");
   await page.push("Move…", await openMessage(page, 0));
-  await page.field("To the queue").fill("aside");
+  await page.field("Destination queue").fill("aside");
   await page.submit("Move 1 message");
   await shows(4);
   await page.push("Delete…", await openMessage(page, 0));
   await page.submit("Delete 1 message");
   await shows(3);
-  await page.role("searchbox", "Search in messages").fill("SPAM");
+  await page.role("searchbox", "Search messages").fill("SPAM");
   await shows(2);
-  await page.push("Delete these…");
+  await page.role("checkbox", "Select all on this page").check();
+  await page.push("Delete…", page.role("group", "Selection"));
   await send("mixed", "spam 3");
   await page.field("Type mixed to confirm").fill("mixed");
   await page.submit("Delete 2 messages");
@@ -125,12 +126,12 @@ visit("deleting a queue asks again if it holds more than was said, and spares on
   await page.field("Type reborn to confirm").fill("reborn");
   await send("reborn", "late");
   await page.push("Delete", page.dialog);
-  await page.sees("It holds 1 now.", page.dialog);
+  await page.sees("The queue now has 1.", page.dialog);
   await sdk.deleteQueue(url("reborn"));
   await sdk.createQueue({ QueueName: "reborn" });
   await send("reborn", "new");
   await page.push("Delete", page.dialog);
-  await page.sees("The queue was deleted and made again.", page.dialog);
+  await page.sees("The queue was deleted and recreated.", page.dialog);
   assert.equal(await visible("reborn"), 1);
 }, { failing: /404/ });
 
@@ -138,16 +139,16 @@ visit("settings change, a refusal stays in its dialog, and a queue is paused, pu
   await sdk.createQueue({ QueueName: "tuned" });
   await send("tuned", "one", "two");
   await open(page, "tuned");
-  await page.choose("Change settings");
-  await page.field("Retention, s").fill("7200");
+  await page.choose("Edit settings");
+  await page.field("Retention period (s)").fill("7200");
   await page.sees("Messages older than 2 h will be deleted.", page.dialog);
-  await page.field("Visibility timeout, s").fill("99999");
+  await page.field("Visibility timeout (s)").fill("99999");
   await page.push("Save");
   await page.sees(/VisibilityTimeout/, page.dialog.getByRole("alert"));
-  assert.equal(await page.field("Retention, s").inputValue(), "7200");
+  assert.equal(await page.field("Retention period (s)").inputValue(), "7200");
   assert.equal((await attributes("tuned")).MessageRetentionPeriod, "345600");
   await assertGoodDialog(page);
-  await page.field("Visibility timeout, s").fill("45");
+  await page.field("Visibility timeout (s)").fill("45");
   await page.submit("Save");
   await page.sees(/Retention\s*2 h\s*Visibility timeout\s*45 s/, page.role("region", "Settings"));
   assert.equal((await attributes("tuned")).VisibilityTimeout, "45");
@@ -182,9 +183,8 @@ visit("a FIFO queue takes a group, and a copy keeps every byte", async (page) =>
   await sdk.sendMessage({ ...url("ledger.fifo"), MessageBody, MessageAttributes, MessageGroupId: "a", MessageDeduplicationId: "1" });
   await open(page, "ledger.fifo");
   await page.push("Show bodies");
-  await page.push("Send a copy…", await openMessage(page, 0));
+  await page.push("Edit and resend…", await openMessage(page, 0));
   await page.field("Group").fill("b");
-  await page.field("Deduplication id").fill("2");
   await page.submit("Send");
   const received = (await receive("ledger.fifo")).map((it) => [it.Attributes.MessageGroupId, it.Body, it.MessageAttributes.raw.BinaryValue]);
   assert.deepEqual(received.sort(), [["a", MessageBody, bytes], ["b", MessageBody, bytes]]);

@@ -2,7 +2,7 @@
 const assert = require("node:assert/strict");
 const { test } = require("node:test");
 const { api, eventually, visit } = require("../harness.cjs");
-const { NARROW, WIDE, assertAccessible, assertFits, assertReachable } = require("../looks.cjs");
+const { NARROW, WIDE, assertAccessible, assertFits, assertFooterAtBottom, assertReachable, assertTouchable } = require("../looks.cjs");
 const { fill } = require("../scene.cjs");
 const { SCREENS } = require("../screens.cjs");
 
@@ -20,15 +20,17 @@ visit("an empty server says how to begin", async (page) => {
   assert.deepEqual(await menu.getByRole("link").allInnerTexts(), LINKS);
   await assertAccessible(page);
   await page.setViewportSize(NARROW);
-  const texts = { Queues: "holdfast queue create", Jobs: "No jobs yet", Topics: "No topics yet", Accounts: "No accounts yet", Activity: "Nothing is running." };
+  const texts = { Queues: "holdfast queue create", Jobs: "No jobs yet", Topics: "No topics yet", Accounts: "No accounts yet", Activity: "No recent operations." };
   for (const [link, text] of Object.entries(texts)) {
     await page.role("link", link, menu).press("Enter");
     await page.sees(text);
     await assertFits(page);
+    await assertTouchable(page);
+    await assertFooterAtBottom(page);
   }
   for (const path of ["/queues/000000000000/missing", "/jobs/000000000000/missing/export-1", "/nowhere"]) {
     await page.open(path);
-    await page.role("heading", "There is no such page").waitFor();
+    await page.role("heading", "Page not found").waitFor();
   }
 }, { failing: /404/ });
 
@@ -38,11 +40,11 @@ visit("the home screen puts trouble first, and its filters are in the address", 
   const names = () => page.rows("Queues").locator("td:first-child a").allInnerTexts();
   const attention = page.role("region", "Needs attention");
   await page.open("/");
-  await page.sees(/invoices\s*Nobody receives\. \d+ messages wait, and the first will be deleted unread in 1 h \d+ min/, attention);
-  await page.sees(/orders-dlq\s*12 messages came/, attention);
+  await page.sees(/invoices\s*No consumers\. \d+ messages waiting\. The first expires in 1 h \d+ min/, attention);
+  await page.sees(/orders-dlq\s*12 new dead letters/, attention);
   await page.role("status", "live").waitFor();
   const heads = await page.role("table", "Queues").getByRole("columnheader").allInnerTexts();
-  assert.equal(heads.join().replace(" ↓", ""), "Queue,Last hour,Visible,In flight,Delayed,Oldest,Sent/s,Deleted/s,Outlook,Dead letters");
+  assert.equal(heads.join().replace(" ↓", ""), "Queue,Last hour,Visible,In flight,Delayed,Oldest,Sent/s,Deleted/s,Status,Dead letters");
   assert.ok((await names()).indexOf("invoices") < (await names()).indexOf("orders"));
   await page.push(/^Paused/);
   await eventually(names, ["partner-feed"]);
@@ -66,11 +68,13 @@ visit("every screen is accessible: light and wide, dark and narrow, and by the T
       assert.equal(await isDark(page), false);
       await assertFits(page);
       await assertAccessible(page);
+      await assertFooterAtBottom(page);
       await assertReachable(page);
       await page.role("button", "Change theme").press("Enter");
       await page.setViewportSize(NARROW);
       assert.equal(await isDark(page), true);
       await assertFits(page);
+      await assertTouchable(page);
       await assertAccessible(page);
       await page.setViewportSize(WIDE);
       await page.role("button", "Change theme").press("Enter");
@@ -92,19 +96,19 @@ visit("every screen says when it is old, forbidden or failed, and recovers", asy
 
       answer = (route) => route.abort();
       await eventually(() => page.clock.fastForward(6000).then(() => page.role("status", "not connected").count()), 1);
-      await page.sees(/These numbers are \d+ (s|min) old/, page.getByRole("alert"));
+      await page.sees(/Last updated \d+ (s|min) ago/, page.getByRole("alert"));
       await page.sees(text);
       assert.deepEqual(await page.main.getByRole("button", { name: /…$|^(New|Send|Pause$|More$)/, disabled: false }).allInnerTexts(), []);
       await check();
 
       answer = refuse(403, { code: "forbidden", role: "admin" });
       await page.refresh();
-      await page.sees("This needs the role admin.");
+      await page.sees("Requires the admin role.");
       assert.equal(await page.main.getByText(text).count(), 0);
       await check();
 
       answer = refuse(500, { code: "internal", message: "the state cannot be read", cause: "a disk failed" });
-      await page.push("Try now");
+      await page.push("Retry now");
       await page.sees("a disk failed");
       await page.sees("internal");
 
@@ -148,7 +152,7 @@ visit("keys alone lead through the console, and do nothing while somebody types"
   await press("Escape", "j", "Enter");
   await page.role("heading", "partner-feed").waitFor();
   await page.push("Show as table");
-  await page.role("table", "Oldest message").waitFor();
+  await page.role("table", "Age of oldest message").waitFor();
   await press("Escape");
   await page.sees("thumbnails");
   for (const [key, screen] of Object.entries({ j: "jobs", t: "topics", a: "accounts", s: "server", l: "activity", q: "queues" })) {
@@ -160,7 +164,7 @@ visit("keys alone lead through the console, and do nothing while somebody types"
   await press("p");
   await page.role("button", "Resume refreshing").waitFor();
   await press("p", "?");
-  await page.role("dialog", "Keys").waitFor();
+  await page.role("dialog", "Shortcuts").waitFor();
   await assertAccessible(page);
   await press("Escape");
   await page.dialog.waitFor({ state: "hidden" });
@@ -168,8 +172,8 @@ visit("keys alone lead through the console, and do nothing while somebody types"
 
 visit("the Server screen shows a single node", async (page) => {
   await page.open("/server");
-  await page.sees("one node");
+  await page.sees("single node");
   assert.match((await page.rows("Nodes").allInnerTexts()).join("|"), /^[^|]*leader\s+serving[^|]*$/);
   await page.role("searchbox", "Filter by name").fill("store.fsync");
-  await eventually(async () => (await page.rows("Settings in force").allInnerTexts()).every((row) => row.includes("store.fsync")), true);
+  await eventually(async () => (await page.rows("Configuration").allInnerTexts()).every((row) => row.includes("store.fsync")), true);
 });

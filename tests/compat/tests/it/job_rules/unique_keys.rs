@@ -55,9 +55,9 @@ fn w19_submissions_behind_a_quarantined_job_are_a_finding() -> Result<()> {
             Ok((queue.run("status")?.contains(text) == is_shown).then_some(()))
         })
     };
-    wait_until("2 submissions ran nothing", true)?;
+    wait_until("2 submissions skipped", true)?;
     queue.run("jobs replay q/a")?;
-    wait_until("ran nothing", false)
+    wait_until("submissions skipped", false)
 }
 
 #[test]

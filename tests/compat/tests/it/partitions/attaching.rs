@@ -216,6 +216,7 @@ fn p6_a_log_of_another_deployment_is_reported_and_left_alone() -> Result<()> {
     deployment.add_instances(1)?;
     let instance = &deployment.instances[0];
     finding(instance, "orphan_log")?;
+    crate::diagnosis::run_remedies(instance)?;
     wait_for_metric(instance, "holdfast_redis_orphan_logs", 1)?;
     operator(instance).fails(&words("redis accept-loss --yes"), 5, "nothing to accept")?;
     wait_for_partitions(&deployment, &[0, 1])?;

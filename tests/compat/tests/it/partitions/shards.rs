@@ -20,14 +20,14 @@ pub(super) fn finding(instance: &Server, code: &str) -> Result<Value> {
     })
 }
 
-/// Waits until an instance lists no finding. On a busy machine, writes can be slow for a minute.
+/// Waits until an instance lists no finding but chosen states, such as a Redis without persistence. On a busy machine, writes can be slow for a minute.
 pub(super) fn no_finding(instance: &Server) -> Result<()> {
     eventually(|| {
         let all = done(instance, "GET", "/findings", Value::Null)?;
         ensure!(
             list(&all["findings"])
                 .iter()
-                .all(|one| one["code"] == "slow_disk"),
+                .all(|one| one["code"] == "slow_disk" || one["level"] == "held"),
             "{all}"
         );
         Ok(())

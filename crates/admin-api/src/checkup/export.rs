@@ -1,0 +1,33 @@
+//! Exports the findings as a metric, so that the alerts see what the console and the command line show.
+
+use std::collections::BTreeMap;
+
+use telemetry::Metrics;
+
+use crate::findings::{Finding, FindingLevel};
+
+/// Replaces the series. They name no subject: metrics need no token, and their labels must stay bounded.
+pub(super) fn export(findings: &[Finding], is_complete: bool, metrics: &Metrics) {
+    let mut kinds = BTreeMap::new();
+    for finding in findings {
+        let (level, total) = kinds
+            .entry((finding.code, finding.alert_and_runbook()))
+            .or_insert((FindingLevel::Held, 0));
+        *level = finding.level.min(*level);
+        *total += finding.total;
+    }
+    let series = Vec::from_iter(
+        kinds
+            .into_iter()
+            .map(|((code, (alert, runbook)), (level, total))| {
+                (
+                    [code.name(), level.name(), runbook, alert.unwrap_or_default()],
+                    total,
+                )
+            }),
+    );
+    metrics.findings.set_all(&Vec::from_iter(
+        series.iter().map(|(labels, total)| (&labels[..], *total)),
+    ));
+    metrics.findings_complete.set(is_complete.into());
+}

@@ -1,0 +1,68 @@
+//! The findings about states that operators chose. Most have the level `held`, which no catch-all alert watches.
+
+use admin_model::findings::FindingCode;
+use queue_core::Tenants;
+use types::WallTime;
+
+use super::finding::FindingLevel::{Held, Warning};
+use super::finding::{Finding, FindingSubject, Numbers};
+use super::nodes::Node;
+
+/// Returns the risky settings of the nodes.
+pub(crate) fn of_settings(nodes: &[Node], now: WallTime) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let mut add = |kind, node, count| {
+        let subject = FindingSubject {
+            node,
+            ..FindingSubject::default()
+        };
+        findings.push(Finding::new(
+            kind,
+            subject,
+            now,
+            Numbers {
+                count,
+                ..Numbers::default()
+            },
+        ));
+    };
+    for node in nodes {
+        let vitals = &node.vitals;
+        if vitals.skips_sync {
+            add((FindingCode::WeakDurability, Held), node.name.clone(), None);
+        }
+        // All nodes store the same keys.
+        if node.is_self && vitals.unencrypted_keys > 0 {
+            // With a seal key, the operator wants them encrypted, and has only left out the rotation.
+            let has_seal_key = vitals.seal.as_ref().is_some_and(|seal| seal.current.is_some());
+            let level = if has_seal_key { Warning } else { Held };
+            add(
+                (FindingCode::KeysUnencrypted, level),
+                None,
+                Some(vitals.unencrypted_keys),
+            );
+        }
+    }
+    if nodes.iter().any(|node| node.vitals.has_insecure_links) {
+        add((FindingCode::LinksInsecure, Held), None, None);
+    }
+    findings
+}
+
+/// Returns a finding for each suspended account.
+pub(crate) fn of_suspended(tenants: &Tenants, now: WallTime) -> impl Iterator<Item = Finding> {
+    let suspended = tenants.iter().filter(|(_, tenant)| tenant.is_suspended);
+    suspended.map(move |(id, tenant)| {
+        let subject = FindingSubject {
+            account: Some(*id),
+            tenant: Some(tenant.name.to_string()),
+            ..FindingSubject::default()
+        };
+        Finding::new(
+            (FindingCode::AccountSuspended, Held),
+            subject,
+            now,
+            Numbers::default(),
+        )
+    })
+}

@@ -1,0 +1,34 @@
+//! The findings about subscriptions that cannot deliver, before any message is lost.
+
+use admin_model::findings::FindingCode;
+use queue_core::Obstacle;
+use types::{QueueName, TopicKey, WallTime};
+
+use super::finding::{Finding, FindingLevel, FindingSubject, Numbers};
+
+/// Returns the finding for a subscription. `queue` is none if its name must stay private.
+pub(crate) fn of_subscription(
+    topic: &TopicKey,
+    queue: Option<&QueueName>,
+    obstacle: Obstacle,
+    now: WallTime,
+) -> Finding {
+    let (code, loss) = match obstacle {
+        Obstacle::QueueMissing => (FindingCode::MissingQueue, "delivery_no_queue"),
+        Obstacle::Denied => (FindingCode::SubscriptionBlocked, "delivery_denied"),
+        Obstacle::QueueType | Obstacle::NeedsEnvelope => {
+            (FindingCode::SubscriptionBlocked, "delivery_invalid")
+        }
+    };
+    let subject = FindingSubject {
+        account: Some(topic.tenant),
+        topic: Some(topic.name.to_string()),
+        queue: queue.map(ToString::to_string),
+        ..FindingSubject::default()
+    };
+    let numbers = Numbers {
+        loss: Some(loss.to_owned()),
+        ..Numbers::default()
+    };
+    Finding::new((code, FindingLevel::Warning), subject, now, numbers)
+}

@@ -1,0 +1,161 @@
+//! The findings that follow from the counters of nodes, and from what could not be checked.
+
+use admin_model::findings::FindingCode as Code;
+use types::WallTime;
+
+use super::finding::FindingLevel::{Critical, Warning};
+use super::finding::{Finding, FindingSubject, Numbers};
+use super::nodes::Node;
+use super::vitals::NodeStatus;
+
+/// A rolling restart of three nodes takes up to this many elections.
+const ELECTIONS_MAX: u64 = 3;
+/// Producers that retry after an outage need finished jobs to be remembered this long.
+const REMEMBERED_SECONDS_MIN: u64 = 86_400;
+
+/// Returns what the counters of the nodes show.
+pub(crate) fn of_symptoms(nodes: &[Node], now: WallTime) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let mut add = |kind, node, numbers| {
+        let subject = FindingSubject {
+            node,
+            ..FindingSubject::default()
+        };
+        findings.push(Finding::new(kind, subject, now, numbers));
+    };
+    for node in nodes {
+        let (vitals, recent) = (&node.vitals, node.vitals.symptoms);
+        let is_locked_out = vitals.seal.as_ref().is_some_and(|seal| seal.is_locked_out);
+        // The last column is true where another finding already names the cause.
+        for (kind, count, is_explained) in [
+            (
+                (Code::KeysRejected, Critical),
+                vitals.rejected_keys,
+                is_locked_out,
+            ),
+            ((Code::ContentsDamaged, Critical), recent.damaged_contents, false),
+            (
+                (Code::ServerErrors, Critical),
+                recent.server_errors,
+                !serves(node),
+            ),
+            (
+                (Code::Overloaded, Warning),
+                recent.overloads,
+                !vitals.refusals.is_empty(),
+            ),
+            (
+                (Code::ExpiredSignatures, Warning),
+                recent.expired_signatures,
+                false,
+            ),
+            ((Code::ScheduleRefused, Warning), recent.refused_ticks, false),
+        ] {
+            if count > 0 && !is_explained {
+                add(kind, node.name.clone(), counted(count));
+            }
+        }
+        if vitals.is_unreported && serves(node) {
+            add((Code::Incomplete, Warning), node.name.clone(), Numbers::default());
+        }
+    }
+    findings.extend(shared(nodes, now));
+    findings
+}
+
+fn counted(count: u64) -> Numbers {
+    Numbers {
+        count: Some(count),
+        ..Numbers::default()
+    }
+}
+
+fn serves(node: &Node) -> bool {
+    node.vitals.status == NodeStatus::Serving
+}
+
+/// Returns the findings about elections, queues and jobs once, because all nodes see the same ones.
+fn shared(nodes: &[Node], now: WallTime) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let mut add = |kind, numbers| findings.push(Finding::new(kind, FindingSubject::default(), now, numbers));
+    let serving = || nodes.iter().filter(|node| serves(node)).map(|node| &node.vitals);
+    let elections = serving().map(|vitals| vitals.symptoms.elections).max();
+    if let Some(count) = elections.filter(|count| *count > ELECTIONS_MAX) {
+        add((Code::FrequentElections, Warning), counted(count));
+    }
+    if let Some(count @ 1..) = serving().map(|vitals| vitals.unwatched_queues).max() {
+        add((Code::QueuesUnwatched, Warning), counted(count));
+    }
+    let remembered_seconds = serving()
+        .filter_map(|vitals| vitals.jobs_remembered_seconds)
+        .min();
+    if remembered_seconds.is_some_and(|seconds| seconds < REMEMBERED_SECONDS_MIN) {
+        add(
+            (Code::JobsForgotten, Warning),
+            Numbers {
+                remembered_seconds,
+                ..Numbers::default()
+            },
+        );
+    }
+    findings
+}
+
+/// Returns the finding for queues that could not be read, unless one of `others` already reports an outage.
+pub(crate) fn of_unread_queues(others: &[Finding], now: WallTime) -> Option<Finding> {
+    const OUTAGES: [Code; 3] = [Code::NoLeader, Code::RedisDown, Code::PartitionUnavailable];
+    let is_explained = others.iter().any(|finding| OUTAGES.contains(&finding.code));
+    (!is_explained).then(|| {
+        Finding::new(
+            (Code::Incomplete, Warning),
+            FindingSubject::default(),
+            now,
+            Numbers::default(),
+        )
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn each_symptom_has_its_finding_unless_another_names_the_cause() {
+        let symptom = |name: &str, count: u64| json!({ "symptoms": { name: count } });
+        for (vitals, expected) in [
+            (json!({}), None),
+            (json!({ "rejected_keys": 1 }), Some(Code::KeysRejected)),
+            (
+                json!({ "rejected_keys": 1, "seal": { "is_locked_out": true } }),
+                None,
+            ),
+            (symptom("damaged_contents", 1), Some(Code::ContentsDamaged)),
+            (symptom("server_errors", 1), Some(Code::ServerErrors)),
+            (symptom("overloads", 1), Some(Code::Overloaded)),
+            (symptom("expired_signatures", 1), Some(Code::ExpiredSignatures)),
+            (symptom("refused_ticks", 1), Some(Code::ScheduleRefused)),
+            (symptom("elections", 3), None),
+            (symptom("elections", 4), Some(Code::FrequentElections)),
+            (json!({ "is_unreported": true }), Some(Code::Incomplete)),
+            (json!({ "unwatched_queues": 1 }), Some(Code::QueuesUnwatched)),
+            (json!({ "jobs_remembered_seconds": 86_400 }), None),
+            (
+                json!({ "jobs_remembered_seconds": 86_399 }),
+                Some(Code::JobsForgotten),
+            ),
+        ] {
+            let node = Node {
+                vitals: from_value(vitals.clone()).unwrap(),
+                ..Node::default()
+            };
+            let found = of_symptoms(&[node], WallTime::default());
+            assert_eq!(
+                Vec::from_iter(found.iter().map(|one| one.code)),
+                Vec::from_iter(expected),
+                "{vitals}"
+            );
+        }
+    }
+}

@@ -1,0 +1,112 @@
+//! The response of `GET /api/v1/findings`.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::code::FindingCode;
+use super::numbers::Numbers;
+
+/// Everything that needs attention
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct FindingList {
+    /// The worst first, then the oldest
+    pub findings: Vec<Finding>,
+    /// Whether every node and partition was checked. Absent before version 0.2
+    pub complete: Option<bool>,
+    /// False while this node cannot read its queues: their findings are missing then
+    pub knows_queues: bool,
+    /// The node that answers, as findings name it
+    pub node: Option<String>,
+    pub nodes: usize,
+    pub nodes_serving: usize,
+    /// Until the first disk is full, at the rate of the last hour; null if none is filling
+    pub disk_seconds_left: Option<u64>,
+    /// Partitions that are unavailable, and so are not covered
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_partitions: Vec<u32>,
+}
+
+/// Something that needs attention
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Finding {
+    // Kept as text, so that a client can name a code that it does not know.
+    #[schemars(with = "FindingCode")]
+    pub code: String,
+    pub level: FindingLevel,
+    pub subject: FindingSubject,
+    /// When this node first saw it; for lost messages, the time of the last loss
+    pub since: String,
+    pub age_seconds: u64,
+    /// How many findings this line stands for. More than three with one code are one line: the worst and oldest of them
+    pub total: u64,
+    /// The code's own Prometheus alert; the catch-all alerts cover the others
+    pub alert: Option<String>,
+    /// Anchor in docs/operations/runbooks.md
+    pub runbook: String,
+    /// A command for a POSIX shell that fixes it or shows its cause; it never deletes anything
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub remedy: Option<String>,
+    #[serde(flatten)]
+    pub numbers: Numbers,
+}
+
+/// critical: requests are rejected, or messages are about to be lost; held: a state that an operator chose
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum FindingLevel {
+    Critical = 0,
+    Held = 2,
+    // Serde requires the fallback to come last, so the discriminants give the order.
+    #[default]
+    #[serde(other)]
+    Warning = 1,
+}
+
+/// What a finding is about; empty for a single server, and for a whole deployment
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+pub struct FindingSubject {
+    /// Account number, 12 digits
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub account: Option<String>,
+    /// The name of the account, if it is managed
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub queue: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub topic: Option<String>,
+    /// The address of a node, or the name of an instance over Redis
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub partition: Option<u32>,
+    /// The address of a primary of Redis
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shard: Option<String>,
+}
+
+impl Finding {
+    /// Returns the code, which is `Unknown` if a later version added it.
+    pub fn known_code(&self) -> FindingCode {
+        let known = FindingCode::ALL.iter().find(|code| code.name() == self.code);
+        known.copied().unwrap_or(FindingCode::Unknown)
+    }
+}
+
+impl FindingLevel {
+    /// Returns the level as documents and metrics spell it.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Critical => "critical",
+            Self::Warning => "warning",
+            Self::Held => "held",
+        }
+    }
+}
+
+impl FindingSubject {
+    /// Returns the name of the account or, without one, its number.
+    pub fn account_name(&self) -> Option<&str> {
+        self.tenant.as_deref().or(self.account.as_deref())
+    }
+}

@@ -1,0 +1,11 @@
+//! Findings: what needs attention. The server makes them; the console, the command line and the alerts only show them.
+
+mod code;
+mod list;
+mod numbers;
+mod remedy;
+
+pub use code::FindingCode;
+pub use list::{Finding, FindingLevel, FindingList, FindingSubject};
+pub use numbers::{FindingLimit, Numbers, WebhookCause};
+pub use remedy::remedy;

@@ -1,0 +1,244 @@
+//! One line of the report, and how the report is printed.
+
+use admin_model::findings::{Finding, FindingCode as Code};
+use serde::Serialize;
+use serde_json::json;
+
+use crate::diagnosis::findings::runbook;
+use crate::diagnosis::sentences::sentence;
+use crate::invocation::failure::Failure;
+
+/// The names of the checks that findings appear under. Other codes are named by their subject.
+const NAMES: [(&str, &[Code]); 11] = [
+    ("webhooks", &[Code::WebhookFailing]),
+    (
+        "jobs",
+        &[
+            Code::Quarantine,
+            Code::JobsForgotten,
+            Code::ScheduleRefused,
+            Code::RunsSkipped,
+        ],
+    ),
+    (
+        "topics",
+        &[
+            Code::MissingQueue,
+            Code::SubscriptionBlocked,
+            Code::DeliveriesDropped,
+        ],
+    ),
+    (
+        "partitions",
+        &[Code::PartitionUnavailable, Code::SecondCopy, Code::OrphanLog],
+    ),
+    (
+        "durability",
+        &[Code::EntriesDropped, Code::WeakDurability, Code::WritesLost],
+    ),
+    ("backups", &[Code::BackupOverdue]),
+    ("keys", &[Code::SealKey, Code::KeysRejected]),
+    ("secrets", &[Code::KeysUnencrypted]),
+    ("clock", &[Code::ClockSkew, Code::ExpiredSignatures]),
+    ("certificate", &[Code::Certificate]),
+    ("findings", &[Code::Incomplete]),
+];
+
+/// The result of one check.
+#[derive(Debug, Clone, Serialize)]
+pub(super) struct Check {
+    check: &'static str,
+    pub(super) level: Level,
+    pub(super) found: String,
+    /// What to do about it.
+    next: Option<String>,
+    /// The command that prints the runbook, if `next` is something else.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    see: Option<String>,
+    /// The codes of the server's findings that this line reports.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    codes: Vec<String>,
+    /// Findings that would only repeat this line.
+    #[serde(skip)]
+    covers: Vec<(Code, Scope)>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(super) enum Level {
+    Ok,
+    Note,
+    Warning,
+    Failure,
+}
+
+/// The subjects that a probe speaks for.
+#[derive(Debug, Clone)]
+pub(super) enum Scope {
+    /// The node that was probed, and whatever belongs to no node.
+    Probed,
+    Node(String),
+}
+
+impl Check {
+    pub(super) fn ok(check: &'static str, found: impl Into<String>) -> Self {
+        Self {
+            check,
+            level: Level::Ok,
+            found: found.into(),
+            next: None,
+            see: None,
+            codes: Vec::new(),
+            covers: Vec::new(),
+        }
+    }
+
+    pub(super) fn warning(check: &'static str, found: impl Into<String>, next: impl Into<String>) -> Self {
+        Self {
+            level: Level::Warning,
+            next: Some(next.into()),
+            ..Self::ok(check, found)
+        }
+    }
+
+    pub(super) fn failure(check: &'static str, failure: &Failure) -> Self {
+        Self {
+            level: Level::Failure,
+            next: Some(failure.hint.clone()),
+            ..Self::ok(check, format!("{}: {}", failure.what, failure.cause))
+        }
+    }
+
+    pub(super) fn failed(check: &'static str, found: impl Into<String>, next: impl Into<String>) -> Self {
+        Self::warning(check, found, next).at(Level::Failure)
+    }
+
+    /// Shows a finding as a warning, whatever its level: a backlog does not keep this shell from using the server.
+    pub(super) fn of(finding: &Finding) -> Self {
+        let name = match NAMES
+            .iter()
+            .find(|(_, codes)| codes.contains(&finding.known_code()))
+        {
+            Some((name, _)) => *name,
+            None if finding.subject.shard.is_some() => "shards",
+            None if finding.numbers.resource.is_some() => "resources",
+            None if finding.subject.queue.is_some() => "queues",
+            None if finding.subject.account.is_some() => "accounts",
+            None => "nodes",
+        };
+        let next = finding.remedy.clone().unwrap_or_else(|| runbook(finding));
+        Self {
+            see: finding.remedy.is_some().then(|| runbook(finding)),
+            codes: vec![finding.code.clone()],
+            ..Self::warning(name, sentence(finding), next)
+        }
+    }
+
+    pub(super) fn at(self, level: Level) -> Self {
+        Self { level, ..self }
+    }
+
+    /// Declares the findings that this check reports too, unless it has passed.
+    pub(super) fn covering(mut self, codes: &[Code], scope: &Scope) -> Self {
+        if self.level != Level::Ok {
+            self.covers
+                .extend(codes.iter().map(|code| (*code, scope.clone())));
+        }
+        self
+    }
+
+    /// Takes over a finding with the same code and subject, and returns whether it was one.
+    pub(super) fn absorb(&mut self, finding: &Finding, probed_node: Option<&str>) -> bool {
+        let node = finding.subject.node.as_deref();
+        let is_meant = |scope: &Scope| match scope {
+            Scope::Probed => node.is_none() || node == probed_node,
+            Scope::Node(name) => node == Some(name.as_str()),
+        };
+        // A line that stands for several findings also speaks of other subjects.
+        let is_same = finding.total <= 1
+            && self
+                .covers
+                .iter()
+                .any(|(code, scope)| *code == finding.known_code() && is_meant(scope));
+        if is_same && !self.codes.contains(&finding.code) {
+            self.codes.push(finding.code.clone());
+            self.see = Some(runbook(finding));
+        }
+        is_same
+    }
+}
+
+pub(super) fn written(checks: &[Check], as_json: bool) -> String {
+    let count = |level: Level| checks.iter().filter(|check| check.level == level).count();
+    let (failures, warnings) = (count(Level::Failure), count(Level::Warning));
+    if as_json {
+        let document = json!({
+            "schema": "holdfast.doctor/v1", "findings": checks, "failures": failures, "warnings": warnings,
+        });
+        return format!("{document}\n");
+    }
+    let line = |check: &Check| {
+        let sign = match check.level {
+            Level::Ok => "ok     ",
+            Level::Note => "note   ",
+            Level::Warning => "warning",
+            Level::Failure => "FAILED ",
+        };
+        let next = check.next.as_ref();
+        let next = next.map_or_else(String::new, |next| format!("         try: {next}\n"));
+        let see = check
+            .see
+            .as_ref()
+            .map_or_else(String::new, |see| format!("         see: {see}\n"));
+        format!("{sign}  {}\n{next}{see}", check.found)
+    };
+    let lines: String = checks.iter().map(line).collect();
+    format!(
+        "{lines}{failures} failed, {warnings} warning{}, {} ok\n",
+        if warnings == 1 { "" } else { "s" },
+        count(Level::Ok)
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn findings_say_what_to_do() {
+        let checks = [
+            Check::ok("server", "it answers"),
+            Check::warning("aws", "old", "use another"),
+        ];
+        assert_eq!(
+            written(&checks, false),
+            "ok       it answers\nwarning  old\n         try: use another\n0 failed, 1 warning, 1 ok\n"
+        );
+        assert_eq!(
+            written(&checks, true),
+            "{\"failures\":0,\"findings\":[{\"check\":\"server\",\"found\":\"it answers\",\"level\":\"ok\",\"next\":null},\
+             {\"check\":\"aws\",\"found\":\"old\",\"level\":\"warning\",\"next\":\"use another\"}],\
+             \"schema\":\"holdfast.doctor/v1\",\"warnings\":1}\n"
+        );
+    }
+
+    #[test]
+    fn a_probe_absorbs_only_the_same_code_about_the_same_node() {
+        for (level, code, node, expected) in [
+            (Level::Failure, "node_down", "a", true),
+            (Level::Failure, "node_down", "b", false),
+            (Level::Failure, "memory_low", "a", false),
+            (Level::Ok, "node_down", "a", false),
+        ] {
+            let mut probe = Check::ok("ready", "")
+                .at(level)
+                .covering(&[Code::NodeDown], &Scope::Probed);
+            let mut finding = Finding {
+                code: code.to_owned(),
+                ..Finding::default()
+            };
+            finding.subject.node = Some(node.to_owned());
+            assert_eq!(probe.absorb(&finding, Some("a")), expected, "{code} {node}");
+        }
+    }
+}

@@ -1,0 +1,162 @@
+//! The checks of this shell and this machine.
+
+use std::env;
+use std::fs::{self, File};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
+use std::path::Path;
+use std::process::{self, Stdio};
+
+use client::Endpoint;
+use rustix::process::{Resource, getrlimit};
+
+use super::check::Check;
+use crate::connection::context;
+use crate::display::shell::quote;
+
+/// Files that a server may have open: its connections, and some of its own.
+const FILES: u64 = 10_200;
+/// Below this much free room a server soon refuses to take messages.
+const FREE_BYTES: u64 = 2 << 30;
+
+/// Runs the checks that need no server.
+pub(super) fn checks(data_dir: Option<&Path>) -> Vec<Check> {
+    let mut checks = Vec::from_iter(contexts().into_iter().chain(aws()));
+    if let Some(path) = data_dir {
+        checks.push(directory(path));
+        checks.extend(room(path));
+        checks.push(open_files());
+    }
+    checks
+}
+
+/// Whether the SDKs of this shell ask another server.
+pub(super) fn sdk(endpoint: &Endpoint, sqs: Option<Endpoint>) -> Option<Check> {
+    let set = |name: &'static str| Some((name, env::var(name).ok().filter(|url| !url.is_empty())?));
+    let (name, url) = set("AWS_ENDPOINT_URL_SQS").or_else(|| set("AWS_ENDPOINT_URL"))?;
+    let other: Endpoint = url.parse().ok()?;
+    let is_known = is_same(endpoint, &other) || sqs.is_some_and(|own| is_same(&own, &other));
+    let found = format!("AWS SDKs in this shell use another server: {name} is {url}");
+    let next = "eval \"$(holdfast env)\", or unset the variable";
+    (!is_known).then(|| Check::warning("sdk", found, next))
+}
+
+/// Whether two URLs lead to one port; every name of this machine is the same.
+fn is_same(one: &Endpoint, other: &Endpoint) -> bool {
+    let is_here = |host: &str| ["localhost", "127.0.0.1", "::1", "[::1]"].contains(&host);
+    let ((host, port), (other_host, other_port)) = (&one.address, &other.address);
+    port == other_port && (host == other_host || is_here(host) && is_here(other_host))
+}
+
+/// The file of contexts, if others could read its secrets.
+fn contexts() -> Option<Check> {
+    let path = context::path(|name| env::var(name).ok())?;
+    let mode = fs::metadata(&path).ok()?.permissions().mode();
+    let found = format!("other users can read {} and the secrets in it", path.display());
+    let next = format!("chmod 600 {}", quote(&path.to_string_lossy()));
+    (mode & 0o077 != 0).then(|| Check::warning("contexts", found, next))
+}
+
+/// The AWS CLI, if there is one.
+fn aws() -> Option<Check> {
+    let mut command = process::Command::new("aws");
+    let output = command.arg("--version").stdin(Stdio::null()).output().ok()?;
+    // Old ones write it to the other stream.
+    let text = [output.stdout, output.stderr].concat();
+    let text = String::from_utf8_lossy(&text);
+    aws_version(text.split_whitespace().next()?.strip_prefix("aws-cli/")?)
+}
+
+fn aws_version(version: &str) -> Option<Check> {
+    let found = format!("the AWS CLI is version {version}");
+    Some(if version.starts_with("1.") {
+        Check::warning(
+            "aws",
+            format!("{found}: it ignores AWS_ENDPOINT_URL for SQS, and calls AWS"),
+            "use `holdfast aws -- sqs …`, or always pass --endpoint-url",
+        )
+    } else {
+        Check::ok("aws", found)
+    })
+}
+
+/// Whether this user can use a data directory, and no other can.
+fn directory(path: &Path) -> Check {
+    let shown = path.to_string_lossy();
+    let metadata = match fs::metadata(path) {
+        Ok(metadata) if metadata.is_dir() => metadata,
+        Ok(_) | Err(_) => {
+            let next = "use the directory that you pass to `holdfast serve --data-dir`";
+            return Check::failed("data directory", format!("there is no directory {shown}"), next);
+        }
+    };
+    // A file is opened and not a new one made: nothing here changes anything.
+    let is_usable = rustix::fs::access(path, rustix::fs::Access::WRITE_OK | rustix::fs::Access::EXEC_OK)
+        .is_ok()
+        && File::open(path).is_ok();
+    if !is_usable {
+        let next = format!("run as its user, or: chown -R $USER {}", quote(&shown));
+        let found = format!(
+            "{shown} belongs to user {}, and this user cannot write to it",
+            metadata.uid()
+        );
+        return Check::failed("data directory", found, next);
+    }
+    if metadata.permissions().mode() & 0o007 != 0 {
+        let found = format!("every user of this machine can access {shown}");
+        return Check::warning("data directory", found, format!("chmod 700 {}", quote(&shown)));
+    }
+    Check::ok("data directory", format!("{shown} is writable"))
+}
+
+fn room(path: &Path) -> Option<Check> {
+    let system = rustix::fs::statvfs(path).ok()?;
+    let (free, total) = (
+        system.f_bavail * system.f_frsize,
+        system.f_blocks * system.f_frsize,
+    );
+    let found = format!("{} MiB of {} MiB free", free >> 20, total >> 20);
+    // As the server reserves it when nothing else is set.
+    let reserve = FREE_BYTES.min(total / 100 * 15);
+    Some(if free > reserve * 2 {
+        Check::ok("disk", found)
+    } else if free > reserve {
+        let found = format!("{found}; below {} MiB, sends are refused", reserve >> 20);
+        Check::warning(
+            "disk",
+            found,
+            "free some disk space, or move the data directory to a larger disk",
+        )
+    } else {
+        let found = format!("{found}: sends are refused");
+        Check::failed(
+            "disk",
+            found,
+            "free some disk space, or lower store.reserve_bytes",
+        )
+    })
+}
+
+fn open_files() -> Check {
+    // The hard limit: a process may raise its own up to that.
+    let limit = getrlimit(Resource::Nofile).maximum;
+    match limit.filter(|limit| *limit < FILES) {
+        Some(limit) => Check::warning(
+            "open files",
+            format!("the open file limit is {limit}, which also limits connections"),
+            format!("raise the hard limit to {FILES}: LimitNOFILE of its systemd unit, or limits.conf"),
+        ),
+        None => Check::ok("open files", "the open file limit is high enough"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::check::Level;
+    use super::*;
+
+    #[test]
+    fn the_first_version_of_the_aws_cli_is_warned_of() {
+        assert_eq!(aws_version("1.45.11").unwrap().level, Level::Warning);
+        assert_eq!(aws_version("2.17.1").unwrap().level, Level::Ok);
+    }
+}

@@ -1,0 +1,328 @@
+//! The checks of a server that need no token, in the order in which each depends on the one before.
+
+use std::sync::mpsc;
+use std::thread;
+use std::time::{Duration, SystemTime};
+
+use admin_model::findings::FindingCode as Code;
+use client::{Action, Endpoint};
+use http::StatusCode;
+use serde_json::{Value, json};
+use types::Reason;
+
+use super::check::{Check, Level, Scope};
+use super::machine::sdk;
+use super::version;
+use crate::connection::access::Access;
+use crate::connection::operator::items;
+use crate::connection::probe::{self, Page};
+use crate::connection::session::{Common, Session};
+use crate::connection::{outage, ports};
+use crate::invocation::failure::{Failure, Kind};
+
+/// A clock that differs by more is said, and one that differs by more than the second makes signatures invalid.
+const SKEW_NOTED: Duration = Duration::from_secs(5);
+const SKEW_MAX: Duration = Duration::from_secs(900);
+/// Longer than a node waits for a leader before it refuses a call.
+const CALL_PATIENCE: Duration = Duration::from_secs(8);
+
+/// What the probes learned about a server that they reached.
+pub(super) struct Reached {
+    pub(super) serves: bool,
+    pub(super) metrics: Option<Page>,
+}
+
+/// Probes the server. Stops at a failure that all further checks would repeat.
+pub(super) fn server(
+    access: &Access,
+    common: &Common,
+    feature_level: u32,
+    checks: &mut Vec<Check>,
+) -> Result<Reached, Box<Check>> {
+    let health = match probe::get(&access.endpoint, "health") {
+        Ok(page) if page.status == StatusCode::OK => page,
+        Ok(page) => {
+            let cause = format!("GET /health returned {}", page.status);
+            let hint = "set --endpoint to either port of a server";
+            let what = format!("{} is not a Holdfast server", access.endpoint);
+            let failure = Failure::new(Kind::Failed, what, cause, hint);
+            return Err(Check::failure("server", &failure).into());
+        }
+        Err(failure) => return Err(Check::failure("server", &failure).into()),
+    };
+    let (endpoint, origin) = (&access.endpoint, &access.origin);
+    checks.push(Check::ok(
+        "server",
+        format!("{endpoint} is reachable (from {origin})"),
+    ));
+    checks.extend(health.date.map(|date| clock(date, SystemTime::now())));
+    let sqs = match ports::sqs(access, probe::PATIENCE) {
+        Ok(sqs) => sqs,
+        Err(failure) => {
+            // A disk that hangs can silence the data port too, and only /ready tells that from a mapping.
+            checks.extend(probe::get(endpoint, "ready").map(|page| ready(&page, &Ok(()))));
+            return Err(Check::failure("ports", &failure).into());
+        }
+    };
+    checks.extend(control_port(access));
+    checks.extend(sdk(endpoint, sqs));
+    let called = call(common);
+    let serves = !called.as_ref().is_err_and(is_outage);
+    if let Ok(page) = probe::get(endpoint, "ready") {
+        checks.push(ready(&page, &called).covering(explained_by_ready(&page, serves), &Scope::Probed));
+        checks.extend(nodes(endpoint));
+        checks.extend(partitions(&page));
+        checks.push(durability(&page).covering(&[Code::WeakDurability], &Scope::Probed));
+    }
+    let metrics = crate::diagnosis::check::metrics(access).ok();
+    if let Some(number) = metrics
+        .as_ref()
+        .and_then(|page| page.label("holdfast_build_info"))
+    {
+        let level = serves.then(|| version::supported_level(common)).flatten();
+        checks.push(version::compare(number, level, feature_level));
+    }
+    checks.extend(credentials(access, &called));
+    Ok(Reached { serves, metrics })
+}
+
+/// Makes a call as clients do: what comes of it goes before all that the server says of itself.
+fn call(common: &Common) -> Result<(), Failure> {
+    let (common, what) = (common.clone(), "the server refuses this client");
+    let (answer, answered) = mpsc::channel();
+    // If the call hangs, its thread ends with the process.
+    thread::spawn(move || {
+        let list = |mut session: Session| session.call(what, Action::ListQueues, &json!({ "MaxResults": 1 }));
+        answer.send(Session::open(&common).and_then(list).map(drop))
+    });
+    answered.recv_timeout(CALL_PATIENCE).unwrap_or_else(|_| {
+        let cause = format!("no answer within {} s", CALL_PATIENCE.as_secs());
+        Err(Failure::new(Kind::Unavailable, what, cause, probe::NO_ANSWER))
+    })
+}
+
+/// Whether the call failed because of the server, and not because of its account's limits.
+fn is_outage(failure: &Failure) -> bool {
+    failure.kind == Kind::Unavailable && failure.code() != "RequestThrottled"
+}
+
+/// Whether operator commands reach this server. Clients can do without them, so it is only a warning.
+fn control_port(access: &Access) -> Option<Check> {
+    match ports::control(access, probe::PATIENCE) {
+        Err(failure) => Some(Check::failure("ports", &failure).at(Level::Warning)),
+        Ok(control)
+            if access.control.is_some()
+                && ports::is_one_process(&access.endpoint, &control) == Some(false) =>
+        {
+            let found = format!(
+                "{} and {control} are ports of different processes",
+                access.endpoint
+            );
+            let next = "check --control-endpoint, unless both belong to one cluster or one Redis";
+            Some(Check::warning("ports", found, next))
+        }
+        Ok(_) => None,
+    }
+}
+
+fn clock(server: SystemTime, here: SystemTime) -> Check {
+    let apart = server
+        .duration_since(here)
+        .unwrap_or_else(|error| error.duration());
+    let found = format!("client and server clocks differ by {} s", apart.as_secs());
+    let next = "synchronize both with NTP: a signature is valid for 15 minutes";
+    match apart {
+        apart if apart <= SKEW_NOTED => Check::ok("clock", found),
+        apart if apart <= SKEW_MAX => Check::warning("clock", found, next),
+        _ => Check::failed("clock", found, next),
+    }
+}
+
+fn ready(page: &Page, called: &Result<(), Failure>) -> Check {
+    let document = page.document();
+    let text = |name: &str| document[name].as_str().unwrap_or_default().to_owned();
+    let says = [text("status"), text("reason")].join(": ");
+    let (says, is_redis) = (says.trim_end_matches(": "), text("durability") == "redis");
+    let is_partial = serves_in_part(page);
+    let next = match text("status").as_str() {
+        _ if is_partial => outage::HINT,
+        "draining" => "it was drained: restart it when maintenance is over",
+        "stalled" => "look for a disk that hangs or is overloaded: dmesg, iostat -x 1",
+        "recovering" if !is_redis => "wait for recovery to finish",
+        _ if is_redis => "do not restart it; see `holdfast redis status` and `holdfast docs runbooks redis`",
+        _ => {
+            "wait, or check its log and `holdfast cluster status URL`; if a majority is lost for good, keep this \
+             node's directory and use `holdfast cluster recover`: holdfast docs disaster-recovery"
+        }
+    };
+    match called {
+        Err(failure) if is_outage(failure) && is_partial => Check::failed(
+            "ready",
+            format!(
+                "the server serves other accounts, but not this client: {}",
+                failure.cause
+            ),
+            next,
+        ),
+        Err(failure) if is_outage(failure) => Check::failed(
+            "ready",
+            format!("the server does not serve requests ({says}): {}", failure.cause),
+            next,
+        ),
+        Ok(()) | Err(_) if text("status") == "standby" => {
+            Check::ok("ready", "the instance is serving as a standby")
+        }
+        Ok(()) | Err(_) if page.status != StatusCode::OK => {
+            Check::failed("ready", format!("the server is not ready: {says}"), next)
+        }
+        Ok(()) | Err(_) => match text("reason").as_str() {
+            "" => Check::ok("ready", "the server is ready"),
+            reason => Check::warning(
+                "ready",
+                format!("the server is ready, but {reason}"),
+                if is_partial {
+                    next
+                } else if is_redis {
+                    "find the longest queues: holdfast status"
+                } else {
+                    "free some disk space: holdfast check disk"
+                },
+            ),
+        },
+    }
+}
+
+/// Returns the findings that the check `ready` reports too.
+fn explained_by_ready(page: &Page, serves: bool) -> &'static [Code] {
+    let document = page.document();
+    match document["status"].as_str() {
+        _ if serves_in_part(page) => &[],
+        Some("stalled") => &[Code::SlowDisk],
+        Some("disk full") => &[Code::DiskFull],
+        _ if !serves || page.status != StatusCode::OK => {
+            &[Code::NoLeader, Code::RedisDown, Code::NodeBehind, Code::NodeDown]
+        }
+        // Without Redis, the only reason that a ready server gives is a lack of space.
+        _ if document["durability"] == "redis" => &[],
+        _ => &[Code::DiskFull, Code::DiskLow],
+    }
+}
+
+/// Whether some partitions are unavailable while the others serve.
+fn serves_in_part(page: &Page) -> bool {
+    let document = page.document();
+    let serves = page.status == StatusCode::OK || document["status"] == "standby";
+    serves && items(&document, "unavailable_partitions").next().is_some()
+}
+
+/// The other nodes of a cluster, if this one does not reach all of them.
+fn nodes(endpoint: &Endpoint) -> Option<Check> {
+    let page = probe::get(endpoint, "api/cluster/status").ok()?;
+    let document = page.document();
+    let away = document["peers"]
+        .as_array()?
+        .iter()
+        .filter(|peer| peer["reachable"] == false);
+    let away: Vec<_> = away.filter_map(|peer| peer["address"].as_str()).collect();
+    let found = format!("this node cannot reach {}", away.join(" and "));
+    let next = "restart the missing node, or check the network: holdfast cluster status URL";
+    let cover =
+        |check: Check, node: &&str| check.covering(&[Code::NodeDown], &Scope::Node((*node).to_owned()));
+    (!away.is_empty()).then(|| away.iter().fold(Check::warning("nodes", found, next), cover))
+}
+
+fn partitions(page: &Page) -> Option<Check> {
+    let mut found = outage::sentence(&page.document()["unavailable_partitions"])?;
+    if serves_in_part(page) {
+        found.push_str("; the other partitions serve");
+    }
+    Some(
+        Check::warning("partitions", found, outage::HINT)
+            .covering(&[Code::PartitionUnavailable], &Scope::Probed),
+    )
+}
+
+fn durability(page: &Page) -> Check {
+    match page.document()["durability"].as_str().unwrap_or_default() {
+        "off" => Check::warning(
+            "durability",
+            "store.fsync is off: a power failure can lose accepted messages",
+            "start the server with --fsync always",
+        ),
+        "redis" => redis_durability(&page.document()),
+        mode => Check::ok("durability", format!("store.fsync is {mode}")),
+    }
+}
+
+fn redis_durability(ready: &Value) -> Check {
+    let promise = ready["promise"].as_str().unwrap_or("not reached yet");
+    let warnings = Vec::from_iter(items(&ready["redis"], "warnings").filter_map(Value::as_str)).join(". ");
+    let stored = format!("stored in Redis: {promise}");
+    match (promise.ends_with("lose everything"), warnings.is_empty()) {
+        (true, true) => Check::warning(
+            "durability",
+            promise,
+            "check that Redis has appendonly yes, and that its user may run CONFIG GET",
+        ),
+        (true, false) => Check::warning("durability", promise, warnings),
+        (false, false) => Check::warning("durability", stored, warnings),
+        (false, true) => Check::ok("durability", stored),
+    }
+}
+
+/// Whether the server takes the key; none if it takes no call at all.
+fn credentials(access: &Access, called: &Result<(), Failure>) -> Option<Check> {
+    Some(match called {
+        Ok(()) if access.has_key => {
+            let id = &access.credentials.access_key_id;
+            Check::ok("credentials", format!("the server accepts the key {id}"))
+        }
+        Ok(()) if access.admin_token.is_some() => Check::ok(
+            "credentials",
+            "no key is set, and the server accepts the operator token",
+        ),
+        Ok(()) => Check::ok(
+            "credentials",
+            "no key is set, and the server does not require one",
+        ),
+        Err(failure) if is_outage(failure) => return None,
+        Err(failure) if failure.reason() == Some(Reason::Suspended) => Check::failure("credentials", failure),
+        // It is known, and may do less than list queues.
+        Err(failure) if failure.is_denied() => {
+            let id = &access.credentials.access_key_id;
+            Check::ok(
+                "credentials",
+                format!("the server accepts the key {id}, which is limited by its scopes"),
+            )
+        }
+        // Operators need no key.
+        Err(failure) if !access.has_key && access.admin_token.is_some() && failure.kind == Kind::Usage => {
+            Check::ok(
+                "credentials",
+                "the server accepts the operator token; no key is set",
+            )
+        }
+        Err(failure) => Check::failure("credentials", failure),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clocks_may_be_a_little_apart() {
+        let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000);
+        for (apart, level) in [
+            (0, Level::Ok),
+            (5, Level::Ok),
+            (6, Level::Warning),
+            (900, Level::Warning),
+            (901, Level::Failure),
+        ] {
+            let apart = Duration::from_secs(apart);
+            assert_eq!(clock(now + apart, now).level, level, "{apart:?}");
+            assert_eq!(clock(now - apart, now).level, level, "-{apart:?}");
+        }
+    }
+}

@@ -1,0 +1,295 @@
+//! The English for each finding, and for the outlook of a queue.
+
+use admin_model::findings::{
+    Finding, FindingCode as Code, FindingLevel, FindingLimit, FindingSubject, Numbers, WebhookCause,
+};
+use serde_json::Value;
+
+use crate::display::output::counted;
+use crate::display::quantity::{grouped, size};
+use crate::display::terminal::escape;
+
+/// Says what a finding is about and what is wrong, on one line.
+pub(super) fn sentence(finding: &Finding) -> String {
+    let others = match finding.total {
+        0 | 1 => String::new(),
+        total => format!(" (and {} more like it)", grouped(total - 1)),
+    };
+    // A later server may have more codes, or other details for one.
+    let problem = problem(finding).unwrap_or_else(|| finding.code.replace('_', " "));
+    escape(&format!("{}: {problem}{others}", subject(&finding.subject))).into_owned()
+}
+
+/// Returns the outlook of a queue in a few words.
+pub(super) fn outlook(queue: &Value) -> String {
+    let outlook = &queue["outlook"];
+    match outlook["state"].as_str() {
+        None if queue["state"] == "paused" => "paused".to_owned(),
+        None => "-".to_owned(),
+        Some("unread") => "no consumers".to_owned(),
+        Some("undeleted") => "received, not deleted".to_owned(),
+        Some("blocked") => "group blocked".to_owned(),
+        Some("keeps_up") => "healthy".to_owned(),
+        Some("growing") if let Some(rate) = outlook["per_minute"].as_f64() => {
+            format!("growing by {rate:.0}/min")
+        }
+        Some("draining") if let Some(seconds) = outlook["seconds"].as_u64() => {
+            format!("empty in {}", duration(seconds))
+        }
+        Some(state) => state.replace('_', " "),
+    }
+}
+
+pub(super) fn duration(seconds: u64) -> String {
+    let (minutes, hours) = (seconds / 60, seconds / 3_600);
+    match seconds {
+        0..60 => format!("{seconds} s"),
+        60..3_600 => format!("{minutes} min"),
+        3_600..172_800 if !minutes.is_multiple_of(60) => format!("{hours} h {} min", minutes % 60),
+        3_600..172_800 => format!("{hours} h"),
+        _ if !hours.is_multiple_of(24) => format!("{} days {} h", hours / 24, hours % 24),
+        _ => format!("{} days", hours / 24),
+    }
+}
+
+fn subject(subject: &FindingSubject) -> String {
+    match subject.account_name() {
+        Some(account) if let Some(topic) = &subject.topic => format!("topic {topic} of account {account}"),
+        Some(account) if let Some(queue) = &subject.queue => format!("queue {queue} of account {account}"),
+        Some(account) => format!("account {account}"),
+        None if let Some(shard) = &subject.shard => format!("shard {shard}"),
+        None if let Some(node) = &subject.node => format!("node {node}"),
+        None if let Some(partition) = subject.partition => format!("partition {partition}"),
+        None => "server".to_owned(),
+    }
+}
+
+/// Has no wildcard, so a new code does not compile without its sentence.
+#[rustfmt::skip]
+fn problem(finding: &Finding) -> Option<String> {
+    let Finding { numbers, subject, level, .. } = finding;
+    let count = |noun| amount(numbers.count, noun);
+    let (visible, age) = (amount(numbers.visible, "message"), duration(finding.age_seconds));
+    let expiry = clause("; the first expires in ", numbers.first_expires_in_seconds.map(duration));
+    let (from, to) = (clause(" from ", numbers.source.as_ref()), clause(" to ", subject.queue.as_ref()));
+    Some(match finding.known_code() {
+        Code::Paused => format!("paused, {} waiting", visible?),
+        Code::Unread => format!("no consumers, {} waiting{expiry}", visible?),
+        Code::Undeleted => "messages are being received but not deleted".into(),
+        Code::Growing => format!("backlog growing by {}/min, {} waiting", grouped(numbers.per_minute?), visible?),
+        Code::Expiring => format!("the oldest message expires in {}", duration(numbers.first_expires_in_seconds?)),
+        Code::GroupBlocked => format!("group{} blocked for {age}, {} waiting", clause(" ", numbers.group.as_ref()), count("message")?),
+        Code::NewDeadLetters => format!("{}{from} in the last 10 min{expiry}", count("new dead letter")?),
+        Code::DeadLetters => format!("{}{expiry}", count("dead letter")?),
+        Code::Quarantine => format!("{} in quarantine", count("job")?),
+        Code::BlockedSubmissions => format!("{} skipped: a quarantined job holds the unique key", count("submission")?),
+        Code::ScheduleRefused => "a schedule cannot submit its job; the log says which and why".into(),
+        Code::JobsForgotten => format!("finished jobs are forgotten after {}, so a later duplicate runs again; raise jobs.memory_bytes", duration(numbers.remembered_seconds?)),
+        Code::MissingQueue | Code::SubscriptionBlocked => format!("cannot deliver{to}: {}", obstacle(numbers)?),
+        Code::DeliveriesDropped if numbers.count? == 1 => format!("1 delivery{to} dropped: {}", obstacle(numbers)?),
+        Code::DeliveriesDropped => format!("{} deliveries{to} dropped: {}", grouped(numbers.count?), obstacle(numbers)?),
+        Code::WebhookFailing => format!("{} failed: {}", count("webhook request")?, webhook(numbers.cause?)),
+        Code::MessagesExpired | Code::ContentsLost | Code::MessagesRemoved | Code::RunsSkipped | Code::WritesLost => loss(numbers, &age)?,
+        Code::AccountSuspended => "suspended, so all its requests are rejected".into(),
+        Code::AccountLimit => quota(numbers)?,
+        Code::Throttled => throttled(numbers)?,
+        Code::Overloaded => format!("overloaded, {} rejected in the last minute", count("request")?),
+        Code::ServerErrors => format!("{} failed with a server error in the last 5 min", count("request")?),
+        Code::ExpiredSignatures => format!("{} rejected in the last minute: client and server clocks differ", count("request")?),
+        Code::DiskFull if *level == FindingLevel::Critical => "storage is full, and sends are rejected".into(),
+        Code::DiskFull => "the disk is full; the other nodes still accept sends".into(),
+        Code::DiskLow if let Some(left) = numbers.seconds_left => format!("storage is low: {} free, full in {} at this rate", size(numbers.free_bytes?), duration(left)),
+        Code::DiskLow => format!("storage is low: {} free, and an account's sends are rejected", size(numbers.free_bytes?)),
+        Code::SlowDisk if let Some(millis) = numbers.sync_millis => format!("slow writes, {millis:.0} ms on average"),
+        Code::SlowDisk => "a write has been stalled for 3 s or more".into(),
+        Code::ContentsDamaged => format!("{} of message bodies failed the checksum in the last hour", count("read")?),
+        Code::MemoryLow => format!("memory is low: {} of {} used", size(numbers.used?), size(numbers.max?)),
+        Code::NoLeader => "no leader, so requests are rejected".into(),
+        Code::FrequentElections => format!("{} in the last 15 min", count("leader election")?),
+        Code::NodeDown if *level == FindingLevel::Held => "drained, not serving requests".into(),
+        Code::NodeDown => "not serving requests".into(),
+        Code::NodeBehind => "catching up".into(),
+        Code::NoVote if subject.node.is_none() => "a node is missing or has no vote, so the cluster tolerates fewer failures".into(),
+        Code::NoVote => "has no vote, so the cluster tolerates fewer failures".into(),
+        Code::Incomplete => "did not answer every check, so findings may be missing".into(),
+        Code::QueuesUnwatched => format!("{} missing from the metrics; scrape /metrics?queues=N", count("queue")?),
+        Code::BackupOverdue if let Some(last) = numbers.backup_age_seconds => format!("a backup is overdue: the last one was {} ago", duration(last)),
+        Code::BackupOverdue => "a backup is overdue: none has been reported".into(),
+        Code::SealKey => "lacks a seal key that is in use".into(),
+        Code::KeysRejected => format!("rejects {} that it cannot read; restart it with the original HOLDFAST_SEAL_KEY", count("access key")?),
+        Code::KeysUnencrypted => format!("{} stored unencrypted", count("access key")?),
+        Code::Certificate => certificate(numbers),
+        Code::LinksInsecure => "traffic between nodes is neither authenticated nor encrypted; set cluster.secret".into(),
+        Code::WeakDurability if subject.shard.is_some() => "Redis may lose all data; check appendonly and maxmemory-policy".into(),
+        Code::WeakDurability => "store.fsync is off: a power failure can lose accepted messages".into(),
+        Code::PartitionUnavailable => "unavailable, so its accounts' requests are rejected".into(),
+        Code::RedisDown => "cannot use Redis; do not restart this instance".into(),
+        Code::EntriesDropped => format!("Redis lost {} of its log entries, which may have been acknowledged{}", grouped(numbers.count?), clause("; see ", numbers.file.as_ref())),
+        Code::NoMajority => "writes are acknowledged by fewer than a majority of its copies".into(),
+        Code::NoReplica => "lost its last replica, so a failover can lose writes".into(),
+        Code::NoWitnesses => "no Sentinel or Cluster can confirm its primary, so a network split can lose writes".into(),
+        Code::ReplicasBelowMajority => "redis.replicas is below a majority, so a network split can lose writes".into(),
+        Code::SecondCopy => format!("has a second copy in partition {}, which is not served", subject.partition?),
+        Code::OrphanLog => format!("Redis has {} whose accounts are not served (tags: {})", count("orphaned log")?, tags(numbers)),
+        Code::ClockSkew => clock(numbers.ahead_seconds?),
+        Code::Unknown => return None,
+    })
+}
+
+fn amount(number: Option<u64>, noun: &str) -> Option<String> {
+    Some(counted(grouped(number?), noun))
+}
+
+fn clause(lead: &str, value: Option<impl AsRef<str>>) -> String {
+    value.map_or_else(String::new, |value| [lead, value.as_ref()].concat())
+}
+
+fn obstacle(numbers: &Numbers) -> Option<&str> {
+    Some(match numbers.loss.as_deref()? {
+        "delivery_denied" => "denied by its policy",
+        "delivery_no_queue" => "the queue does not exist",
+        "delivery_invalid" => "the queue does not accept this kind of message",
+        "webhook_failed" => "the webhook failed every retry",
+        other => other,
+    })
+}
+
+fn loss(numbers: &Numbers, age: &str) -> Option<String> {
+    let writes = |event| Some(format!("{event} {age} ago; acknowledged writes may be missing"));
+    let (noun, fate) = match numbers.loss.as_deref()? {
+        "expired" => ("message", "expired"),
+        "content_lost" => ("message", "lost to damaged storage"),
+        "purged" => ("message", "purged"),
+        "queue_deleted" => ("message", "deleted with the queue"),
+        "unsubscribed" => ("message", "deleted with a webhook subscription"),
+        "deleted" => ("message", "deleted by an operator"),
+        "job_cancelled" => ("job", "cancelled"),
+        "job_discarded" => ("job", "discarded"),
+        "tick_missed" => ("scheduled run", "missed"),
+        "tick_overlap" => ("overlapping run", "skipped"),
+        "log_repaired" => return writes("a repair truncated the log"),
+        "cluster_recovered" => return writes("the cluster was recovered from one node"),
+        "redis_loss_accepted" => return writes("data loss in Redis was accepted"),
+        _ => return None,
+    };
+    Some(format!("{} {fate} {age} ago", amount(numbers.count, noun)?))
+}
+
+const fn webhook(cause: WebhookCause) -> &'static str {
+    match cause {
+        WebhookCause::Rejected => "the endpoint returns an error",
+        WebhookCause::Timeout => "the endpoint times out",
+        WebhookCause::Blocked => "the address is not public; see topics.webhook_allow",
+        WebhookCause::Failed => "the endpoint is unreachable",
+    }
+}
+
+fn quota(numbers: &Numbers) -> Option<String> {
+    let (unit, option, shown): (_, _, fn(u64) -> String) = match numbers.limit? {
+        FindingLimit::Queues => (" queues", "--max-queues", grouped),
+        FindingLimit::Messages => (" messages", "--max-messages", grouped),
+        FindingLimit::InFlight => (" messages in flight", "--max-in-flight", grouped),
+        FindingLimit::Bytes => ("", "--max-bytes", size),
+        FindingLimit::Other => return None,
+    };
+    let (used, max) = (shown(numbers.used?), shown(numbers.max?));
+    Some(format!(
+        "using {used} of {max}{unit}; tenant set-quota {option} raises the limit"
+    ))
+}
+
+fn throttled(numbers: &Numbers) -> Option<String> {
+    let Some(resource) = &numbers.resource else {
+        return Some(format!(
+            "{} per second throttled",
+            amount(numbers.count, "request")?
+        ));
+    };
+    Some(format!(
+        "{} throttled in the last minute by the limit on {resource}{}{}",
+        amount(numbers.refusals, "request")?,
+        clause("; raise ", numbers.option.as_ref()),
+        clause("; for one client, raise ", numbers.client_option.as_ref())
+    ))
+}
+
+fn certificate(numbers: &Numbers) -> String {
+    let setting = clause(" in ", numbers.option.as_ref());
+    match numbers.seconds_left {
+        Some(0) => format!("the certificate{setting} has expired"),
+        Some(seconds) => format!("the certificate{setting} expires in {}", duration(seconds)),
+        None => format!("the new certificate{setting} is unusable, so the previous one is still served"),
+    }
+}
+
+fn tags(numbers: &Numbers) -> String {
+    Vec::from_iter(numbers.tags.iter().flatten().map(u32::to_string)).join(", ")
+}
+
+fn clock(ahead_seconds: i64) -> String {
+    let side = if ahead_seconds > 0 { "ahead of" } else { "behind" };
+    format!(
+        "its clock is {} {side} the rest of the deployment",
+        duration(ahead_seconds.unsigned_abs())
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_sentence_names_the_subject_and_leaves_out_what_is_unknown() {
+        let queue = json!({ "account": "200000000001", "tenant": "shop", "queue": "invoices" });
+        for (finding, expected) in [
+            (
+                json!({ "code": "unread", "subject": queue, "visible": 18_402, "first_expires_in_seconds": 6_358, "total": 1 }),
+                "queue invoices of account shop: no consumers, 18,402 messages waiting; the first expires in 1 h 45 min",
+            ),
+            (
+                json!({ "code": "new_dead_letters", "subject": queue, "count": 1, "total": 4 }),
+                "queue invoices of account shop: 1 new dead letter in the last 10 min (and 3 more like it)",
+            ),
+            (
+                json!({ "code": "disk_low", "level": "warning", "subject": { "node": "n3:7901" }, "free_bytes": 1 << 30, "seconds_left": 32_400 }),
+                "node n3:7901: storage is low: 1.0 GiB free, full in 9 h at this rate",
+            ),
+            (
+                json!({ "code": "throttled", "resource": "streams", "refusals": 1 }),
+                "server: 1 request throttled in the last minute by the limit on streams",
+            ),
+            (
+                json!({ "code": "of_a_later_server", "level": "later", "limit": "later", "later": 1 }),
+                "server: of a later server",
+            ),
+        ] {
+            let mut whole = json!(Finding::default());
+            whole
+                .as_object_mut()
+                .unwrap()
+                .extend(finding.as_object().unwrap().clone());
+            assert_eq!(sentence(&serde_json::from_value(whole).unwrap()), expected);
+        }
+    }
+
+    #[test]
+    fn an_outlook_has_words_also_from_an_older_server() {
+        for (queue, expected) in [
+            (json!({ "state": "ok" }), "-"),
+            (json!({ "state": "paused" }), "paused"),
+            (json!({ "outlook": { "state": "keeps_up" } }), "healthy"),
+            (
+                json!({ "outlook": { "state": "growing", "per_minute": 11.6 } }),
+                "growing by 12/min",
+            ),
+            (
+                json!({ "outlook": { "state": "draining", "seconds": 250 } }),
+                "empty in 4 min",
+            ),
+        ] {
+            assert_eq!(outlook(&queue), expected);
+        }
+    }
+}
