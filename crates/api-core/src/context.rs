@@ -7,7 +7,7 @@ use auth::Principal;
 use broker::{Actor, Broker};
 use http::StatusCode;
 use serde::Serialize;
-use topics::{Arns, Publisher, Resource};
+use topics::{Arns, Publisher};
 use turns::LongWork;
 use types::{QueueKey, Region, TenantId};
 use wire::{Dialect, Family, Protocol, Request, RequestId};
@@ -143,21 +143,10 @@ impl<'a> Context<'a> {
     /// Returns the URL at which this client reaches a queue.
     pub fn queue_url(&self, key: &QueueKey) -> String {
         let base = self.base_url();
-        let Some(regions) = self
-            .options
-            .topics
-            .regions
-            .as_deref()
-            .filter(|_| self.entrance.is_some())
-        else {
-            return queue_url::of(&base, key);
-        };
-        let (region, name) = regions.locate(Resource::Queue, key.name.as_str(), self.region());
-        let base = match &self.options.emulation.queue_urls {
-            Some(urls) => urls.base(&base, self.options.public_url.is_some(), &region),
-            None => base,
-        };
-        format!("{base}/{}/{name}", key.tenant)
+        match self.entrance {
+            Some(_) => self.options.queue_url(base, self.region(), key),
+            None => queue_url::of(&base, key),
+        }
     }
 
     /// Writes the answer. It takes any type, so that an answer can borrow from what the action holds.

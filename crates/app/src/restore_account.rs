@@ -52,7 +52,15 @@ fn find<'a>(
     let operations = first.operations().clone();
     let unknown = || absent(stored, format!("it has no account {named}"));
     let account = account_named(&operations, named).ok_or_else(unknown)?;
-    let record = operations.tenants.get(&account).map(|record| json!(record));
+    let record = operations.tenants.get(&account).map(|tenant| {
+        let mut record = json!(tenant);
+        for id in tenant.keys.keys() {
+            if let Some(label) = operations.key_details.get(id).and_then(|key| key.label.as_ref()) {
+                record["labels"][&**id] = json!(label);
+            }
+        }
+        record
+    });
     let mut saved = SavedAccount {
         stored,
         account,

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use types::{TenantId, WallTime};
 
@@ -37,6 +38,8 @@ pub(crate) struct KnownKey {
     pub(crate) principal: Principal,
     pub(crate) secret: Secret,
     pub(crate) signing_keys: SigningKeys,
+    /// The Unix second of its last use on this node, or 0. A changed key shares it with its former self.
+    used_second: Arc<AtomicU64>,
 }
 
 impl KnownKey {
@@ -51,7 +54,20 @@ impl KnownKey {
             },
             secret: managed.key.secret,
             signing_keys: SigningKeys::new(),
+            used_second: Arc::default(),
         }
+    }
+
+    /// Writes once a second at most, so that reactors do not contend for the cache line.
+    pub(crate) fn mark_used(&self, now: WallTime) {
+        if self.used_second.load(Relaxed) != now.as_seconds() {
+            self.used_second.store(now.as_seconds(), Relaxed);
+        }
+    }
+
+    pub(crate) fn last_used(&self) -> Option<WallTime> {
+        let second = self.used_second.load(Relaxed);
+        (second > 0).then(|| WallTime::from_millis(second * 1_000))
     }
 }
 
@@ -76,8 +92,11 @@ impl Directory {
         keys: impl IntoIterator<Item = ManagedKey>,
     ) -> Self {
         let key = |managed: ManagedKey| {
-            let known = KnownKey::new(managed);
+            let mut known = KnownKey::new(managed);
             let id = Arc::clone(&known.principal.access_key_id);
+            if let Some(old) = self.keys.get(&id) {
+                known.used_second = Arc::clone(&old.used_second);
+            }
             let is_same = |old: &&Arc<KnownKey>| {
                 old.principal == known.principal && old.secret.expose() == known.secret.expose()
             };
@@ -106,6 +125,10 @@ impl Directory {
 
     pub(crate) fn key(&self, access_key_id: &str) -> Option<&Arc<KnownKey>> {
         self.keys.get(access_key_id)
+    }
+
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Arc<KnownKey>> {
+        self.keys.values()
     }
 
     /// Refuses an account that operators have suspended.

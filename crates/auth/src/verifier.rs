@@ -180,7 +180,7 @@ impl Verifier {
             let verified = match self.mode {
                 Mode::Dev => {
                     let id = presented::claimed_access_key_id(request.headers, &scratch.query);
-                    Ok(self.claimed(id.as_deref()))
+                    Ok(self.claimed(id.as_deref(), now))
                 }
                 Mode::Keys => self.verify_signature(service, request, now, scratch),
             };
@@ -201,7 +201,7 @@ impl Verifier {
         let given = presented::password(headers)?;
         let (id, secret) = given.split_once(':').unwrap_or((&given, ""));
         Some(match self.mode {
-            Mode::Dev => Ok(self.claimed(Some(id))),
+            Mode::Dev => Ok(self.claimed(Some(id), now)),
             Mode::Keys => self.check_password(id, secret, now),
         })
     }
@@ -216,6 +216,7 @@ impl Verifier {
             let text = "The password is not the secret of this access key.";
             return Err(AuthError::SignatureDoesNotMatch(text.to_owned()));
         }
+        key.mark_used(now);
         directory.admit(key.principal.tenant, now)?;
         Ok(key.principal.clone())
     }
@@ -242,12 +243,26 @@ impl Verifier {
     pub fn confirm(&self, principal: &Principal, now: WallTime) -> Result<Principal, AuthError> {
         let id = &*principal.access_key_id;
         match self.mode {
-            Mode::Dev => Ok(self.claimed(Some(id))),
+            Mode::Dev => Ok(self.claimed(Some(id), now)),
             Mode::Keys => {
                 let directory = self.directory();
                 let principal = &self.key(&directory, id, now)?.principal;
                 directory.check(principal.tenant)?;
                 Ok(principal.clone())
+            }
+        }
+    }
+
+    /// Returns when this verifier last authenticated a request with a managed key.
+    pub fn last_used(&self, access_key_id: &str) -> Option<WallTime> {
+        self.directory().key(access_key_id)?.last_used()
+    }
+
+    /// Visits the managed keys that have authenticated a request here, each with the time of the last.
+    pub fn for_each_used_key(&self, mut visit: impl FnMut(&Principal, WallTime)) {
+        for key in self.directory().keys() {
+            if let Some(at) = key.last_used() {
+                visit(&key.principal, at);
             }
         }
     }
@@ -277,10 +292,11 @@ impl Verifier {
     }
 
     /// Returns the principal that a request claims to be signed by.
-    fn claimed(&self, id: Option<&str>) -> Principal {
+    fn claimed(&self, id: Option<&str>, now: WallTime) -> Principal {
         let is_printable = |id: &str| !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_graphic());
         let known = id.and_then(|id| self.directory().key(id).cloned());
         if let Some(known) = known {
+            known.mark_used(now);
             return known.principal.clone();
         }
         match id {
@@ -338,6 +354,7 @@ impl Verifier {
         let expected = mac(&signing_key, text);
         let expected = canonical::to_hex(&expected);
         if is_same_signature(&expected, presented.signature.as_bytes()) {
+            key.mark_used(now);
             directory.admit(key.principal.tenant, now)?;
             Ok(key.principal.clone())
         } else {

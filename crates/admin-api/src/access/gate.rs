@@ -16,7 +16,7 @@ use types::WallTime;
 use crate::access::directory::Directory;
 use crate::access::session::{Browser, Cookie, LIFE_SECONDS, SessionKey, Site};
 use crate::access::tokens::{TOKEN_PREFIX, token_hash};
-use crate::protocol::answer::{AdminAnswer, AdminError, authorization};
+use crate::protocol::answer::{AdminAnswer, AdminError, Missing, authorization};
 use crate::protocol::caller::{ADMIN, Caller, DEV, Role};
 use crate::protocol::refusals::refused;
 
@@ -261,11 +261,15 @@ impl Gate {
                 code: "forbidden",
                 message: "operator commands are disabled on this server".to_owned(),
                 cause: "the server has no operator token".to_owned(),
-                hint: "set HOLDFAST_ADMIN_TOKEN, or admin.token in the configuration file, and restart"
+                hint: "set HOLDFAST_ADMIN_TOKEN, or admin.token in the configuration file, and restart; for local development, use --dev"
                     .to_owned(),
                 retryable: false,
             };
-            return AdminAnswer::refused(StatusCode::FORBIDDEN, &error);
+            let missing = Missing {
+                no_token: Some(true),
+                ..Missing::default()
+            };
+            return AdminAnswer::lacking(StatusCode::FORBIDDEN, &error, missing);
         }
         let error = AdminError {
             code: "unauthorized",

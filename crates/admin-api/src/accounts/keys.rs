@@ -29,6 +29,13 @@ pub(crate) struct KeyPath {
     pub(crate) key: String,
 }
 
+#[derive(Debug, Deserialize, JsonSchema)]
+pub(crate) struct NewKeyQuery {
+    /// The host at which the client reached the control port; a server that listens on all addresses puts it into `endpoint`
+    #[serde(default)]
+    pub(crate) host: String,
+}
+
 /// A new access key; only this response contains its secret
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct NewKey {
@@ -38,6 +45,11 @@ pub(crate) struct NewKey {
     /// Permissions; if empty, everything is allowed
     scopes: Vec<Box<str>>,
     expires: Option<String>,
+    label: Option<Box<str>>,
+    /// The URL of the data port, for SDKs
+    endpoint: String,
+    /// The region to sign requests for
+    region: String,
 }
 
 /// An access key, without its secret
@@ -47,7 +59,12 @@ pub(crate) struct Key {
     account: String,
     /// Permissions; if empty, everything is allowed
     scopes: Vec<Box<str>>,
+    label: Option<Box<str>>,
     created: String,
+    /// When it last authenticated a request on any node, to within a minute; null if no use is recorded. Uses before feature level 19 are not
+    last_used: Option<String>,
+    /// How long ago that was
+    last_used_seconds: Option<u64>,
     expires: Option<String>,
     expires_in_seconds: Option<u64>,
     /// Whether it has expired
@@ -65,6 +82,8 @@ impl AdminApi {
         tenant: TenantId,
         scopes: Vec<Box<str>>,
         expires: Option<WallTime>,
+        label: Option<Box<str>>,
+        host: &str,
     ) -> Result<NewKey, AdminAnswer> {
         Box::pin(self.require_shared_seal_key()).await?;
         let id = format!("{PREFIX}{}", random_text(ID_CHARACTERS));
@@ -82,7 +101,13 @@ impl AdminApi {
             expires,
         };
         self.change(actor, said, change).await?;
+        if label.is_some() {
+            self.label_key(actor, tenant, &id, label.as_deref()).await?;
+        }
         Ok(NewKey {
+            label,
+            endpoint: self.watch.host.sqs_url(host),
+            region: self.apis.core.options().region.to_string(),
             access_key_id: id,
             secret_access_key: secret,
             account: tenant.to_string(),
@@ -115,10 +140,18 @@ impl AdminApi {
     /// Returns the keys of a managed account.
     pub(crate) fn keys_of(&self, id: TenantId, tenant: &Tenant) -> Vec<Key> {
         let now = self.broker.wall_now();
+        let said = self.directory.said();
+        let last_used = |id: &str| self.directory.last_used(&said, id);
         let keys = tenant.keys.iter().map(|(key_id, key)| Key {
             access_key_id: key_id.to_string(),
             account: id.to_string(),
             scopes: key.scopes.clone(),
+            label: said
+                .key_details
+                .get(key_id)
+                .and_then(|details| details.label.clone()),
+            last_used: last_used(key_id).map(WallTime::to_rfc3339),
+            last_used_seconds: last_used(key_id).map(|at| now.as_seconds().saturating_sub(at.as_seconds())),
             created: key.created.to_rfc3339(),
             expires: key.expires.map(WallTime::to_rfc3339),
             expires_in_seconds: key.expires.map(|expires| self.seconds_until(expires)),

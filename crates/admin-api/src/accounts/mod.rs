@@ -4,4 +4,5 @@ pub(crate) mod account;
 pub(crate) mod activity;
 pub(crate) mod endpoints;
 pub(crate) mod keys;
+mod labels;
 pub(crate) mod operators;

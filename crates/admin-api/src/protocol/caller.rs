@@ -111,7 +111,7 @@ impl Caller {
         };
         let missing = Missing {
             role: Some(role),
-            reads_bodies: None,
+            ..Missing::default()
         };
         Err(AdminAnswer::lacking(StatusCode::FORBIDDEN, &error, missing))
     }
@@ -134,6 +134,7 @@ impl Caller {
         let missing = Missing {
             role: Some(self.role),
             reads_bodies: Some(true),
+            ..Missing::default()
         };
         Err(AdminAnswer::lacking(StatusCode::FORBIDDEN, &error, missing))
     }

@@ -13,21 +13,26 @@ use crate::routing::endpoint::Entry;
 use crate::state::api::AdminApi;
 
 /// The endpoints that change things by writes alone, which is where a dry run stops.
-const SUPPORTED: [&str; 20] = [
+const SUPPORTED: &[&str] = &[
+    "ActOnJobs",
     "AddPartitions",
     "BeginRestore",
     "CancelMove",
     "CancelOperation",
+    "ChangeKey",
     "ChangeTenant",
     "CreateKey",
     "CreateOperator",
     "CreateTenant",
     "DeleteMessages",
     "DeleteTenant",
+    "EditSchedule",
     "KeepCopy",
     "MoveMessages",
     "PauseQueue",
+    "ReleaseMessage",
     "RemoveOperator",
+    "ResendMessage",
     "RestoreRecord",
     "ResumeQueue",
     "RevokeKey",

@@ -2,6 +2,7 @@
 
 pub(crate) mod activity;
 pub mod audit;
+mod new_key;
 pub mod operator_tokens;
 pub mod seal;
 pub mod tenant;

@@ -13,7 +13,7 @@ use crate::invocation::failure::{Failure, finish};
 
 const AFTER_HELP: &str = "\
 Roles: a viewer sees its accounts; an operator also sends, pauses, moves, replays, purges, deletes and changes queues; an admin
-also manages accounts, keys, operators, the cluster and definitions. The role backup can only run `holdfast backup create`.
+also manages accounts, keys, operators, the cluster and definitions. The role backup allows only `holdfast backup create`.
 
 Exit codes: 0 done, 2 invalid argument, 4 no such operator or account, 5 not possible in the current state or not confirmed,
 6 token not accepted, 7 the server is unavailable or throttling.";
@@ -27,7 +27,7 @@ enum Verb {
         /// What the operator may do.
         #[arg(long, value_parser = ["viewer", "operator", "admin", "backup"])]
         role: String,
-        /// Account that the operator sees, by number or name; can be repeated. An admin sees all, and takes none.
+        /// Account that the operator sees, by number or name; can be repeated. Not for admins, who see all accounts.
         #[arg(long = "tenant", value_delimiter = ',', value_name = "ACCOUNT")]
         tenants: Vec<String>,
         /// Lets the operator read bodies, attributes, and the inputs and results of jobs.
@@ -36,7 +36,7 @@ enum Verb {
     },
     /// Lists the operators.
     List,
-    /// Removes an operator; the token and its sessions end at once.
+    /// Removes an operator; its token and sessions are revoked immediately.
     Remove {
         /// Name of the operator.
         name: String,
@@ -85,7 +85,7 @@ fn carry_out(api: &Operator, verb: Verb, as_json: bool) -> Result<String, Failur
                 json!({ "name": name, "role": role, "tenants": tenants, "reads_bodies": reads_bodies });
             let made = api.post("/operators", body)?;
             let shown = format!(
-                "operator  {name}\nrole      {role}{}\naccounts  {}\ntoken     {}    (shown this once)\n",
+                "operator  {name}\nrole      {role}{}\naccounts  {}\ntoken     {}    (shown only once)\n",
                 if made["reads_bodies"] == true {
                     ", reads bodies"
                 } else {

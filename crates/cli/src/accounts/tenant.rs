@@ -7,6 +7,7 @@ use client::Method;
 use serde_json::{Map, Value, json};
 
 use crate::accounts::activity::rate;
+use crate::accounts::new_key;
 use crate::connection::operator::{Operator, OperatorOptions, items, part, text, with_schema};
 use crate::connection::session::confirm;
 use crate::display::output::counted;
@@ -40,13 +41,13 @@ const OPTIONAL_COLUMNS: [&str; 10] = [
 enum TenantVerb {
     /// Lists accounts with their usage and request rates, busiest first.
     List,
-    /// Adds an account, with a name and limits.
+    /// Creates an account, with a name and limits.
     Create {
         /// Name of the account.
         name: String,
-        /// Account number, 12 digits.
+        /// Account number, 12 digits [default: a random one].
         #[arg(long, value_name = "12DIGITS")]
-        account: String,
+        account: Option<String>,
         #[command(flatten)]
         quotas: Quotas,
     },
@@ -140,16 +141,26 @@ enum KeyVerb {
         /// How long the key is valid, such as 90d.
         #[arg(long, value_parser = seconds, value_name = "TIME")]
         expires: Option<u64>,
+        /// What the key is for, such as "billing worker".
+        #[arg(long, value_name = "TEXT")]
+        label: Option<String>,
     },
-    /// Lists the keys of an account.
+    /// Changes the label of a key.
+    Label {
+        /// The access key ID.
+        key: String,
+        /// What the key is for; an empty text removes the label.
+        label: String,
+    },
+    /// Lists the keys of an account, with their labels and when they were last used.
     List {
         /// The account.
         #[arg(long)]
         tenant: String,
     },
-    /// Replaces a key; the old one stays valid for a while.
+    /// Replaces a key, keeping its scopes and label; the old one stays valid for a grace period.
     Rotate {
-        /// The id of the key.
+        /// The access key ID.
         key: String,
         /// How long the old key stays valid.
         #[arg(long, default_value = "1d", value_parser = seconds, value_name = "TIME")]
@@ -158,9 +169,9 @@ enum KeyVerb {
         #[arg(long, value_parser = seconds, value_name = "TIME")]
         expires: Option<u64>,
     },
-    /// Revokes a key at once.
+    /// Revokes a key immediately.
     Revoke {
-        /// The id of the key.
+        /// The access key ID.
         key: String,
         /// Skips the confirmation.
         #[arg(long)]
@@ -247,11 +258,15 @@ fn rehearse(operator: &Operator, verb: &TenantVerb) -> Result<(), Failure> {
     let refuse =
         |what: String, cause: &str, hint: &str| Err(Failure::new(Kind::Precondition, what, cause, hint));
     match verb {
-        TenantVerb::Create { name, account, .. } if look(name).is_ok() || look(account).is_ok() => refuse(
-            format!("cannot create account {name}"),
-            "an account with this name or number exists",
-            "list the accounts: holdfast tenant list",
-        ),
+        TenantVerb::Create { name, account, .. }
+            if look(name).is_ok() || account.iter().any(|number| look(number).is_ok()) =>
+        {
+            refuse(
+                format!("cannot create account {name}"),
+                "an account with this name or number exists",
+                "list the accounts: holdfast tenant list",
+            )
+        }
         TenantVerb::Delete { tenant, .. } if look(tenant)?["usage"]["queues"] != 0 => refuse(
             format!("cannot delete account {tenant}"),
             "it still has queues or topics",
@@ -285,7 +300,10 @@ fn tenant(operator: &Operator, verb: TenantVerb, as_json: bool) -> Result<String
             account,
             quotas,
         } => {
-            let body = json!({ "account": account, "name": name, "quotas": quotas.named() });
+            let mut body = json!({ "name": name, "quotas": quotas.named() });
+            if let Some(account) = account {
+                body["account"] = account.into();
+            }
             operator.post("/tenants", body)?
         }
         TenantVerb::Show { tenant } => operator.get(&of(&tenant))?,
@@ -406,6 +424,7 @@ fn key(operator: &Operator, verb: KeyVerb, as_json: bool) -> Result<String, Fail
             tenant,
             scopes,
             expires,
+            label,
         } => {
             if is_dry_run() {
                 // The server would find out only in the write that it does not manage the account.
@@ -413,12 +432,21 @@ fn key(operator: &Operator, verb: KeyVerb, as_json: bool) -> Result<String, Fail
             }
             let mut body = Map::from_iter([("scopes".to_owned(), json!(scopes))]);
             body.extend(expires.map(|expires| ("expires_in_seconds".to_owned(), expires.into())));
-            operator.post(&format!("/tenants/{}/keys", part(&tenant)), body.into())?
+            body.extend(label.map(|label| ("label".to_owned(), label.into())));
+            new_key::request(operator, &format!("/tenants/{}/keys", part(&tenant)), body)?
         }
         KeyVerb::Rotate { key, grace, expires } => {
             let mut body = Map::from_iter([("grace_seconds".to_owned(), json!(grace))]);
             body.extend(expires.map(|expires| ("expires_in_seconds".to_owned(), expires.into())));
-            operator.post(&format!("/keys/{}/rotate", part(&key)), body.into())?
+            new_key::request(operator, &format!("/keys/{}/rotate", part(&key)), body)?
+        }
+        KeyVerb::Label { key, label } => {
+            let change = Method::Patch(json!({ "label": label }));
+            let document = operator.call(change, &format!("/keys/{}", part(&key)))?;
+            return Ok(match as_json {
+                true => with_schema("key.label", document),
+                false => format!("changed the label of {key}\n"),
+            });
         }
         KeyVerb::List { tenant } => {
             let document = operator.get(&format!("/tenants/{}/keys", part(&tenant)))?;
@@ -436,24 +464,10 @@ fn key(operator: &Operator, verb: KeyVerb, as_json: bool) -> Result<String, Fail
             });
         }
     };
-    if made["secret_access_key"].as_str().is_none() {
-        let hint = "check the server's log";
-        return Err(Failure::new(
-            Kind::Failed,
-            "the server returned no key",
-            made.to_string(),
-            hint,
-        ));
-    }
-    if as_json {
-        return Ok(with_schema("key", made));
-    }
-    Ok(format!(
-        "access key  {}\nsecret      {}    (shown this once)\nexpires     {}\n",
-        text(&made, "access_key_id"),
-        text(&made, "secret_access_key"),
-        made["expires"].as_str().unwrap_or("never")
-    ))
+    Ok(match as_json {
+        true => with_schema("key", made),
+        false => new_key::summary(&made),
+    })
 }
 
 fn keys(document: &Value) -> String {
@@ -474,9 +488,24 @@ fn keys(document: &Value) -> String {
                 (false, false) => "ok",
             }
             .to_owned(),
+            text(key, "last_used"),
+            text(key, "label"),
         ]
     };
     let rows: Vec<_> = items(document, "keys").map(row).collect();
-    let table = Table::new(["ACCESS KEY", "SCOPES", "CREATED", "EXPIRES", "STATE"], &rows);
-    table.optional(&["EXPIRES", "CREATED"]).text()
+    let table = Table::new(
+        [
+            "ACCESS KEY",
+            "SCOPES",
+            "CREATED",
+            "EXPIRES",
+            "STATE",
+            "LAST USED",
+            "LABEL",
+        ],
+        &rows,
+    );
+    table
+        .optional(&["LABEL", "LAST USED", "EXPIRES", "CREATED"])
+        .text()
 }

@@ -52,7 +52,12 @@ fn only_the_words_of_the_browsers_language_are_preloaded() {
         let headers = HeaderMap::from_iter([(header::ACCEPT_LANGUAGE, languages.parse().unwrap())]);
         let page = answer(&Method::GET, &"/console/".parse().unwrap(), &headers).unwrap();
         let links = str::from_utf8(page.body()).unwrap().split("/words/").skip(1);
-        assert_eq!(Vec::from_iter(links.map(|link| &link[..2])), [expected]);
+        let own = format!("words/{expected}");
+        let files = FILES.iter().filter(|file| file.path.starts_with(&own)).count();
+        assert_eq!(
+            Vec::from_iter(links.map(|link| &link[..2])),
+            vec![expected; files]
+        );
     }
 }
 

@@ -374,6 +374,7 @@ async fn run(
     service::notify(State::Stopping);
     health.scripts.stop().await;
     health.drain.stop_webhooks().await;
+    health.directory.report_last_key_uses(&broker).await;
     health.deployment.stop_leading().await;
     if let Err(error) = broker.end_polls().await {
         warn!(%error, "cannot end long polls");
@@ -546,6 +547,8 @@ fn control_runtime(
     runtime.spawn(plane.health.broker.for_operators().keep_data_keys());
     runtime.spawn(Arc::clone(&plane.admin_api.sampler).run());
     runtime.spawn(plane.admin_api.clone().keep_watch());
+    let directory = Arc::clone(&plane.admin_api.directory);
+    runtime.spawn(directory.keep_reporting_key_uses(plane.admin_api.broker.clone()));
     runtime.spawn(partitions::drop_abandoned_restores(
         plane.health.broker.for_operators(),
     ));

@@ -14,7 +14,7 @@ use crate::wait_for;
 /// The name of the transcript in each archive.
 pub(super) const FILE: &str = "transcript.json";
 /// Fields that are no stored data: they are new with each process, each receive or each day.
-const TRANSIENT: [&str; 26] = [
+const TRANSIENT: [&str; 27] = [
     "ApproximateFirstReceiveTimestamp",
     "ReceiptHandle",
     "age_seconds",
@@ -26,6 +26,7 @@ const TRANSIENT: [&str; 26] = [
     "last_received",
     "last_received_seconds",
     "last_seen",
+    "last_used_seconds",
     "lease",
     "lease_until",
     "listeners",

@@ -5,9 +5,9 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::accounts::account::AccountPath;
-use crate::accounts::keys::NewKey;
+use crate::accounts::keys::{NewKey, NewKeyQuery};
 use crate::protocol::refusals::invalid;
-use crate::routing::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Runs, StatusCode};
+use crate::routing::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Runs, StatusCode};
 
 /// Most scopes of a key.
 const SCOPES_MAX: usize = 100;
@@ -21,6 +21,8 @@ pub(crate) struct KeyWish {
     scopes: Vec<String>,
     /// How long the key is valid; by default, it never expires
     expires_in_seconds: Option<u64>,
+    /// What the key is for; at most 100 characters
+    label: Option<String>,
 }
 
 impl Endpoint for CreateKey {
@@ -30,7 +32,7 @@ impl Endpoint for CreateKey {
     const STATUS: StatusCode = StatusCode::CREATED;
     const RUNS: Runs = Runs::Here;
     type Path = AccountPath;
-    type Query = Nothing;
+    type Query = NewKeyQuery;
     type Body = KeyWish;
     type Reply = NewKey;
 
@@ -39,7 +41,9 @@ impl Endpoint for CreateKey {
         let KeyWish {
             scopes,
             expires_in_seconds,
+            label,
         } = call.body;
+        let label = api.checked_label(label.as_deref())?;
         let impossible = |cause: String, hint: &str| invalid("the key cannot be created", cause, hint);
         if scopes.len() > SCOPES_MAX {
             return Err(impossible(
@@ -60,12 +64,13 @@ impl Endpoint for CreateKey {
         }
         if expires_in_seconds == Some(0) {
             return Err(impossible(
-                "a key that is valid for 0 seconds is useless".to_owned(),
+                "a key must be valid for at least 1 second".to_owned(),
                 "leave out the time for a key that never expires",
             ));
         }
         let expires = api.after(expires_in_seconds)?;
-        api.make_key(&call.actor, tenant, checked, expires).await
+        api.make_key(&call.actor, tenant, checked, expires, label, &call.query.host)
+            .await
     }
 }
 

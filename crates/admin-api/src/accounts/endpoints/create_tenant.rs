@@ -1,5 +1,6 @@
 //! `POST /api/v1/tenants`.
 
+use broker::{OsRandom, Random};
 use queue_core::{OperatorChange, Quotas};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -17,9 +18,9 @@ pub(crate) struct CreateTenant;
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct NewAccount {
-    /// Account number, 12 digits
+    /// Account number, 12 digits; by default a random one
     #[schemars(regex(pattern = "^[0-9]{12}$"))]
-    account: String,
+    account: Option<String>,
     /// Letters, digits, hyphens, underscores and dots, at most 64
     name: String,
     #[serde(default)]
@@ -29,7 +30,7 @@ pub(crate) struct NewAccount {
 impl Endpoint for CreateTenant {
     const METHOD: Method = Method::POST;
     const PATH: &'static str = "/api/v1/tenants";
-    const SUMMARY: &'static str = "Starts managing an account";
+    const SUMMARY: &'static str = "Creates an account, or starts managing an existing one";
     const STATUS: StatusCode = StatusCode::CREATED;
     type Path = Nothing;
     type Query = Nothing;
@@ -42,6 +43,7 @@ impl Endpoint for CreateTenant {
             name,
             quotas,
         } = call.body;
+        let account = account.unwrap_or_else(random_number);
         let tenant = account_number(&account)?;
         check_name(&name)?;
         let said = Said {
@@ -62,7 +64,15 @@ impl Endpoint for CreateTenant {
     }
 }
 
-pub(super) fn check_name(name: &str) -> Result<(), AdminAnswer> {
+/// Returns 12 digits without a leading zero, which YAML and spreadsheets would drop.
+fn random_number() -> String {
+    const LOWEST: u64 = 100_000_000_000;
+    let mut bytes = [0; 8];
+    OsRandom.fill(&mut bytes);
+    (LOWEST + u64::from_le_bytes(bytes) % (9 * LOWEST)).to_string()
+}
+
+pub(crate) fn check_name(name: &str) -> Result<(), AdminAnswer> {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
     let is_name = (1..=NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_plain);
     if is_name && name.parse::<TenantId>().is_err() {

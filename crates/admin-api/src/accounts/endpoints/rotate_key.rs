@@ -3,9 +3,9 @@
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::accounts::keys::{KeyPath, NewKey};
+use crate::accounts::keys::{KeyPath, NewKey, NewKeyQuery};
 use crate::protocol::refusals::invalid;
-use crate::routing::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, StatusCode};
+use crate::routing::endpoint::{AdminAnswer, AdminApi, Call, Endpoint, Method, StatusCode};
 
 pub(crate) struct RotateKey;
 
@@ -30,7 +30,7 @@ impl Endpoint for RotateKey {
         "Replaces a key; the old one stays valid for a while, but no longer than before";
     const STATUS: StatusCode = StatusCode::CREATED;
     type Path = KeyPath;
-    type Query = Nothing;
+    type Query = NewKeyQuery;
     type Body = Rotation;
     type Reply = NewKey;
 
@@ -61,7 +61,16 @@ impl Endpoint for RotateKey {
         // Never later than before.
         let until = [grace, old.expires].into_iter().flatten().min();
         // The new key first: nobody is left without one if the second change fails.
-        let made = api.make_key(&call.actor, tenant, old.scopes, expires).await?;
+        let made = api
+            .make_key(
+                &call.actor,
+                tenant,
+                old.scopes,
+                expires,
+                api.label_of(&id),
+                &call.query.host,
+            )
+            .await?;
         api.expire(&call.actor, tenant, &id, until).await?;
         Ok(made)
     }

@@ -1,6 +1,8 @@
 //! `POST /api/v1/tenants/{tenant}/record`.
 
-use queue_core::{Note, Operations, OperatorChange, Tenant};
+use std::collections::BTreeMap;
+
+use queue_core::{DIAGNOSIS_LEVEL, Note, Operations, OperatorChange, Tenant};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -21,7 +23,16 @@ pub(crate) struct SavedRecord {
     backup: String,
     /// The account's record as the backup stores it, with the keys that are to come back
     #[schemars(with = "Value")]
+    record: LabelledRecord,
+}
+
+// The labels are inside the record, where earlier versions ignore an unknown field.
+#[derive(Debug, Deserialize)]
+struct LabelledRecord {
+    #[serde(flatten)]
     record: Tenant,
+    #[serde(default)]
+    labels: BTreeMap<Box<str>, String>,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
@@ -45,7 +56,11 @@ impl Endpoint for RestoreRecord {
     type Reply = RestoredRecord;
 
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<RestoredRecord, AdminAnswer> {
-        let SavedRecord { backup, mut record } = call.body;
+        let SavedRecord { backup, record } = call.body;
+        let LabelledRecord {
+            mut record,
+            mut labels,
+        } = record;
         let tenant = api.restorable(&call.path.tenant, &backup)?;
         check_name(&record.name)?;
         if !record.keys.is_empty() {
@@ -61,6 +76,11 @@ impl Endpoint for RestoreRecord {
         let was_lost = present.is_none_or(|present| present.created != record.created);
         record.keys.retain(|id, _| was_lost && may_return(&now, id));
         check(api, &now, tenant, &record)?;
+        // A cluster that cannot store labels yet still gets its keys back.
+        labels.retain(|id, _| record.keys.contains_key(id) && api.broker.feature_level() >= DIAGNOSIS_LEVEL);
+        for label in labels.values() {
+            api.checked_label(Some(label))?;
+        }
         let restored = RestoredRecord {
             name: present.unwrap_or(&record).name.to_string(),
             created: present.is_none(),
@@ -80,17 +100,20 @@ impl Endpoint for RestoreRecord {
                 OperatorChange::RestoreTenant { tenant, record },
             )
             .await?;
-            return Ok(restored);
+        } else {
+            for (id, key) in record.keys {
+                let add = OperatorChange::AddKey {
+                    tenant,
+                    id,
+                    secret: key.secret,
+                    scopes: key.scopes,
+                    expires: key.expires,
+                };
+                api.change(&call.actor, said, add).await?;
+            }
         }
-        for (id, key) in record.keys {
-            let add = OperatorChange::AddKey {
-                tenant,
-                id,
-                secret: key.secret,
-                scopes: key.scopes,
-                expires: key.expires,
-            };
-            api.change(&call.actor, said, add).await?;
+        for (id, label) in &labels {
+            api.label_key(&call.actor, tenant, id, Some(label)).await?;
         }
         Ok(restored)
     }

@@ -21,12 +21,18 @@ pub(crate) struct ShowQueue;
 pub(crate) struct QueueQuery {
     /// Accepts numbers that are up to so many seconds old, which costs the server less
     max_age: Option<u32>,
+    /// The host at which the client reached the control port; a server that listens on all addresses puts it into `url`
+    #[serde(default)]
+    host: String,
 }
 
 #[derive(Debug, Serialize, JsonSchema)]
 pub(crate) struct QueueDetails {
     #[serde(flatten)]
     queue: Queue,
+    /// The queue URL, for SDKs
+    url: String,
+    arn: String,
     created: String,
     /// The attributes that GetQueueAttributes returns
     #[schemars(with = "BTreeMap<String, String>")]
@@ -112,7 +118,12 @@ impl Endpoint for ShowQueue {
                     }),
             );
         topics.dedup();
+        let options = api.apis.core.options();
+        let region = api.region.as_ref().filter(|_| options.topics.regions.is_some());
+        let region = region.unwrap_or(&options.region);
         Ok(QueueDetails {
+            url: options.queue_url(api.watch.host.sqs_url(&call.query.host), region, &key),
+            arn: options.topics.arns(region).queue(&key),
             queue: Describer::new(api, &sample).queue(found, None),
             created: found.view.created().to_rfc3339(),
             attributes: output["Attributes"].take(),

@@ -1,0 +1,82 @@
+//! When each access key was last used.
+//!
+//! A request only marks its key in memory. Each node journals its marks in the background, so all nodes agree, also after a restart.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use broker::Broker;
+use queue_core::{DIAGNOSIS_LEVEL, KeyUse, Operations, OperatorChange};
+use tokio::time::{MissedTickBehavior, interval, timeout};
+use types::WallTime;
+
+use crate::access::directory::Directory;
+
+/// How often a node checks whether a report is due.
+const CHECK_EVERY: Duration = Duration::from_secs(2);
+/// How far the stored time may lag behind. Busy keys cost one write in this time.
+const PRECISION_SECONDS: u64 = 60;
+/// Most keys in one report; the others follow in the next.
+const REPORTED_MAX: usize = 1_000;
+/// How long a report may delay a node that stops.
+const REPORT_WITHIN: Duration = Duration::from_millis(500);
+
+impl Directory {
+    /// Journals the uses of keys on this node, for ever.
+    pub async fn keep_reporting_key_uses(self: Arc<Self>, broker: Broker) {
+        let mut ticks = interval(CHECK_EVERY);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            ticks.tick().await;
+            self.report_key_uses(&broker).await;
+        }
+    }
+
+    /// Journals the uses that are due, before this node stops.
+    pub async fn report_last_key_uses(&self, broker: &Broker) {
+        let _ = timeout(REPORT_WITHIN, Box::pin(self.report_key_uses(broker))).await;
+    }
+
+    /// Returns the latest use of a key that this node has seen or heard of.
+    pub(crate) fn last_used(&self, said: &Operations, id: &str) -> Option<WallTime> {
+        stored_use(said, id).max(self.verifier.last_used(id))
+    }
+
+    async fn report_key_uses(&self, broker: &Broker) {
+        let uses = self.uses_to_report();
+        if uses.is_empty() || broker.feature_level() < DIAGNOSIS_LEVEL {
+            return;
+        }
+        if let Err(error) = broker.operate(OperatorChange::ReportKeyUses(uses)).await {
+            tracing::debug!(%error, "cannot record the use of access keys yet");
+        }
+    }
+
+    /// Once one key is due, all newer uses go with it, so that busy keys share their writes.
+    fn uses_to_report(&self) -> Vec<KeyUse> {
+        let said = self.said();
+        let (mut due, mut newer) = (Vec::new(), Vec::new());
+        self.verifier.for_each_used_key(|principal, at| {
+            let id = &*principal.access_key_id;
+            let list = match stored_use(&said, id) {
+                Some(stored) if at <= stored => return,
+                Some(stored) if at.as_seconds() < stored.as_seconds() + PRECISION_SECONDS => &mut newer,
+                Some(_) | None => &mut due,
+            };
+            list.push(KeyUse {
+                tenant: principal.tenant,
+                id: id.into(),
+                at,
+            });
+        });
+        if !due.is_empty() {
+            due.append(&mut newer);
+            due.truncate(REPORTED_MAX);
+        }
+        due
+    }
+}
+
+fn stored_use(said: &Operations, id: &str) -> Option<WallTime> {
+    said.key_details.get(id)?.last_used
+}
