@@ -19,6 +19,7 @@ from ._child import Child
 from ._handler import Handler
 from ._lease import Lease
 from ._outcome import Outcome, failure
+from ._refused_field import refused_field
 from ._slots import Slots
 from ._timeout import Timeout
 from .errors import HoldfastError
@@ -325,7 +326,7 @@ def _instead(outcome: Outcome, error: HoldfastError) -> Outcome | None:
         # Follow-ups or an output may be over a quota, which a bare failure is not.
         is_large = "jobs" in outcome.fields or "output" in outcome.fields
         return failure("transient", "report_refused", error) if is_large else None
-    if "jobs" in outcome.fields and not error.message.startswith("output"):
+    if "jobs" in outcome.fields and refused_field(error) != "output":
         return failure("permanent", "invalid_follow_up", error.message)
     if error.status not in (400, 413):
         return None

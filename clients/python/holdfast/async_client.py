@@ -17,6 +17,7 @@ from urllib.parse import quote
 from . import _middleware, _tracing
 from ._endpoint import Endpoint, Request, encode, path_of, refusal
 from ._options import Duration, Name, normalize, seconds, text, whole_seconds
+from ._refused_field import unknown_field
 from ._transport import AsyncTransport, Transport
 from .errors import BatchError, HoldfastError
 from .handle import AsyncJobHandle
@@ -239,7 +240,7 @@ class AsyncClient:
             await send(batch, trace)
         except HoldfastError as error:
             # A server that has no metadata still takes the jobs of a traced application.
-            if not trace or "unknown field `metadata`" not in error.message:
+            if not trace or unknown_field(error) != "metadata":
                 raise
             await send(batch, {})
 

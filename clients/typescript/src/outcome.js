@@ -2,6 +2,7 @@
 
 import { Permanent, RetryAfter, Snooze, Unsupported } from "./errors.js";
 import { word } from "./fields.js";
+import { refusedField } from "./refused-field.js";
 import { messageOf } from "./stack.js";
 
 /** @typedef {{ step: "succeed" | "fail" | "snooze", fields: Record<string, any>, thrown?: unknown }} Outcome */
@@ -96,7 +97,7 @@ export function undecodable(error) {
  * @returns {Outcome | undefined}
  */
 export function replacement({ step, fields }, error, log) {
-  const { status, code, message } = error;
+  const { status, code } = error;
   if (fields.code === "report_refused") return undefined;
   const delay = step === "snooze" ? "seconds" : "retry_after_seconds";
   if (fields[delay] > OLDER_DELAY_SECONDS_MAX && ["invalid", "unavailable"].includes(code)) {
@@ -108,7 +109,7 @@ export function replacement({ step, fields }, error, log) {
   const hasOutput = fields.output !== undefined;
   if ((hasOutput || fields.jobs) && ["unavailable", "quota_exceeded"].includes(code)) return failure("transient", code, error);
   const isInvalid = code === "invalid" || status === 413;
-  if (hasOutput && isInvalid && (!fields.jobs || /\boutput\b/.test(message))) return failure("permanent", "invalid_output", error);
+  if (hasOutput && isInvalid && (!fields.jobs || refusedField(error) === "output")) return failure("permanent", "invalid_output", error);
   if (fields.jobs && (isInvalid || ["access_denied", "not_found", "job_conflict"].includes(code))) return failure("permanent", "invalid_follow_up", error);
   return isInvalid ? failure("permanent", "report_refused", error) : undefined;
 }

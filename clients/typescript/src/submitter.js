@@ -5,6 +5,7 @@ import { newId, taskOf, toBatches, toFields, toMetadata, toText } from "./fields
 import { HoldfastError, pathOf, refusal, retry, send } from "./http.js";
 import { checkPayload } from "./json.js";
 import { through } from "./middleware.js";
+import { unknownField } from "./refused-field.js";
 import { traceSubmission, withTrace } from "./tracing.js";
 
 /** @typedef {import("./index.js").JobRecord} JobRecord */
@@ -96,7 +97,7 @@ export class Submitter {
       const record = await deliver(queue, id, { ...fields, metadata }).catch(async (error) => {
         if (!(error instanceof HoldfastError)) throw error;
         // A server that is older than metadata takes the job without its trace.
-        if (!own && metadata && error.message.includes("unknown field `metadata`")) return deliver(queue, id, fields);
+        if (!own && metadata && unknownField(error) === "metadata") return deliver(queue, id, fields);
         if (!createsQueue || error.code !== "not_found") throw error;
         await this.#createQueue(queue);
         return deliver(queue, id, { ...fields, metadata });

@@ -5,6 +5,7 @@ import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { describe, test } from "node:test";
 import { Permanent, RetryAfter, Snooze, Stopped, Worker, runTwice } from "holdfast";
+import { replacement } from "../src/outcome.js";
 import { LIMIT, client, events, gate, inState, never, newQueue, setUp, until } from "./harness.mjs";
 
 const DAY = 86_400;
@@ -78,6 +79,18 @@ describe("a handler", { concurrency: true }, () => {
       await assert.rejects(job.result(LIMIT), { code });
       await assert.rejects(client.get(first, `after-${job.id}`), { code: "not_found" });
       if (payload.queue) assert.match(job.error.message, /jobs\[1\]/);
+    }
+  });
+
+  test("blames the output only if the server refused the output", () => {
+    const report = { step: "succeed", fields: { output: 1, jobs: [{}] } };
+    for (const [message, expected] of [
+      ["output must be JSON with fewer than 128 levels", "invalid_output"],
+      ["The body is not valid: unknown field `output`", "invalid_output"],
+      ["jobs[0]: metadata: Message (user) attribute name 'output' is given twice.", "invalid_follow_up"],
+    ]) {
+      const error = Object.assign(new Error(message), { status: 400, code: "invalid" });
+      assert.equal(replacement(report, error, assert.fail).fields.code, expected);
     }
   });
 

@@ -11,7 +11,7 @@ use auth::{Circumstances, Decision, Policy, PolicyError, Principal, Requester, S
 use broker::{BrokerError, ReceiveOptions, Received, ReceivedMessage, Right};
 use queue_core::{AttributeChange, Via};
 use topics::Recipient;
-use types::{QueueAddress, QueueKey, TenantId, TopicKey};
+use types::{QueueAddress, QueueKey, Reason, TenantId, TopicKey};
 use wire::{LongPoll, Protocol, Text};
 
 use crate::{Access, ApiError, Context, QUEUE_ACTIONS};
@@ -259,7 +259,8 @@ impl Context<'_> {
                 action.unwrap_or(self.action),
                 &queue(),
                 EXPLICIT_DENY,
-            )),
+            )
+            .because(Reason::PolicyDenied)),
             (true, _) if self.access == Access::Owner && !POLICY_CHANGES.contains(&self.action) => {
                 self.check_denial(self.action, key)
             }
@@ -300,7 +301,10 @@ impl Context<'_> {
             None => policy.protects_from(action),
         };
         match is_denied {
-            true => Err(denied(account, action, &self.arns().queue(key), EXPLICIT_DENY)),
+            true => {
+                Err(denied(account, action, &self.arns().queue(key), EXPLICIT_DENY)
+                    .because(Reason::PolicyDenied))
+            }
             false => Ok(()),
         }
     }

@@ -7,7 +7,7 @@ use auth::AuthError;
 use broker::BrokerError;
 use job_core::State;
 use queue_core::{AttributeName, QueueError, Quota, ScheduleError, TopicError};
-use types::{PartitionId, limits};
+use types::{PartitionId, Reason, limits};
 use wire::{InputError, QueryError};
 
 /// Why a request was refused. `Display` is what the client reads.
@@ -222,6 +222,9 @@ pub enum ApiError {
     /// An outage whose cause is known; the whole text.
     #[error("{0}")]
     Explained(Box<str>, Box<Self>),
+    /// An error with the reason that tells it apart from others with its code.
+    #[error("{1}")]
+    Because(Reason, Box<Self>),
     /// A mistake of ours.
     #[error("The server made a mistake; its log names this request.")]
     Internal,
@@ -274,6 +277,7 @@ pub struct Subject<'a> {
 
 const HANDLE_EXPIRED: &str = "The receipt handle has expired";
 const NOT_CHANGEABLE: &str = "Message does not exist or is not available for visibility timeout change";
+const TASK_RUNNING: &str = "There is already a task running. Only one active task is allowed for a source queue arn at a given time.";
 const ANOTHER_JOB: &str =
     "The queue has another job with this id: its kind, payload version or payload differs.";
 
@@ -308,7 +312,7 @@ impl ApiError {
 
     /// Returns the error without the names of the parts that it is about, and without its cause.
     pub fn innermost(&self) -> &Self {
-        if let Self::Within(_, error) | Self::Explained(_, error) = self {
+        if let Self::Within(_, error) | Self::Explained(_, error) | Self::Because(_, error) = self {
             error.innermost()
         } else {
             self
@@ -339,7 +343,8 @@ impl ApiError {
                 "The account has its share of the {} that the server has room for. {}",
                 pool.noun(),
                 pool.remedy()
-            )),
+            ))
+            .because(Reason::Share),
             BrokerError::Unknown => Self::OutcomeUnknown,
             BrokerError::Stopping => Self::Stopping,
             BrokerError::Recovering => Self::Recovering,
@@ -374,11 +379,9 @@ impl ApiError {
             QueueError::ReceiptExpired => {
                 Self::invalid_value(handle, "ReceiptHandle", &format!("{HANDLE_EXPIRED}."))
             }
-            QueueError::VisibilityNotChangeable => Self::invalid_value(
-                handle,
-                "ReceiptHandle",
-                &format!("{NOT_CHANGEABLE}."),
-            ),
+            QueueError::VisibilityNotChangeable => {
+                Self::invalid_value(handle, "ReceiptHandle", &format!("{NOT_CHANGEABLE}."))
+            }
             QueueError::VisibilityTooLong { max_seconds } => Self::invalid_value(
                 subject.visibility_seconds,
                 "VisibilityTimeout",
@@ -398,11 +401,9 @@ impl ApiError {
             QueueError::WrongDestinationType => Self::InvalidParameterValue(
                 "The source queue and destination queue must be of the same queue type.".to_owned(),
             ),
-            QueueError::TaskRunning => Self::InvalidParameterValue(
-                "There is already a task running. Only one active task is allowed for a source queue arn at a \
-                 given time."
-                    .to_owned(),
-            ),
+            QueueError::TaskRunning => {
+                Self::InvalidParameterValue(TASK_RUNNING.to_owned()).because(Reason::TaskRunning)
+            }
             QueueError::NoSuchTask => Self::TaskDoesNotExist,
             // An action that lost the race for a policy every time, or that for the placement of its account.
             QueueError::PolicyChanged | QueueError::Placement(_) => Self::Overloaded,
@@ -414,13 +415,17 @@ impl ApiError {
             QueueError::QuotaExceeded(quota) => Self::of_quota(quota),
             QueueError::JobConflict => Self::InvalidParameterValue(ANOTHER_JOB.to_owned()),
             // No action of SQS makes a command that is refused so.
-            QueueError::NoSuchJob | QueueError::FollowUp { .. }
-            | QueueError::NotReplayed(_) | QueueError::Skipped(_)
-            | QueueError::TenantExists | QueueError::NoSuchTenant | QueueError::TenantHasQueues
+            QueueError::NoSuchJob
+            | QueueError::FollowUp { .. }
+            | QueueError::NotReplayed(_)
+            | QueueError::Skipped(_)
+            | QueueError::TenantExists
+            | QueueError::NoSuchTenant
+            | QueueError::TenantHasQueues
             | QueueError::KeyExists
             | QueueError::NoSuchKey
             | QueueError::TooManyKeys => Self::Internal,
-            }
+        }
     }
 
     /// Does the same for an entry of a batch. AWS has another code there for a handle that comes too late.
@@ -545,7 +550,7 @@ impl ApiError {
                 JobRefusal::ReplayRunning => Code::ReplayRunning,
                 JobRefusal::Missing | JobRefusal::NoReplay => Code::ResourceNotFound,
             },
-            Self::Within(_, error) | Self::Explained(_, error) => error.code(),
+            Self::Within(_, error) | Self::Explained(_, error) | Self::Because(_, error) => error.code(),
             Self::Internal => Code::InternalFailure,
         }
     }

@@ -102,7 +102,7 @@ impl Exchange {
             status,
             code: wire.query,
             sequel: self.relay_to(error.not_held()),
-            ..self.answer(content_type, body)
+            ..self.answer(content_type, body).with_reason(error.reason())
         };
         if wire.status == StatusCode::SERVICE_UNAVAILABLE || error.code() == Code::RequestThrottled {
             answer.with_header("retry-after", RETRY_AFTER_SECONDS)

@@ -22,6 +22,7 @@ mod options;
 mod parameter;
 pub mod permissions;
 pub mod queue_url;
+mod reason;
 mod refusal;
 mod regional_names;
 mod regional_queues;

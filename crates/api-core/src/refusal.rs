@@ -1,6 +1,7 @@
 //! Refusals that the server makes itself, and refusals as operators get them.
 
 use admission::Resource;
+use types::Reason;
 
 use crate::ApiError;
 
@@ -30,6 +31,8 @@ pub struct OperatorRefusal {
     pub code: &'static str,
     /// The text that it would get.
     pub message: String,
+    /// The reason that it would get.
+    pub reason: Option<Reason>,
 }
 
 impl From<Refusal> for ApiError {
@@ -52,6 +55,7 @@ impl From<&ApiError> for OperatorRefusal {
             status: wire.status,
             code: wire.query,
             message: error.to_string(),
+            reason: error.reason(),
         }
     }
 }

@@ -1,6 +1,7 @@
 //! Calls, one after the other, over a connection that is opened when it is needed.
 
 use std::fmt;
+use std::io::ErrorKind;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -11,12 +12,14 @@ use http::request::Builder;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::Full;
 use tokio::time::{Instant, Sleep, sleep_until, timeout};
+use types::Reason;
 
 use crate::action::Action;
 use crate::connection::Connection;
 use crate::credentials::{Credentials, SessionToken};
 use crate::endpoint::Endpoint;
 use crate::refusal;
+use crate::sentence::reason_of;
 use crate::signer::Signer;
 
 const JSON: &str = "application/x-amz-json-1.0";
@@ -38,10 +41,17 @@ pub enum CallError {
         status: u16,
         code: String,
         message: String,
+        /// The cause, if the code has several.
+        reason: Option<Reason>,
     },
     /// There was no answer, so that the call may have happened or not.
     #[error("{reason}")]
-    NoAnswer { code: &'static str, reason: String },
+    NoAnswer {
+        code: &'static str,
+        reason: String,
+        /// Whether the host refused the connection because nothing listens on the port.
+        is_port_closed: bool,
+    },
     /// The answer is none of the API.
     #[error("the answer cannot be read: {0}")]
     Unreadable(String),
@@ -61,6 +71,7 @@ impl CallError {
         Self::NoAnswer {
             code,
             reason: reason.to_string(),
+            is_port_closed: false,
         }
     }
 }
@@ -157,8 +168,18 @@ impl Client {
         path_and_query: &str,
         body: Bytes,
     ) -> Result<(StatusCode, Bytes), CallError> {
+        self.rest_response(method, path_and_query, body).await.map(parts)
+    }
+
+    /// Does what [`Client::rest`] does, and also returns the headers.
+    pub async fn rest_response(
+        &mut self,
+        method: Method,
+        path_and_query: &str,
+        body: Bytes,
+    ) -> Result<Response<Bytes>, CallError> {
         let request = self.rest_request(method, path_and_query, body)?;
-        self.exchange(request).await.map(parts)
+        self.exchange(request).await
     }
 
     /// Returns the signed request of such a call, for a caller that sends it itself.
@@ -223,13 +244,15 @@ impl Client {
     }
 
     async fn connect(&self) -> Result<Connection, CallError> {
-        let unreachable = |reason: &dyn ToString| {
-            CallError::no_answer("connect", format!("cannot connect: {}", reason.to_string()))
+        let unreachable = |reason: &dyn fmt::Display, is_port_closed| CallError::NoAnswer {
+            code: "connect",
+            reason: format!("cannot connect: {reason}"),
+            is_port_closed,
         };
         match timeout(CONNECT_LIMIT, Connection::open(&self.endpoint)).await {
             Ok(Ok(connection)) => Ok(connection),
-            Ok(Err(error)) => Err(unreachable(&error)),
-            Err(elapsed) => Err(unreachable(&elapsed)),
+            Ok(Err(error)) => Err(unreachable(&error, error.kind() == ErrorKind::ConnectionRefused)),
+            Err(elapsed) => Err(unreachable(&elapsed, false)),
         }
     }
 }
@@ -261,13 +284,14 @@ fn unix_seconds() -> u64 {
 }
 
 fn output(answer: Response<Bytes>) -> Result<Bytes, CallError> {
-    let (status, body) = parts(answer);
+    let status = answer.status();
     if status == StatusCode::OK {
-        return Ok(body);
+        return Ok(answer.into_body());
     }
-    let (code, message) = refusal::read(status, &body);
+    let (code, message) = refusal::read(status, answer.body());
     Err(CallError::Refused {
         status: status.as_u16(),
+        reason: reason_of(Some(answer.headers()), &code, &message),
         code,
         message,
     })

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::client::{CallError, Client};
 use crate::finite::Finite;
+use crate::sentence::reason_of;
 
 /// Most jobs in one batch.
 pub const BATCH_JOBS_MAX: usize = 100;
@@ -82,7 +83,7 @@ impl Refusal {
                 code: format!("http_{}", status.as_u16()),
                 message: format!("the server answered {status}"),
                 cause: "the answer does not come from the job API".to_owned(),
-                hint: "check that the endpoint is the SQS port of a Holdfast server".to_owned(),
+                hint: "check that the endpoint is the data port of a Holdfast server".to_owned(),
                 retryable: status.is_server_error() || matches!(status.as_u16(), 408 | 429),
                 state: None,
             },
@@ -146,17 +147,19 @@ pub async fn submit_objects(
     }
     let path = format!("/jobs/{}", encode(queue));
     let body = serde_json::json!({ "jobs": jobs }).to_string();
-    let (status, body) = client.rest(Method::POST, &path, body.into()).await?;
+    let response = client.rest_response(Method::POST, &path, body.into()).await?;
+    let (status, body) = (response.status(), response.body());
     if !status.is_success() {
-        let Refusal { code, message, .. } = Refusal::of(status, &body);
+        let Refusal { code, message, .. } = Refusal::of(status, body);
         let status = status.as_u16();
         return Err(CallError::Refused {
             status,
+            reason: reason_of(Some(response.headers()), &code, &message),
             code,
             message,
         });
     }
-    match serde_json::from_slice::<Answer>(&body) {
+    match serde_json::from_slice::<Answer>(body) {
         Ok(answer) if answer.results.len() == jobs.len() => Ok(answer.results),
         Ok(_) | Err(_) => Err(CallError::Unreadable(
             "expected one result for each job".to_owned(),

@@ -4,8 +4,8 @@ use std::any::{Any, type_name};
 use std::fmt::Display;
 use std::time::Duration;
 
-use ::client::full_text;
 use ::client::jobs::Refusal;
+use ::client::{full_text, reason_of};
 use job_core::{ErrorDetail, Failure, FailureClass, Word};
 use types::limits::VISIBILITY_SECONDS_MAX;
 
@@ -50,7 +50,11 @@ impl Error {
 
     /// Whether the call needs a feature that some node of the cluster lacks.
     pub(crate) fn awaits_upgrade(&self) -> bool {
-        matches!(self, Self::Refused(refusal) if refusal.retryable && refusal.message.contains("feature level"))
+        let Self::Refused(refusal) = self else {
+            return false;
+        };
+        // Reports travel in batches, whose entries have no headers.
+        reason_of(None, &refusal.code, &refusal.message) == Some(types::Reason::FeatureLevel)
     }
 }
 

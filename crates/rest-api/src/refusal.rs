@@ -217,7 +217,7 @@ fn topic_words(error: &ApiError) -> Words {
         (_, Code::AccessDenied) => Words(
             code,
             "the key is valid, but may not do this",
-            "ask an operator, who can check it with holdfast key list and holdfast tenant show",
+            "ask an operator, who can check it with holdfast key list --tenant ACCOUNT and holdfast tenant show ACCOUNT",
         ),
         ("access_denied", _) => Words(
             code,

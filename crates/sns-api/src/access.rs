@@ -118,7 +118,9 @@ impl Context<'_> {
             topic_policy::SUBSCRIBE,
             Some((protocol, endpoint)),
         ) {
-            Decision::Denied => Err(self.denied(&self.arn(&topic.key), EXPLICIT_DENY)),
+            Decision::Denied => Err(self
+                .denied(&self.arn(&topic.key), EXPLICIT_DENY)
+                .because(types::Reason::PolicyDenied)),
             Decision::Allowed | Decision::Silent => Ok(()),
         }
     }
@@ -157,7 +159,9 @@ impl Context<'_> {
     /// Returns the refusal for a topic of which [`Self::is_allowed`] said no.
     pub(crate) fn not_allowed(&self, key: &TopicKey) -> SnsError {
         match self.owns(key) {
-            true => self.denied(&self.arn(key), EXPLICIT_DENY),
+            true => self
+                .denied(&self.arn(key), EXPLICIT_DENY)
+                .because(types::Reason::PolicyDenied),
             false => TopicError::NoSuchTopic.into(),
         }
     }

@@ -64,18 +64,12 @@ impl SnsApi {
             };
             context.actor().audit((entry.call)(&context)).await
         };
-        result.await.map_err(
-            |SnsError {
-                 status,
-                 code,
-                 message,
-                 ..
-             }| OperatorRefusal {
-                status,
-                code,
-                message,
-            },
-        )
+        result.await.map_err(|error: SnsError| OperatorRefusal {
+            status: error.status,
+            code: error.code,
+            message: error.message,
+            reason: error.reason,
+        })
     }
 
     async fn answer(
@@ -201,7 +195,9 @@ fn error_answer(dialect: Dialect, exchange: &Exchange, error: &SnsError) -> Answ
     let protocol = exchange.protocol;
     let fault = if error.status < 500 { "Sender" } else { "Receiver" };
     let body = wire::error_body(dialect, protocol, code, fault, code, &error.message, request_id);
-    let mut answer = exchange.answer(protocol.content_type(), body);
+    let mut answer = exchange
+        .answer(protocol.content_type(), body)
+        .with_reason(error.reason);
     answer.status = StatusCode::from_u16(error.status).expect("the tables hold valid statuses");
     answer.sequel = exchange.relay_to(error.source.as_deref().and_then(ApiError::not_held));
     // The server counts and slows down throttled accounts by this one label, whatever the service.

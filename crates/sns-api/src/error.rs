@@ -5,7 +5,7 @@ use std::fmt::Display;
 use api_core::{ApiError, OperatorRefusal};
 use broker::BrokerError;
 use queue_core::{QueueError, Quota, TopicError};
-use types::limits;
+use types::{Reason, limits};
 use wire::QueryError;
 
 const INVALID: &str = "Invalid parameter: ";
@@ -16,6 +16,7 @@ pub(crate) struct SnsError {
     pub(crate) status: u16,
     pub(crate) code: &'static str,
     pub(crate) message: String,
+    pub(crate) reason: Option<Reason>,
     /// What it was made from, if all services have its code and its message. A 503 is worded anew from it.
     pub(crate) source: Option<Box<ApiError>>,
 }
@@ -70,6 +71,7 @@ impl Code {
             status,
             code,
             message: message.into(),
+            reason: None,
             source: None,
         }
     }
@@ -94,6 +96,14 @@ pub(crate) fn unknown_attribute(name: &str, is_in_map: bool) -> SnsError {
 }
 
 impl SnsError {
+    /// Adds the reason that tells this error apart from others with its code.
+    pub(crate) fn because(self, reason: Reason) -> Self {
+        Self {
+            reason: Some(reason),
+            ..self
+        }
+    }
+
     pub(crate) fn is(&self, code: Code) -> bool {
         self.code == code.wire().1
     }
@@ -161,8 +171,9 @@ impl From<ApiError> for SnsError {
             status,
             code,
             message,
+            reason,
         } = OperatorRefusal::from(&error);
-        match code {
+        let converted = match code {
             "AccessDenied" => Code::AuthorizationError.with(message),
             "InternalFailure" => Code::InternalError.with(message),
             "InvalidParameterValue" | "InvalidMessageContents" | "MissingParameter" | "OverLimit" => {
@@ -173,9 +184,11 @@ impl From<ApiError> for SnsError {
                 status,
                 code,
                 message,
+                reason,
                 source: Some(Box::new(error)),
             },
-        }
+        };
+        Self { reason, ..converted }
     }
 }
 

@@ -13,6 +13,7 @@ pub mod limits;
 mod queue_address;
 mod queue_name;
 mod random;
+mod reason;
 mod time;
 mod topic_name;
 mod url;
@@ -25,6 +26,7 @@ pub use ids::{LeaseToken, LogIndex, MessageId, NodeId, PartitionId, QueueId, Seq
 pub use queue_address::QueueAddress;
 pub use queue_name::{QueueKey, QueueName};
 pub use random::Random;
+pub use reason::Reason;
 pub use time::{Timestamp, WallTime};
 pub use topic_name::{TopicKey, TopicName};
 pub use url::masked_url;

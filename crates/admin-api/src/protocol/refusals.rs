@@ -1,12 +1,13 @@
 //! Why something was not done, in the form of every other refusal.
 
-use api_core::OperatorRefusal;
+use api_core::{ApiError, OperatorRefusal};
 use axum::body::Bytes;
 use broker::BrokerError;
 use cluster::TokenError;
 use http::StatusCode;
 use queue_core::{PlacementError, QueueError};
 use serde::de::DeserializeOwned;
+use types::Reason;
 
 use crate::protocol::answer::{AdminAnswer, AdminError};
 
@@ -21,7 +22,7 @@ pub(crate) fn unreadable(text: String) -> AdminAnswer {
     let mut quoted = text.split('`').skip(1).step_by(2);
     let hint = quoted
         .next()
-        .filter(|_| text.contains("unknown"))
+        .filter(|_| text.contains("unknown field `") || text.contains("unknown variant `"))
         .and_then(|given| nearest(given, quoted))
         .unwrap_or_else(|| "see /api/v1/openapi.json".to_owned());
     invalid("the request cannot be read", text, hint)
@@ -93,7 +94,16 @@ pub(crate) fn refused(error: &BrokerError) -> AdminAnswer {
         hint: hint.to_owned(),
         retryable: status == StatusCode::SERVICE_UNAVAILABLE,
     };
-    AdminAnswer::refused(status, &error_document)
+    let reason = ApiError::from(error.clone()).reason();
+    with_reason(AdminAnswer::refused(status, &error_document), reason)
+}
+
+/// Adds the header that tells errors with one code apart.
+fn with_reason(answer: AdminAnswer, reason: Option<Reason>) -> AdminAnswer {
+    match reason {
+        Some(reason) => answer.with(Reason::HEADER, reason.name()),
+        None => answer,
+    }
 }
 
 /// Returns the status, the code and the hint for a refusal of the state machine.
@@ -171,7 +181,7 @@ pub(crate) fn refused_action(refusal: &OperatorRefusal) -> AdminAnswer {
         hint: "code and cause are those of SQS or SNS".to_owned(),
         retryable: status.is_server_error(),
     };
-    AdminAnswer::refused(status, &error)
+    with_reason(AdminAnswer::refused(status, &error), refusal.reason)
 }
 
 /// Refuses a body that is longer than any request needs, or that did not come whole.

@@ -136,11 +136,7 @@ fn is_temporary(error: &CallError) -> bool {
     match error {
         // A request that went out without an answer may have been carried out.
         CallError::NoAnswer { code, .. } => *code == "connect",
-        CallError::Refused {
-            status,
-            code,
-            message,
-        } => *status != 501 && kind_of(code, message) == Kind::Unavailable,
+        CallError::Refused { status, code, .. } => *status != 501 && kind_of(code) == Kind::Unavailable,
         CallError::Unreadable(_) => false,
     }
 }

@@ -171,6 +171,7 @@ fn failure(error: &CallError, action: &str, endpoint: &Endpoint) -> Exit {
         CallError::NoAnswer {
             code: "connect",
             reason,
+            ..
         } => format!("Could not connect to the endpoint URL: \"{endpoint}/\"\n{reason}"),
         CallError::NoAnswer { .. } | CallError::Unreadable(_) => {
             format!("No valid response from the endpoint URL: \"{endpoint}/\"\n{error}")

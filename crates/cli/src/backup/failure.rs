@@ -44,7 +44,7 @@ fn advice(error: &Error) -> (Kind, &'static str) {
         Error::Location { fault, .. } => advice_on(*fault),
         Error::Refused(_) => (
             Kind::Failed,
-            "take the backup from another node, or stop the server and run `holdfast repair`",
+            "take the backup from another node, or stop the server and run `holdfast repair DIR`",
         ),
         Error::Moving { .. } => (
             Kind::Precondition,

@@ -148,7 +148,7 @@ fn restore(options: Options, saved: &SavedAccount<'_>, is_silent: bool) -> Resul
 }
 
 fn explain_old_server(failure: Failure) -> Failure {
-    if failure.what != "there is no such path" {
+    if !failure.is_unknown_path() {
         return failure;
     }
     let cause = "the server is of an earlier version, which cannot restore one account";

@@ -56,6 +56,7 @@ impl Successful {
 impl From<&Failed> for CallError {
     fn from(failed: &Failed) -> Self {
         Self::Refused {
+            reason: None,
             status: 200,
             code: failed.code.clone(),
             message: failed.message.clone(),

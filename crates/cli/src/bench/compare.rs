@@ -59,7 +59,7 @@ const REPORT_BYTES_MAX: u64 = 1 << 20;
 fn read(path: &Path) -> Result<Report, Failure> {
     let name = path.display();
     let unreadable = |cause: String| {
-        let hint = "use a file with the output of holdfast bench --json";
+        let hint = "use a file with the output of `holdfast bench --json`";
         Failure::new(Kind::Failed, format!("cannot read {name}"), cause, hint)
     };
     let text = input::read_file(path, REPORT_BYTES_MAX).map_err(|error| Failure {

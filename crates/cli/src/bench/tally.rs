@@ -150,6 +150,7 @@ mod tests {
         let mut tally = Tally::default();
         for code in ["connect", "timeout", "connect"] {
             tally.note_error(&CallError::NoAnswer {
+                is_port_closed: false,
                 code,
                 reason: format!("by {code}"),
             });

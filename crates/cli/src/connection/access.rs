@@ -17,13 +17,13 @@ const FOREIGN_ENDPOINTS: [&str; 3] = ["TINYMQ_URL", "AWS_ENDPOINT_URL_SQS", "AWS
 /// The options that say where the server is.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Target {
-    /// URL of the server, either port [default: HOLDFAST_ENDPOINT, the context, or http://127.0.0.1:4100].
+    /// URL of the server's data port or control port [default: HOLDFAST_ENDPOINT, the context, or http://127.0.0.1:4100].
     #[arg(long, global = true, value_name = "URL", value_parser = Endpoint::typed)]
     pub(crate) endpoint: Option<Endpoint>,
     /// URL of the control port, if ports are mapped [default: HOLDFAST_CONTROL_ENDPOINT, the context, or what the server reports].
     #[arg(long, global = true, value_name = "URL", value_parser = |text: &str| Endpoint::typed(text).map(|url| url.to_string()))]
     pub(crate) control_endpoint: Option<String>,
-    /// Saved server and keys to use, see `holdfast context` [default: HOLDFAST_CONTEXT, then the current context].
+    /// Saved connection to use; see `holdfast context list` [default: HOLDFAST_CONTEXT, then the current context].
     #[arg(long, global = true, value_name = "NAME")]
     pub(crate) context: Option<String>,
 }

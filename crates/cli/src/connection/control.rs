@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use client::{CallError, Endpoint, Method};
-use http::{HeaderValue, StatusCode};
+use bytes::Bytes;
+use client::{CallError, Endpoint, Method, reason_of};
+use http::{HeaderMap, HeaderValue, Response, StatusCode};
 use serde_json::{Value, json};
 
 use crate::connection::probe::NO_ANSWER;
@@ -84,8 +85,29 @@ fn exchange(
     }
     let answer = request.map_err(|error| error.to_string());
     let answer = answer.and_then(|request| client::ask(url, request, patience));
-    let (head, body) = answer.map_err(|cause| unavailable(url, cause))?.into_parts();
-    document(url, head.status, &body)
+    read_response(url, &answer.map_err(|cause| unavailable(url, cause))?)
+}
+
+/// Does what [`document`] does, and takes the reason of a refusal from the headers.
+pub(crate) fn read_response(url: &Endpoint, response: &Response<Bytes>) -> Result<Value, Failure> {
+    document(url, response.status(), response.body()).map_err(|failure| {
+        let code = failure.code().to_owned();
+        identified(failure, &code, Some(response.headers()))
+    })
+}
+
+fn identified(failure: Failure, code: &str, headers: Option<&HeaderMap>) -> Failure {
+    // The admin API passes the sentence of SQS or SNS on as the cause.
+    let sentence = match is_aws_code(code) {
+        true => &failure.cause,
+        false => &failure.what,
+    };
+    let reason = reason_of(headers, code, sentence);
+    failure.with_code(code, reason)
+}
+
+fn is_aws_code(code: &str) -> bool {
+    code.starts_with(char::is_uppercase)
 }
 
 /// Returns the document of an answer, or the refusal that it is.
@@ -118,12 +140,13 @@ pub(crate) fn refusal(url: &Endpoint, status: StatusCode, document: &Value) -> F
         StatusCode::SERVICE_UNAVAILABLE => Kind::Unavailable,
         _ => Kind::Failed,
     };
-    Failure::new(
+    let failure = Failure::new(
         kind,
         text("message", "the server refused the request"),
         text("cause", &format!("{url} answered {status}")),
         with_verbs(text("hint", "use the control port of a server of this version")),
-    )
+    );
+    identified(failure, &text("code", ""), None)
 }
 
 /// Returns the refusal of an action of SQS, if this is one: its codes begin with a capital letter.
@@ -131,10 +154,11 @@ pub(crate) fn refused_action(failure: &Failure) -> Option<CallError> {
     let error = &failure.document.as_ref()?["error"];
     let text = |name: &str| error[name].as_str().unwrap_or_default().to_owned();
     let code = text("code");
-    code.starts_with(char::is_uppercase).then(|| CallError::Refused {
+    is_aws_code(&code).then(|| CallError::Refused {
         status: StatusCode::BAD_REQUEST.as_u16(),
         code,
         message: text("cause"),
+        reason: failure.reason(),
     })
 }
 
@@ -149,6 +173,7 @@ fn with_verbs(hint: String) -> String {
         ("GET /api/v1/partitions/moves", "holdfast ops list"),
         ("GET /api/v1/partitions", "holdfast partition list"),
         (r#"send {"count": 1}"#, "choose a smaller --count"),
+        ("GET /api/v1/schedules", "holdfast schedule list"),
         ("GET /api/v1/topics", "holdfast topic list"),
         ("GET /api/v1/queues", "holdfast status"),
         ("GET /api/v1/operations", "holdfast ops list"),

@@ -24,9 +24,9 @@ Examples:
   holdfast env --shell dotenv > .env
 
 The output contains the secret of the key. Without --all-services, only SQS and SNS clients are redirected. Version 1 of the
-AWS CLI ignores these variables: use `holdfast aws`.
+AWS CLI ignores these variables: see `holdfast aws --help`.
 
-Exit codes: 0 done, 2 invalid argument or setting, 4 no such context, 5 or 7 the SQS port of this control port cannot be found.";
+Exit codes: 0 done, 2 invalid argument or setting, 4 no such context, 5 or 7 the server's data port cannot be found.";
 
 const AFTER_AWS_HELP: &str = "\
 Works with every version of the AWS CLI. Version 1 on its own ignores AWS_ENDPOINT_URL_SQS and would call AWS.

@@ -11,3 +11,4 @@ pub(crate) mod probe;
 pub(crate) mod queue_lookup;
 pub(crate) mod refusal;
 pub(crate) mod session;
+mod valid_values;

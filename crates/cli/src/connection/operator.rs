@@ -2,6 +2,7 @@
 
 use std::process::ExitCode;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use clap::Args;
 use client::{Action, Endpoint, Method};
@@ -12,7 +13,7 @@ use crate::connection::control::{PATIENCE, call, call_in, read};
 use crate::connection::outage;
 use crate::connection::ports;
 use crate::display::output::complain;
-use crate::display::verbatim;
+use crate::display::{time, verbatim};
 use crate::invocation::dry_run::is_dry_run;
 use crate::invocation::failure::{Failure, Kind, finish};
 
@@ -101,7 +102,7 @@ impl Operator {
             &format!("/api/v1/dry-run{path}"),
             self.token.as_deref(),
         ) {
-            Err(failure) if failure.what != "there is no such path" => Err(failure),
+            Err(failure) if !failure.is_unknown_path() => Err(failure),
             Ok(_) | Err(_) => Ok(()),
         }
     }
@@ -166,7 +167,8 @@ pub(crate) fn text(document: &Value, name: &str) -> String {
 /// Returns how old the oldest message of a queue is.
 pub(crate) fn age(queue: &Value) -> String {
     let age = queue["oldest_age_seconds"].as_f64();
-    age.map_or_else(|| "-".to_owned(), |age| format!("{age:.0}s"))
+    let age = age.and_then(|age| Duration::try_from_secs_f64(age).ok());
+    age.map_or_else(|| "-".to_owned(), |age| time::age(age.as_secs()))
 }
 
 /// Returns the items of a list.

@@ -18,6 +18,18 @@ const DERIVED_PATIENCE: Duration = Duration::from_secs(10);
 /// How often both addresses are asked before their processes count as different. Behind a balancer, instances answer in turn.
 const LOOKS: usize = 16;
 
+/// The code of the failure for a server that has no control port at all.
+pub(crate) const NO_ADMIN_API: &str = "no_admin_api";
+/// The code of the failure for a port that is not where it was named or reported.
+const WRONG_PORT: &str = "wrong_port";
+
+impl Failure {
+    /// Whether the remedy is to name the ports.
+    pub(crate) fn is_about_ports(&self) -> bool {
+        [NO_ADMIN_API, WRONG_PORT].contains(&self.code())
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Port {
     Sqs,
@@ -42,7 +54,7 @@ impl Port {
 
     const fn name(self) -> &'static str {
         match self {
-            Self::Sqs => "SQS port",
+            Self::Sqs => "data port",
             Self::Control => "control port",
         }
     }
@@ -61,13 +73,11 @@ pub(crate) fn control(access: &Access, patience: Duration) -> Result<Endpoint, F
     let health = Health::ask(named, patience)?;
     if access.control.is_some() && health.document["port"] == Port::Sqs.field() {
         let what = format!("{named} is not a control port");
-        let hint = "give the SQS port as --endpoint, and the control port as --control-endpoint";
-        return Err(Failure::new(
-            Kind::Usage,
-            what,
-            "it is the SQS port of a server",
-            hint,
-        ));
+        let hint = "give the data port as --endpoint, and the control port as --control-endpoint";
+        return Err(
+            Failure::new(Kind::Usage, what, "it is the data port of a server", hint)
+                .with_code(WRONG_PORT, None),
+        );
     }
     if access.is_control_inherited
         && named.address != access.endpoint.address
@@ -80,7 +90,8 @@ pub(crate) fn control(access: &Access, patience: Duration) -> Result<Endpoint, F
                 "different processes answer there; {CONTROL_VARIABLE} may be left over from another server"
             ),
             "unset it; for two nodes of one cluster, use --control-endpoint or a context",
-        ));
+        )
+        .with_code(WRONG_PORT, None));
     }
     if access.control.is_some() || health.is_control_port() {
         return Ok(named.clone());
@@ -90,10 +101,11 @@ pub(crate) fn control(access: &Access, patience: Duration) -> Result<Endpoint, F
         let cause = "its /health does not report a control port";
         let hint = "name the control port of a Holdfast server with --control-endpoint";
         Failure::new(Kind::Failed, format!("{named} has no admin API"), cause, hint)
+            .with_code(NO_ADMIN_API, None)
     })
 }
 
-/// Returns the SQS port, if the endpoint is a control port. A server that does not answer may still be started, and is no failure.
+/// Returns the data port, if the endpoint is a control port. A server that does not answer may still be started, and is no failure.
 pub(crate) fn sqs(access: &Access, patience: Duration) -> Result<Option<Endpoint>, Failure> {
     match Health::ask(&access.endpoint, patience) {
         Ok(health) if health.is_control_port() => health.find(Port::Sqs, access),
@@ -185,7 +197,7 @@ impl<'a> Health<'a> {
                 "name both ports as you reach them: {both}; or set HOLDFAST_ENDPOINT and HOLDFAST_CONTROL_ENDPOINT, or save \
                  both in a context"
             ),
-        ))
+        ).with_code(WRONG_PORT, None))
     }
 
     /// Checks that an address is that port of this very server.

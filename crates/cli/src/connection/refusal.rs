@@ -1,76 +1,39 @@
 //! What a refusal of SQS or SNS means to the one who asked: how the verb ends, and what to try.
 
+use client::{bare_code, parameter_of};
 use serde_json::Value;
+use types::Reason;
 
-use crate::display::suggestion::suggestion;
-use crate::invocation::failure::Kind;
+use crate::connection::valid_values;
+use crate::display::shell::quote;
+use crate::invocation::failure::{Failure, Kind};
 
 /// What to try when a server does not know a REST call.
 pub(crate) const NO_JOBS_OR_TOPICS: &str =
     "upgrade the server if its version has no jobs and topics; behind a proxy, check that all paths reach it";
 
-/// What a parameter may be, by a word of the message that refuses it.
-const ALLOWED: [(&str, &str); 17] = [
-    ("nested filter policy", "look at the body instead: --scope body"),
-    (
-        "FilterPolicy",
-        r#"write an SNS filter policy, such as --filter '{"kind": ["paid"]}'"#,
-    ),
-    (
-        "Topic Name",
-        "a name has 1 to 256 letters, digits, hyphens and underscores; a FIFO topic's name ends with .fifo",
-    ),
-    ("VisibilityTimeout", "use a visibility timeout of 0s to 12h"),
-    ("DelaySeconds", "use a delay of 0s to 15m"),
-    ("WaitTimeSeconds", "use a wait time of 0s to 20s"),
-    ("MessageRetentionPeriod", "use a retention of 60s to 14d"),
-    (
-        "MaximumMessageSize",
-        "use a maximum message size of 1024 to 1048576 bytes",
-    ),
-    ("MaxNumberOfMessagesPerSecond", "use a rate of 1/s to 500/s"),
-    ("maxReceiveCount", "use a maximum of 1 to 1000 receives"),
-    (
-        "Dead Letter Queue",
-        "use a queue that others have as their DLQ; for the DLQ of a subscription: holdfast move DLQ QUEUE",
-    ),
-    (
-        "ReceiptHandle",
-        "receive the message again, and use the new handle",
-    ),
-    ("receipt handle", "use a handle printed by `holdfast receive`"),
-    ("MessageBody", "add a message body: --body"),
-    ("MessageGroupId", "add a message group: --group"),
-    ("MessageDeduplicationId", "add a deduplication id: --dedup"),
-    (
-        "alphanumeric",
-        "a name has 1 to 80 letters, digits, hyphens and underscores; a FIFO queue's name ends with .fifo",
-    ),
-];
-/// The settings of a queue.
-const ATTRIBUTES: [&str; 15] = [
-    "ContentBasedDeduplication",
-    "DeduplicationScope",
-    "DelaySeconds",
-    "FifoQueue",
-    "FifoThroughputLimit",
-    "KmsDataKeyReusePeriodSeconds",
-    "KmsMasterKeyId",
-    "MaximumMessageSize",
-    "MessageRetentionPeriod",
-    "Policy",
-    "ReceiveMessageWaitTimeSeconds",
-    "RedriveAllowPolicy",
-    "RedrivePolicy",
-    "SqsManagedSseEnabled",
-    "VisibilityTimeout",
-];
+/// Returns the failure for an error of SQS or SNS. `input` is that of the call.
+pub(crate) fn failure_of(
+    what: &str,
+    code: &str,
+    reason: Option<Reason>,
+    message: &str,
+    input: &Value,
+) -> Failure {
+    let kind = match reason {
+        Some(Reason::AlreadyExists | Reason::TaskRunning) => Kind::Precondition,
+        Some(_) | None => kind_of(code),
+    };
+    let hint = match reason {
+        Some(reason) => hint_of_reason(reason, input),
+        None => hint_of_code(bare_code(code), parameter_of(code, message), input),
+    };
+    Failure::new(kind, what, format!("{code}: {message}"), hint).with_code(code, reason)
+}
 
-/// Returns how a verb ends that was refused with this code and message.
-pub(crate) fn kind_of(code: &str, message: &str) -> Kind {
-    // Both protocols have names of their own for some.
-    let code = code.strip_prefix("AWS.SimpleQueueService.").unwrap_or(code);
-    match code.strip_suffix("Exception").unwrap_or(code) {
+/// Returns how a command ends that was refused with this code.
+pub(crate) fn kind_of(code: &str) -> Kind {
+    match bare_code(code) {
         "QueueDoesNotExist" | "NonExistentQueue" | "ResourceNotFound" | "NotFound" => Kind::NotFound,
         "PurgeQueueInProgress"
         | "QueueDeletedRecently"
@@ -80,8 +43,6 @@ pub(crate) fn kind_of(code: &str, message: &str) -> Kind {
         | "TopicLimitExceeded"
         | "SubscriptionLimitExceeded"
         | "OverLimit" => Kind::Precondition,
-        "InvalidParameter" if message.contains("already exists") => Kind::Precondition,
-        "InvalidParameterValue" if message.contains("already a task running") => Kind::Precondition,
         "InvalidClientTokenId"
         | "SignatureDoesNotMatch"
         | "AccessDenied"
@@ -125,79 +86,90 @@ pub(crate) fn kind_of(code: &str, message: &str) -> Kind {
     }
 }
 
-/// Whether the key is valid, but may not do this.
-pub(crate) fn is_denied(code: &str) -> bool {
-    code.starts_with("AccessDenied") || code == "AuthorizationError"
+fn hint_of_reason(reason: Reason, input: &Value) -> String {
+    let (queue, topic) = (queue_in(input), topic_in(input));
+    match reason {
+        Reason::Suspended => "ask an operator to resume the account: holdfast tenant resume ACCOUNT".to_owned(),
+        Reason::PolicyDenied if input["QueueUrl"].is_string() => format!("change the queue's access policy; for a protected queue: holdfast queue set {queue} --unprotect"),
+        Reason::PolicyDenied => "remove the Deny statement from the access policy of the queue or topic".to_owned(),
+        Reason::FeatureLevel => "upgrade the remaining nodes, then try again".to_owned(),
+        Reason::Starting => "wait until the server is ready: holdfast health --ready".to_owned(),
+        Reason::Share => "slow down or consume messages; `holdfast doctor` shows an operator the option that raises this limit".to_owned(),
+        Reason::AlreadyExists if input["Endpoint"].is_string() => {
+"change the existing subscription: holdfast sub set --help".to_owned()
+        }
+        Reason::AlreadyExists => format!("compare its settings: holdfast topic show {topic}"),
+        Reason::TaskRunning => format!("wait for the running redrive, or cancel it: holdfast redrive cancel {queue}"),
+        Reason::NoSuchPath => NO_JOBS_OR_TOPICS.to_owned(),
+    }
 }
 
-/// Returns what to try. `input` is that of the call.
-pub(crate) fn hint_of(code: &str, message: &str, input: &Value) -> String {
-    let hint = match kind_of(code, message) {
-        _ if code.starts_with("ExpiredToken") => {
-            "renew the temporary key and its session token, then try again"
+fn hint_of_code(code: &str, parameter: Option<&str>, input: &Value) -> String {
+    let queue = queue_in(input);
+    let hint = match code {
+        "ExpiredToken" => "renew the temporary key and its session token, then try again",
+        "RequestExpired" => "synchronize the clocks of this machine and the server with NTP: holdfast doctor",
+        "QueueNameExists" | "QueueAlreadyExists" => {
+            return format!(
+                "compare its settings with `holdfast queue show {queue}`; to change them, see holdfast queue set --help"
+            );
         }
-        _ if code == "RequestExpired" => {
-            "synchronize the clocks of this machine and the server with NTP: holdfast doctor"
+        "QueueDeletedRecently" | "PurgeQueueInProgress" => "wait up to 60 seconds, then try again",
+        "InvalidAction" => "upgrade the server: its version has no topics, or not this action",
+        "InvalidAttributeName" => return valid_values::of_attribute_name(input),
+        "InvalidMessageContents" => "remove the character, or encode the body as base64",
+        "ReceiptHandleIsInvalid" => return format!("use a handle printed by `holdfast receive {queue}`"),
+        "NotFound" => "list the topics: holdfast topic list",
+        "OverLimit" if input["MaxNumberOfMessages"].is_number() => {
+            "delete messages that are in flight, or wait for their visibility timeout"
         }
-        _ if ["QueueNameExists", "QueueAlreadyExists"].contains(&code) => {
-            "change the existing queue: holdfast queue set"
+        "OverLimit" if input["QueueUrl"].is_string() => "stay within the limit named in the cause",
+        "OverLimit" | "TopicLimitExceeded" => {
+            "delete queues, or ask an operator to raise the limit: `holdfast tenant set-quota ACCOUNT --max-queues N`, or the server's broker.queues_max"
         }
-        // A server without SNS takes only signatures for SQS.
-        _ if message.contains("correct service: 'sqs'") => "upgrade the server: its version has no topics",
-        _ if code == "InvalidAction" && message.contains("GetCallerIdentity") => {
-            "give only the name, or upgrade the server"
+        "SubscriptionLimitExceeded" => "delete subscriptions that are no longer needed",
+        "AccessDenied" | "AuthorizationError" => {
+            "use a key that has this permission; operators can see the scopes with `holdfast key list --tenant ACCOUNT`"
         }
-        _ if code == "InvalidAction" => "upgrade the server: its version has no topics, or not this action",
-        _ if message.contains("feature level") => "upgrade the remaining nodes, then try again",
-        _ if message.contains("suspended") => "ask an operator to resume the account: holdfast tenant resume",
-        _ if message.contains("Topic already exists") => "compare its settings: holdfast topic show",
-        _ if message.contains("Subscription already exists") => "change the existing one: holdfast sub set",
-        _ if code == "NotFound" => "list the topics: holdfast topic list",
-        _ if code == "OverLimit" || code == "TopicLimitExceeded" => {
-            "delete queues, or ask an operator to raise the limit: holdfast tenant set-quota --max-queues, or the server's broker.queues_max"
+        "RequestThrottled" | "Throttled" => {
+            "slow down or consume messages, or ask an operator to raise the limit: holdfast tenant set-quota --help"
         }
-        _ if message.contains("explicit deny in a resource-based policy") => {
-            "change the policy of the queue or topic; for a protected queue: holdfast queue set QUEUE --unprotect"
-        }
-        _ if is_denied(code) => {
-            "use a key that may do this; operators can see the scopes with `holdfast key list --tenant ACCOUNT`"
-        }
-        _ if message.contains("has its share of") => {
-            "slow down or consume messages; `holdfast doctor` shows an operator the option that raises this limit"
-        }
-        _ if code == "RequestThrottled" || code == "Throttled" => {
-            "slow down or consume messages, or ask an operator to raise the limit: holdfast tenant set-quota"
-        }
-        Kind::Auth => {
-            "set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION for an access key of this server; operators create \
-             keys with `holdfast key create`"
-        }
-        Kind::Unavailable => "try again in a moment",
-        Kind::Precondition => "wait and try again, or resolve the cause",
-        Kind::Usage => return allowed(message, input),
-        Kind::NotFound => "list the queues: holdfast queue list",
-        Kind::Failed | Kind::Partial | Kind::Damage | Kind::Interrupted | Kind::DryRun => {
-            "check the server's log"
-        }
+        _ => hint_of_kind(kind_of(code), parameter.unwrap_or_default(), input),
     };
     hint.to_owned()
 }
 
-/// Says what would be taken instead, as far as that is known.
-fn allowed(message: &str, input: &Value) -> String {
-    let named = input["Attributes"].as_object().into_iter().flatten();
-    let mut unknown = named
-        .map(|(name, _)| name.as_str())
-        .filter(|name| !ATTRIBUTES.contains(name));
-    if let Some(unknown) = unknown.next() {
-        return match suggestion(unknown, ATTRIBUTES) {
-            Some(near) => format!("did you mean {near}?"),
-            None => format!("a queue has these settings: {}", ATTRIBUTES.join(", ")),
-        };
+fn hint_of_kind(kind: Kind, parameter: &str, input: &Value) -> &'static str {
+    match kind {
+        // A server without SNS takes only signatures for SQS.
+        Kind::Auth if parameter == "Service" => "upgrade the server: its version has no topics",
+        Kind::Auth => {
+            "set AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION for an access key of this server; operators create \
+             keys with `holdfast key create --tenant ACCOUNT`"
+        }
+        Kind::Unavailable => "try again in a moment",
+        Kind::Precondition => "wait and try again, or resolve the cause",
+        Kind::Usage => valid_values::of_parameter(parameter, input),
+        Kind::NotFound => "list the queues: holdfast queue list",
+        Kind::Failed | Kind::Partial | Kind::Damage | Kind::Interrupted | Kind::DryRun => {
+            "check the server's log"
+        }
     }
-    let hint = ALLOWED.iter().find(|(word, _)| message.contains(word));
-    let hint = hint.map_or("correct the value named in the cause", |(_, hint)| hint);
-    hint.to_owned()
+}
+
+fn queue_in(input: &Value) -> String {
+    name_in(input, &["QueueName", "QueueUrl", "SourceArn"], "QUEUE")
+}
+
+fn topic_in(input: &Value) -> String {
+    name_in(input, &["Name", "TopicArn"], "TOPIC")
+}
+
+/// Returns the name in the first of these fields that the call has, as a word of a command.
+fn name_in(input: &Value, fields: &[&str], placeholder: &str) -> String {
+    let address = fields.iter().find_map(|field| input[field].as_str());
+    let name = address.and_then(|address| address.rsplit(['/', ':']).next());
+    quote(name.unwrap_or(placeholder)).into_owned()
 }
 
 #[cfg(test)]
@@ -236,7 +208,7 @@ mod tests {
             (["Unheard", "UnheardException"], Kind::Failed),
         ] {
             for code in codes {
-                assert_eq!(kind_of(code, ""), kind, "{code}");
+                assert_eq!(kind_of(code), kind, "{code}");
             }
         }
     }
@@ -244,31 +216,30 @@ mod tests {
     #[test]
     fn a_server_without_topics_is_not_taken_for_a_wrong_key() {
         let message = "Credential should be scoped to correct service: 'sqs'.";
-        assert!(hint_of("SignatureDoesNotMatch", message, &Value::Null).contains("upgrade the server"));
+        let failure = failure_of("", "SignatureDoesNotMatch", None, message, &Value::Null);
+        assert!(failure.hint.contains("upgrade the server"));
     }
 
     #[test]
     fn a_hint_names_what_is_taken() {
-        let check = |message: &str, attributes: Value, expected: &str| {
-            let hint = hint_of(
-                "InvalidAttributeValue",
-                message,
-                &json!({ "Attributes": attributes }),
-            );
+        let check = |code: &str, message: &str, attributes: Value, expected: &str| {
+            let hint = failure_of("", code, None, message, &json!({ "Attributes": attributes })).hint;
             assert!(hint.contains(expected), "{hint}");
         };
-        let long = json!({ "VisibilityTimeout": "999999" });
+        let (value, name) = ("InvalidAttributeValue", "InvalidAttributeName");
         check(
+            value,
             "Invalid value for the parameter VisibilityTimeout.",
-            long,
+            json!({ "VisibilityTimeout": "999999" }),
             "0s to 12h",
         );
         check(
-            "Unknown Attribute",
+            name,
+            "",
             json!({ "Visibilitytimeout": "3" }),
             "did you mean VisibilityTimeout?",
         );
-        check("Unknown Attribute", json!({ "Colour": "3" }), "RedrivePolicy");
-        check("Something else.", json!({}), "named in the cause");
+        check(name, "", json!({ "Colour": "3" }), "RedrivePolicy");
+        check(value, "Something else.", json!({}), "named in the cause");
     }
 }

@@ -11,6 +11,7 @@ use clap::Args;
 use client::{Action, CallError, Client, Credentials, Endpoint, Method};
 use serde_json::{Map, Value, json};
 use tokio::runtime::{Builder, Runtime};
+use types::Reason;
 
 use crate::connection::access::{Access, Target};
 use crate::connection::control;
@@ -18,7 +19,7 @@ use crate::connection::operator::{Operator, OperatorOptions, items, part};
 use crate::connection::outage;
 use crate::connection::ports;
 use crate::connection::probe;
-use crate::connection::refusal::{NO_JOBS_OR_TOPICS, hint_of, is_denied, kind_of};
+use crate::connection::refusal::{NO_JOBS_OR_TOPICS, failure_of};
 use crate::display::suggestion::suggestion;
 use crate::display::terminal::escape;
 use crate::invocation::dry_run;
@@ -30,6 +31,9 @@ const PAGE: u32 = 1_000;
 /// How often, and after what rest, a first call to this machine is repeated: a script may have started the server a moment ago.
 const START_TRIES: u32 = 20;
 const START_REST: Duration = Duration::from_millis(50);
+const AWS_KEY_HINT: &str =
+    "use a valid AWS key whose IAM policy allows this; a temporary key also needs AWS_SESSION_TOKEN";
+const KEY_OR_TOKEN_HINT: &str = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to a key of this server, or unset them to use the operator token";
 /// The account of queues for which none was named.
 pub(crate) const DEFAULT_ACCOUNT: &str = "000000000000";
 
@@ -229,7 +233,7 @@ impl Session {
     pub(crate) fn locate(&mut self, what: &str) -> Result<(), Failure> {
         match self.call(what, Action::ListQueues, &json!({ "MaxResults": 1 })) {
             // A key with narrow scopes may still do what follows.
-            Err(failure) if !failure.cause.starts_with("AccessDenied") => Err(failure),
+            Err(failure) if !failure.is_denied() => Err(failure),
             Ok(_) | Err(_) => Ok(()),
         }
     }
@@ -274,7 +278,13 @@ impl Session {
                 serde_json::from_slice(&output).map_err(|error| CallError::Unreadable(error.to_string()))
             })
         };
-        result.map_err(|error| self.refused(what, &error, input))
+        result.map_err(|error| {
+            let mut failure = self.refused(what, &error, input);
+            if service == "sts" && failure.is_unknown_action() {
+                "give only the name, or upgrade the server".clone_into(&mut failure.hint);
+            }
+            failure
+        })
     }
 
     /// Returns the region that requests are signed for.
@@ -293,9 +303,9 @@ impl Session {
                 .document
                 .as_ref()
                 .is_some_and(|document| document["error"].is_null());
-            if is_unexplained && failure.kind != Kind::Unavailable || failure.what == "there is no such path"
-            {
+            if is_unexplained && failure.kind != Kind::Unavailable || failure.is_unknown_path() {
                 NO_JOBS_OR_TOPICS.clone_into(&mut failure.hint);
+                return failure.with_code("not_found", Some(Reason::NoSuchPath));
             }
             failure
         })
@@ -313,10 +323,11 @@ impl Session {
             input.to_string()
         };
         let name = name.parse().expect("it is the name of a method");
-        let answer = self.runtime.block_on(self.client.rest(name, path, body.into()));
-        let (status, body) =
-            answer.map_err(|error| control::unavailable(&self.endpoint, error.to_string()))?;
-        control::document(&self.endpoint, status, &body)
+        let answer = self
+            .runtime
+            .block_on(self.client.rest_response(name, path, body.into()));
+        let response = answer.map_err(|error| control::unavailable(&self.endpoint, error.to_string()))?;
+        control::read_response(&self.endpoint, &response)
     }
 
     /// Whether a look-up failed because the server does not know the key.
@@ -326,7 +337,7 @@ impl Session {
         operator: &Operator,
         queue: &str,
     ) -> Result<bool, Failure> {
-        let says_so = |failure: &Failure| failure.cause.split(':').next().is_some_and(is_unknown_key);
+        let says_so = |failure: &Failure| is_unknown_key(failure.code());
         if says_so(failure) || failure.kind != Kind::Auth {
             return Ok(says_so(failure));
         }
@@ -426,6 +437,7 @@ impl Session {
             what,
             &CallError::Refused {
                 status,
+                reason: client::reason_of(None, &code, &message),
                 code,
                 message,
             },
@@ -446,36 +458,30 @@ impl Session {
                 error.to_string(),
                 "use the URL of a server that speaks SQS",
             ),
-            CallError::Refused { code, message, .. } => {
-                let kind = kind_of(code, message);
-                let hint = if kind == Kind::NotFound && input["QueueName"].is_string() {
-                    self.near(input)
-                } else if kind == Kind::Auth && self.endpoint.aws_region().is_some() {
-                    "use a current key of AWS whose IAM policy allows this; a temporary key also needs AWS_SESSION_TOKEN".to_owned()
+            CallError::Refused {
+                code,
+                message,
+                reason,
+                ..
+            } => {
+                let mut failure = failure_of(what, code, *reason, message, input);
+                if let (Kind::NotFound, Some(wanted)) = (failure.kind, input["QueueName"].as_str()) {
+                    failure.hint = self.near(wanted, input);
+                } else if failure.kind == Kind::Auth && self.endpoint.aws_region().is_some() {
+                    AWS_KEY_HINT.clone_into(&mut failure.hint);
                 } else if is_unknown_key(code) && self.access.admin_token.is_some() {
-                    "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to a key of this server, or unset them to use the \
-                     operator token"
-                        .to_owned()
-                } else {
-                    hint_of(code, message, input)
-                };
-                let is_key_refused = kind == Kind::Auth && !is_denied(code);
-                let what = match is_key_refused {
-                    true => "the server does not accept the key",
-                    false => what,
-                };
-                Failure::new(kind, what, format!("{code}: {message}"), hint)
+                    KEY_OR_TOKEN_HINT.clone_into(&mut failure.hint);
+                }
+                if failure.kind == Kind::Auth && !failure.is_denied() {
+                    "the server does not accept the key".clone_into(&mut failure.what);
+                }
+                failure
             }
         }
     }
 
     /// Says which queue was meant, if one has a name like that.
-    fn near(&mut self, input: &Value) -> String {
-        let general =
-            || "create it with `holdfast queue create`, or list the queues: holdfast queue list".to_owned();
-        let Some(wanted) = input["QueueName"].as_str() else {
-            return general();
-        };
+    fn near(&mut self, wanted: &str, input: &Value) -> String {
         // Without the list there is no nearer name.
         let urls = self.queue_urls("").unwrap_or_default();
         match suggestion(wanted, urls.iter().map(|url| name_of(url))) {
@@ -483,7 +489,12 @@ impl Session {
                 format!("your own account has a queue {name}: give only its name")
             }
             Some(name) => format!("did you mean {name}?"),
-            None => general(),
+            None if wanted.parse::<types::QueueName>().is_err() => {
+                "list the queues: holdfast queue list".to_owned()
+            }
+            None => format!(
+                "create it with `holdfast queue create {wanted}`, or list the queues: holdfast queue list"
+            ),
         }
     }
 }
@@ -564,10 +575,8 @@ fn client(runtime: &Runtime, endpoint: &Arc<Endpoint>, credentials: &Credentials
 /// Whether a server on this machine does not listen yet, or is not ready. It has not carried out the call then.
 fn may_be_starting(endpoint: &Endpoint, result: &Result<bytes::Bytes, CallError>) -> bool {
     let is_early = match result {
-        Err(CallError::NoAnswer { code, reason }) => {
-            *code == "connect" && reason.contains("Connection refused")
-        }
-        Err(CallError::Refused { message, .. }) => message.starts_with("The server is starting"),
+        Err(CallError::NoAnswer { is_port_closed, .. }) => *is_port_closed,
+        Err(CallError::Refused { reason, .. }) => *reason == Some(Reason::Starting),
         Err(CallError::Unreadable(_)) | Ok(_) => false,
     };
     let host = &endpoint.address.0;
@@ -581,7 +590,7 @@ fn is_no_api(result: &Result<bytes::Bytes, CallError>) -> bool {
 
 /// Whether nobody has the key that signed: an operator may have none.
 fn is_unknown_key(code: &str) -> bool {
-    ["UnrecognizedClientException", "InvalidClientTokenId"].contains(&code)
+    ["UnrecognizedClient", "InvalidClientTokenId"].contains(&client::bare_code(code))
 }
 
 /// Says what a dry run does not send.

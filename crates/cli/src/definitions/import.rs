@@ -82,7 +82,7 @@ pub(crate) fn check_refusals(answer: &Value) -> Result<(), Failure> {
         refusals.len()
     );
     let causes = refusals[..refusals.len().min(CAUSES_MAX)].join(" ");
-    let hint = "remove the causes, on the server or in the file; `holdfast definitions diff` lists them all";
+    let hint = "fix the errors on the server or in the file; `holdfast definitions diff FILE` lists them all";
     Err(Failure::new(Kind::Usage, what, causes, hint))
 }
 
@@ -114,10 +114,10 @@ impl Answers {
         }
         let what = match is_dry {
             true => "some queues or topics cannot be compared",
-            false => "some queues or topics are missing or incomplete; all else was imported",
+            false => "some queues or topics are missing or incomplete; everything else was imported",
         };
         let causes = Vec::from_iter(self.refusals.into_iter().take(CAUSES_MAX));
-        let hint = "remove the causes, on the server or in the file, and try again; there may be more: `holdfast definitions diff` shows what is left";
+        let hint = "fix the errors on the server or in the file, and try again; there may be more: `holdfast definitions diff FILE` shows what is left";
         Err(Failure::new(Kind::Usage, what, causes.join(" "), hint))
     }
 }

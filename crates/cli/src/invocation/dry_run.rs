@@ -57,12 +57,7 @@ pub(crate) fn check_writable(directory: &Path) -> Result<(), Failure> {
     };
     checked.map_err(|error| {
         let what = format!("cannot write to {}", directory.display());
-        Failure::new(
-            Kind::Failed,
-            what,
-            error.to_string(),
-            "use a directory that you may write to",
-        )
+        Failure::new(Kind::Failed, what, error.to_string(), "use a writable directory")
     })
 }
 

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use serde::Serialize;
 use serde_json::Value;
+use types::Reason;
 
 use crate::display::output::{complain, print, print_line};
 
@@ -75,6 +76,15 @@ pub(crate) struct Failure {
     pub(crate) hint: String,
     /// What the server said, if it said anything; of a dry run what would be changed.
     pub(crate) document: Option<Value>,
+    /// What callers decide by. The texts quote names and values, so they are only for people.
+    pub(crate) identity: Option<Box<Identity>>,
+}
+
+/// The code of a failure, usually the server's, and its reason. Boxed in [`Failure`], which every `Result` has room for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Identity {
+    code: String,
+    reason: Option<Reason>,
 }
 
 #[derive(Serialize)]
@@ -104,7 +114,43 @@ impl Failure {
             cause: cause.into(),
             hint: hint.into(),
             document: None,
+            identity: None,
         }
+    }
+
+    /// Adds the code and the reason.
+    pub(crate) fn with_code(mut self, code: &str, reason: Option<Reason>) -> Self {
+        let code = client::bare_code(code).to_owned();
+        self.identity = Some(Box::new(Identity { code, reason }));
+        self
+    }
+
+    /// Returns the code as [`client::bare_code`] spells it, or an empty text if there is none.
+    pub(crate) fn code(&self) -> &str {
+        self.identity.as_ref().map_or("", |identity| &identity.code)
+    }
+
+    /// Returns the cause, if the code has several.
+    pub(crate) fn reason(&self) -> Option<Reason> {
+        self.identity.as_ref()?.reason
+    }
+
+    /// Whether the key is valid, but may not do this. That includes a suspended account.
+    pub(crate) fn is_denied(&self) -> bool {
+        matches!(self.code(), "AccessDenied" | "AuthorizationError")
+    }
+
+    /// Whether the server lacks the route, usually because it is older.
+    pub(crate) fn is_unknown_path(&self) -> bool {
+        self.reason() == Some(Reason::NoSuchPath)
+    }
+
+    /// Whether the server lacks the SQS or SNS action, because it is older or is not Holdfast.
+    pub(crate) fn is_unknown_action(&self) -> bool {
+        matches!(
+            self.code(),
+            "InvalidAction" | "UnknownOperation" | "UnsupportedOperation"
+        )
     }
 
     /// Writes it to the standard error stream, and returns the exit code that tells of it. What a dry run says was asked for: it

@@ -37,10 +37,10 @@ fn open(path: &Path) -> io::Result<Box<dyn Read>> {
 pub(crate) fn read_body(path: &Path) -> Result<String, Failure> {
     read(path, u64::from(*MESSAGE_BYTES.end())).map_err(|error| {
         let hint = match error {
-            TextError::Io(_) => "check the name of the file, and that you may read it",
+            TextError::Io(_) => "check the file's path and permissions",
             TextError::Encoding { .. } => "a body is text: encode other data, for example with base64",
             TextError::TooLong { .. } | TextError::LineTooLong { .. } => {
-                "store the data elsewhere, and send its address; to send one message a line, use `holdfast import`"
+                "store the data elsewhere, and send its address; to send one message per line, use `holdfast import FILE QUEUE`"
             }
         };
         let what = match path == Path::new(STANDARD_INPUT) {

@@ -7,7 +7,7 @@ use client::{Action, CallError, Client};
 use serde_json::{Value, json};
 
 use crate::connection::operator::{items, text};
-use crate::connection::refusal::{hint_of, kind_of};
+use crate::connection::refusal::{failure_of, kind_of};
 use crate::connection::session::{Session, name_of};
 use crate::invocation::failure::{Failure, Kind};
 
@@ -32,7 +32,7 @@ impl Queue {
                 Kind::Usage,
                 "push needs an access key",
                 "the operator token is not for consumers",
-                "create a key with `holdfast key create`, set HOLDFAST_ACCESS_KEY_ID and HOLDFAST_SECRET_ACCESS_KEY, and leave out --tenant",
+                "create a key with `holdfast key create --tenant ACCOUNT`, set HOLDFAST_ACCESS_KEY_ID and HOLDFAST_SECRET_ACCESS_KEY, and run this without --tenant",
             ));
         }
         let what = format!("cannot read the attributes of queue {}", name_of(&url));
@@ -123,12 +123,8 @@ impl Consumer {
                     status,
                     code,
                     message,
-                } if !is_transient(*status, code, message) => Failure::new(
-                    kind_of(code, message),
-                    what,
-                    format!("{code}: {message}"),
-                    hint_of(code, message, &input),
-                ),
+                    reason,
+                } if !is_transient(*status, code) => failure_of(&what, code, *reason, message, &input),
                 CallError::Refused { .. } | CallError::NoAnswer { .. } | CallError::Unreadable(_) => {
                     Failure::new(Kind::Unavailable, what, error.to_string(), "try again")
                 }
@@ -138,8 +134,6 @@ impl Consumer {
 }
 
 /// Whether a refusal can pass by itself. Those of a proxy do, and so does the limit of messages in flight.
-fn is_transient(status: u16, code: &str, message: &str) -> bool {
-    matches!(status, 408 | 429 | 500..)
-        || code.ends_with("OverLimit")
-        || kind_of(code, message) == Kind::Unavailable
+fn is_transient(status: u16, code: &str) -> bool {
+    matches!(status, 408 | 429 | 500..) || code.ends_with("OverLimit") || kind_of(code) == Kind::Unavailable
 }

@@ -12,7 +12,7 @@ use crate::connection::control;
 use crate::connection::operator::text;
 use crate::connection::session::{Session, form};
 use crate::display::output::complain;
-use crate::invocation::failure::{Failure, Kind};
+use crate::invocation::failure::Failure;
 use crate::queues::queue::attributes_of;
 
 impl Session {
@@ -90,7 +90,7 @@ impl Session {
 /// A server without dry runs has checked nothing, which the user has to know.
 fn unless_unknown(answer: Result<Value, Failure>) -> Result<Value, Failure> {
     match answer {
-        Err(failure) if failure.kind != Kind::Auth && failure.cause.contains("action DryRun") => {
+        Err(failure) if failure.is_unknown_action() => {
             complain("note: this server is too old to check a dry run, so it may still refuse the change");
             Ok(Value::Null)
         }

@@ -275,9 +275,10 @@ fn check_policy(
         (context.client, context.is_https),
         context.broker.wall_now(),
     ) {
-        Decision::Denied => Err(ApiError::AccessDenied(format!(
-            "The topic's policy denies {action}."
-        ))),
+        Decision::Denied => Err(
+            ApiError::AccessDenied(format!("The topic's policy denies {action}."))
+                .because(types::Reason::PolicyDenied),
+        ),
         Decision::Allowed | Decision::Silent => Ok(()),
     }
 }

@@ -18,7 +18,8 @@ use crate::node::{Health, PROCESS_ID};
 const VERSION: &str = "4.14.0";
 const EDITION: &str = "community";
 /// Headers of answers that SDKs read.
-const EXPOSED: &str = "x-amzn-requestid, x-amzn-query-error, x-amzn-errortype, retry-after, date";
+const EXPOSED: &str =
+    "x-amzn-requestid, x-amzn-query-error, x-amzn-errortype, x-holdfast-reason, retry-after, date";
 
 /// What LocalStack's pages know.
 #[derive(Debug)]

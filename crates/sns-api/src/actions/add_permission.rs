@@ -66,7 +66,7 @@ impl Action for AddPermission {
         let added = context.change(&key, |topic| {
             let policy = topic_attributes::policy(topic, &arn);
             if permissions::has_label(&policy, label)? {
-                return Err(invalid("Statement already exists"));
+                return Err(invalid("Statement already exists").because(types::Reason::AlreadyExists));
             }
             let policy = permissions::with_at_most(Some(&policy), &permission, &arn, STATEMENTS_MAX)?;
             topic_attributes::replace_policy(topic, &policy).map(Some)

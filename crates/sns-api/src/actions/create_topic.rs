@@ -87,12 +87,14 @@ impl Action for CreateTopic {
         let size = topics::message_bytes_max(&topic).to_string();
         in_force.insert(MAXIMUM_MESSAGE_SIZE.into(), size.into());
         if !includes(&in_force, &attributes) {
-            return Err(invalid(
-                "Attributes Reason: Topic already exists with different attributes",
-            ));
+            return Err(
+                invalid("Attributes Reason: Topic already exists with different attributes")
+                    .because(types::Reason::AlreadyExists),
+            );
         }
         if !includes(&topic.tags, &tags) {
-            return Err(invalid("Tags Reason: Topic already exists with different tags"));
+            return Err(invalid("Tags Reason: Topic already exists with different tags")
+                .because(types::Reason::AlreadyExists));
         }
         context.reply(&Response { topic_arn })
     }

@@ -98,9 +98,10 @@ impl Action for Subscribe {
         if subscription::settings(&request.with_attributes(context, &key, known.clone())?)
             != subscription::settings(known)
         {
-            return Err(invalid(
-                "Attributes Reason: Subscription already exists with different attributes",
-            ));
+            return Err(
+                invalid("Attributes Reason: Subscription already exists with different attributes")
+                    .because(types::Reason::AlreadyExists),
+            );
         }
         if known.queue.is_none() && may_warn() {
             tracing::warn!(topic = %key, protocol = request.protocol, "this protocol is not delivered: the subscription gets no messages");

@@ -108,7 +108,7 @@ struct Arguments {
 /// Returns the command with its verbs.
 pub fn command() -> Command {
     Arguments::augment_args(Command::new("context"))
-        .about("Saves servers and their keys under a name")
+        .about("Manages contexts: saved endpoints and credentials")
         .long_about(None)
         .after_help(AFTER_HELP)
 }

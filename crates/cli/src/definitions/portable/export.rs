@@ -7,6 +7,7 @@ use serde_json::Value;
 use super::reader;
 use crate::connection::access::Access;
 use crate::connection::operator::{Operator, OperatorOptions, items};
+use crate::connection::ports::NO_ADMIN_API;
 use crate::display::output::complain;
 use crate::display::terminal::escape;
 use crate::invocation::failure::Failure;
@@ -42,7 +43,7 @@ fn read(options: &ExportOptions, server: &OperatorOptions) -> Result<Value, Fail
     let is_chosen = options.via_sqs || options.prefix.is_some() || options.sns_endpoint.is_some();
     if !is_chosen && access.endpoint.aws_region().is_none() {
         match Operator::open(server) {
-            Err(failure) if failure.what.ends_with("has no admin API") => {}
+            Err(failure) if failure.code() == NO_ADMIN_API => {}
             opened => return opened?.get("/definitions"),
         }
     }

@@ -13,7 +13,7 @@ use crate::connection::access::Access;
 use crate::connection::control::{PATIENCE, unavailable};
 use crate::connection::operator::{items, text};
 use crate::connection::ports;
-use crate::connection::refusal::{hint_of, is_denied, kind_of};
+use crate::connection::refusal::failure_of;
 use crate::connection::session::name_of;
 use crate::display::progress::Progress;
 use crate::invocation::failure::{Failure, Kind};
@@ -234,7 +234,7 @@ impl Reader {
             Side::Sns => &self.sns.endpoint,
         };
         let failure = failure(subject, &error, endpoint);
-        if failure.kind == Kind::Unavailable || failure.kind == Kind::Auth && !is_denied(error.code()) {
+        if failure.kind == Kind::Unavailable || failure.kind == Kind::Auth && !failure.is_denied() {
             return Err(failure);
         }
         self.carried.warnings.push(format!("left out {subject}: {error}"));
@@ -258,12 +258,15 @@ fn failure(subject: &str, error: &CallError, endpoint: &Endpoint) -> Failure {
             error.to_string(),
             "use the URL of a server that speaks SQS",
         ),
-        CallError::Refused { code, message, .. } => Failure::new(
-            kind_of(code, message),
-            what,
-            error.to_string(),
-            hint_of(code, message, &Value::Null),
-        ),
+        CallError::Refused {
+            code,
+            message,
+            reason,
+            ..
+        } => Failure {
+            cause: error.to_string(),
+            ..failure_of(&what, code, *reason, message, &Value::Null)
+        },
     }
 }
 

@@ -143,7 +143,7 @@ fn at_least_one(text: &str) -> Result<u32, &'static str> {
 }
 
 fn explained(failure: Failure) -> Failure {
-    if failure.what != "there is no such path" {
+    if !failure.is_unknown_path() {
         return failure;
     }
     let (cause, hint) = ("it is too old for them", "upgrade the server");

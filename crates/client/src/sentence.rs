@@ -1,0 +1,180 @@
+//! The only place that reads the sentence of an error, for answers that say no more: those of AWS, of older servers, and batch entries.
+//!
+//! Sentences quote names and values, so a word in one proves nothing. Each rule needs the code, and the fixed start or end of the sentence.
+
+use http::HeaderMap;
+use types::Reason;
+
+/// Returns the reason of an error: the one in its header, or else the one that its code and sentence imply.
+pub fn reason_of(headers: Option<&HeaderMap>, code: &str, message: &str) -> Option<Reason> {
+    if let Some(named) = headers.and_then(|headers| headers.get(Reason::HEADER)) {
+        return Reason::from_name(named.to_str().ok()?);
+    }
+    let message = without_part(message);
+    let starts = |start: &str| message.starts_with(start);
+    match bare_code(code) {
+        "AccessDenied" | "AuthorizationError" | "access_denied" => {
+            let is_policy = message.ends_with(" with an explicit deny in a resource-based policy")
+                || starts("The topic's policy denies ");
+            let suspended = starts("The account is suspended").then_some(Reason::Suspended);
+            suspended.or(is_policy.then_some(Reason::PolicyDenied))
+        }
+        "ServiceUnavailable" | "unavailable" => {
+            let is_level = starts("The feature level of the cluster ")
+                || message.ends_with("The level rises when every node of the cluster is upgraded.");
+            let starting = starts("The server is starting").then_some(Reason::Starting);
+            starting.or(is_level.then_some(Reason::FeatureLevel))
+        }
+        "RequestThrottled" | "Throttled" | "quota_exceeded" => {
+            starts("The account has its share of ").then_some(Reason::Share)
+        }
+        "InvalidParameter" => {
+            let (subject, _) = sns_detail(message)?.split_once(" already exists")?;
+            ["Topic", "Tags Reason: Topic", "Subscription", "Statement"]
+                .contains(&subject)
+                .then_some(Reason::AlreadyExists)
+        }
+        "InvalidParameterValue" => starts("There is already a task running").then_some(Reason::TaskRunning),
+        "not_found" => ["there is no such path", "There is no such path."]
+            .contains(&message)
+            .then_some(Reason::NoSuchPath),
+        _ => None,
+    }
+}
+
+/// Returns a code without the prefix of the Query protocol and the suffix of the JSON protocol.
+pub fn bare_code(code: &str) -> &str {
+    let code = code.strip_prefix("AWS.SimpleQueueService.").unwrap_or(code);
+    code.strip_suffix("Exception").unwrap_or(code)
+}
+
+/// Starts of AWS's sentences that are about a parameter, but do not name it in the usual place.
+const PARAMETERS: [(&str, &str); 20] = [
+    ("Can only include alphanumeric", "QueueName"),
+    ("The name of a FIFO queue", "QueueName"),
+    ("Topic Name", "Name"),
+    ("Source queue must be configured", "SourceArn"),
+    ("The queue should either have", "MessageDeduplicationId"),
+    ("The topic should either have", "MessageDeduplicationId"),
+    ("The MessageGroupId parameter", "MessageGroupId"),
+    ("Filter policy scope MessageAttributes", "FilterPolicyScope"),
+    ("Message (user) attribute name ", "MessageAttributeName"),
+    ("Message attribute name", "MessageAttributeName"),
+    ("Invalid message attribute name", "MessageAttributeName"),
+    ("Invalid non-alphanumeric character", "MessageAttributeName"),
+    ("You can't use message attribute names", "MessageAttributeName"),
+    ("Can't cast the value of message", "MessageAttributeValue"),
+    ("Could not cast message attribute", "MessageAttributeValue"),
+    ("The type of message (user) attribute", "MessageAttributeValue"),
+    ("Number of message attributes", "MessageAttributes"),
+    ("Too many tags", "Tags"),
+    (
+        "One or more parameters are invalid. Reason: Message must",
+        "MessageBody",
+    ),
+    ("Empty message", "Message"),
+];
+
+/// Returns the parameter that a validation error is about, to choose a hint. AWS's errors have no field for it.
+///
+/// `Service` stands for the service in the signature's scope.
+pub fn parameter_of<'a>(code: &str, message: &'a str) -> Option<&'a str> {
+    let first_word = |text: &'a str| text.split([' ', '.', ':']).next();
+    let after = |start: &str| message.strip_prefix(start).and_then(first_word);
+    let listed = |text: &str| {
+        let found = PARAMETERS.iter().find(|(start, _)| text.starts_with(start));
+        found.map(|(_, parameter)| *parameter)
+    };
+    // The value comes first, and may itself look like the rest of the sentence.
+    let of_value = |text: &'a str| first_word(text.strip_prefix("Value")?.rsplit_once(" for parameter ")?.1);
+    match bare_code(code) {
+        "MissingParameter" | "MissingRequiredParameter" => after("The request must contain the parameter "),
+        "InvalidAttributeValue" => after("Invalid value for the parameter "),
+        "InvalidParameterValue" | "ParameterValueInvalid" => listed(message).or_else(|| of_value(message)),
+        "InvalidParameter" => {
+            let detail = sns_detail(message)?;
+            listed(detail)
+                .or_else(|| of_value(detail))
+                .or_else(|| first_word(detail))
+        }
+        "SignatureDoesNotMatch" | "InvalidSignature" => {
+            after("Credential should be scoped to correct service: 'sqs'").and(Some("Service"))
+        }
+        _ => None,
+    }
+}
+
+/// Drops the path that the job API puts before an error about one part of a request, such as `jobs[3]: `.
+fn without_part(message: &str) -> &str {
+    let inner = message
+        .strip_prefix("jobs[")
+        .and_then(|rest| rest.split_once("]: "));
+    inner.map_or(message, |(_, inner)| inner)
+}
+
+fn sns_detail(message: &str) -> Option<&str> {
+    let detail = message.strip_prefix("Invalid parameter: ")?;
+    Some(detail.strip_prefix("Attributes Reason: ").unwrap_or(detail))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Answers of the releases that send no reason, as `REASON CODE SENTENCE`. Long sentences are cut.
+    const RELEASED: &str = "\
+suspended AccessDeniedException The account is suspended.
+suspended AuthorizationError The account is suspended.
+suspended access_denied The account is suspended.
+policy_denied AccessDenied User: u is not authorized to perform: sqs:purgequeue on resource: suspended with an explicit deny in a resource-based policy
+starting ServiceUnavailableException The server is starting. Try again.
+starting ServiceUnavailable The server is starting and reads its log. Try again.
+feature_level unavailable jobs[2]: The feature level of the cluster is too low: jobs need level
+feature_level ServiceUnavailable DeliveryPolicy needs feature level 15. The level rises when every node of the cluster is upgraded.
+share RequestThrottled The account has its share of the receives that wait that the server has room for.
+already_exists InvalidParameter Invalid parameter: Tags Reason: Topic already exists with different tags
+already_exists InvalidParameter Invalid parameter: Attributes Reason: Subscription already exists with different attributes
+task_running InvalidParameterValueException There is already a task running. Only one active task is allowed
+no_such_path not_found there is no such path";
+
+    #[test]
+    fn an_older_answer_needs_both_its_code_and_its_sentence() {
+        for line in RELEASED.lines() {
+            let (name, rest) = line.split_once(' ').unwrap();
+            let (code, message) = rest.split_once(' ').unwrap();
+            assert_eq!(
+                reason_of(None, code, message),
+                Some(Reason::from_name(name).unwrap()),
+                "{line}"
+            );
+            assert_eq!(reason_of(None, "InvalidAttributeName", message), None, "{line}");
+            let quoted = format!("Invalid parameter: Value {message} is invalid.");
+            assert_eq!(reason_of(None, code, &quoted), None, "{line}");
+        }
+    }
+
+    #[test]
+    fn the_header_overrides_the_sentence() {
+        for (name, expected) in [("share", Some(Reason::Share)), ("of_a_later_version", None)] {
+            let mut headers = HeaderMap::new();
+            headers.insert(Reason::HEADER, name.parse().unwrap());
+            assert_eq!(
+                reason_of(Some(&headers), "AccessDenied", "The account is suspended."),
+                expected
+            );
+        }
+    }
+
+    #[test]
+    fn a_quoted_value_does_not_pass_for_the_parameter() {
+        let message = "Value x for parameter DelaySeconds for parameter MessageGroupId is invalid.";
+        assert_eq!(
+            parameter_of("InvalidParameterValue", message),
+            Some("MessageGroupId")
+        );
+        assert_eq!(
+            parameter_of("InvalidParameterValue", "No queue DelaySeconds."),
+            None
+        );
+    }
+}
