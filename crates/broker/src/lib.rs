@@ -44,7 +44,7 @@ pub use protocol::{
     ReceivedMessage, Reply, Request, SeededRandom, Shown, Submitted, Taken, WaiterId, Write, decode_reply,
     decode_request, encode_reply, encode_request,
 };
-pub use queue_core::{LEVEL, level_max};
+pub use queue_core::{LEVEL, Obstacle, level_max};
 pub use store::{
     Contents, ContentsSnapshot, Held, Progress, Recovered, Restoring, Stored, recover, write_snapshot,
 };

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use api_core::ApiError;
 use api_core::message::{self, AttributeInput, Checked};
 use broker::KnownTopic;
+use queue_core::Published;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use topics::{Message, PublishError};
@@ -53,6 +54,36 @@ pub(crate) struct Accepted<'a> {
     message_id: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     sequence_number: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    deliveries: Option<Deliveries>,
+}
+
+/// What became of a message, for a client that asks with `ReturnDeliveries`. AWS has no such member.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Deliveries {
+    duplicate: bool,
+    delivered: u32,
+    filtered: u32,
+    dead_lettered: u32,
+    dropped: u32,
+}
+
+impl Deliveries {
+    fn of(published: &Published, topic: &KnownTopic) -> Self {
+        let receivers = topic
+            .subscriptions
+            .values()
+            .filter(|one| one.receives() && !published.is_repeated);
+        let passed = published.delivered + published.dead_lettered + published.dropped;
+        Self {
+            duplicate: published.is_repeated,
+            delivered: published.delivered,
+            filtered: (receivers.count() as u32).saturating_sub(passed),
+            dead_lettered: published.dead_lettered,
+            dropped: published.dropped,
+        }
+    }
 }
 
 impl Draft<'_> {
@@ -177,10 +208,16 @@ pub(crate) async fn publish(
         PublishError::Denied if is_too_long.load(Ordering::Relaxed) => too_long(),
         PublishError::Denied => context.not_allowed(key),
     })?;
+    // Another account that may publish learns nothing about the subscriptions.
+    let reports = context.is_set("ReturnDeliveries") && context.owns(key);
+    let topic = reports
+        .then(|| context.broker().topics_of(key.tenant).ok()?.get(key))
+        .flatten();
     let accepted = results.into_iter().map(|result| {
         let published = result?;
         Ok(Accepted {
             id: None,
+            deliveries: topic.as_ref().map(|topic| Deliveries::of(&published, topic)),
             message_id: published.message_id.to_string(),
             sequence_number: key
                 .name

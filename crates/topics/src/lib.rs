@@ -15,6 +15,7 @@ mod number;
 mod options;
 mod publisher;
 mod queue_policies;
+mod recent;
 mod regions;
 mod signer;
 
@@ -25,11 +26,14 @@ pub use attributes::{
 };
 pub use cancellation::Cancellation;
 pub use envelope::{Recipient, sequence_number, timestamp};
-pub use filter::{Candidate, FILTER_POLICY, FILTER_POLICY_SCOPE, Filter, FilterError, Scope, TooExpensive};
+pub use filter::{
+    Candidate, Cause, FILTER_POLICY, FILTER_POLICY_SCOPE, Filter, FilterError, Mismatch, Scope, TooExpensive,
+};
 pub use layout::Layout;
 pub use message::Message;
 pub use options::{CertificateBase, TopicOptions};
 pub use publisher::{PublishError, Publisher};
+pub use recent::RecentPublish;
 pub use regions::{Arns, Regions, Resource};
 pub use signer::{Signer, SigningKey, Vault, sealed_private_key, signature_version};
 

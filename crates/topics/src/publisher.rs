@@ -15,8 +15,8 @@ use admission::RateLimit;
 use broker::{Broker, BrokerError, KnownTopic};
 use md5::{Digest, Md5};
 use queue_core::{
-    COMMAND_BYTES_MAX, Content, DELIVERY_LEVEL, Denied, EncryptedHead, Publication, Publish, PublishEntry,
-    Published, QueueError, SharedContent, Subscription, Texts, Topic, TopicError, TopicStep,
+    COMMAND_BYTES_MAX, Content, DELIVERY_LEVEL, Denied, EncryptedHead, Fate, Obstacle, Publication, Publish,
+    PublishEntry, Published, QueueError, SharedContent, Subscription, Texts, Topic, TopicError, TopicStep,
 };
 use turns::LongWork;
 use types::{QueueName, Region, TopicKey, limits};
@@ -26,6 +26,7 @@ use crate::filter::{Candidate, FILTER_POLICY, Filter, TooExpensive};
 use crate::message::Message;
 use crate::options::TopicOptions;
 use crate::queue_policies::QueuePolicies;
+use crate::recent::{RecentPublish, RecentPublishes};
 use crate::signer::{Signer, SigningKey, signature_version};
 
 /// Most attributes that a receive shows.
@@ -72,6 +73,8 @@ pub struct Publisher {
     /// Limits the warnings about policies that refuse deliveries, by the time since `started`.
     warnings: Arc<RateLimit>,
     started: Instant,
+    /// Only with `--dev`.
+    recent: Option<Arc<RecentPublishes>>,
 }
 
 impl Publisher {
@@ -79,6 +82,7 @@ impl Publisher {
     pub fn new(broker: Broker, long_work: Arc<LongWork>, region: Region, options: TopicOptions) -> Self {
         Self {
             signer: Arc::new(Signer::new(&broker, options.vault.clone())),
+            recent: options.is_dev.then(Arc::default),
             broker,
             long_work,
             region,
@@ -110,6 +114,16 @@ impl Publisher {
     /// Whether the policy of a queue, if it has one, lets a topic of the same account deliver to it.
     pub fn may_deliver(&self, topic: &TopicKey, queue: &QueueName) -> bool {
         self.policies(topic).admit(queue)
+    }
+
+    /// Returns what keeps the messages of a topic out of a queue of the same account, if anything does.
+    pub fn obstacle(&self, topic: &TopicKey, queue: &QueueName, exists: bool) -> Option<Obstacle> {
+        Obstacle::of_queue(topic, queue, exists, !self.may_deliver(topic, queue))
+    }
+
+    /// Returns the latest publishes to a topic through this node, newest first; `None` if the server keeps none.
+    pub fn recent(&self, topic: &Topic) -> Option<Vec<Arc<RecentPublish>>> {
+        Some(self.recent.as_ref()?.of(topic))
     }
 
     fn policies<'a>(&'a self, topic: &'a TopicKey) -> QueuePolicies<'a> {
@@ -206,6 +220,7 @@ impl Publisher {
         messages: &[Message<'_>],
     ) -> Result<Vec<Result<Published, BrokerError>>, PublishError> {
         let entries = self.entries(region, key, messages).await?;
+        let drafts = self.drafts(key, messages, &entries);
         let denied = match self.policies(key).are_in_force() {
             true => Box::pin(self.policies(key).denied(&entries, &self.long_work)).await?,
             false => Denied::default(),
@@ -237,7 +252,53 @@ impl Publisher {
                 }
             }
         }
+        for (mut draft, result) in drafts.into_iter().zip(&results) {
+            let Ok(published) = result else { break };
+            draft.published = *published;
+            if published.is_repeated {
+                draft.results.clear();
+            } else if published.dropped + published.dead_lettered > 0 {
+                Box::pin(self.find_failures(key, &mut draft)).await;
+            }
+            if let Some(recent) = &self.recent {
+                recent.add(draft);
+            }
+        }
         Ok(results)
+    }
+
+    /// Describes messages for the list of recent publishes, if there is one.
+    fn drafts(
+        &self,
+        key: &TopicKey,
+        messages: &[Message<'_>],
+        entries: &[PublishEntry],
+    ) -> Vec<RecentPublish> {
+        let Some(topic) = self.recent.as_ref().and_then(|_| self.known(key).ok()?) else {
+            return Vec::new();
+        };
+        let (pairs, now) = (messages.iter().zip(entries), self.broker.wall_now());
+        pairs
+            .map(|(message, entry)| RecentPublish::draft(&topic, message, entry, now))
+            .collect()
+    }
+
+    /// Finds out which queues did not take a message. The outcome of a publish only says how many.
+    async fn find_failures(&self, key: &TopicKey, publish: &mut RecentPublish) {
+        for (_, subscription, fate) in &mut publish.results {
+            if *fate == Fate::Filtered {
+                continue;
+            }
+            let mut missing = Vec::new();
+            for queue in subscription.queue.iter().chain(&subscription.dead_letter_queue) {
+                if self.broker.find_queue(key.queue(queue)).await == Err(QueueError::NoSuchQueue.into()) {
+                    missing.push(queue.clone());
+                }
+            }
+            *fate = Fate::of_copy(subscription, publish.needs_envelope, |queue| {
+                self.obstacle(key, queue, !missing.contains(queue))
+            });
+        }
     }
 
     /// Says in the log that a policy refuses a delivery: the publisher is not told, and the copy may be dropped.
@@ -413,10 +474,7 @@ fn filter_bytes(topic: &Topic) -> usize {
 
 /// Returns the subscriptions that get messages at all.
 fn receivers(topic: &Topic) -> impl Iterator<Item = (&u32, &Arc<Subscription>)> {
-    topic
-        .subscriptions
-        .iter()
-        .filter(|(_, one)| one.queue.is_some() && !one.is_pending)
+    topic.subscriptions.iter().filter(|(_, one)| one.receives())
 }
 
 /// Returns, for each body of a message, the subscriptions that get it.

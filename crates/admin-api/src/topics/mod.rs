@@ -3,3 +3,4 @@
 pub(crate) mod endpoints;
 pub(crate) mod subscription_rows;
 pub(crate) mod subscriptions;
+mod verdicts;

@@ -1,15 +1,18 @@
-//! Subscriptions as lists show them: their settings, their rate, and how a webhook fares.
+//! Subscriptions as lists show them: their settings, their totals, and how a webhook fares.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
+use admin_model::topics::{DeliveryTotals, PublishTotals};
 use broker::KnownTopic;
-use queue_core::{Retries, Subscription, Topic};
+use futures_util::future::join_all;
+use queue_core::{Obstacle, Retries, Subscription, Topic, TopicTotals};
 use schemars::JsonSchema;
 use serde::Serialize;
+use tokio::time::timeout;
 use topics::{FILTER_POLICY, FILTER_POLICY_SCOPE};
-use types::QueueId;
+use types::{QueueId, TopicKey};
 
 use crate::protocol::answer::AdminAnswer;
 use crate::protocol::refusals::refused;
@@ -17,6 +20,12 @@ use crate::samples::{Sample, SampledQueue};
 use crate::state::api::AdminApi;
 use crate::state::lookups::Computed;
 use crate::topics::subscriptions::{Subscriber, sees_secrets, settings};
+use crate::topics::verdicts::delivery_totals;
+
+/// Most topics whose totals the leader is asked for at once.
+const TOTALS_AT_ONCE: usize = 32;
+/// How long a list waits for them. Without a leader it is shown without totals.
+const TOTALS_WITHIN: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Serialize, JsonSchema)]
 #[schemars(rename = "Subscription")]
@@ -31,6 +40,10 @@ pub(crate) struct SubscriptionRow {
     /// Its filter policy, as JSON text
     filter: Option<String>,
     filter_scope: Option<FilterScope>,
+    /// Gets the messages that cannot be delivered
+    dead_letter_queue: Option<String>,
+    /// Null if the topic's `totals` are
+    totals: Option<DeliveryTotals>,
     /// Messages that arrive in its queue, also from other senders
     per_second: Option<f64>,
     /// Messages of a webhook that are tried again after a failed request
@@ -41,13 +54,16 @@ pub(crate) struct SubscriptionRow {
     attributes: BTreeMap<String, String>,
 }
 
-/// `pending` is not confirmed yet; `unsupported` has a protocol that gets no messages
+/// `pending` is not confirmed yet; `denied` has a queue whose policy refuses the topic; `queue_type` leads from a standard topic to a
+/// FIFO queue; `unsupported` has a protocol that gets no messages
 #[derive(Debug, Serialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 enum SubscriptionState {
     Ok,
     Pending,
     QueueMissing,
+    Denied,
+    QueueType,
     Unsupported,
 }
 
@@ -63,6 +79,7 @@ pub(crate) struct SubscriptionRows<'a> {
     api: &'a AdminApi,
     sample: &'a Sample,
     retries: Option<Arc<Computed<BTreeMap<QueueId, Retries>>>>,
+    totals: BTreeMap<TopicKey, TopicTotals>,
 }
 
 impl<'a> SubscriptionRows<'a> {
@@ -87,7 +104,21 @@ impl<'a> SubscriptionRows<'a> {
             true => Some(api.lookups.retries.share(&(), max_age, compute).await?),
             false => None,
         };
-        Ok(Self { api, sample, retries })
+        let totals = ask_totals(api, topics).await;
+        Ok(Self {
+            api,
+            sample,
+            retries,
+            totals,
+        })
+    }
+
+    /// Returns how many messages the totals of a topic's subscriptions cover, and since when.
+    pub(crate) fn totals_of(&self, topic: &Topic) -> Option<PublishTotals> {
+        self.totals.get(&topic.key).map(|totals| PublishTotals {
+            since: totals.since.to_rfc3339(),
+            published: totals.published,
+        })
     }
 
     /// Describes the first subscriptions of a topic.
@@ -116,9 +147,24 @@ impl<'a> SubscriptionRows<'a> {
             state: match &one.queue {
                 None => SubscriptionState::Unsupported,
                 Some(_) if one.is_pending => SubscriptionState::Pending,
-                Some(_) if queue.is_none() => SubscriptionState::QueueMissing,
-                Some(_) => SubscriptionState::Ok,
+                Some(name) => match self
+                    .api
+                    .apis
+                    .core
+                    .publisher()
+                    .obstacle(&topic.key, name, queue.is_some())
+                {
+                    Some(Obstacle::QueueMissing) => SubscriptionState::QueueMissing,
+                    Some(Obstacle::Denied) => SubscriptionState::Denied,
+                    Some(Obstacle::QueueType) => SubscriptionState::QueueType,
+                    Some(Obstacle::NeedsEnvelope) | None => SubscriptionState::Ok,
+                },
             },
+            dead_letter_queue: one.dead_letter_queue.as_ref().map(ToString::to_string),
+            totals: self.totals.get(&topic.key).map(|totals| {
+                let fates = totals.subscriptions.get(&number);
+                fates.map(|fates| delivery_totals(fates)).unwrap_or_default()
+            }),
             raw: one.is_raw,
             filter_scope: filter.is_some().then_some(scope),
             filter,
@@ -130,6 +176,24 @@ impl<'a> SubscriptionRows<'a> {
             attributes: settings(one),
         }
     }
+}
+
+async fn ask_totals(api: &AdminApi, topics: &[Arc<KnownTopic>]) -> BTreeMap<TopicKey, TopicTotals> {
+    let mut all = BTreeMap::new();
+    for chunk in topics.chunks(TOTALS_AT_ONCE) {
+        let asking = Vec::from_iter(
+            chunk
+                .iter()
+                .map(|topic| api.broker.topic_totals(topic.key.clone())),
+        );
+        let answers = timeout(TOTALS_WITHIN, join_all(asking)).await.unwrap_or_default();
+        if answers.iter().all(Result::is_err) {
+            break;
+        }
+        let answered = chunk.iter().zip(answers);
+        all.extend(answered.filter_map(|(topic, totals)| Some((topic.key.clone(), *totals.ok()?))));
+    }
+    all
 }
 
 fn queue_of<'s>(sample: &'s Sample, topic: &Topic, one: &Subscription) -> Option<&'s SampledQueue> {

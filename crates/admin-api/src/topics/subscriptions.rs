@@ -32,7 +32,7 @@ pub(crate) struct Subscriber {
     #[serde(rename = "type")]
     kind: SubscriberType,
     /// The name of its queue or consumer group, or else its endpoint
-    target: String,
+    pub(crate) target: String,
     protocol: String,
     /// Credentials in a URL are masked; for a viewer, so are its path and query
     endpoint: String,
@@ -109,14 +109,15 @@ fn group_name<'a>(topic: &Topic, queue: &'a QueueName) -> Option<&'a str> {
 }
 
 impl AdminApi {
-    /// Returns the topic that a path names, and all queues.
+    /// Returns the topic that a path names, and a sample of all queues that is at most `max_age` seconds old.
     pub(crate) async fn topic(
         &self,
         path: &TopicPath,
+        max_age: Option<u32>,
     ) -> Result<(Arc<KnownTopic>, Arc<Sample>), AdminAnswer> {
         let tenant = self.tenant(&path.tenant)?;
         // This comes first because it lets a follower catch up.
-        let queues = self.sample(None).await?;
+        let queues = self.sample(max_age).await?;
         let name = path.topic.parse().ok();
         let topic = name.and_then(|name| self.broker.topics().get(&TopicKey { tenant, name }));
         Ok((

@@ -1,15 +1,18 @@
 //! Receives that wait for a message, requests that wait for a job, and answers that have not reached their clients yet.
+//! Also the counts of what topics have delivered.
 
 mod alarms;
 mod forwarded;
 mod job_waits;
 mod repeated;
+mod topic_tally;
 mod tracker;
 mod unconfirmed;
 mod waiters;
 
 pub(crate) use forwarded::{Arrived, ForwardedReceives};
 pub(crate) use job_waits::{JobWaiter, JobWaits};
+pub(crate) use topic_tally::TopicTally;
 pub(crate) use tracker::{Deliveries, PEEK_PATIENCE};
 pub(crate) use unconfirmed::Unconfirmed;
 pub(crate) use waiters::{Choice, Waiter};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use queue_core::{
-    Command, MessageView, PeekOptions, Publish, Published, QueueError, TOPICS_LEVEL, TopicChange, TopicError,
-    TopicStep,
+    Command, DIAGNOSIS_LEVEL, MessageView, PeekOptions, Publish, Published, QueueError, TOPICS_LEVEL,
+    TopicChange, TopicError, TopicStep, TopicTotals,
 };
 use tokio::time::timeout;
 use types::{QueueId, TenantId, TopicKey, limits};
@@ -97,6 +97,12 @@ impl Broker {
     /// Adds messages to the queues of the subscriptions that were chosen for them.
     pub async fn publish(&self, publish: Publish) -> Result<Vec<Published>, BrokerError> {
         self.ask_about_topic(Command::Publish(Box::new(publish))).await
+    }
+
+    /// Asks the leader what became of the messages of a topic.
+    pub async fn topic_totals(&self, key: TopicKey) -> Result<Box<TopicTotals>, BrokerError> {
+        self.require_level(DIAGNOSIS_LEVEL)?;
+        self.ask(Request::Read(Read::TopicTotals { key })).await
     }
 
     /// Gives a subscription the older messages that it has still to get. A repeated call goes on where the last one ended.

@@ -244,6 +244,7 @@ impl<R> Owner<R> {
             self.follow_host(change, turn);
         }
         for effect in &applied.effects {
+            self.topic_tally.follow_effect(&self.partition, command, effect);
             match effect {
                 Effect::Available(queue) => self.deliveries.wake(*queue),
                 Effect::Freed { .. } | Effect::Stored { .. } | Effect::Shared { .. } | Effect::Job { .. } => {
@@ -270,9 +271,11 @@ impl<R> Owner<R> {
         turn.has_new_operations |= matches!(command, Command::Operate(_) | Command::Place(_));
         if let Command::Topic(change) = command {
             turn.topics.push(change.key.clone());
+            self.topic_tally.follow(&self.partition, &change.key);
         } else if let (Command::Publish(publish), Ok(Outcome::Published(results))) =
             (command, &applied.outcome)
         {
+            self.topic_tally.count(&self.partition, publish, results);
             let new = publish
                 .messages
                 .iter()

@@ -76,6 +76,8 @@ impl<R> Owner<R> {
 
     /// Says that the policies and topics of an account are those that the state has now.
     fn publish_account(&mut self, account: TenantId, turn: &mut Turn<R>) {
+        self.topic_tally
+            .restart_account(&self.partition, account, self.last_wall);
         let mut queues = self.queues_of(account);
         let published = self.with_policy.iter().filter(|(_, key)| key.tenant == account);
         // Those that are gone come first: a queue that has come may have the name of one.

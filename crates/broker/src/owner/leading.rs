@@ -8,6 +8,7 @@ use journal::ClockReading;
 use queue_core::Command;
 use types::{Term, Timestamp};
 
+use crate::deliveries::TopicTally;
 use crate::owner::shown::LastShown;
 use crate::owner::state::{Now, Owner, Turn, elsewhere, queues_with_policy};
 use crate::owner::state_clock::StateClock;
@@ -35,6 +36,7 @@ impl<R> Owner<R> {
         self.leads = false;
         self.monotonic = now.monotonic;
         self.ticker = Ticker::default();
+        self.topic_tally = TopicTally::new(now.wall);
         self.deliveries.end_term(now.monotonic, &mut turn.replies);
         self.end_job_waits(Duration::MAX, turn);
         let reads = self.reads.drain(..).map(|(_, reply, _)| (reply, NOT_LEADER));

@@ -16,7 +16,7 @@ use queue_core::{Command, EntryEncoder, Partition, PartitionSnapshot, PayloadId,
 use types::{LogIndex, QueueId, QueueKey, Slot, TenantId, Timestamp, TopicKey, WallTime, limits};
 
 use crate::capacity::{Capacity, HeldLimits, State};
-use crate::deliveries::{Deliveries, JobWaits};
+use crate::deliveries::{Deliveries, JobWaits, TopicTally};
 use crate::encryption::{Encryption, Keyring};
 use crate::owner::agreement::Checkpoint;
 use crate::owner::batch::{Batches, Origin};
@@ -138,6 +138,7 @@ pub struct Owner<R> {
     pub(super) reads: Vec<(Read, R, Timestamp)>,
     pub(super) shown: LastShown,
     pub(super) job_log: JobLog,
+    pub(super) topic_tally: TopicTally,
     pub(super) ticker: Ticker,
     pub(super) schedule_clock: ScheduleClock,
     /// The accounts as the first partition has them; none in that one.
@@ -186,6 +187,7 @@ impl<R> Owner<R> {
             reads: Vec::new(),
             shown: LastShown::default(),
             job_log: JobLog::default(),
+            topic_tally: TopicTally::new(now.wall),
             ticker: Ticker::default(),
             schedule_clock: ScheduleClock::default(),
             accounts: None,

@@ -232,7 +232,9 @@ impl<R> Owner<R> {
                 message_id: message.message_id,
                 ..Published::default()
             };
-            return Err(Reply::Published(publish.messages.iter().map(result).collect()));
+            let results = Vec::from_iter(publish.messages.iter().map(result));
+            self.topic_tally.count(&self.partition, publish, &results);
+            return Err(Reply::Published(results));
         }
         let (capacity, state) = self.capacity_mut();
         if command.has_stack() && !capacity.has_room_for_stack(state, &command) {

@@ -16,6 +16,7 @@ const AFTER_HELP: &str = r#"Examples:
   holdfast sub create orders billing --create --raw --filter '{"kind": ["paid"]}'
   holdfast sub test orders --attr kind=refund
   holdfast topic publish orders '{"id":42}' --attr kind=paid
+  holdfast sub stats orders
 
 Exit codes: 0 done, 1 failed, 2 invalid argument, 4 not found, 5 not possible in the current state or not confirmed,
 6 key not accepted, 7 the server is unavailable or throttling."#;
@@ -26,7 +27,7 @@ type Perform<V> = fn(&mut Session, V) -> Result<(Value, String), Failure>;
 /// Returns the commands.
 pub fn commands() -> [Command; 3] {
     [
-        command::<topic::Verb>("topic", "Manages topics, and publishes to them"),
+        command::<topic::Verb>("topic", "Manages topics and publishes messages"),
         command::<subscription::Verb>("sub", "Manages the subscriptions of a topic"),
         command::<group::Verb>("group", "Manages the consumer groups of a topic"),
     ]

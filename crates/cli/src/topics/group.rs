@@ -4,7 +4,7 @@ use clap::{Args, Subcommand};
 use client::Method;
 use serde_json::{Value, json};
 
-use super::sns::stored_name;
+use super::sns::{name_in, stored_name};
 use crate::connection::operator::{items, part, text};
 use crate::connection::session::{Session, confirm};
 use crate::display::output::counted;
@@ -15,10 +15,10 @@ use crate::queues::queue::{messages_in, pair};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Verb {
-    /// Lists the groups of a topic with their messages.
+    /// Lists consumer groups with their message counts.
     List {
-        /// The topic.
-        topic: String,
+        /// The topic [default: all topics].
+        topic: Option<String>,
     },
     /// Creates a group with its queue TOPIC--GROUP, and the topic if it is missing. Succeeds if it already exists.
     Create(Create),
@@ -40,7 +40,7 @@ pub(super) struct Create {
     topic: String,
     /// Name of the group.
     group: String,
-    /// With earliest, a new group also gets what waits in the topic's default queue.
+    /// With earliest, a new group also receives the messages already in the topic's default queue.
     #[arg(long, value_parser = ["latest", "earliest"])]
     from: Option<String>,
     /// Only messages whose JSON body has this field and value.
@@ -48,30 +48,66 @@ pub(super) struct Create {
     filter: Option<(String, String)>,
 }
 
-pub(super) fn perform(session: &mut Session, mut verb: Verb) -> Result<(Value, String), Failure> {
-    let (Verb::List { topic } | Verb::Create(Create { topic, .. }) | Verb::Delete { topic, .. }) = &mut verb;
-    *topic = session.own_topic(topic)?.to_owned();
+pub(super) fn perform(session: &mut Session, verb: Verb) -> Result<(Value, String), Failure> {
+    match verb {
+        Verb::List { topic: None } => list_all(session),
+        Verb::List { topic: Some(topic) } => {
+            let topic = rest_topic(session, &topic)?;
+            list(session, &topic)
+        }
+        Verb::Create(options) => {
+            let topic = rest_topic(session, &options.topic)?;
+            create(session, Create { topic, ..options })
+        }
+        Verb::Delete { topic, group, yes } => {
+            let topic = rest_topic(session, &topic)?;
+            delete(session, &topic, &group, yes)
+        }
+    }
+}
+
+/// Returns the name that REST calls know a topic by, which need not exist.
+fn rest_topic(session: &mut Session, given: &str) -> Result<String, Failure> {
+    let topic = session.own_topic(given)?;
     // A hyphen may stand for another character of the REST name.
     if topic.contains('-') {
         match session.topic_arn(topic).and_then(|arn| session.rest_name(&arn)) {
-            Ok(name) if stored_name(&name) == *topic => *topic = name,
+            Ok(name) if stored_name(&name) == topic => return Ok(name),
             Err(failure) if !matches!(failure.kind, Kind::NotFound | Kind::Auth) => return Err(failure),
             Ok(_) | Err(_) => {}
         }
     }
-    match verb {
-        Verb::List { topic } => list(session, &topic),
-        Verb::Create(options) => create(session, options),
-        Verb::Delete { topic, group, yes } => delete(session, &topic, &group, yes),
+    Ok(topic.to_owned())
+}
+
+fn list_all(session: &mut Session) -> Result<(Value, String), Failure> {
+    let mut items = Vec::new();
+    for arn in session.topic_arns()? {
+        let name = match name_in(&arn) {
+            name if name.contains('-') => session.rest_name(&arn),
+            name => Ok(name.to_owned()),
+        };
+        match name.and_then(|name| items_of(session, &name)) {
+            // It was deleted meanwhile, or its name is too long for REST calls and so for groups.
+            Err(failure) if matches!(failure.kind, Kind::NotFound | Kind::Usage) => {}
+            found => items.extend(found?),
+        }
     }
+    let row = |item| ["topic", "group", "queue", "messages"].map(|field| text(item, field));
+    let listed = table(
+        ["TOPIC", "GROUP", "QUEUE", "MESSAGES"],
+        &Vec::from_iter(items.iter().map(row)),
+    );
+    Ok((json!({ "items": items }), listed))
+}
+
+fn items_of(session: &mut Session, topic: &str) -> Result<Vec<Value>, Failure> {
+    let groups = names(session, topic)?;
+    groups.iter().map(|group| item(session, topic, group)).collect()
 }
 
 fn list(session: &mut Session, topic: &str) -> Result<(Value, String), Failure> {
-    let groups = names(session, topic)?;
-    let items: Vec<_> = groups
-        .iter()
-        .map(|group| item(session, topic, group))
-        .collect::<Result<_, _>>()?;
+    let items = items_of(session, topic)?;
     let row = |item| ["group", "queue", "messages"].map(|field| text(item, field));
     let listed = table(
         ["GROUP", "QUEUE", "MESSAGES"],
@@ -141,7 +177,7 @@ fn item(session: &mut Session, topic: &str, group: &str) -> Result<Value, Failur
         Err(failure) if matches!(failure.kind, Kind::NotFound | Kind::Auth) => None,
         counted => Some(counted?),
     };
-    Ok(json!({ "group": group, "queue": queue, "messages": messages }))
+    Ok(json!({ "topic": topic, "group": group, "queue": queue, "messages": messages }))
 }
 
 fn queue_of(topic: &str, group: &str) -> String {

@@ -4,9 +4,11 @@ use clap::{Args, Subcommand, ValueEnum};
 use serde_json::{Map, Value, json};
 use types::{TenantId, masked_url};
 
+use super::deliveries::{self, admin_path};
 use super::message::Message;
+use super::new_queues::NewQueues;
 use super::sns::{add_attributes, name_in, stored_name};
-use crate::connection::operator::{Operator, items, part, text};
+use crate::connection::operator::{Operator, items, text};
 use crate::connection::session::{Session, confirm};
 use crate::display::output::counted;
 use crate::display::shell::quote;
@@ -18,8 +20,15 @@ use crate::queues::queue::{attributes_of, pair};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Verb {
-    /// Lists the subscriptions of a topic. Those that are pending, have no queue, or are unsupported (email, SMS, Lambda) get no messages.
+    /// Lists subscriptions. Only those in the state `confirmed` receive messages.
+    ///
+    /// The other states are `pending` (confirmation), `no-queue`, `denied` (by the queue's policy) and `unsupported` (email, SMS, Lambda).
     List {
+        /// The topic [default: all topics].
+        topic: Option<String>,
+    },
+    /// Counts delivered, filtered and dropped messages for each subscription. Needs the operator token.
+    Stats {
         /// The topic.
         topic: String,
     },
@@ -33,14 +42,16 @@ pub(super) enum Verb {
         #[arg(long)]
         create: bool,
     },
-    /// Changes settings of a subscription. If one is refused, those before it stay changed.
+    /// Edits a subscription. If one setting is rejected, none is changed.
+    ///
+    /// An older server applies them one by one, and keeps those before the rejected one.
     Set {
         #[command(flatten)]
         named: Named,
         #[command(flatten)]
         settings: Settings,
     },
-    /// Shows who would get a message, and why the others would not. Publishes nothing, and calls no webhook. Needs the operator token.
+    /// Shows which subscriptions would receive a message, and why the others would not. Publishes nothing. Needs the operator token.
     Test {
         /// The topic.
         topic: String,
@@ -70,13 +81,13 @@ pub(super) struct Settings {
     /// Delivers messages as they were published, without the JSON envelope.
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "BOOL")]
     raw: Option<bool>,
-    /// SNS filter policy; '{}' lets every message pass.
+    /// SNS filter policy; '{}' removes it.
     #[arg(long, value_name = "JSON")]
     filter: Option<String>,
-    /// What the filter looks at; attributes unless set.
+    /// Filter policy scope; a new subscription filters on attributes by default.
     #[arg(long)]
     scope: Option<Scope>,
-    /// Queue for messages that cannot be delivered; created if missing.
+    /// Dead-letter queue for undeliverable messages; created if missing. '' removes it.
     #[arg(long, value_name = "QUEUE")]
     dlq: Option<String>,
     /// Any SNS attribute by name.
@@ -94,11 +105,8 @@ enum Scope {
 
 pub(super) fn perform(session: &mut Session, verb: Verb) -> Result<(Value, String), Failure> {
     match verb {
-        Verb::List { topic } => {
-            let arn = session.topic_arn(&topic)?;
-            let (items, listed) = list(session, &arn)?;
-            Ok((json!({ "topic": topic, "items": items }), listed))
-        }
+        Verb::List { topic } => list(session, topic.as_deref()),
+        Verb::Stats { topic } => deliveries::stats(session, &topic),
         Verb::Create {
             named,
             settings,
@@ -110,17 +118,34 @@ pub(super) fn perform(session: &mut Session, verb: Verb) -> Result<(Value, Strin
     }
 }
 
-/// Returns the subscriptions of a topic as items and as a table.
-pub(super) fn list(session: &mut Session, topic_arn: &str) -> Result<(Vec<Value>, String), Failure> {
+fn list(session: &mut Session, topic: Option<&str>) -> Result<(Value, String), Failure> {
+    let arns = match topic {
+        Some(topic) => vec![session.topic_arn(topic)?],
+        None => session.topic_arns()?,
+    };
+    let mut items = Vec::new();
+    for arn in arns {
+        match items_of(session, &arn) {
+            // It was deleted meanwhile.
+            Err(failure) if failure.kind == Kind::NotFound && topic.is_none() => {}
+            found => items.extend(found?),
+        }
+    }
+    let listed = listed(&items, topic.is_none());
+    Ok((json!({ "topic": topic, "items": items }), listed))
+}
+
+/// Describes the subscriptions of a topic.
+pub(super) fn items_of(session: &mut Session, topic_arn: &str) -> Result<Vec<Value>, Failure> {
     let mut items = Vec::new();
     for listed in subscriptions(session, topic_arn)? {
         let mut item = json!({ "subscriber": shown(subscriber_of(&listed)), "protocol": listed["Protocol"], "state": "pending" });
+        item["topic"] = name_in(topic_arn).into();
         if let Some(arn) = confirmed_arn(&listed) {
-            let input = json!({ "SubscriptionArn": arn });
-            match session.sns("cannot read a subscription", "GetSubscriptionAttributes", &input) {
+            match subscription_attributes(session, arn) {
                 // It was deleted meanwhile.
                 Err(failure) if failure.kind == Kind::NotFound => continue,
-                output => describe(&mut item, &output?["Attributes"]),
+                output => describe(&mut item, &output?),
             }
         }
         match listed["Protocol"].as_str() {
@@ -141,7 +166,13 @@ pub(super) fn list(session: &mut Session, topic_arn: &str) -> Result<(Vec<Value>
         }
         items.push(item);
     }
+    Ok(items)
+}
+
+/// Returns those items as a table.
+pub(super) fn listed(items: &[Value], shows_topics: bool) -> String {
     let header = [
+        "TOPIC",
         "SUBSCRIBER",
         "PROTOCOL",
         "STATE",
@@ -154,14 +185,23 @@ pub(super) fn list(session: &mut Session, topic_arn: &str) -> Result<(Vec<Value>
     let row = |item| header.map(|column| text(item, &column.to_lowercase()));
     let rows = Vec::from_iter(items.iter().map(row));
     let optional = ["PROTOCOL", "DLQ", "QUEUE", "RAW", "SCOPE"];
-    let listed = Table::new(header, &rows).optional(&optional).text();
-    Ok((items, listed))
+    Table::new(header, &rows)
+        .unused((!shows_topics).then_some("TOPIC"))
+        .optional(&optional)
+        .text()
+}
+
+fn subscription_attributes(session: &mut Session, arn: &str) -> Result<Value, Failure> {
+    let input = json!({ "SubscriptionArn": arn, "ReturnDeliveryDenied": "true" });
+    let mut output = session.sns("cannot read a subscription", "GetSubscriptionAttributes", &input)?;
+    Ok(output["Attributes"].take())
 }
 
 fn describe(item: &mut Value, attributes: &Value) {
     let policy = |name| serde_json::from_str::<Value>(&text(attributes, name)).unwrap_or_default();
     let scope = attributes["FilterPolicyScope"].as_str();
-    item["state"] = "confirmed".into();
+    let is_denied = attributes["DeliveryDenied"] == "true";
+    item["state"] = if is_denied { "denied" } else { "confirmed" }.into();
     item["arn"] = attributes["SubscriptionArn"].clone();
     item["raw"] = (attributes["RawMessageDelivery"] == "true").into();
     item["dlq"] = policy("RedrivePolicy")["deadLetterTargetArn"]
@@ -182,13 +222,14 @@ fn subscribe(
 ) -> Result<(Value, String), Failure> {
     let topic_arn = session.topic_arn(topic)?;
     let is_queue = is_queue(session, subscriber);
+    let mut queues = NewQueues::beside(&topic_arn);
     let (protocol, endpoint, remark) = match subscriber.split_once("://").filter(|_| !is_queue) {
-        Some((scheme, _)) => (
-            scheme,
-            subscriber.clone(),
-            "; it gets messages once it has confirmed",
+        Some((scheme, _)) => (scheme, subscriber.clone(), "; pending confirmation"),
+        None => (
+            "sqs",
+            queues.arn(session, subscriber, creates.then(Map::new))?,
+            "",
         ),
-        None => ("sqs", queue_arn(session, subscriber, creates.then(Map::new))?, ""),
     };
     let mut input = json!({ "TopicArn": topic_arn, "Protocol": protocol, "Endpoint": endpoint, "ReturnSubscriptionArn": "true" });
     let subscriber = shown(if is_queue {
@@ -196,55 +237,82 @@ fn subscribe(
     } else {
         subscriber
     });
-    add_attributes(&mut input, &settings.into_attributes(session)?);
-    let output = session.sns(
-        &format!("cannot subscribe {subscriber} to {topic}"),
-        "Subscribe",
-        &input,
-    )?;
+    let mut attributes = settings.into_attributes(session, &mut queues)?;
+    attributes.retain(|(name, value)| name != "RedrivePolicy" || !value.is_empty());
+    add_attributes(&mut input, &attributes);
+    let what = format!("cannot subscribe {subscriber} to {topic}");
+    let created = queues.create_for(session, &what, "Subscribe", &input)?;
+    let output = session.sns(&what, "Subscribe", &input)?;
     Ok((
         json!({ "topic": topic, "subscriber": subscriber, "arn": output["SubscriptionArn"] }),
-        format!("subscribed {subscriber} to {topic}{remark}\n"),
+        format!("{created}subscribed {subscriber} to {topic}{remark}\n"),
     ))
 }
 
 fn set(session: &mut Session, named: &Named, settings: Settings) -> Result<(Value, String), Failure> {
     let listed = named.find(session)?;
     let what = format!("cannot change {}", named.text());
-    let attributes = settings.into_attributes(session)?;
+    let mut queues = NewQueues::beside(&text(&listed, "TopicArn"));
+    let attributes = settings.into_attributes(session, &mut queues)?;
     if attributes.is_empty() {
         let hint = "add a setting, such as --raw: holdfast sub set --help";
         return Err(Failure::new(Kind::Usage, what, "no setting was given", hint));
     }
     let arn = arn_of(session, &listed)?;
     let mut document = json!({ "topic": named.topic, "subscriber": shown(&named.subscriber) });
+    let calls = set_calls(session, &arn, &attributes)?;
+    let created = queues.create_for(session, &what, "SetSubscriptionAttributes", &calls[0])?;
+    for input in &calls {
+        session.sns(&what, "SetSubscriptionAttributes", input)?;
+    }
     for (name, value) in &attributes {
-        let mut input = json!({ "SubscriptionArn": arn, "AttributeName": name });
-        // An empty value removes an attribute, but SNS takes that for a redrive policy only if it is left out.
-        if !value.is_empty() {
-            input["AttributeValue"] = value.as_str().into();
-        }
-        session.sns(&what, "SetSubscriptionAttributes", &input)?;
         document["attributes"][name] = value.as_str().into();
     }
     Ok((
         document,
         format!(
-            "changed {} of {}\n",
+            "{created}changed {} of {}\n",
             counted(attributes.len(), "setting"),
             named.text()
         ),
     ))
 }
 
+/// Returns the inputs of SetSubscriptionAttributes: one for all attributes, unless the server takes only one at a time.
+fn set_calls(
+    session: &mut Session,
+    arn: &str,
+    attributes: &[(String, String)],
+) -> Result<Vec<Value>, Failure> {
+    // `DeliveryDenied` came in the same version. If the key may not read it, a refusal is better than half a change.
+    let takes_several = attributes.len() > 1
+        && match subscription_attributes(session, arn) {
+            Err(failure) if failure.kind == Kind::Auth => true,
+            known => known?["DeliveryDenied"].is_string(),
+        };
+    if takes_several {
+        let mut input = json!({ "SubscriptionArn": arn });
+        add_attributes(&mut input, attributes);
+        return Ok(vec![input]);
+    }
+    let calls = attributes.iter().map(|(name, value)| {
+        let mut input = json!({ "SubscriptionArn": arn, "AttributeName": name });
+        // An empty value removes an attribute, but SNS takes that for a redrive policy only if it is left out.
+        if !value.is_empty() {
+            input["AttributeValue"] = value.as_str().into();
+        }
+        input
+    });
+    Ok(calls.collect())
+}
+
 fn test(session: &mut Session, topic: &str, message: &Message) -> Result<(Value, String), Failure> {
     let arn = session.topic_arn(topic)?;
-    let account = arn.split(':').nth(4).unwrap_or_default();
     let mut input = json!({ "body": message.body()?.unwrap_or_default() });
     for [name, kind, value] in message.attributes() {
         input["attributes"][name] = json!({ "type": kind, "value": value });
     }
-    let path = format!("/topics/{}/{}/match", part(account), part(name_in(&arn)));
+    let path = format!("{}/match", admin_path(&arn));
     let document = Operator::find(&session.target, None)?.ask(&path, &input)?;
     let rows = Vec::from_iter(items(&document, "subscriptions").map(|one| {
         let subscriber = if one["protocol"] == "sqs" {
@@ -328,7 +396,11 @@ impl Named {
 
 impl Settings {
     /// Returns the attributes in an order in which they can be set: a nested filter is only valid while the scope is the body.
-    fn into_attributes(self, session: &mut Session) -> Result<Vec<(String, String)>, Failure> {
+    fn into_attributes(
+        self,
+        session: &mut Session,
+        queues: &mut NewQueues,
+    ) -> Result<Vec<(String, String)>, Failure> {
         let mut given = Vec::from_iter(self.filter.map(|filter| ("FilterPolicy", filter)));
         match self.scope {
             Some(Scope::Body) => given.insert(0, ("FilterPolicyScope", "MessageBody".to_owned())),
@@ -336,9 +408,11 @@ impl Settings {
             None => {}
         }
         given.extend(self.raw.map(|raw| ("RawMessageDelivery", raw.to_string())));
-        if let Some(dlq) = &self.dlq {
+        if self.dlq.as_deref() == Some("") {
+            given.push(("RedrivePolicy", String::new()));
+        } else if let Some(dlq) = &self.dlq {
             let longest = Map::from_iter([("MessageRetentionPeriod".to_owned(), "1209600".into())]);
-            let policy = json!({ "deadLetterTargetArn": queue_arn(session, dlq, Some(longest))? });
+            let policy = json!({ "deadLetterTargetArn": queues.arn(session, dlq, Some(longest))? });
             given.push(("RedrivePolicy", policy.to_string()));
         }
         let given = given.into_iter().map(|(name, value)| (name.to_owned(), value));
@@ -372,25 +446,6 @@ fn is_subscribed(queue: QueueArg<'_>, listed: &Value) -> bool {
     subscribed.is_some_and(|subscribed| {
         subscribed.name == queue.name && (queue.account.is_none() || subscribed.account == queue.account)
     })
-}
-
-/// Returns the ARN of a queue. If attributes are given, a missing queue is created with them.
-fn queue_arn(
-    session: &mut Session,
-    name: &str,
-    if_missing: Option<Map<String, Value>>,
-) -> Result<String, Failure> {
-    match (attributes_of(session, name), if_missing) {
-        (Err(failure), Some(attributes)) if failure.kind == Kind::NotFound => {
-            session.create_queue(name, attributes)?;
-            queue_arn(session, name, None)
-        }
-        (Err(mut failure), None) if failure.kind == Kind::NotFound => {
-            failure.hint += " (--create creates the queue)";
-            Err(failure)
-        }
-        (found, _) => Ok(text(&found?.1, "QueueArn")),
-    }
 }
 
 fn subscriptions(session: &mut Session, topic_arn: &str) -> Result<Vec<Value>, Failure> {

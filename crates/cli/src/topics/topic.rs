@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::message::Message;
 use super::sns::{add_attributes, name_in};
-use super::subscription;
+use super::{deliveries, subscription};
 use crate::connection::operator::text;
 use crate::connection::session::{Session, confirm};
 use crate::display::output::counted;
@@ -33,8 +33,13 @@ pub(super) enum Verb {
         /// The topic.
         name: String,
     },
-    /// Publishes a message to all matching subscriptions.
+    /// Publishes a message and reports how many subscriptions it was delivered to.
     Publish(Publish),
+    /// Lists the last 50 publishes with the result for each subscription. Needs a server that runs with --dev.
+    Recent {
+        /// The topic.
+        name: String,
+    },
     /// Deletes a topic with its subscriptions. Subscribed queues keep their messages; webhooks lose theirs.
     Delete {
         /// The topic.
@@ -54,10 +59,10 @@ pub(super) struct Publish {
     /// Subject, shown in the envelope.
     #[arg(long)]
     subject: Option<String>,
-    /// Message group; required for FIFO topics.
+    /// Message group ID; required for FIFO topics.
     #[arg(long)]
     group: Option<String>,
-    /// Deduplication id, for FIFO topics.
+    /// Message deduplication ID, for FIFO topics.
     #[arg(long)]
     dedup: Option<String>,
 }
@@ -68,6 +73,7 @@ pub(super) fn perform(session: &mut Session, verb: Verb) -> Result<(Value, Strin
         Verb::Create { name, attributes } => create(session, &name, attributes),
         Verb::Show { name } => show(session, &name),
         Verb::Publish(options) => publish(session, options),
+        Verb::Recent { name } => deliveries::recent(session, &name),
         Verb::Delete { name, yes } => delete(session, &name, yes),
     }
 }
@@ -118,7 +124,8 @@ fn create(
 fn show(session: &mut Session, name: &str) -> Result<(Value, String), Failure> {
     let arn = session.topic_arn(name)?;
     let attributes = attributes_of(session, &arn)?;
-    let (subscriptions, listed) = subscription::list(session, &arn)?;
+    let subscriptions = subscription::items_of(session, &arn)?;
+    let listed = subscription::listed(&subscriptions, false);
     let named = attributes.as_object().into_iter().flatten();
     let rows = Vec::from_iter(named.map(|(name, _)| [name.clone(), text(&attributes, name)]));
     Ok((
@@ -139,7 +146,7 @@ fn publish(session: &mut Session, options: Publish) -> Result<(Value, String), F
         ));
     };
     let arn = session.topic_arn(name)?;
-    let mut input = json!({ "TopicArn": arn, "Message": body });
+    let mut input = json!({ "TopicArn": arn, "Message": body, "ReturnDeliveries": "true" });
     for (parameter, value) in [
         ("Subject", options.subject),
         ("MessageGroupId", options.group),
@@ -163,10 +170,15 @@ fn publish(session: &mut Session, options: Publish) -> Result<(Value, String), F
     if let Some(number) = output["SequenceNumber"].as_str() {
         document["sequence_number"] = number.into();
     }
-    let mut said = format!("published  message-id={id}  topic={name}\n");
+    let mut said = format!("published  message-id={id}  topic={name}");
+    if let Some((counts, summary)) = deliveries::of_publish(&output) {
+        document["deliveries"] = counts;
+        said = format!("{said}  {summary}");
+    }
+    said.push('\n');
     // The publish has succeeded even if the caller may not read the attributes.
     if attributes_of(session, &arn).is_ok_and(|attributes| attributes["SubscriptionsConfirmed"] == "0") {
-        said += "note: the topic has no confirmed subscriptions, so nobody gets the message\n";
+        said += "note: the topic has no confirmed subscriptions, so the message was discarded\n";
     }
     Ok((document, said))
 }

@@ -26,6 +26,7 @@ impl Action for GetSubscriptionAttributes {
              `RawMessageDelivery`, `SubscriptionArn`, `SubscriptionPrincipal`, `TopicArn`. Others are shown if set, \
              `FilterPolicyScope` only with a policy.",
             "`EffectiveDeliveryPolicy` is shown for an HTTP endpoint, and for any subscription with a `DeliveryPolicy`.",
+            "Not at AWS: `ReturnDeliveryDenied=true` adds `DeliveryDenied`, which says whether the queue's policy refuses the topic.",
             "The password of a URL is shown as `****`.",
         ],
     };
@@ -33,8 +34,13 @@ impl Action for GetSubscriptionAttributes {
     async fn run<'a>(context: &'a Context<'a>) -> Reply {
         let (key, id) = context.own_subscription()?;
         let topic = context.find(&key).await?.ok_or(TopicError::NoSuchSubscription)?;
-        context.reply(&Response {
-            attributes: subscription::shown(context, &topic, subscription::number(&topic, id)?),
-        })
+        let number = subscription::number(&topic, id)?;
+        let mut attributes = subscription::shown(context, &topic, number);
+        if context.is_set("ReturnDeliveryDenied") {
+            let queue = topic.subscriptions[&number].queue.as_ref();
+            let is_denied = queue.is_some_and(|queue| !context.api.publisher().may_deliver(&key, queue));
+            attributes.insert("DeliveryDenied".into(), is_denied.to_string().into());
+        }
+        context.reply(&Response { attributes })
     }
 }

@@ -48,6 +48,8 @@ impl Action for Publish {
             "The answer comes when the message is durable in all its queues.",
             "A repeat to a FIFO topic within five minutes is not delivered, and gets the first `MessageId` and \
              `SequenceNumber`.",
+            "Not at AWS: with `ReturnDeliveries=true`, the topic's own account also gets `Deliveries`, with the counts \
+             `Delivered`, `Filtered`, `DeadLettered` and `Dropped`, and whether the message is a `Duplicate`.",
             "The header `X-Amzn-Trace-Id` becomes the `AWSTraceHeader` of each copy.",
             "The attribute `Holdfast.JobId` makes the message a [job](jobs.md) in each queue, as in SendMessage.",
         ],

@@ -1,14 +1,23 @@
-//! SetSubscriptionAttributes: sets or removes one attribute of a subscription.
+//! SetSubscriptionAttributes: sets or removes one attribute of a subscription, or several in one change.
 
 use queue_core::{Subscription, TopicError, TopicStep};
+use serde::Deserialize;
 use topics::{FILTER_POLICY, Filter};
+use wire::Pairs;
 
 use super::{Action, Doc, SUBSCRIPTION_ARN, optional, required};
 use crate::context::{Context, Reply};
-use crate::error::{Code, invalid};
+use crate::error::{Code, invalid, missing};
 use crate::{filter_policy, subscription};
 
 pub(crate) struct SetSubscriptionAttributes;
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Several<'a> {
+    #[serde(borrow)]
+    attributes: Pairs<'a, &'a str>,
+}
 
 impl Action for SetSubscriptionAttributes {
     const DOC: Doc = Doc {
@@ -33,20 +42,40 @@ impl Action for SetSubscriptionAttributes {
             "`RedrivePolicy` names a queue of the same account as `deadLetterTargetArn`. It gets the messages that \
              the endpoint cannot take.",
             "`RawMessageDelivery` is only for `sqs`, `http`, `https` and `firehose`. A `ReplayPolicy` is refused.",
+            "Not at AWS: `Attributes`, as in Subscribe, can be given instead of `AttributeName`. Then all of them change or none \
+             does, and an empty value also removes `RedrivePolicy`.",
         ],
     };
 
     async fn run<'a>(context: &'a Context<'a>) -> Reply {
         let (key, id) = context.own_subscription()?;
-        let name = context.required("AttributeName")?;
-        let value = context.parameters.get("AttributeValue");
+        let several: Several<'_>;
+        let changes = match context.parameters.get("AttributeName") {
+            Some(name) => vec![(name, context.parameters.get("AttributeValue"))],
+            None => {
+                several = context.decode()?;
+                let given = several.attributes.0.iter();
+                Vec::from_iter(
+                    given
+                        .map(|(name, value)| (name.as_str(), Some(*value).filter(|value| !value.is_empty()))),
+                )
+            }
+        };
+        if changes.is_empty() {
+            return Err(missing("AttributeName"));
+        }
+        if changes.len() > subscription::NAMES.len() {
+            return Err(invalid("Attributes"));
+        }
         context.find(&key).await?.ok_or(TopicError::NoSuchSubscription)?;
         let changed = context.change(&key, |topic| {
             let number = subscription::number(topic, id)?;
             let mut subscription = Subscription::clone(&topic.subscriptions[&number]);
-            subscription::set(context, &key, &mut subscription, name, value)?;
+            for &(name, value) in &changes {
+                subscription::set(context, &key, &mut subscription, name, value)?;
+            }
             Filter::of(&subscription.attributes).map_err(invalid)?;
-            if name == FILTER_POLICY {
+            if changes.iter().any(|(name, _)| *name == FILTER_POLICY) {
                 filter_policy::check_new(context, &subscription.attributes)?;
             }
             Ok(Some(TopicStep::Update { number, subscription }))

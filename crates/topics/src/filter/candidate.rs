@@ -90,6 +90,12 @@ impl<'a> Candidate<'a> {
             .get_or_init(|| Fields::new(self.attributes.iter().filter_map(named).collect()))
     }
 
+    /// Returns the type of an attribute, also of one that filters do not see.
+    pub(super) fn attribute_type(&self, name: &str) -> Option<&'a str> {
+        let found = self.attributes.iter().find(|attribute| attribute.name == name);
+        found.map(|attribute| attribute.data_type)
+    }
+
     pub(super) fn spend(&self, steps: usize) -> Result<(), TooExpensive> {
         self.steps_left
             .set(self.steps_left.get().checked_sub(steps).ok_or(TooExpensive)?);
@@ -102,6 +108,10 @@ impl<'a> Fields<'a> {
         let mut sorted = Vec::with_capacity(fields.len());
         sorted.extend(fields);
         Self(sorted.into())
+    }
+
+    pub(super) fn all(&self) -> &[(String, Field<'a>)] {
+        &self.0
     }
 
     pub(super) fn get(&self, key: &str) -> Option<&Field<'a>> {

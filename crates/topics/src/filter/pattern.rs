@@ -44,6 +44,15 @@ impl Pattern {
         })
     }
 
+    pub(super) const fn name(&self) -> &'static str {
+        match self {
+            Self::Prefix(_) | Self::PrefixIgnoreCase(_) => "prefix",
+            Self::Suffix(_) | Self::SuffixIgnoreCase(_) => "suffix",
+            Self::EqualsIgnoreCase(_) => IGNORE_CASE,
+            Self::Wildcard(_) => "wildcard",
+        }
+    }
+
     pub(super) fn matches(&self, text: &str) -> bool {
         match self {
             Self::Prefix(prefix) => text.starts_with(&**prefix),

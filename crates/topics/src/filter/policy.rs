@@ -8,6 +8,7 @@ use queue_core::Texts;
 use serde_json::{Map, Value};
 
 use super::candidate::{Candidate, Fields, Scalar, TooExpensive, Values};
+use super::mismatch::{Cause, Mismatch};
 use super::operator::Operator;
 
 /// The attribute of a subscription that holds its policy.
@@ -23,6 +24,8 @@ const PATH_PARTS_MAX: usize = 32;
 const STEP_BYTES: usize = 4;
 /// So many bytes of a value count as one comparison if a wildcard searches them.
 const SCAN_STEP_BYTES: usize = 32;
+/// Most causes that are named for one message.
+const MISMATCHES_MAX: usize = 10;
 const STARS_MAX: usize = 3;
 const WILDCARD_POINTS_MAX: usize = 100;
 
@@ -160,27 +163,52 @@ impl Filter {
 
     /// Says why a message does not pass; `None` if it does.
     pub fn refusal(&self, message: &Candidate<'_>) -> Result<Option<String>, TooExpensive> {
+        Ok(Mismatch::sentence(&self.mismatches(message)?))
+    }
+
+    /// Returns why a message does not pass; nothing if it does. Of an `$or`, only the branches that come closest count.
+    pub fn mismatches(&self, message: &Candidate<'_>) -> Result<Vec<Mismatch>, TooExpensive> {
         if self.matches(message)? {
-            return Ok(None);
+            return Ok(Vec::new());
         }
         let Some(fields) = self.fields(message) else {
-            return Ok(Some("the body is not a JSON object".to_owned()));
+            return Ok(vec![Mismatch::of_body(Cause::NotJson)]);
         };
-        let mut failed = Vec::new();
-        for (number, rule) in (0..=u8::MAX).zip(&self.rules) {
-            if !self.hold(&[number], 0, fields, message)? {
-                failed.push(Vec::from_iter(rule.path.iter().map(|part| format!("{part:.64}"))).join("."));
+        let numbers = (0..=u8::MAX).take(self.rules.len());
+        let holds: Vec<bool> = numbers
+            .map(|number| self.hold(&[number], 0, fields, message))
+            .collect::<Result<_, _>>()?;
+        let failed = self.alternatives.iter().map(|rules| {
+            Vec::from_iter(
+                rules
+                    .iter()
+                    .copied()
+                    .map(usize::from)
+                    .filter(|number| !holds[*number]),
+            )
+        });
+        let fewest = failed.clone().map(|rules| rules.len()).min();
+        let closest = BTreeSet::from_iter(failed.filter(|rules| Some(rules.len()) == fewest).flatten());
+        let mut mismatches = Vec::new();
+        for rule in closest
+            .into_iter()
+            .take(MISMATCHES_MAX)
+            .map(|number| &self.rules[number])
+        {
+            let mismatch = Mismatch::of_rule(
+                &rule.path,
+                &rule.operators,
+                self.scope == Scope::MessageBody,
+                message,
+            )?;
+            if !mismatches.contains(&mismatch) {
+                mismatches.push(mismatch);
             }
         }
-        failed.dedup();
-        let place = match self.scope {
-            Scope::MessageAttributes => "attributes",
-            Scope::MessageBody => "body",
-        };
-        Ok(Some(match failed.is_empty() {
-            true => "no single element of an array matches all keys".to_owned(),
-            false => format!("no match for {} in the {place}", failed.join(", ")),
-        }))
+        if mismatches.is_empty() {
+            mismatches.push(Mismatch::of_body(Cause::SplitArray));
+        }
+        Ok(mismatches)
     }
 
     fn fields<'m, 'a>(&self, message: &'m Candidate<'a>) -> Option<&'m Fields<'a>> {

@@ -149,15 +149,19 @@ fn a_scope_sees_only_its_own_part_and_no_binary_attribute() {
     ];
     let message = Candidate::new(r#"{"body":"x"}"#, &attributes);
     for (scope, missing) in [
-        (Scope::MessageAttributes, "binary, body in the attributes"),
-        (Scope::MessageBody, "a, binary, z.text in the body"),
+        (
+            Scope::MessageAttributes,
+            "binary is a Binary attribute, which filters ignore; no attribute body, but the body has it",
+        ),
+        (
+            Scope::MessageBody,
+            "no field a in the body, but the attributes have it; no field binary in the body, but the attributes have it; \
+             no field z.text in the body, but the attributes have it",
+        ),
     ] {
         let filter =
             Filter::parse(r#"{"a":["x"],"binary":["x"],"body":["x"],"z.text":["x"]}"#, scope).unwrap();
-        assert_eq!(
-            filter.refusal(&message),
-            Ok(Some(format!("no match for {missing}")))
-        );
+        assert_eq!(filter.refusal(&message), Ok(Some(missing.to_owned())));
     }
 }
 

@@ -4,4 +4,5 @@
 mod filter_costs;
 mod filter_errors;
 mod filter_examples;
+mod filter_mismatches;
 mod filter_oracle;

@@ -2,6 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
+use admin_model::topics::PublishTotals;
 use broker::KnownTopic;
 use job_core::contains;
 use queue_core::Tenants;
@@ -65,7 +66,7 @@ pub(crate) struct TopicList {
 
 /// Asks for one page of a partition's topics.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct TopicsQuestion {
+pub(crate) struct TopicsQuestion {
     scope: Scope,
     prefix: String,
     text: String,
@@ -76,7 +77,7 @@ pub(super) struct TopicsQuestion {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct TopicsPart {
+pub(crate) struct TopicsPart {
     topics: Vec<(TopicKey, Encoded)>,
     /// How many follow `after`, also beyond the page.
     rest: usize,
@@ -106,6 +107,9 @@ struct Topic {
     /// Only with `subscribers`
     #[serde(default, skip_serializing_if = "Option::is_none")]
     subscribers: Option<Vec<SubscriptionRow>>,
+    /// Only with `subscribers`; missing without a leader, and until all nodes have feature level 19
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    totals: Option<PublishTotals>,
 }
 
 impl Endpoint for ListTopics {
@@ -174,6 +178,7 @@ impl Question for TopicsQuestion {
         let topics = page.iter().map(|topic| {
             let row = Topic {
                 subscribers: rows.as_ref().map(|rows| rows.of(topic, SUBSCRIBERS_MAX)),
+                totals: rows.as_ref().and_then(|rows| rows.totals_of(topic)),
                 ..shown(api, topic, &sample, &tenants)
             };
             (topic.key.clone(), encoded(&row))
@@ -227,5 +232,6 @@ fn shown(api: &AdminApi, topic: &KnownTopic, sample: &Sample, tenants: &Tenants)
         dropped_total: topic.counts.dropped.load(Ordering::Relaxed),
         published_per_second: topic.counts.rate.per_second(api.broker.wall_now()),
         subscribers: None,
+        totals: None,
     }
 }

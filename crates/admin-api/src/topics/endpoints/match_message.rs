@@ -2,19 +2,20 @@
 
 use std::collections::BTreeMap;
 
+use admin_model::topics::{DeliveryVerdict, MatchResult};
 use broker::BrokerError;
 use queue_core::content::{Attribute, AttributeValue};
-use queue_core::{Subscription, Topic};
+use queue_core::{Fate, Subscription, Topic};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 use topics::{Candidate, Filter, Message, Publisher, TooExpensive};
-use types::QueueName;
 
 use crate::protocol::refusals::{invalid, refused};
 use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
 use crate::samples::Sample;
 use crate::topics::subscriptions::{Subscriber, TopicPath, sees_secrets};
+use crate::topics::verdicts::{undelivered, verdict};
 
 /// Most attributes of a message that a queue gets without an envelope.
 const RAW_ATTRIBUTES_MAX: usize = 10;
@@ -31,7 +32,7 @@ pub(crate) struct TestMessage {
 #[derive(Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct TestAttribute {
-    /// String, Number or String.Array
+    /// String, Number, String.Array or Binary
     #[serde(rename = "type")]
     kind: String,
     value: String,
@@ -46,19 +47,8 @@ pub(crate) struct Matches {
 struct Match {
     #[serde(flatten)]
     subscriber: Subscriber,
-    result: MatchResult,
-    /// Why it would not be delivered
-    reason: Option<String>,
-}
-
-#[derive(Debug, Serialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-enum MatchResult {
-    Delivered,
-    Filtered,
-    DeadLettered,
-    Dropped,
-    Skipped,
+    #[serde(flatten)]
+    verdict: DeliveryVerdict,
 }
 
 impl Endpoint for MatchMessage {
@@ -73,7 +63,7 @@ impl Endpoint for MatchMessage {
     type Reply = Matches;
 
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<Matches, AdminAnswer> {
-        let (topic, queues) = api.topic(&call.path).await?;
+        let (topic, queues) = api.topic(&call.path, None).await?;
         let (publisher, sees_secrets) = (api.apis.core.publisher().clone(), sees_secrets(&api.caller));
         // Compiling a thousand filters would hold up the control port.
         let matched =
@@ -93,7 +83,10 @@ fn matches(
     let attributes = test.attributes.iter().map(|(name, typed)| Attribute {
         name,
         data_type: &typed.kind,
-        value: AttributeValue::Text(&typed.value),
+        value: match typed.kind.starts_with("Binary") {
+            true => AttributeValue::Binary(typed.value.as_bytes()),
+            false => AttributeValue::Text(&typed.value),
+        },
     });
     let message = Message {
         body: &test.body,
@@ -113,13 +106,12 @@ fn matches(
     };
     let mut subscriptions = Vec::new();
     for (number, subscription) in &topic.subscriptions {
-        let (result, reason) = trial
+        let verdict = trial
             .result(subscription)
             .map_err(|error| refuse(error.to_string()))?;
         subscriptions.push(Match {
             subscriber: Subscriber::of(topic, *number, subscription, sees_secrets),
-            result,
-            reason,
+            verdict,
         });
     }
     Ok(Matches { subscriptions })
@@ -134,45 +126,34 @@ struct Trial<'a> {
 }
 
 impl Trial<'_> {
-    fn result(&self, subscription: &Subscription) -> Result<(MatchResult, Option<String>), TooExpensive> {
-        let Some(queue) = &subscription.queue else {
-            return Ok((
+    fn result(&self, subscription: &Subscription) -> Result<DeliveryVerdict, TooExpensive> {
+        if subscription.queue.is_none() {
+            return Ok(undelivered(
                 MatchResult::Skipped,
-                Some("this protocol gets no messages".to_owned()),
+                ("unsupported", "this protocol is not supported"),
             ));
-        };
+        }
         if subscription.is_pending {
-            return Ok((MatchResult::Skipped, Some("it is not confirmed yet".to_owned())));
+            return Ok(undelivered(
+                MatchResult::Skipped,
+                ("pending", "pending confirmation"),
+            ));
         }
         // As in a publish, a filter that this version cannot read lets everything pass.
-        if let Ok(Some(filter)) = Filter::of(&subscription.attributes)
-            && let Some(reason) = filter.refusal(&self.candidate)?
-        {
-            return Ok((MatchResult::Filtered, Some(reason)));
+        if let Ok(Some(filter)) = Filter::of(&subscription.attributes) {
+            let mismatches = filter.mismatches(&self.candidate)?;
+            if !mismatches.is_empty() {
+                return Ok(verdict(Fate::Filtered, &mismatches));
+            }
         }
-        let has_too_many = subscription.is_raw
-            && !subscription.owns_queue
-            && self.message.attributes.len() > RAW_ATTRIBUTES_MAX;
-        let too_many =
-            has_too_many.then(|| format!("raw delivery allows at most {RAW_ATTRIBUTES_MAX} attributes"));
-        let reason = self.obstacle(queue).or(too_many);
-        let result = match &subscription.dead_letter_queue {
-            _ if reason.is_none() => MatchResult::Delivered,
-            Some(dead) if self.obstacle(dead).is_none() => MatchResult::DeadLettered,
-            Some(_) | None => MatchResult::Dropped,
-        };
-        Ok((result, reason))
-    }
-
-    /// Says why a queue cannot take the message.
-    fn obstacle(&self, name: &QueueName) -> Option<String> {
-        if self.queues.queue(&self.topic.key.queue(name)).is_none() {
-            return Some("the queue does not exist".to_owned());
-        }
-        if name.is_fifo() && !self.topic.key.name.is_fifo() {
-            return Some("a FIFO queue needs a FIFO topic".to_owned());
-        }
-        let is_admitted = self.publisher.may_deliver(&self.topic.key, name);
-        (!is_admitted).then(|| "the queue's policy does not let the topic send".to_owned())
+        let (key, needs_envelope) = (
+            &self.topic.key,
+            self.message.attributes.len() > RAW_ATTRIBUTES_MAX,
+        );
+        let fate = Fate::of_copy(subscription, needs_envelope, |name| {
+            let exists = self.queues.queue(&key.queue(name)).is_some();
+            self.publisher.obstacle(key, name, exists)
+        });
+        Ok(verdict(fate, &[]))
     }
 }

@@ -1,5 +1,7 @@
 //! The endpoints about topics, one file each.
 
+pub(crate) mod list_publishes;
 pub(crate) mod list_subscriptions;
 pub(crate) mod list_topics;
 pub(crate) mod match_message;
+pub(crate) mod suggest_queues;

@@ -50,6 +50,8 @@ mod kind {
     pub(super) const LAST_ENTRY_FOR: u8 = 38;
     pub(super) const REQUIRE_EMPTY: u8 = 39;
     pub(super) const MARK: u8 = 40;
+    /// From [`DIAGNOSIS_LEVEL`](queue_core::DIAGNOSIS_LEVEL) on.
+    pub(super) const TOPIC_TOTALS: u8 = 45;
     /// Added to the kind of a command in an entry, for those that have none of their own here.
     pub(super) const COMMAND: u8 = 128;
     /// Never decoded: what a node keeps to itself.
@@ -143,6 +145,7 @@ fn kind_of(request: &Request) -> u8 {
         Request::Read(Read::Settle) => kind::SETTLE,
         Request::Read(Read::LastEntryFor { .. }) => kind::LAST_ENTRY_FOR,
         Request::Read(Read::RequireEmpty { .. }) => kind::REQUIRE_EMPTY,
+        Request::Read(Read::TopicTotals { .. }) => kind::TOPIC_TOTALS,
         Request::Read(Read::Mark { .. }) => kind::MARK,
         Request::FollowClock { .. }
         | Request::Look(_)
@@ -189,6 +192,7 @@ pub fn decode_request(bytes: &[u8]) -> Result<Request, DecodeError> {
         | kind::LAST_ENTRY_FOR
         | kind::REQUIRE_EMPTY
         | kind::MARK
+        | kind::TOPIC_TOTALS
         | kind::FIND_SCHEDULE
         | kind::LIST_SCHEDULES
         | kind::FIND_JOB
@@ -253,6 +257,7 @@ fn put_read(out: &mut Vec<u8>, read: &Read) {
             put_postcard(out, &(key, after));
             put_most(out, *max);
         }
+        Read::TopicTotals { key } => put_postcard(out, key),
         Read::Job { key, id } => put_postcard(out, &(key, id)),
         Read::JobEnd(JobWait { key, id, wait, .. }) => {
             put_postcard(out, &(key, id));
@@ -324,6 +329,7 @@ fn read(kind: u8, decoder: &mut Decoder<'_>) -> Result<Read, DecodeError> {
         kind::SETTLE => Read::Settle,
         kind::LAST_ENTRY_FOR => postcard(decoder).map(|tenant| Read::LastEntryFor { tenant })?,
         kind::REQUIRE_EMPTY => postcard(decoder).map(|tenant| Read::RequireEmpty { tenant })?,
+        kind::TOPIC_TOTALS => postcard(decoder).map(|key| Read::TopicTotals { key })?,
         kind::MARK => postcard(decoder).map(|tenant| Read::Mark { tenant })?,
         _ => return Err(unknown(kind)),
     })

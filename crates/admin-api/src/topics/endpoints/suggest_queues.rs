@@ -1,0 +1,58 @@
+//! `GET /api/v1/topics/{tenant}/{topic}/queues`. SNS subscribes any name, so a client asks here whether one is misspelt.
+
+use admin_model::topics::{QueueSuggestions, QueueSuggestionsQuery};
+use queue_core::WEBHOOK_QUEUE_PREFIX;
+use types::limits::QUEUE_NAME_BYTES_MAX;
+
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::topics::subscriptions::TopicPath;
+
+const NAMES_MAX: usize = 20;
+
+pub(crate) struct SuggestQueues;
+
+impl Endpoint for SuggestQueues {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/topics/{tenant}/{topic}/queues";
+    const SUMMARY: &'static str =
+        "Suggests queues that can subscribe to a topic, for a partial or misspelt name";
+    const ACCESS: Access = Access::Viewer;
+    type Path = TopicPath;
+    type Query = QueueSuggestionsQuery;
+    type Body = Nothing;
+    type Reply = QueueSuggestions;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<QueueSuggestions, AdminAnswer> {
+        let (topic, sample) = api.topic(&call.path, None).await?;
+        let like = call.query.like;
+        let wanted = String::from_iter(like.chars().take(QUEUE_NAME_BYTES_MAX)).to_ascii_lowercase();
+        let names = sample
+            .of_account(topic.key.tenant)
+            .iter()
+            .map(|queue| &queue.view.key().name);
+        let exists = names.clone().any(|name| name.as_str() == like);
+        let usable = names
+            .filter(|name| topic.key.name.is_fifo() || !name.is_fifo())
+            .map(|name| name.as_str())
+            .filter(|name| !name.starts_with(WEBHOOK_QUEUE_PREFIX));
+        let mut near = Vec::from_iter(usable.filter_map(|name| Some((distance(&wanted, name)?, name))));
+        near.sort_unstable();
+        Ok(QueueSuggestions {
+            exists,
+            names: near
+                .into_iter()
+                .take(NAMES_MAX)
+                .map(|(_, name)| name.to_owned())
+                .collect(),
+        })
+    }
+}
+
+/// Returns how far a name is from the wanted one; `None` unless it contains that, or at most one letter in three differs.
+fn distance(wanted: &str, name: &str) -> Option<usize> {
+    let name = name.to_ascii_lowercase();
+    if name.contains(wanted) {
+        return Some(usize::from(name != wanted));
+    }
+    Some(strsim::osa_distance(wanted, &name)).filter(|edits| *edits <= wanted.len() / 3)
+}

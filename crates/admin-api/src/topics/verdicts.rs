@@ -1,0 +1,112 @@
+//! The codes and sentences for what becomes of a message at a subscription.
+
+use admin_model::topics::{DeliveryCause, DeliveryFailure, DeliveryTotals, DeliveryVerdict, MatchResult};
+use queue_core::{Fate, Obstacle};
+use topics::{Cause, Mismatch};
+
+const WEBHOOK_FAILED: (&str, &str) = ("webhook_failed", "the webhook failed its last retry");
+
+/// Describes a fate. `mismatches` say why a message was filtered.
+pub(crate) fn verdict(fate: Fate, mismatches: &[Mismatch]) -> DeliveryVerdict {
+    let result = match fate {
+        Fate::Delivered => MatchResult::Delivered,
+        Fate::Filtered => MatchResult::Filtered,
+        Fate::DeadLettered(obstacle) => return undelivered(MatchResult::DeadLettered, of_obstacle(obstacle)),
+        Fate::GivenUp { is_dead_letter: true } => {
+            return undelivered(MatchResult::DeadLettered, WEBHOOK_FAILED);
+        }
+        Fate::GivenUp {
+            is_dead_letter: false,
+        } => return undelivered(MatchResult::Dropped, WEBHOOK_FAILED),
+        Fate::Dropped(obstacle) => return undelivered(MatchResult::Dropped, of_obstacle(obstacle)),
+    };
+    DeliveryVerdict {
+        result,
+        reason: Mismatch::sentence(mismatches),
+        causes: mismatches.iter().map(of_mismatch).collect(),
+    }
+}
+
+/// Describes a result that has one cause, given as its code and its sentence.
+pub(crate) fn undelivered(result: MatchResult, (code, reason): (&str, &str)) -> DeliveryVerdict {
+    DeliveryVerdict {
+        result,
+        reason: Some(reason.to_owned()),
+        causes: vec![DeliveryCause {
+            code: code.to_owned(),
+            ..DeliveryCause::default()
+        }],
+    }
+}
+
+/// Adds up the counts of one subscription.
+pub(crate) fn delivery_totals(fates: &[(Fate, u64)]) -> DeliveryTotals {
+    let mut totals = DeliveryTotals::default();
+    for &(fate, messages) in fates {
+        match fate {
+            Fate::Delivered => totals.delivered += messages,
+            Fate::Filtered => totals.filtered += messages,
+            Fate::DeadLettered(_) | Fate::GivenUp { is_dead_letter: true } => {
+                totals.dead_lettered += messages
+            }
+            Fate::Dropped(_)
+            | Fate::GivenUp {
+                is_dead_letter: false,
+            } => totals.dropped += messages,
+        }
+        if !matches!(fate, Fate::Delivered | Fate::Filtered) {
+            totals.failures.push(DeliveryFailure {
+                messages,
+                verdict: verdict(fate, &[]),
+            });
+        }
+    }
+    totals
+}
+
+const fn of_obstacle(obstacle: Obstacle) -> (&'static str, &'static str) {
+    match obstacle {
+        Obstacle::QueueMissing => ("queue_missing", "the queue does not exist"),
+        Obstacle::Denied => ("denied", "denied by the queue's policy"),
+        Obstacle::QueueType => ("queue_type", "a FIFO queue needs a FIFO topic"),
+        Obstacle::NeedsEnvelope => (
+            "needs_envelope",
+            "raw delivery needs a body and at most 10 attributes",
+        ),
+    }
+}
+
+fn of_mismatch(Mismatch { key, cause }: &Mismatch) -> DeliveryCause {
+    let plain = |code: &str| DeliveryCause {
+        code: code.to_owned(),
+        key: (!key.is_empty()).then(|| key.clone()),
+        ..DeliveryCause::default()
+    };
+    let with = |code: &str, found: &str| DeliveryCause {
+        found: Some(found.to_owned()),
+        ..plain(code)
+    };
+    match cause {
+        Cause::NotJson => plain("not_json"),
+        Cause::SplitArray => plain("split_array"),
+        Cause::NoAttribute => plain("no_attribute"),
+        Cause::NoField => plain("no_field"),
+        Cause::OnlyInBody => plain("only_in_body"),
+        Cause::OnlyInAttributes => plain("only_in_attributes"),
+        Cause::Binary => plain("binary"),
+        Cause::NoValue => plain("no_value"),
+        Cause::Present => plain("present"),
+        Cause::OtherCase(found) => with("other_case", found),
+        Cause::Malformed(found) => with("malformed", found),
+        Cause::WrongValue(found) => with("wrong_value", found),
+        Cause::WrongType {
+            found,
+            operator,
+            needs,
+        } => DeliveryCause {
+            operator: Some((*operator).to_owned()),
+            needs: Some((*needs).to_owned()),
+            ..with("wrong_type", found)
+        },
+    }
+}

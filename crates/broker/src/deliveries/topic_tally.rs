@@ -1,0 +1,194 @@
+//! Counts what becomes of published messages, for each subscription.
+//!
+//! Only the leader sees every publish: one that no subscription gets has no entry. So the leader is asked, and counting starts again
+//! with each term.
+
+use std::collections::BTreeMap;
+
+use queue_core::{
+    Command, Effect, Fate, LossCause, Obstacle, Partition, Publish, PublishEntry, Published, Topic,
+    TopicTotals, WEBHOOK_QUEUE_PREFIX,
+};
+use types::{QueueId, TenantId, TopicKey, WallTime};
+
+/// The counts of one partition. It has an entry only for topics and subscriptions that exist.
+#[derive(Debug)]
+pub(crate) struct TopicTally {
+    since: WallTime,
+    /// When accounts were moved here or restored, if that was later.
+    arrivals: BTreeMap<TenantId, WallTime>,
+    topics: BTreeMap<TopicKey, OfTopic>,
+    /// What webhooks have given up, by their queues.
+    given_up: BTreeMap<QueueId, BTreeMap<Fate, u64>>,
+}
+
+#[derive(Debug, Default)]
+struct OfTopic {
+    published: u64,
+    subscriptions: BTreeMap<u32, OfSubscription>,
+}
+
+/// Filtered messages are not counted but derived, so that a publish costs nothing for the subscriptions that do not get it.
+#[derive(Debug, Default)]
+struct OfSubscription {
+    /// The topic's count when the subscription began to receive.
+    published_before: u64,
+    delivered: u64,
+    failed: BTreeMap<Fate, u64>,
+}
+
+impl TopicTally {
+    pub(crate) const fn new(since: WallTime) -> Self {
+        Self {
+            since,
+            arrivals: BTreeMap::new(),
+            topics: BTreeMap::new(),
+            given_up: BTreeMap::new(),
+        }
+    }
+
+    /// Counts a publish right after it was applied, or answered without an entry.
+    pub(crate) fn count(&mut self, partition: &Partition, publish: &Publish, results: &[Published]) {
+        let Some(topic) = partition.topic(&publish.key) else {
+            return;
+        };
+        let counts = self.topics.entry(publish.key.clone()).or_default();
+        if counts.published == 0 {
+            counts.follow(topic);
+        }
+        let messages = publish.messages.iter().zip(results);
+        for (message, result) in messages.filter(|(_, result)| !result.is_repeated) {
+            counts.published += 1;
+            for number in message.contents.iter().flat_map(|content| &content.subscriptions) {
+                let Some(own) = counts.subscriptions.get_mut(number) else {
+                    continue;
+                };
+                let has_failures = result.dropped + result.dead_lettered > 0;
+                match has_failures
+                    .then(|| failure(partition, topic, publish, message, *number))
+                    .flatten()
+                {
+                    Some(fate) => *own.failed.entry(fate).or_default() += 1,
+                    None => own.delivered += 1,
+                }
+            }
+        }
+    }
+
+    /// Counts a message that leaves the queue of a webhook after its last retry.
+    pub(crate) fn follow_effect(&mut self, partition: &Partition, command: &Command, effect: &Effect) {
+        let (id, is_dead_letter) = match (effect, command) {
+            (Effect::DeadLettered { from }, _) => (*from, true),
+            // `Broker::drop_undelivered` makes this call.
+            (Effect::Freed { .. }, Command::Job { queue, call })
+                if &*call.id == LossCause::WebhookFailed.name() =>
+            {
+                (*queue, false)
+            }
+            (Effect::QueueDeleted(id), _) => {
+                self.given_up.remove(id);
+                return;
+            }
+            _ => return,
+        };
+        if partition
+            .queue(id)
+            .is_some_and(|queue| queue.key().name.as_str().starts_with(WEBHOOK_QUEUE_PREFIX))
+        {
+            let own = self.given_up.entry(id).or_default();
+            *own.entry(Fate::GivenUp { is_dead_letter }).or_default() += 1;
+        }
+    }
+
+    /// Follows a change of a topic or its subscriptions.
+    pub(crate) fn follow(&mut self, partition: &Partition, key: &TopicKey) {
+        match (partition.topic(key), self.topics.get_mut(key)) {
+            (Some(topic), Some(counts)) => counts.follow(topic),
+            (None, Some(_)) => drop(self.topics.remove(key)),
+            (_, None) => {}
+        }
+    }
+
+    /// Starts again for an account whose topics have come from elsewhere, or gone.
+    pub(crate) fn restart_account(&mut self, partition: &Partition, account: TenantId, now: WallTime) {
+        self.topics.retain(|key, _| key.tenant != account);
+        self.given_up.retain(|id, _| {
+            partition
+                .queue(*id)
+                .is_some_and(|queue| queue.key().tenant != account)
+        });
+        self.arrivals.insert(account, now);
+    }
+
+    pub(crate) fn totals(&self, partition: &Partition, topic: &Topic) -> TopicTotals {
+        let counts = self.topics.get(&topic.key);
+        let published = counts.map_or(0, |counts| counts.published);
+        let since = self.arrivals.get(&topic.key.tenant).unwrap_or(&self.since);
+        let subscriptions = topic.subscriptions.iter().map(|(number, one)| {
+            let webhook = one.queue.as_ref().filter(|_| one.owns_queue);
+            let given_up =
+                webhook.and_then(|name| self.given_up.get(&partition.queue_id(&topic.key.queue(name))?));
+            let given_up = given_up.cloned().unwrap_or_default();
+            let own = counts.and_then(|counts| counts.subscriptions.get(number));
+            let mut fates = own
+                .map(|own| own.fates(published, given_up.values().sum()))
+                .unwrap_or_default();
+            fates.extend(given_up);
+            (*number, fates)
+        });
+        TopicTotals {
+            since: topic.created.max(*since),
+            published,
+            subscriptions: subscriptions.collect(),
+        }
+    }
+}
+
+impl OfTopic {
+    fn follow(&mut self, topic: &Topic) {
+        self.subscriptions
+            .retain(|number, _| topic.subscriptions.get(number).is_some_and(|one| one.receives()));
+        for (number, _) in topic.subscriptions.iter().filter(|(_, one)| one.receives()) {
+            self.subscriptions
+                .entry(*number)
+                .or_insert_with(|| OfSubscription {
+                    published_before: self.published,
+                    ..OfSubscription::default()
+                });
+        }
+    }
+}
+
+impl OfSubscription {
+    /// What a webhook has given up no longer counts as delivered.
+    fn fates(&self, published: u64, given_up: u64) -> Vec<(Fate, u64)> {
+        let passed = self.delivered + self.failed.values().sum::<u64>();
+        let filtered = published.saturating_sub(self.published_before + passed);
+        let mut fates = vec![
+            (Fate::Delivered, self.delivered.saturating_sub(given_up)),
+            (Fate::Filtered, filtered),
+        ];
+        fates.extend(self.failed.clone());
+        fates
+    }
+}
+
+/// Returns the fate of a copy, unless it was delivered.
+fn failure(
+    partition: &Partition,
+    topic: &Topic,
+    publish: &Publish,
+    message: &PublishEntry,
+    number: u32,
+) -> Option<Fate> {
+    let subscription = topic.subscriptions.get(&number)?;
+    let fate = Fate::of_copy(subscription, message.needs_envelope, |queue| {
+        let denied = match subscription.queue.as_ref() == Some(queue) {
+            true => &publish.denied.queues,
+            false => &publish.denied.dead_letter_queues,
+        };
+        let exists = partition.queue_id(&topic.key.queue(queue)).is_some();
+        Obstacle::of_queue(&topic.key, queue, exists, denied.contains(&number))
+    });
+    (fate != Fate::Delivered).then_some(fate)
+}

@@ -1,0 +1,237 @@
+//! Why a message does not match one key of a filter policy. Only diagnosis asks for this, never a publish.
+
+use std::fmt;
+use std::sync::Arc;
+
+use super::candidate::{Candidate, Field, Fields, Scalar, TooExpensive};
+use super::operator::Operator;
+
+/// Most characters that are quoted of a value, or of a part of a key.
+const QUOTED_MAX: usize = 64;
+/// Most levels of a body in which the name of a missing attribute is looked for.
+const DEPTH_MAX: usize = 32;
+/// So many names of fields count as one comparison: most differ in length already.
+const NAMES_PER_STEP: usize = 16;
+
+/// Why a message does not match a filter policy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Mismatch {
+    /// The key of the policy, with dots between nested ones. Empty if the cause is the whole body.
+    pub key: String,
+    /// What is wrong with it.
+    pub cause: Cause,
+}
+
+/// What is wrong with the value of a key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(missing_docs)]
+pub enum Cause {
+    NotJson,
+    /// Each key matches in some element of an array, but no element matches them all.
+    SplitArray,
+    NoAttribute,
+    NoField,
+    OnlyInBody,
+    OnlyInAttributes,
+    /// The message spells the key like this.
+    OtherCase(String),
+    Binary,
+    /// The attribute's value is not of this type, which it claims.
+    Malformed(String),
+    /// It is an object or an empty array.
+    NoValue,
+    /// The policy asks for a message without the key.
+    Present,
+    WrongType {
+        found: &'static str,
+        operator: &'static str,
+        needs: &'static str,
+    },
+    /// It has this value.
+    WrongValue(String),
+}
+
+impl fmt::Display for Mismatch {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let key = &self.key;
+        match &self.cause {
+            Cause::NotJson => write!(out, "the body is not a JSON object"),
+            Cause::SplitArray => write!(out, "no single element of an array matches all keys"),
+            Cause::NoAttribute => write!(out, "no attribute {key}"),
+            Cause::NoField => write!(out, "no field {key} in the body"),
+            Cause::OnlyInBody => write!(out, "no attribute {key}, but the body has it"),
+            Cause::OnlyInAttributes => write!(out, "no field {key} in the body, but the attributes have it"),
+            Cause::OtherCase(found) => write!(out, "found {found}, not {key}; names are case-sensitive"),
+            Cause::Binary => write!(out, "{key} is a Binary attribute, which filters ignore"),
+            Cause::Malformed(found) => write!(out, "{key} is not a valid {found}"),
+            Cause::NoValue => write!(out, "{key} is an object or an array without plain values"),
+            Cause::Present => write!(out, "{key} is present, but the filter requires it to be absent"),
+            Cause::WrongType {
+                found,
+                operator,
+                needs,
+            } => write!(out, "{key} is a {found}; {operator} needs a {needs}"),
+            Cause::WrongValue(found) => write!(out, "{key} is {found}, which does not match"),
+        }
+    }
+}
+
+impl Mismatch {
+    /// Says them all in English; `None` if there are none.
+    pub fn sentence(all: &[Self]) -> Option<String> {
+        all.iter()
+            .map(Self::to_string)
+            .reduce(|before, next| format!("{before}; {next}"))
+    }
+
+    pub(super) const fn of_body(cause: Cause) -> Self {
+        Self {
+            key: String::new(),
+            cause,
+        }
+    }
+
+    /// Explains a rule that is known not to hold.
+    pub(super) fn of_rule(
+        path: &[Arc<str>],
+        operators: &[Operator],
+        is_on_body: bool,
+        message: &Candidate<'_>,
+    ) -> Result<Self, TooExpensive> {
+        let path = Vec::from_iter(path.iter().map(|part| &**part));
+        let root = if is_on_body {
+            message.body()
+        } else {
+            Some(message.attributes())
+        };
+        let found = find(root, &path, str::eq, message)?;
+        let values = Vec::from_iter(found.iter().flat_map(|(_, field)| &field.values().scalars));
+        let cause = if found.is_empty() {
+            absence(root, &path, is_on_body, message)?
+        } else {
+            difference(&values, operators)
+        };
+        let key = Vec::from_iter(path.into_iter().map(quoted)).join(".");
+        Ok(Self { key, cause })
+    }
+}
+
+/// Returns the fields that a path leads to, through arrays, each with that path as the message spells it.
+fn find<'m, 'a>(
+    root: Option<&'m Fields<'a>>,
+    path: &[&str],
+    is_same: fn(&str, &str) -> bool,
+    message: &Candidate<'_>,
+) -> Result<Vec<(Vec<&'m str>, &'m Field<'a>)>, TooExpensive> {
+    let (Some(root), Some((first, rest))) = (root, path.split_first()) else {
+        return Ok(Vec::new());
+    };
+    message.spend(1 + root.all().len() / NAMES_PER_STEP)?;
+    let mut found = Vec::new();
+    for (name, field) in root.all().iter().filter(|(name, _)| is_same(name, first)) {
+        if rest.is_empty() {
+            found.push((vec![name.as_str()], field));
+            continue;
+        }
+        for object in &field.values().objects {
+            for (mut names, below) in find(Some(object), rest, is_same, message)? {
+                names.insert(0, name);
+                found.push((names, below));
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// Says where a key is instead, if it is anywhere.
+fn absence(
+    root: Option<&Fields<'_>>,
+    path: &[&str],
+    is_on_body: bool,
+    message: &Candidate<'_>,
+) -> Result<Cause, TooExpensive> {
+    let name = path.join(".");
+    match message.attribute_type(&name) {
+        Some(_) if is_on_body => return Ok(Cause::OnlyInAttributes),
+        Some(kind) if kind.starts_with("Binary") => return Ok(Cause::Binary),
+        Some(kind) => return Ok(Cause::Malformed(quoted(kind))),
+        None => {}
+    }
+    if let Some((names, _)) = find(root, path, str::eq_ignore_ascii_case, message)?.first() {
+        return Ok(Cause::OtherCase(quoted(&names.join("."))));
+    }
+    if is_on_body {
+        return Ok(Cause::NoField);
+    }
+    let in_body = Vec::from_iter(name.splitn(DEPTH_MAX, '.'));
+    Ok(
+        match find(message.body(), &in_body, str::eq, message)?.is_empty() {
+            true => Cause::NoAttribute,
+            false => Cause::OnlyInBody,
+        },
+    )
+}
+
+/// Says how the values of a key differ from what its operators take.
+fn difference(values: &[&Scalar], operators: &[Operator]) -> Cause {
+    let Some(first) = values.first() else {
+        return Cause::NoValue;
+    };
+    let of_values = operators
+        .iter()
+        .filter(|operator| !matches!(operator, Operator::Exists(_)));
+    let wanted = Vec::from_iter(of_values.map(needed_type));
+    let fits = |wanted: &Option<(&str, &str)>| {
+        wanted.is_none_or(|(_, needs)| values.iter().any(|value| type_of(value) == needs))
+    };
+    match wanted.first().copied() {
+        None => Cause::Present,
+        Some(Some((operator, needs))) if !wanted.iter().any(fits) => Cause::WrongType {
+            found: type_of(first),
+            operator,
+            needs,
+        },
+        Some(_) if values.len() == 1 => Cause::WrongValue(shown(first)),
+        Some(_) => Cause::WrongValue(format!("[{}, …]", shown(first))),
+    }
+}
+
+/// Returns the name of an operator with the only type that it can match; `None` if it takes any.
+fn needed_type(operator: &Operator) -> Option<(&'static str, &'static str)> {
+    match operator {
+        Operator::Equals(value) => Some(("equals", type_of(value))),
+        Operator::Text(pattern) => Some((pattern.name(), "String")),
+        Operator::Numeric(..) => Some(("numeric", "Number")),
+        Operator::Cidr(..) => Some(("cidr", "String")),
+        Operator::AnythingBut(_) | Operator::AnythingButText(_) | Operator::Exists(_) => None,
+    }
+}
+
+const fn type_of(value: &Scalar) -> &'static str {
+    match value {
+        Scalar::Null => "null",
+        Scalar::Bool(_) => "Boolean",
+        Scalar::Number(..) => "Number",
+        Scalar::Text(_) => "String",
+    }
+}
+
+fn shown(value: &Scalar) -> String {
+    match value {
+        Scalar::Null => "null".to_owned(),
+        Scalar::Bool(value) => value.to_string(),
+        // Beyond 2^53 a float prints other digits than the integer that was sent.
+        Scalar::Number(float, rest) if float.fract() == 0.0 && float.abs() <= u64::MAX as f64 => {
+            (*float as i128 + i128::from(*rest)).to_string()
+        }
+        Scalar::Number(float, _) => format!("{float:?}"),
+        Scalar::Text(text) => format!("{:?}", quoted(text)),
+    }
+}
+
+fn quoted(text: &str) -> String {
+    match text.char_indices().nth(QUOTED_MAX) {
+        Some((end, _)) => format!("{}…", &text[..end]),
+        None => text.to_owned(),
+    }
+}

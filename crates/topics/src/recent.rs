@@ -1,0 +1,225 @@
+//! The latest publishes through a development server, with what became of them. They are kept in memory only.
+//!
+//! A publish only copies its message here. Why a filter refused it is worked out when somebody looks, by the policy of that time.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use queue_core::content::{Attribute, AttributeValue};
+use queue_core::{Fate, PublishEntry, Published, Subscription, Topic};
+use types::WallTime;
+
+use crate::filter::{Candidate, Filter, Mismatch};
+use crate::message::Message;
+
+/// Most publishes that are kept of one topic.
+const OF_TOPIC_MAX: usize = 50;
+/// Most subscriptions whose result is kept with one publish.
+const RESULTS_MAX: usize = 100;
+/// Most bytes that are kept of all topics together. The oldest publishes go first.
+const BYTES_MAX: usize = 32 << 20;
+/// What a publish, an attribute and a result count as besides their texts.
+const ITEM_BYTES: usize = 256;
+
+/// One published message.
+#[derive(Debug)]
+pub struct RecentPublish {
+    /// When it was published.
+    pub at: WallTime,
+    /// Its id, and its copies in numbers.
+    pub published: Published,
+    /// How many subscriptions were receiving.
+    pub subscriptions: usize,
+    /// The first of them, as they were then, each with its number.
+    pub results: Vec<(u32, Arc<Subscription>, Fate)>,
+    /// Its default body.
+    pub body: String,
+    /// Name, type and value; a binary value is not kept.
+    attributes: Vec<(String, String, Option<String>)>,
+    pub(crate) needs_envelope: bool,
+    /// Protocols with a body of their own.
+    bodies: Vec<(String, String)>,
+    seed: Seed,
+    bytes: usize,
+}
+
+/// Tells a topic from an earlier one with the same name.
+type Seed = [u8; 16];
+
+impl RecentPublish {
+    /// Describes a message before it is proposed, as if every queue would take it.
+    pub(crate) fn draft(topic: &Topic, message: &Message<'_>, entry: &PublishEntry, at: WallTime) -> Self {
+        let receivers = topic.subscriptions.iter().filter(|(_, one)| one.receives());
+        let results = Vec::from_iter(receivers.clone().take(RESULTS_MAX).map(|(number, one)| {
+            let is_chosen = entry
+                .contents
+                .iter()
+                .any(|content| content.subscriptions.binary_search(number).is_ok());
+            (
+                *number,
+                one.clone(),
+                if is_chosen {
+                    Fate::Delivered
+                } else {
+                    Fate::Filtered
+                },
+            )
+        }));
+        let attributes = message.attributes.iter().map(|one| {
+            let value = match one.value {
+                AttributeValue::Text(text) => Some(text.to_owned()),
+                AttributeValue::Binary(_) => None,
+            };
+            (one.name.to_owned(), one.data_type.to_owned(), value)
+        });
+        // A subscription that changes later stays in memory for this publish.
+        let settings = results
+            .iter()
+            .flat_map(|(_, one, _)| one.attributes.values().chain([&one.endpoint]));
+        let texts = message.bytes() + settings.map(|text| text.len()).sum::<usize>();
+        Self {
+            at,
+            published: Published::default(),
+            subscriptions: receivers.count(),
+            bytes: texts + ITEM_BYTES * (1 + attributes.len() + results.len()),
+            results,
+            body: message.body.to_owned(),
+            attributes: attributes.collect(),
+            needs_envelope: entry.needs_envelope,
+            bodies: message
+                .bodies
+                .iter()
+                .map(|&(protocol, body)| (protocol.to_owned(), body.to_owned()))
+                .collect(),
+            seed: topic.seed,
+        }
+    }
+
+    /// Says for each of its results why the filter refused the message; nothing where that takes too many comparisons.
+    pub fn mismatches(&self) -> Vec<Vec<Mismatch>> {
+        let attributes = Vec::from_iter(self.attributes.iter().map(|(name, data_type, value)| {
+            Attribute {
+                name,
+                data_type,
+                value: value
+                    .as_deref()
+                    .map_or(AttributeValue::Binary(&[]), AttributeValue::Text),
+            }
+        }));
+        let default = Candidate::new(&self.body, &attributes).quick();
+        let bodies = self.bodies.iter();
+        let own = BTreeMap::from_iter(
+            bodies.map(|(protocol, body)| (protocol.as_str(), Candidate::new(body, &attributes).quick())),
+        );
+        let explain = |one: &Subscription| {
+            let filter = Filter::of(&one.attributes).ok()??;
+            filter
+                .mismatches(own.get(&*one.protocol).unwrap_or(&default))
+                .ok()
+        };
+        let filtered = self
+            .results
+            .iter()
+            .map(|(_, one, fate)| (*fate == Fate::Filtered).then_some(&**one));
+        filtered
+            .map(|one| one.and_then(explain).unwrap_or_default())
+            .collect()
+    }
+}
+
+/// The latest publishes of all topics.
+#[derive(Debug, Default)]
+pub(crate) struct RecentPublishes(Mutex<Kept>);
+
+#[derive(Debug, Default)]
+struct Kept {
+    /// All publishes by their serial numbers.
+    all: BTreeMap<u64, Arc<RecentPublish>>,
+    /// The serial numbers of each topic, oldest first.
+    of_topics: BTreeMap<Seed, VecDeque<u64>>,
+    bytes: usize,
+}
+
+impl RecentPublishes {
+    pub(crate) fn add(&self, publish: RecentPublish) {
+        let kept = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (seed, serial) = (
+            publish.seed,
+            kept.all.keys().next_back().map_or(0, |last| last + 1),
+        );
+        kept.bytes += publish.bytes;
+        kept.all.insert(serial, Arc::new(publish));
+        let own = kept.of_topics.entry(seed).or_default();
+        own.push_back(serial);
+        if own.len() > OF_TOPIC_MAX {
+            kept.forget_oldest(seed);
+        }
+        while kept.bytes > BYTES_MAX
+            && let Some(seed) = kept.all.values().next().map(|oldest| oldest.seed)
+        {
+            kept.forget_oldest(seed);
+        }
+    }
+
+    /// Returns the publishes of a topic, newest first.
+    pub(crate) fn of(&self, topic: &Topic) -> Vec<Arc<RecentPublish>> {
+        let kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let serials = kept.of_topics.get(&topic.seed).into_iter().flatten().rev();
+        serials.map(|serial| kept.all[serial].clone()).collect()
+    }
+}
+
+impl Kept {
+    fn forget_oldest(&mut self, seed: Seed) {
+        let own = self.of_topics.entry(seed).or_default();
+        if let Some(oldest) = own.pop_front().and_then(|serial| self.all.remove(&serial)) {
+            self.bytes -= oldest.bytes;
+        }
+        if own.is_empty() {
+            self.of_topics.remove(&seed);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use types::{TenantId, TopicKey};
+
+    use super::*;
+
+    #[test]
+    fn the_oldest_publishes_go_when_a_topic_or_the_memory_is_full() {
+        let topic = |seed| Topic {
+            key: TopicKey {
+                tenant: TenantId::DEV,
+                name: "t".parse().unwrap(),
+            },
+            created: WallTime::default(),
+            seed: [seed; 16],
+            revision: 1,
+            attributes: BTreeMap::new(),
+            tags: BTreeMap::new(),
+            subscriptions: BTreeMap::new(),
+        };
+        let recent = RecentPublishes::default();
+        let add = |seed, body: &str| {
+            let message = Message {
+                body,
+                ..Message::default()
+            };
+            recent.add(RecentPublish::draft(
+                &topic(seed),
+                &message,
+                &PublishEntry::default(),
+                WallTime::default(),
+            ));
+        };
+        let counts = || [1, 2, 3].map(|seed| recent.of(&topic(seed)).len());
+        add(1, "quiet");
+        (0..60).for_each(|number| add(2, &number.to_string()));
+        assert_eq!(counts(), [1, OF_TOPIC_MAX, 0]);
+        assert_eq!(recent.of(&topic(2))[0].body, "59");
+        (0..5).for_each(|_| add(3, &"x".repeat(BYTES_MAX / 4 - ITEM_BYTES)));
+        assert_eq!(counts(), [0, 0, 4]);
+    }
+}
