@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
+use admin_model::messages::MessageFilter;
 use broker::BrokerError;
 use http::StatusCode;
 use queue_core::{
@@ -12,7 +13,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use types::{QueueId, QueueKey, Sequence};
 
+use crate::messages::matching;
 use crate::messages::message::{check_incarnation, public_name};
+use crate::messages::scan::Scan;
 use crate::operations::operation::Operation;
 use crate::protocol::answer::{AdminAnswer, AdminError};
 use crate::protocol::refusals::{conflict, invalid, refused};
@@ -44,7 +47,13 @@ pub(crate) struct MessageSelection {
     until: Option<u64>,
     /// With `until`: only those that were dead-lettered from this queue; empty for those that were not dead-lettered
     source: Option<String>,
-    /// With `until`: at most so many messages a second, 1 to 500
+    /// With `until`: only messages that contain this text, as in the list of messages
+    text: Option<String>,
+    /// With `until`: only messages with this exact attribute, as NAME=VALUE
+    attribute: Option<String>,
+    /// With `until`: only messages in this state: any, visible or delayed
+    state: Option<String>,
+    /// With `until`: rate limit in messages per second, 1 to 500
     rate: Option<u32>,
     /// For a move: a queue of the same account and type. Without it, each message returns to where it came from
     destination: Option<String>,
@@ -96,7 +105,7 @@ impl AdminApi {
     ) -> Result<Handled, AdminAnswer> {
         asked.check(verb).map_err(|cause| {
             let hint = r#"send {"incarnation": N, "sequences": [N]} or {"incarnation": N, "until": N}"#;
-            invalid("the messages cannot be chosen this way", cause, hint)
+            invalid("invalid message selection", cause, hint)
         })?;
         let action = match (verb, &asked.destination) {
             (Verb::Delete, _) => DisposalAction::Delete,
@@ -112,6 +121,7 @@ impl AdminApi {
             action,
         };
         match asked.until {
+            Some(_) if asked.is_search() => Box::pin(request.start_search(self, asked)).await,
             Some(until) => {
                 let origins = self.origins(key, asked.source.as_deref()).await?;
                 let until = Sequence(until);
@@ -125,19 +135,53 @@ impl AdminApi {
             }
         }
     }
+
+    /// Deletes a message that was resent, or returns why it could not.
+    pub(crate) async fn delete_original(
+        &self,
+        key: &QueueKey,
+        queue: QueueId,
+        sequence: Sequence,
+    ) -> Result<(), String> {
+        let request = Request {
+            actor: &self.caller.actor,
+            key,
+            incarnation: queue.0,
+            action: DisposalAction::Delete,
+        };
+        let handled = request.take(self, &[sequence].into()).await;
+        match handled
+            .map_err(|refusal| refusal.cause())?
+            .skipped
+            .first()
+            .map(|one| one.reason)
+        {
+            None => Ok(()),
+            Some(SkipReason::InFlight) => Err("a consumer has just received it".to_owned()),
+            Some(_) => Err("it is no longer in the queue".to_owned()),
+        }
+    }
 }
 
 impl MessageSelection {
+    fn is_search(&self) -> bool {
+        self.text.is_some() || self.attribute.is_some() || self.state.is_some()
+    }
+
     fn check(&self, verb: Verb) -> Result<(), &'static str> {
         let count = self.sequences.as_ref().map(Vec::len);
         if count.is_some() == self.until.is_some() {
             Err("exactly one of sequences and until is needed")
         } else if count.is_some_and(|count| !SEQUENCES.contains(&count)) {
             Err("sequences takes 1 to 100 numbers")
-        } else if count.is_some() && (self.source.is_some() || self.rate.is_some()) {
-            Err("source and rate go with until, not with sequences")
+        } else if count.is_some() && (self.source.is_some() || self.rate.is_some() || self.is_search()) {
+            Err("source, text, attribute, state and rate require until, not sequences")
+        } else if self.text.as_deref() == Some("") {
+            Err("text is empty, and would match every message")
+        } else if matches!(self.state.as_deref(), Some("in_flight" | "in-flight")) {
+            Err("in-flight messages cannot be moved or deleted")
         } else if self.rate.is_some_and(|rate| !RATES.contains(&rate)) {
-            Err("rate is 1 to 500 messages a second")
+            Err("rate is 1 to 500 messages per second")
         } else if verb == Verb::Delete && self.destination.is_some() {
             Err("a delete has no destination")
         } else {
@@ -214,6 +258,26 @@ impl Request<'_> {
         })
     }
 
+    async fn start_search(&self, api: &AdminApi, asked: &MessageSelection) -> Result<Handled, AdminAnswer> {
+        self.look(api, |_, _| ()).await?;
+        let filter = MessageFilter {
+            state: asked.state.clone(),
+            source: asked.source.clone(),
+            text: asked.text.clone(),
+            attribute: asked.attribute.clone(),
+            until: asked.until,
+            incarnation: Some(self.incarnation),
+            ..MessageFilter::default()
+        };
+        let scan = Scan::open(api, self.key, &filter).await?;
+        let operation = matching::start(api, scan, self.action.clone(), asked.rate).await?;
+        api.recent.forget();
+        Ok(Handled {
+            operation: Some(operation),
+            ..Handled::default()
+        })
+    }
+
     /// Looks at a copy of the state, and refuses there what the state machine would: a dry run gets no further.
     async fn look<T>(
         &self,
@@ -279,7 +343,7 @@ impl Request<'_> {
         let (code, hint) = if *refusal == QueueError::TaskRunning {
             (
                 "operation_running",
-                "wait until it has ended, or cancel it: holdfast ops list",
+                "wait for it to finish, or cancel it: holdfast ops list",
             )
         } else if *refusal == QueueError::LevelTooLow {
             (
@@ -297,11 +361,11 @@ impl Request<'_> {
         } else {
             return refused(error);
         };
-        conflict(code, "no message was taken".to_owned(), cause, hint)
+        conflict(code, "no messages were changed".to_owned(), cause, hint)
     }
 }
 
-const OTHER_DESTINATION: &str = "name another queue of the same account and type as the destination";
+const OTHER_DESTINATION: &str = "choose another queue of the same account and type as the destination";
 
 /// Leaves only the sources to which messages can return, and returns a filter for them.
 fn returnable(counted: &mut Sources) -> Result<Origins, AdminAnswer> {
@@ -310,20 +374,20 @@ fn returnable(counted: &mut Sources) -> Result<Origins, AdminAnswer> {
     let refuse = |cause: &str, hint| {
         conflict(
             "no_destination",
-            "no message was taken".to_owned(),
+            "no messages were changed".to_owned(),
             cause.to_owned(),
             hint,
         )
     };
     match counted.counts.len() {
         0 => Err(refuse(
-            "the messages were not dead-lettered, or the queue that they came from does not exist",
+            "the messages were not dead-lettered, or their source queue no longer exists",
             OTHER_DESTINATION,
         )),
         1..=ORIGINS_MAX => Ok(Origins::Among(counted.counts.keys().flatten().cloned().collect())),
         all if all == sources => Ok(Origins::Any),
         _ => Err(refuse(
-            "the messages came from more than 100 queues, and some of them have no queue to return to",
+            "the messages came from more than 100 queues, and some have no source queue",
             "move or delete those first, by their source",
         )),
     }

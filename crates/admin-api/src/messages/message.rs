@@ -1,20 +1,21 @@
 //! Messages as operators see them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use broker::Peeked;
-use http::StatusCode;
 use queue_core::content::{Attribute, AttributeValue, Content};
-use queue_core::{MessageState, Origins, WEBHOOK_QUEUE_PREFIX};
+use queue_core::{MessageState, Origins, Publication, Via, WEBHOOK_QUEUE_PREFIX};
 use topics::Recipient;
-use types::{QueueId, QueueKey, WallTime};
+use types::{QueueId, QueueKey, TopicKey, WallTime};
 
-use crate::protocol::answer::{AdminAnswer, AdminError};
+use crate::messages::readable::{Envelope, decode};
+use crate::protocol::answer::AdminAnswer;
 use crate::protocol::caller::Role;
 use crate::protocol::refusals::conflict;
 use crate::state::api::AdminApi;
-use crate::state::message_list::{DeliveryState, Message, MessageAttribute, Revealed};
+use crate::state::message_list::{DeliveryState, Message, MessageAttribute, PublishedMessage, Revealed};
 
 /// Bytes of a body or of an attribute's value that are left when it is cut.
 const CUT_BYTES: usize = 4 << 10;
@@ -33,18 +34,7 @@ pub(crate) enum Detail {
 impl AdminApi {
     /// Describes a message as a receive from its queue would show it, in the envelope of its topic if it has one.
     pub(crate) fn message(&self, queue: &QueueKey, peeked: &Peeked, detail: Detail) -> Message {
-        let (message, options) = (&peeked.message, self.apis.core.options());
-        let receiver = Recipient {
-            queue: &queue.name,
-            base: &options.base_url(&self.host),
-            is_raw: false,
-        };
-        let stored = peeked.content.as_ref();
-        let bytes = stored.map(|stored| {
-            options
-                .topics
-                .shown(stored, message.via, message.payload, receiver)
-        });
+        let (message, bytes) = (&peeked.message, self.delivered_content(queue, peeked));
         let content = bytes.as_deref().and_then(|bytes| Content::decode(bytes).ok());
         let id = content.as_ref().map(|content| content.message_id);
         Message {
@@ -62,12 +52,52 @@ impl AdminApi {
             first_received: message.first_received.map(WallTime::to_rfc3339),
             message_group_id: message.group.as_deref().map(Into::into),
             dead_letter_source: message.dead_letter_source.as_ref().map(|key| self.name_of(key)),
+            topic: topic_of(peeked).map(str::to_owned),
+            resend_to: self.resend_queue(queue, peeked).map(|key| self.name_of(&key)),
             body_bytes: content.as_ref().map(|content| content.body.len()),
             is_job: message.is_job,
             revealed: content
                 .filter(|_| detail != Detail::Hidden)
                 .map(|content| Revealed::new(&content, detail)),
         }
+    }
+
+    /// Returns the content of a message as a receive from its queue would deliver it.
+    pub(crate) fn delivered_content(&self, queue: &QueueKey, peeked: &Peeked) -> Option<Arc<[u8]>> {
+        let (message, options) = (&peeked.message, self.apis.core.options());
+        let receiver = Recipient {
+            queue: &queue.name,
+            base: &options.base_url(&self.host),
+            is_raw: false,
+        };
+        let stored = peeked.content.as_ref()?;
+        Some(
+            options
+                .topics
+                .shown(stored, message.via, message.payload, receiver),
+        )
+    }
+
+    /// Returns the queue that a dead letter was meant for. A webhook's queue does not count: it takes only published messages.
+    pub(crate) fn resend_queue(&self, queue: &QueueKey, peeked: &Peeked) -> Option<QueueKey> {
+        let subscribed = || {
+            let key = TopicKey {
+                tenant: queue.tenant,
+                name: topic_of(peeked)?.parse().ok()?,
+            };
+            let seed = publication_of(peeked)?.seed;
+            // A recreated topic reuses the numbers of subscriptions.
+            let topic = self
+                .broker
+                .topics()
+                .get(&key)
+                .filter(|topic| topic.seed == seed)?;
+            let subscription = topic.subscriptions.get(&peeked.message.via.number())?;
+            Some(key.queue(subscription.queue.as_ref()?))
+        };
+        let source = peeked.message.dead_letter_source.clone().or_else(subscribed)?;
+        let is_other = source.tenant == queue.tenant && source != *queue;
+        (is_other && !source.name.as_str().starts_with(WEBHOOK_QUEUE_PREFIX)).then_some(source)
     }
 
     pub(crate) fn seconds_since(&self, then: WallTime) -> f64 {
@@ -105,11 +135,45 @@ impl Revealed {
     fn new(content: &Content<'_>, detail: Detail) -> Self {
         let (body, body_cut) = cut(content.body, detail);
         let named = |one: &Attribute<'_>| (one.name.to_owned(), MessageAttribute::new(one, detail));
+        let envelope = Envelope::parse(content.body);
+        let inner = envelope
+            .as_ref()
+            .map_or(content.body, |envelope| envelope.message.as_str());
         Self {
+            decoded: (detail == Detail::Whole).then(|| decode(inner)).flatten(),
+            published: envelope
+                .as_ref()
+                .map(|envelope| PublishedMessage::new(envelope, detail)),
             body,
             body_cut,
             message_deduplication_id: content.deduplication_id.map(str::to_owned),
             attributes: content.attributes.iter().map(named).collect(),
+        }
+    }
+}
+
+impl PublishedMessage {
+    fn new(envelope: &Envelope, detail: Detail) -> Self {
+        let (body, body_cut) = cut(&envelope.message, detail);
+        // Any sender can write an envelope, with any number of attributes, and cut pages are cached.
+        let attributes = envelope
+            .message_attributes
+            .iter()
+            .filter(|_| detail != Detail::Cut);
+        let attributes = attributes.map(|(name, one)| {
+            let attribute = Attribute {
+                name,
+                data_type: &one.r#type,
+                value: AttributeValue::Text(&one.value),
+            };
+            (name.clone(), MessageAttribute::new(&attribute, detail))
+        });
+        Self {
+            topic_arn: cut(&envelope.topic_arn, detail).0,
+            subject: envelope.subject.as_deref().map(|subject| cut(subject, detail).0),
+            body,
+            body_cut,
+            attributes: attributes.collect(),
         }
     }
 }
@@ -130,6 +194,19 @@ impl MessageAttribute {
             base64,
         }
     }
+}
+
+/// Returns the name of the topic that a message was published to.
+pub(crate) fn topic_of(peeked: &Peeked) -> Option<&str> {
+    publication_of(peeked)?.topic_arn.rsplit(':').next()
+}
+
+fn publication_of(peeked: &Peeked) -> Option<Publication<'_>> {
+    let stored = peeked
+        .content
+        .as_deref()
+        .filter(|_| peeked.message.via != Via::DIRECT)?;
+    Publication::decode(stored).ok()?
 }
 
 /// Returns what is shown of a text, and whether that is less than all.
@@ -156,7 +233,7 @@ pub(crate) fn check_incarnation(key: &QueueKey, found: QueueId, shown: u64) -> R
     }
     Err(conflict(
         "queue_replaced",
-        format!("{} is not the queue that was shown", key.name),
+        format!("queue {} was recreated", key.name),
         format!(
             "its incarnation is {}, not {shown}: it was deleted and created again",
             found.0

@@ -2,6 +2,12 @@
 
 pub(crate) mod disposal;
 pub(crate) mod endpoints;
+pub(crate) mod lookup;
+pub(crate) mod matching;
 pub(crate) mod message;
+pub(crate) mod publishers;
+pub(crate) mod readable;
 pub(crate) mod readings;
+pub(crate) mod record;
+pub(crate) mod scan;
 pub(crate) mod search;

@@ -4,8 +4,12 @@ use std::time::{Duration, Instant};
 
 use broker::{Broker, BrokerError, PEEK_BYTES_MAX, Peeked};
 use queue_core::content::{Attribute, AttributeValue, Content};
-use queue_core::{MessageView, Page, Via};
+use queue_core::{MessageState, MessageView, Page, Via};
 use types::{QueueId, Sequence};
+
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::caller::Caller;
+use crate::protocol::refusals::invalid;
 
 /// Most messages that one call searches.
 pub(crate) const SEARCHED_MAX: usize = 10_000;
@@ -16,10 +20,11 @@ const BATCH: usize = 256;
 /// A shorter text counts only at the start of an id. Ids are random digits: `404` is somewhere in about one of 100.
 const INSIDE_ID_BYTES_MIN: usize = 8;
 
-/// What is looked for. Case is ignored.
-#[derive(Debug)]
+/// A case-insensitive text and an exact attribute that messages must have.
+#[derive(Debug, Clone)]
 pub(crate) struct Search {
     lowercase: String,
+    attribute: Option<(String, String)>,
     /// Whether bodies and attributes are searched beside ids.
     pub(crate) in_bodies: bool,
 }
@@ -27,7 +32,32 @@ pub(crate) struct Search {
 impl Search {
     pub(crate) fn new(text: &str, in_bodies: bool) -> Self {
         let lowercase = text.to_lowercase();
-        Self { lowercase, in_bodies }
+        Self {
+            lowercase,
+            attribute: None,
+            in_bodies,
+        }
+    }
+
+    /// Returns the search that a request asks for, if any. `attribute` is `NAME=VALUE`.
+    pub(crate) fn of(
+        caller: &Caller,
+        text: Option<&str>,
+        attribute: Option<&str>,
+    ) -> Result<Option<Self>, AdminAnswer> {
+        let mut search = Self::new(text.unwrap_or_default(), caller.reads_bodies);
+        if let Some(attribute) = attribute {
+            caller.require_bodies()?;
+            let (name, value) = attribute.split_once('=').ok_or_else(|| {
+                invalid(
+                    "invalid attribute filter",
+                    format!("{attribute:?} has no value"),
+                    "use NAME=VALUE",
+                )
+            })?;
+            search.attribute = Some((name.to_owned(), value.to_owned()));
+        }
+        Ok((search.attribute.is_some() || !search.lowercase.is_empty()).then_some(search))
     }
 
     /// Goes through messages in their order until a page of `max` is full or the time is over. Returns the page, and how many it searched.
@@ -59,10 +89,17 @@ impl Search {
     }
 
     /// Looks at what was sent or published. An envelope would have the text escaped, and takes a signature to make.
-    fn matches(&self, Peeked { message, content }: &Peeked) -> bool {
+    pub(crate) fn matches(&self, Peeked { message, content }: &Peeked) -> bool {
         let Some(content) = content.as_deref().and_then(|bytes| Content::decode(bytes).ok()) else {
             return false;
         };
+        if let Some((name, value)) = &self.attribute {
+            let is_it =
+                |one: &Attribute<'_>| one.name == name.as_str() && one.value == AttributeValue::Text(value);
+            if !content.attributes.iter().any(is_it) {
+                return false;
+            }
+        }
         let id = message
             .message_id
             .unwrap_or_else(|| match message.via == Via::DIRECT {
@@ -82,6 +119,21 @@ impl Search {
             true => id.starts_with(&self.lowercase),
             false => id.contains(&self.lowercase),
         }
+    }
+}
+
+/// Parses the `state` of a filter; `None` stands for any.
+pub(crate) fn parse_state(named: Option<&str>) -> Result<Option<MessageState>, AdminAnswer> {
+    match named {
+        None | Some("any") => Ok(None),
+        Some("visible") => Ok(Some(MessageState::Visible)),
+        Some("delayed") => Ok(Some(MessageState::Delayed)),
+        Some("in_flight" | "in-flight") => Ok(Some(MessageState::InFlight)),
+        Some(other) => Err(invalid(
+            format!("there is no state {other:?}"),
+            "the states are any, visible, delayed and in_flight",
+            "?state=visible",
+        )),
     }
 }
 

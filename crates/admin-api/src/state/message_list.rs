@@ -1,6 +1,6 @@
-//! The documents in which messages are shown. `messages.rs` fills them.
+//! The documents in which messages are shown. `messages/message.rs` fills them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -35,6 +35,10 @@ pub(crate) struct Message {
     pub(crate) message_group_id: Option<Box<str>>,
     /// The queue that it was dead-lettered from
     pub(crate) dead_letter_source: Option<String>,
+    /// The topic that it was published to
+    pub(crate) topic: Option<String>,
+    /// Default destination of a resend: its source queue, or the queue of the subscription that failed
+    pub(crate) resend_to: Option<String>,
     pub(crate) body_bytes: Option<usize>,
     /// Whether it carries a job
     pub(crate) is_job: bool,
@@ -58,6 +62,33 @@ pub(crate) struct Revealed {
     pub(crate) body_cut: bool,
     pub(crate) message_deduplication_id: Option<String>,
     pub(crate) attributes: BTreeMap<String, MessageAttribute>,
+    /// The message inside, if `body` is an SNS envelope
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) published: Option<PublishedMessage>,
+    /// For a single message: the text of a base64 body or published message, with the arguments of a Celery task decoded too
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) decoded: Option<String>,
+}
+
+/// The contents of an SNS envelope
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+pub(crate) struct PublishedMessage {
+    pub(crate) topic_arn: String,
+    pub(crate) subject: Option<String>,
+    pub(crate) body: String,
+    /// Whether `body` is only the beginning
+    pub(crate) body_cut: bool,
+    /// Binary values are in base64; empty in a list with `cut`
+    pub(crate) attributes: BTreeMap<String, MessageAttribute>,
+}
+
+// Who published the dead letters of one source.
+#[derive(Debug, Clone, Default, Serialize, JsonSchema)]
+pub(crate) struct Publishers {
+    /// For dead letters of subscriptions: the topics found in a sample of them
+    pub(crate) topics: BTreeSet<String>,
+    /// Whether that sample has messages that came through no topic
+    pub(crate) sent_directly: bool,
 }
 
 #[derive(Debug, Clone, Serialize, JsonSchema)]

@@ -4,22 +4,24 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use queue_core::{MoveTask, Sources};
+use queue_core::{MoveTask, Schedule, Sources};
 use types::{QueueId, QueueKey};
 
 use crate::protocol::answer::AdminAnswer;
-use crate::state::message_list::MessageList;
+use crate::state::message_list::{MessageList, Publishers};
 
 /// How long a result is used at most.
 const KEPT: Duration = Duration::from_secs(10);
 /// Results of one kind that are kept. Callers who ask for further ones get them fresh.
 const RESULTS_MAX: usize = 64;
 
-/// The recent results of the endpoints about messages and operations.
+/// The recent results of the endpoints about messages, schedules and operations.
 #[derive(Debug, Default)]
 pub struct RecentResults {
     pub(crate) pages: Recent<MessageList>,
+    pub(crate) publishers: Recent<Publishers>,
     pub(crate) sources: Recent<(QueueId, Sources)>,
+    pub(crate) schedules: Recent<Vec<(QueueKey, Arc<Schedule>)>>,
     pub(crate) tasks: Recent<Vec<(QueueKey, MoveTask)>>,
 }
 
@@ -27,7 +29,9 @@ impl RecentResults {
     /// Makes the next callers see what an operator has just changed. A result that is being made is not kept either.
     pub(crate) fn forget(&self) {
         self.pages.forget();
+        self.publishers.forget();
         self.sources.forget();
+        self.schedules.forget();
         self.tasks.forget();
     }
 }

@@ -2,54 +2,64 @@
 
 use std::process::ExitCode;
 
+use admin_model::messages::{MessageFilter, MessageRelease};
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, Subcommand};
 use serde_json::{Value, json};
 
-use crate::connection::operator::{Operator, OperatorOptions, items, part, text, with_schema};
+use crate::connection::operator::{OperatorOptions, items, text, with_schema};
 use crate::connection::session::{Account, confirm};
 use crate::display::output::{counted, print};
 use crate::display::table::table;
-use crate::display::terminal::escape;
 use crate::invocation::failure::{Failure, Kind, finish};
 use crate::invocation::queue_arg::queue_name;
+use crate::messages::count::Count;
+use crate::messages::resend::Edits;
+use crate::messages::show::Show;
 use crate::operations::ops::watch;
-use crate::transfer::rate;
+use crate::transfer::{AdminQueue, MessageArg, Search, rate};
 
 const AFTER_HELP: &str = "\
-Messages are named by their sequence numbers, which `holdfast peek` shows under #. A moved message is new: it has a new id, and its
-counts and times begin anew. Moving a job back replays it; deleting it, or moving it elsewhere, discards it.
+Identify a message by its ID or its sequence number (the # column of `holdfast peek QUEUE`). A moved message gets a new ID, and its
+receive count and age are reset. Moving a job back replays it; deleting it, or moving it elsewhere, discards it.
 
 Examples:
   holdfast messages sources orders-dlq
+  holdfast messages count orders-dlq --by error
+  holdfast messages resend orders-dlq 17 --body-file fixed.json --delete-original
+  holdfast messages move orders-dlq --text timeout --wait
   holdfast messages move orders-dlq 17 21
   holdfast messages move orders-dlq --until 340 --from returns --to returns-v2 --rate 50/s --wait
   holdfast messages delete orders-dlq --until 340
 
-Exit codes: 0 done, 1 some messages were not taken, 2 invalid argument, 4 not found, 5 not possible in the current state or not
-confirmed, 6 token not accepted, 7 the server does not answer.";
+Exit codes: 0 done, 1 some messages were skipped, 2 invalid argument, 3 resent but the original was not deleted, 4 not found, 5 not
+possible in the current state or not confirmed, 6 token not accepted, 7 the server is unavailable.";
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Counts the messages of a dead-letter queue by the queue they came from.
+    /// Counts the messages of a dead-letter queue by source queue.
     Sources {
         /// The queue.
         queue: String,
     },
+    /// Counts the messages that match a search, optionally by the value of an attribute.
+    Count(Count),
     /// Shows one message.
-    Show {
+    Show(Show),
+    /// Sends an edited copy of a message, by default to its source queue.
+    Resend(Edits),
+    /// Makes an in-flight message visible now. Its consumer may still be processing it.
+    Release {
         /// The queue.
         queue: String,
-        /// Sequence number of the message.
-        sequence: u64,
-        /// Shows the whole body and all attributes; recorded in the audit log.
-        #[arg(long)]
-        reveal: bool,
+        /// Sequence number or ID of the message.
+        #[arg(value_parser = MessageArg::parse)]
+        message: MessageArg,
     },
-    /// Moves messages back to where they came from, or to another queue.
+    /// Moves messages back to their source queues, or to another queue.
     Move {
         #[command(flatten)]
         choice: Choice,
-        /// Destination queue, of the same account and type [default: the queue each message came from].
+        /// Destination queue, of the same account and type [default: each message's source queue].
         #[arg(long, value_name = "QUEUE")]
         to: Option<String>,
     },
@@ -65,19 +75,22 @@ enum Verb {
 pub(crate) struct Choice {
     /// The queue that holds the messages.
     pub(crate) queue: String,
-    /// Sequence numbers of up to 100 messages.
-    #[arg(value_name = "SEQUENCE", required_unless_present = "until", conflicts_with_all = ["until", "from", "rate", "wait"])]
-    pub(crate) sequences: Vec<u64>,
-    /// All messages up to this sequence number, in an operation that continues after this command has ended.
-    #[arg(long, value_name = "SEQUENCE")]
-    pub(crate) until: Option<u64>,
-    /// With --until: only messages that were dead-lettered from this queue; "" for those that were not dead-lettered.
+    /// Sequence numbers or IDs of up to 100 messages.
+    #[arg(value_name = "MESSAGE", value_parser = MessageArg::parse, required_unless_present_any = ["until", "text", "attr"])]
+    #[arg(conflicts_with_all = ["until", "text", "attr", "from", "rate", "wait"])]
+    pub(crate) sequences: Vec<MessageArg>,
+    /// All messages up to this sequence number or ID. This and a search start an operation, which runs on the server.
+    #[arg(long, value_name = "MESSAGE", value_parser = MessageArg::parse)]
+    pub(crate) until: Option<MessageArg>,
+    #[command(flatten)]
+    pub(crate) search: Search,
+    /// With --until or a search: only messages that were dead-lettered from this queue; "" for those without a source queue.
     #[arg(long, value_name = "QUEUE")]
     pub(crate) from: Option<String>,
-    /// With --until: maximum rate, 1/s to 500/s [default: as fast as the server can].
+    /// Rate limit of the operation, 1/s to 500/s [default: unlimited].
     #[arg(long, value_name = "N/s", value_parser = rate)]
     pub(crate) rate: Option<u64>,
-    /// With --until: shows progress until the operation ends; fails if it did not complete.
+    /// Shows progress until the operation ends; fails if it did not complete.
     #[arg(long)]
     pub(crate) wait: bool,
     /// Does nothing if the queue was deleted and created again since `peek --json` showed this number.
@@ -109,7 +122,7 @@ pub(crate) enum Disposal<'a> {
 /// Returns the command with its verbs.
 pub fn command() -> Command {
     Arguments::augment_args(Command::new("messages"))
-        .about("Shows, moves and deletes chosen messages without receiving them")
+        .about("Shows, counts, resends, moves and deletes messages without receiving them")
         .long_about(None)
         .after_help(AFTER_HELP)
 }
@@ -126,26 +139,19 @@ fn perform(arguments: &Arguments) -> Result<String, Failure> {
         account,
         access,
     } = arguments;
+    let open = |queue: &str| AdminQueue::open(queue, account, access);
     let (choice, disposal, name) = match verb {
         Verb::Sources { queue } => {
-            let document = Queue::open(queue, account, access)?.sources()?;
+            let document = open(queue)?.get("/sources")?;
             return Ok(match access.json {
                 true => with_schema("messages.sources", document),
                 false => sources(&document),
             });
         }
-        Verb::Show {
-            queue,
-            sequence,
-            reveal,
-        } => {
-            let queue = Queue::open(queue, account, access)?;
-            let document = queue.get(&format!("/messages/{sequence}?reveal={reveal}"))?;
-            return Ok(match access.json {
-                true => with_schema("messages.show", document),
-                false => message(&document),
-            });
-        }
+        Verb::Count(count) => return count.run(&open(&count.queue)?, access.json),
+        Verb::Show(show) => return show.run(&open(&show.queue)?, access.json),
+        Verb::Resend(edits) => return edits.run(&open(&edits.queue)?, access.json),
+        Verb::Release { queue, message } => return release(&open(queue)?, *message, access.json),
         Verb::Move { choice, to } => (choice, Disposal::Move(to.as_deref()), "move"),
         Verb::Delete { choice } => (choice, Disposal::Delete, "delete"),
     };
@@ -155,51 +161,63 @@ fn perform(arguments: &Arguments) -> Result<String, Failure> {
         false => summary(&document, disposal),
     };
     let skipped = items(&document, "skipped").map(|one| format!("{} ({})", one["sequence"], reason(one)));
-    let skipped = Vec::from_iter(skipped);
+    let mut skipped = Vec::from_iter(skipped);
+    let mut count = skipped.len() as u64;
+    if let Some(by_operation @ 1..) = document["operation"]["skipped"].as_u64() {
+        count = by_operation;
+        skipped.push("they were in flight, already gone, or had no source queue".to_owned());
+    }
     if skipped.is_empty() {
         return Ok(shown);
     }
     print(shown);
-    let what = format!("cannot {name} {}", counted(skipped.len() as u64, "message"));
+    let what = format!("cannot {name} {}", counted(count, "message"));
     let hint = format!(
-        "see what is there now: holdfast peek {}",
+        "list the remaining messages: holdfast peek {}",
         queue_name(&choice.queue)
     );
     Err(Failure::new(Kind::Failed, what, skipped.join(", "), hint))
 }
 
-/// A queue of the admin API.
-struct Queue {
-    operator: Operator,
-    path: String,
+fn release(queue: &AdminQueue, message: MessageArg, as_json: bool) -> Result<String, Failure> {
+    let sequence = queue.sequence(message)?;
+    let document = queue.post(
+        &format!("/messages/{sequence}/release"),
+        json!(MessageRelease::default()),
+    )?;
+    Ok(match as_json {
+        true => with_schema("messages.release", document),
+        false => format!("ended the visibility timeout of message {sequence}\n"),
+    })
 }
 
-impl Queue {
-    fn open(queue: &str, account: &Account, access: &OperatorOptions) -> Result<Self, Failure> {
-        let operator = Operator::open(access)?;
-        let path = format!(
-            "/queues/{}/{}",
-            account.of(queue, access)?,
-            part(queue_name(queue))
-        );
-        Ok(Self { operator, path })
-    }
-
-    fn get(&self, rest: &str) -> Result<Value, Failure> {
-        let answer = self.operator.get(&format!("{}{rest}", self.path));
-        answer.map_err(|failure| match failure.what == "there is no such path" {
-            true => Failure::new(
-                Kind::Precondition,
-                "the server cannot do this",
-                "it is of an earlier version",
-                "upgrade the server",
-            ),
-            false => failure,
-        })
-    }
-
-    fn sources(&self) -> Result<Value, Failure> {
-        self.get("/sources")
+impl Choice {
+    /// Returns the request that selects the messages as of now, and their number in words.
+    fn resolve(&self, queue: &AdminQueue) -> Result<(Value, String), Failure> {
+        let shown = queue.get("/sources")?;
+        let incarnation = self.incarnation.or(shown["incarnation"].as_u64());
+        let mut body = json!({ "incarnation": incarnation });
+        if !self.sequences.is_empty() {
+            let sequences = self.sequences.iter().map(|message| queue.sequence(*message));
+            body["sequences"] = sequences.collect::<Result<Vec<_>, _>>()?.into();
+            return Ok((body, counted(self.sequences.len() as u64, "message")));
+        }
+        let until = self.until.map(|message| queue.sequence(message)).transpose()?;
+        let from = self.from.as_deref().map(queue_name);
+        (body["source"], body["rate"]) = (from.into(), self.rate.into());
+        if !self.search.is_set() {
+            body["until"] = until.into_iter().chain(shown["until"].as_u64()).min().into();
+            return Ok((body, selection(&shown, from, until)));
+        }
+        let mut filter = MessageFilter {
+            until,
+            incarnation,
+            ..self.search.filter(from)
+        };
+        let count = queue.count(&mut filter)?;
+        body["until"] = count.until.into();
+        (body["text"], body["attribute"]) = (filter.text.into(), filter.attribute.into());
+        Ok((body, counted(count.matches, "matching message")))
     }
 }
 
@@ -211,18 +229,8 @@ pub(crate) fn dispose(
     account: &Account,
     access: &OperatorOptions,
 ) -> Result<Value, Failure> {
-    let queue = Queue::open(&choice.queue, account, access)?;
-    let shown = queue.sources()?;
-    let mut body = json!({ "incarnation": choice.incarnation.or(shown["incarnation"].as_u64()) });
-    let from = choice.from.as_deref().map(queue_name);
-    let which = if choice.sequences.is_empty() {
-        body["until"] = choice.until.or(shown["until"].as_u64()).into();
-        (body["source"], body["rate"]) = (from.into(), choice.rate.into());
-        selection(&shown, from, choice.until)
-    } else {
-        body["sequences"] = choice.sequences.clone().into();
-        counted(choice.sequences.len() as u64, "message")
-    };
+    let queue = AdminQueue::open(&choice.queue, account, access)?;
+    let (mut body, which) = choice.resolve(&queue)?;
     let name = queue_name(&choice.queue);
     let (verb, question) = match disposal {
         Disposal::Move(to) => {
@@ -234,10 +242,12 @@ pub(crate) fn dispose(
         Disposal::Delete => ("delete", format!("This will delete {which} from {name}")),
     };
     confirm(&question, choice.yes)?;
-    let mut document = queue
-        .operator
-        .post(&format!("{}/messages/{verb}", queue.path), body)?;
-    if let Some(id) = document["operation"]["id"].as_str().filter(|_| choice.wait) {
+    let mut document = queue.post(&format!("/messages/{verb}"), body)?;
+    let has_failed = document["operation"]["state"] == "failed";
+    if let Some(id) = document["operation"]["id"]
+        .as_str()
+        .filter(|_| choice.wait || has_failed)
+    {
         document["operation"] = watch(&queue.operator, id, access.json)?;
     }
     Ok(document)
@@ -279,7 +289,7 @@ pub(crate) fn summary(document: &Value, disposal: Disposal<'_>) -> String {
     match document["left"].as_u64() {
         None | Some(0) => line,
         Some(left) => format!(
-            "{line}{} without a queue to return to left in place\n",
+            "{line}skipped {} without a source queue\n",
             counted(left, "message")
         ),
     }
@@ -301,52 +311,27 @@ fn sources(document: &Value) -> String {
             (Some(name), true) => name.to_owned(),
             (Some(name), false) => format!("{name} (deleted)"),
         };
+        let mut topics = Vec::from_iter(
+            items(source, "topics")
+                .filter_map(Value::as_str)
+                .map(|topic| format!("topic {topic}")),
+        );
+        if topics.is_empty() || source["sent_directly"] == true || source["source"].is_string() {
+            topics.push(name);
+        }
         let [messages, first, last, receives] =
             ["messages", "first", "last", "receives"].map(|name| text(source, name));
-        [name, messages, first, last, receives]
+        [topics.join(", "), messages, first, last, receives]
     };
     let rows: Vec<_> = items(document, "sources").map(row).collect();
     let shown = table(
-        ["CAME FROM", "MESSAGES", "FIRST SENT", "LAST SENT", "RECEIVES"],
+        ["SOURCE", "MESSAGES", "FIRST SENT", "LAST SENT", "RECEIVES"],
         &rows,
     );
     format!(
-        "{shown}to take these and no later ones: --until {}\n",
+        "{shown}to exclude later arrivals: --until {}\n",
         document["until"]
     )
-}
-
-fn message(document: &Value) -> String {
-    let fields = [
-        "sequence",
-        "message_id",
-        "state",
-        "visible_in_seconds",
-        "sent",
-        "receive_count",
-        "first_received",
-        "message_group_id",
-        "message_deduplication_id",
-        "dead_letter_source",
-        "body_bytes",
-    ];
-    let fields = fields.into_iter().filter(|name| !document[name].is_null());
-    let fields = fields.map(|name| format!("{}: {}", name.replace('_', " "), text(document, name)));
-    let attributes = document["attributes"].as_object().into_iter().flatten();
-    let attributes = attributes.map(|(name, attribute)| {
-        let value = attribute["base64"].as_str().or(attribute["value"].as_str());
-        format!(
-            "attribute {name} ({}): {}",
-            text(attribute, "type"),
-            value.unwrap_or_default()
-        )
-    });
-    let body = format!(
-        "body: {}",
-        document["body"].as_str().unwrap_or("(hidden: --reveal)")
-    );
-    let lines = fields.chain(attributes).chain([body]);
-    lines.map(|line| format!("{}\n", escape(&line))).collect()
 }
 
 #[cfg(test)]

@@ -5,13 +5,15 @@ use std::process::ExitCode;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser};
 use serde_json::Value;
 
-use crate::connection::operator::{EXIT_CODES, Operator, OperatorOptions, items, part, text, with_schema};
+use crate::connection::operator::{EXIT_CODES, OperatorOptions, items, part, text, with_schema};
 use crate::connection::session::Account;
 use crate::display::output::complain;
 use crate::display::table::Table;
 use crate::display::terminal::escape;
-use crate::invocation::failure::Failure;
+use crate::invocation::failure::{Failure, finish};
 use crate::invocation::queue_arg::queue_name;
+use crate::queues::queue::pair;
+use crate::transfer::{AdminQueue, MessageArg};
 
 /// Characters of a body on one line.
 const BODY_CHARACTERS: usize = 60;
@@ -25,18 +27,21 @@ struct Peek {
     /// Only messages in this state.
     #[arg(long, default_value = "any", value_parser = ["any", "visible", "delayed", "in-flight"])]
     state: String,
-    /// Only messages with this text in the id, the body or an attribute, in any case; searching bodies is recorded in the audit log.
+    /// Only messages with this text in the ID, body or an attribute, ignoring case; searching bodies is recorded in the audit log.
     #[arg(long)]
     text: Option<String>,
-    /// Only messages that were dead-lettered from this queue; "" for those that were not dead-lettered.
+    /// Only messages with this exact attribute value.
+    #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
+    attr: Option<(String, String)>,
+    /// Only messages that were dead-lettered from this queue; "" for those without a source queue.
     #[arg(long, value_name = "QUEUE")]
     from: Option<String>,
     /// Maximum number of messages, up to 100.
     #[arg(long, default_value_t = 10, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=100))]
     limit: u32,
-    /// Only messages after this sequence number.
-    #[arg(long, default_value_t = 0, value_name = "SEQUENCE")]
-    after: u64,
+    /// Only messages after this sequence number or message ID.
+    #[arg(long, default_value = "0", value_name = "MESSAGE", value_parser = MessageArg::parse)]
+    after: MessageArg,
     /// Shows bodies and attributes; recorded in the audit log.
     #[arg(long)]
     reveal: bool,
@@ -55,36 +60,42 @@ pub fn command() -> Command {
 /// Runs the command, and returns its exit code.
 pub fn run(matches: &ArgMatches) -> ExitCode {
     let arguments = Peek::from_arg_matches(matches).expect("the matches are those of this command");
-    arguments.access.run(|operator| peek(operator, &arguments))
+    finish(peek(&arguments), arguments.access.json)
 }
 
-fn peek(operator: &Operator, arguments: &Peek) -> Result<String, Failure> {
+fn peek(arguments: &Peek) -> Result<String, Failure> {
     let Peek {
         queue,
         account,
         state,
         text: searched,
+        attr,
         from,
         limit,
         after,
         reveal,
         access,
     } = arguments;
-    let (tenant, queue) = (account.of(queue, access)?, part(queue_name(queue)));
-    let mut path = format!("/queues/{tenant}/{queue}/messages?state={state}&reveal={reveal}");
+    let queue = AdminQueue::open(queue, account, access)?;
+    let after = queue.sequence(*after)?;
+    let mut path = format!("/messages?state={state}&reveal={reveal}");
+    path.extend(
+        attr.iter()
+            .map(|(name, value)| format!("&attribute={}%3D{}", part(name), part(value))),
+    );
     path.extend(searched.as_deref().map(|text| format!("&text={}", part(text))));
     path.extend(
         from.as_deref()
             .map(|from| format!("&source={}", part(queue_name(from)))),
     );
-    let mut document = operator.get(&format!("{path}&max={limit}&after={after}"))?;
+    let mut document = queue.get(&format!("{path}&max={limit}&after={after}"))?;
     // The server searches only so much in one call.
     while let (Some(before), Some(next)) = (document["searched"].as_u64(), document["next"].as_u64()) {
         let mut found = Vec::from_iter(items(&document, "messages").cloned());
         let Some(left @ 1..) = (*limit as usize).checked_sub(found.len()) else {
             break;
         };
-        document = operator.get(&format!("{path}&max={left}&after={next}"))?;
+        document = queue.get(&format!("{path}&max={left}&after={next}"))?;
         found.extend(items(&document, "messages").cloned());
         document["messages"] = found.into();
         document["searched"] = (before + document["searched"].as_u64().unwrap_or_default()).into();
@@ -107,7 +118,7 @@ fn peek(operator: &Operator, arguments: &Peek) -> Result<String, Failure> {
 
 /// Returns what a line shows of a message.
 pub(crate) fn message_cells(message: &Value) -> [String; 7] {
-    let body = match message["body"].as_str() {
+    let body = match message.get("published").unwrap_or(message)["body"].as_str() {
         Some(body) => escape(body).chars().take(BODY_CHARACTERS).collect(),
         None => "(hidden: --reveal)".to_owned(),
     };

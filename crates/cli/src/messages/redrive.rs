@@ -46,10 +46,10 @@ enum Verb {
         /// Only messages that were dead-lettered from this queue; needs the operator token.
         #[arg(long, value_name = "QUEUE")]
         from: Option<String>,
-        /// Destination queue [default: the queue each message came from].
+        /// Destination queue [default: each message's source queue].
         #[arg(long, value_name = "QUEUE")]
         to: Option<String>,
-        /// Maximum rate, 1/s to 500/s [default: as fast as the server can].
+        /// Rate limit, 1/s to 500/s [default: unlimited].
         #[arg(long, value_name = "N/s", value_parser = rate)]
         rate: Option<u64>,
         /// Skips the confirmation.

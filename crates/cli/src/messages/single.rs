@@ -19,11 +19,11 @@ use crate::invocation::dry_run::is_dry_run;
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::queue_arg::queue_name;
 use crate::invocation::text_source::{STANDARD_INPUT, read_body};
-use crate::queues::queue::pair;
+use crate::messages::attribute;
 
 const AFTER_HELP: &str = "\
 Examples:
-  holdfast send orders --body '{\"id\":42}' --attr kind=new --delay 5s
+  holdfast send orders --body '{\"id\":42}' --attr kind=new --attr total:Number=12 --delay 5s
   holdfast receive orders --wait 20s --max 10 --json
   holdfast extend orders HANDLE --by 10m; holdfast ack orders HANDLE
 
@@ -49,13 +49,13 @@ struct Send {
     /// Delay before the message can be received, up to 15m.
     #[arg(long, value_parser = seconds, value_name = "TIME")]
     delay: Option<u64>,
-    /// Text attribute; can be repeated.
-    #[arg(long = "attr", value_parser = pair, value_name = "NAME=VALUE")]
-    attributes: Vec<(String, String)>,
+    /// Message attribute; TYPE is String (default), Number or Binary (base64). Can be repeated.
+    #[arg(long = "attr", value_parser = attribute::parse, value_name = "NAME[:TYPE]=VALUE")]
+    attributes: Vec<(String, Value)>,
     /// Message group; required for FIFO queues.
     #[arg(long)]
     group: Option<String>,
-    /// Deduplication id, for FIFO queues.
+    /// Deduplication ID, for FIFO queues.
     #[arg(long)]
     dedup: Option<String>,
     #[command(flatten)]
@@ -122,7 +122,7 @@ pub fn commands() -> [Command; 5] {
         ),
         with(
             Received::augment_args(Command::new("nack")),
-            "Returns a received message to the queue at once",
+            "Makes a received message visible again immediately",
         ),
         with(
             Extend::augment_args(Command::new("extend")),
@@ -213,13 +213,7 @@ fn perform_send(send: &Send) -> Result<String, Failure> {
             input[name] = value.as_str().into();
         }
     }
-    let attribute = |(name, value): &(String, String)| {
-        (
-            name.clone(),
-            json!({ "DataType": "String", "StringValue": value }),
-        )
-    };
-    let attributes: Map<String, Value> = send.attributes.iter().map(attribute).collect();
+    let attributes = Map::from_iter(send.attributes.iter().cloned());
     if !attributes.is_empty() {
         input["MessageAttributes"] = attributes.into();
     }
@@ -275,10 +269,10 @@ fn perform_receive(receive: &Receive) -> Result<ControlFlow<ExitCode>, Failure> 
     let what = format!("cannot receive from queue {queue}");
     let output = session.call(&what, Action::ReceiveMessage, &input)?;
     let messages = output["Messages"].as_array().cloned().unwrap_or_default();
-    let document = json!({ "schema": "holdfast.receive/v1", "queue": queue, "messages": messages, "deleted": receive.delete });
+    let mut document = json!({ "schema": "holdfast.receive/v1", "queue": queue, "messages": messages, "deleted": receive.delete });
     let text = messages.iter().map(|message| described(message, receive.delete));
     let text = match messages.is_empty() {
-        true => "no messages\n".to_owned(),
+        true => explain_empty(&mut session, &url, &mut document),
         false => text.collect(),
     };
     let printed = print_on(text_or_json(receive.common.json, &document, text));
@@ -295,6 +289,33 @@ fn perform_receive(receive: &Receive) -> Result<ControlFlow<ExitCode>, Failure> 
     Ok(printed)
 }
 
+/// Returns the line for an empty receive, with what the queue holds, and adds those counts to the document.
+fn explain_empty(session: &mut Session, url: &str, document: &mut Value) -> String {
+    let counters = [
+        ("ApproximateNumberOfMessagesNotVisible", "in_flight"),
+        ("ApproximateNumberOfMessagesDelayed", "delayed"),
+    ];
+    let input = json!({ "QueueUrl": url, "AttributeNames": counters.map(|(name, _)| name) });
+    // The receive has succeeded, even if the key may not read attributes.
+    let output = session
+        .call("cannot count messages", Action::GetQueueAttributes, &input)
+        .unwrap_or_default();
+    let mut held = Vec::new();
+    for (name, state) in counters {
+        let count = output["Attributes"][name]
+            .as_str()
+            .and_then(|count| count.parse::<u64>().ok());
+        document[state] = count.into();
+        if let Some(count @ 1..) = count {
+            held.push(format!("{count} {}", state.replace('_', " ")));
+        }
+    }
+    match held.is_empty() {
+        true => "no messages\n".to_owned(),
+        false => format!("no messages ({})\n", held.join(", ")),
+    }
+}
+
 /// Says what a message is, its body last. On a terminal, no attribute and no body can pass for a line of ours.
 fn described(message: &Value, is_deleted: bool) -> String {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -305,7 +326,10 @@ fn described(message: &Value, is_deleted: bool) -> String {
         text(&message["Attributes"]["ApproximateReceiveCount"])
     );
     for (name, value) in message["MessageAttributes"].as_object().into_iter().flatten() {
-        let attribute = format!("{name}={}", text(&value["StringValue"]));
+        let attribute = format!(
+            "{name}={}",
+            text(value.get("StringValue").unwrap_or(&value["BinaryValue"]))
+        );
         lines += &format!(
             "attr {}\n",
             if is_terminal {

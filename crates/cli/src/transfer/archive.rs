@@ -78,7 +78,7 @@ impl Archive {
     }
 }
 
-fn stdout() -> io::Result<File> {
+pub(super) fn stdout() -> io::Result<File> {
     io::stdout().as_fd().try_clone_to_owned().map(File::from)
 }
 
@@ -87,7 +87,7 @@ pub(super) fn folder(path: &Path) -> &Path {
     folder.unwrap_or(Path::new("."))
 }
 
-fn open_file(path: &Path, is_appending: bool) -> io::Result<(File, HashSet<String>)> {
+pub(super) fn open_file(path: &Path, is_appending: bool) -> io::Result<(File, HashSet<String>)> {
     let mut options = OpenOptions::new();
     // Messages are for whoever may read the queue.
     options.read(true).write(true).mode(0o600);

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 
 use super::archive::{self, Archive};
 use super::sender::{HIDDEN_SECONDS, Queue, Sender};
-use super::{Ended, Export};
-use crate::display::output::counted;
+use super::{Ended, Export, download};
+use crate::display::output::{complain, counted};
 use crate::display::progress::Progress;
 use crate::invocation::dry_run;
 use crate::invocation::failure::{Failure, Kind};
@@ -19,10 +19,32 @@ const SLOWEST: u64 = 200;
 const HIDDEN_SECONDS_MAX: u64 = 43_200;
 
 pub(super) fn run(arguments: &Export) -> Result<Ended, Failure> {
-    let Export { to, delete, .. } = arguments;
     let mut sender = Sender::new(&arguments.common)?;
+    let mut obstacle = None;
+    if !arguments.delete {
+        let queue = sender.own_queue(&arguments.queue)?;
+        let has_filter = arguments.search.is_set() || arguments.from.is_some() || arguments.state.is_some();
+        match download::connect(arguments, &sender, &queue)? {
+            Ok(source) => return download::run(arguments, &sender, &source, &queue.name),
+            Err(failure) if has_filter => return Err(failure),
+            Err(failure) => obstacle = Some(failure),
+        }
+    }
     let queue = sender.source(&arguments.queue)?;
     check(arguments, &queue)?;
+    if let Some(Failure { what, cause, .. }) = obstacle {
+        complain(
+            "warning: this export receives each message, which raises its receive count and can move it to a dead-letter queue",
+        );
+        complain(format_args!(
+            "  reading without receiving needs the admin API, but {what}: {cause}"
+        ));
+    }
+    by_receiving(arguments, sender, queue)
+}
+
+fn by_receiving(arguments: &Export, mut sender: Sender, queue: Queue) -> Result<Ended, Failure> {
+    let Export { to, delete, .. } = arguments;
     let limit = arguments.limit.unwrap_or(queue.visible);
     let what = |done: &str, messages: u64| {
         let messages = counted(messages, "message");
@@ -62,7 +84,7 @@ pub(super) fn run(arguments: &Export) -> Result<Ended, Failure> {
     );
     let document = json!({
         "schema": "holdfast.export/v1", "queue": queue.name, "file": to, "written": written, "of": limit, "deleted": delete,
-        "left_visible": visible, "left_hidden": hidden,
+        "received": true, "left_visible": visible, "left_hidden": hidden,
     });
     let text = what("wrote", written) + "\n";
     let remains = left.as_ref().and_then(Queue::remains);
@@ -93,7 +115,7 @@ fn check(arguments: &Export, queue: &Queue) -> Result<(), Failure> {
             Kind::Usage,
             format!("cannot export {} and keep its messages", queue.name),
             "a FIFO queue delivers more messages of a group only after the previous ones are deleted",
-            "add --delete; `holdfast import` can send them back",
+            "use an operator token that may read bodies; or add --delete, and import the file afterwards",
         ));
     }
     archive::check(to, arguments.append, *delete).map_err(|error| unopened(to, &error))

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 use super::outgoing::{JOB_ID, Outgoing};
 
 /// Describe one delivery or the old queue, so a new message has no use for them.
-const OF_THE_PAST: [&str; 24] = [
+const OF_THE_PAST: [&str; 28] = [
     "id",
     "md5ofbody",
     "md5ofmessageattributes",
@@ -32,6 +32,10 @@ const OF_THE_PAST: [&str; 24] = [
     "bodybytes",
     "ageseconds",
     "isjob",
+    "topic",
+    "resendto",
+    "published",
+    "decoded",
 ];
 /// How many different notes are kept: a file may have other field names on each line.
 const NOTES_MAX: usize = 20;

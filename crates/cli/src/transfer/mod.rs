@@ -3,8 +3,11 @@
 //! None is ever lost: a message is deleted only when it is where it should be. So one can be there twice if the process is killed
 //! in between; a FIFO queue recognises it for five minutes.
 
+mod admin_queue;
 mod archive;
 mod checkpoint;
+mod download;
+mod draft;
 mod export;
 mod fields;
 mod import;
@@ -23,6 +26,7 @@ use std::process::ExitCode;
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser};
 use serde_json::Value;
 
+pub(crate) use admin_queue::{AdminQueue, MessageArg, Search, typed};
 pub(crate) use pace::rate;
 pub use saved::{SavedQueue, export_saved};
 
@@ -30,18 +34,21 @@ use crate::connection::session::Common;
 use crate::display::output::{complain, print, text_or_json};
 use crate::invocation::failure::Failure;
 
+/// The options of `export` that need the admin API.
+const FILTERS: [&str; 4] = ["text", "attr", "from", "state"];
+
 const CODES: &str = "\
-Exit codes: 0 done, 1 failed, 2 invalid argument, 3 some messages were left out, 4 no such queue or file, 5 not possible in
+Exit codes: 0 done, 1 failed, 2 invalid argument, 3 some messages were skipped, 4 no such queue or file, 5 not possible in
 the current state, 6 key not accepted, 7 the server is unavailable or throttling, 130 stopped by Ctrl-C.";
 
 const AFTER_MOVE: &str = "\
 Each message is sent to the destination before it is deleted from the source, so an interruption loses none: run the command again
 to continue. If the process was killed, up to 40 messages reappear in the source after a minute, and may then be in both queues; a
-FIFO queue detects such duplicates for 5 minutes. Attributes, groups and their order are kept. Message ids, timestamps and receive
+FIFO queue detects such duplicates for 5 minutes. Attributes, groups and their order are kept. Message IDs, timestamps and receive
 counts are new.
 
 With --from-context and --to-context the queues are on different servers, such as AWS and Holdfast. With --follow it keeps moving new
-messages, waits for a server that is away, and ends with exit code 0 on Ctrl-C or SIGTERM.
+messages, retries while a server is unavailable, and exits with 0 on Ctrl-C or SIGTERM.
 
 For a dead-letter queue, the server can do this itself: holdfast redrive start.
 
@@ -51,25 +58,29 @@ Examples:
   holdfast move orders --from-context aws --to-context prod --follow";
 
 const AFTER_EXPORT: &str = "\
-Each line of the file is one message, as ReceiveMessage returns it. Without --delete, messages are received and then returned to the
-queue. Consumers cannot get them meanwhile, and their receive counts grow, which can move them to a dead-letter queue. A queue can
-have at most 120,000 messages in flight. After an export was killed, the messages it held are visible again within a minute.
+Each line of the file is one message, as ReceiveMessage returns it. Without --delete, the export reads through the admin API and
+changes no message. It includes delayed and in-flight messages, but none that arrive after it starts. The file appears only when complete.
+
+That needs an operator token that may read bodies. Without one, or against AWS or an older server, the export warns, then receives the
+messages and returns them to the queue. This hides them meanwhile and raises their receive counts, which can move them to a dead-letter
+queue. A queue can have at most 120,000 messages in flight. If such an export is killed, its messages reappear within a minute.
 
 With --from-backup no server is needed. All messages of the queue in the backup are written in order, also those in flight or delayed.
 Encrypted bodies need HOLDFAST_SEAL_KEY. Exit code 8 means that the backup is damaged.
 
 Examples:
+  holdfast export orders-dlq --text timeout --to timeouts.jsonl
   holdfast export orders --from-backup /backups/prod --tenant shop --to orders.jsonl
   holdfast export orders --to orders.jsonl --delete
   holdfast export orders --to orders.jsonl --delete --append   # continues after Ctrl-C";
 
 const AFTER_IMPORT: &str = "\
 Each line of the file is one message, as `holdfast export` writes it; {\"Body\":\"text\"} is enough. It also reads a JSON array, the
-output of `aws sqs receive-message`, the entries of `send-message-batch` and Lambda's SQS events, in UTF-8 or in UTF-16 with its mark.
+output of `aws sqs receive-message`, the entries of `send-message-batch` and Lambda's SQS events, in UTF-8 or in UTF-16 with a BOM.
 A message may take 8 MiB of the file. MessageGroupId, MessageDeduplicationId and DelaySeconds count as in SendMessage, but a message
-that came out of a queue gets a new deduplication id. A warning names each field that is ignored.
+that came out of a queue gets a new deduplication ID. A warning names each field that is ignored.
 
-Nothing is sent if a message is malformed or too large. Those that the server refuses are left out, with exit code 3; --dry-run finds
+Nothing is sent if a message is malformed or too large. Messages that the server rejects are skipped, with exit code 3; --dry-run finds
 them first. Progress is kept in FILE.import, so the same command continues after an interruption, unless the part that was sent or the
 queue has been replaced; a pipe, or a file in a directory that cannot be written, cannot be continued. If it was killed, up to 40
 messages may be sent twice; a FIFO queue detects such duplicates for 5 minutes.
@@ -111,19 +122,27 @@ struct Export {
     /// Output file, one message per line; - for standard output.
     #[arg(long, value_name = "FILE", value_parser = crate::backup::local_path)]
     to: PathBuf,
-    /// Deletes each message once it is safely on disk; required for FIFO queues.
-    #[arg(long)]
+    /// Deletes each message once it is safely on disk.
+    #[arg(long, conflicts_with_all = FILTERS)]
     delete: bool,
+    #[command(flatten)]
+    search: Search,
+    /// Only messages that were dead-lettered from this queue; "" for those without a source queue.
+    #[arg(long, value_name = "QUEUE")]
+    from: Option<String>,
+    /// Only messages in this state.
+    #[arg(long, value_parser = ["any", "visible", "delayed", "in-flight"])]
+    state: Option<String>,
     /// Appends to an existing file, and skips messages that it already has.
     #[arg(long)]
     append: bool,
     /// Reads the queue from the backups in this directory or at s3://BUCKET/PREFIX, instead of from a server.
-    #[arg(long, value_name = "DIR", conflicts_with = "delete")]
+    #[arg(long, value_name = "DIR", conflicts_with = "delete", conflicts_with_all = FILTERS)]
     from_backup: Option<PathBuf>,
-    /// Id of the backup, as shown by `holdfast backup list` [default: the newest].
+    /// ID of the backup, as shown by `holdfast backup list` [default: the newest].
     #[arg(long, value_name = "ID", requires = "from_backup", conflicts_with = "delete")]
     backup: Option<String>,
-    /// Maximum number of messages [default: all that can be received at the start].
+    /// Maximum number of messages [default: all that are in the queue at the start].
     #[arg(long, value_name = "N")]
     limit: Option<u64>,
     #[command(flatten)]

@@ -56,6 +56,24 @@ impl Queue {
     }
 }
 
+/// Repeats a call while the server is unavailable, for at most [`PATIENCE`].
+fn retry<T>(interrupt: &Interrupt, mut call: impl FnMut() -> Result<T, Failure>) -> Result<T, Failure> {
+    let (began, mut rest) = (Instant::now(), REST_MIN);
+    loop {
+        match call() {
+            Err(failure)
+                if failure.kind == Kind::Unavailable
+                    && began.elapsed() < PATIENCE
+                    && !interrupt.is_heard() =>
+            {
+                thread::sleep(rest);
+                rest = (rest * 2).min(REST_MAX);
+            }
+            done => return done,
+        }
+    }
+}
+
 /// Calls with patience.
 pub(super) struct Sender {
     session: Session,
@@ -92,27 +110,24 @@ impl Sender {
     }
 
     fn call(&mut self, what: &str, action: Action, input: &Value) -> Result<Value, Failure> {
-        let began = Instant::now();
-        let mut rest = REST_MIN;
-        loop {
-            match self.session.call(what, action, input) {
-                Err(failure)
-                    if failure.kind == Kind::Unavailable
-                        && began.elapsed() < PATIENCE
-                        && !self.interrupt.is_heard() =>
-                {
-                    thread::sleep(rest);
-                    rest = (rest * 2).min(REST_MAX);
-                }
-                done => return done,
-            }
-        }
+        retry(&self.interrupt, || self.session.call(what, action, input))
+    }
+
+    /// Retries a call of another API in the same way.
+    pub(super) fn patiently<T>(&self, call: impl FnMut() -> Result<T, Failure>) -> Result<T, Failure> {
+        retry(&self.interrupt, call)
+    }
+
+    /// Looks at a queue to read from, and refuses the URL of another server's queue.
+    pub(super) fn own_queue(&mut self, given: &str) -> Result<Queue, Failure> {
+        let queue = self.queue(given)?;
+        self.session.check_server(given, &queue.url)?;
+        Ok(queue)
     }
 
     /// Looks at a queue to receive from, and refuses one with jobs: each would lose an attempt, or succeed without having run.
     pub(super) fn source(&mut self, given: &str) -> Result<Queue, Failure> {
-        let queue = self.queue(given)?;
-        self.session.check_server(given, &queue.url)?;
+        let queue = self.own_queue(given)?;
         if self.endpoint().aws_region().is_some() {
             return Ok(queue);
         }
@@ -129,7 +144,7 @@ impl Sender {
         {
             return Err(Failure::new(
                 Kind::Precondition,
-                format!("queue {name} has background jobs that have not ended"),
+                format!("queue {name} has unfinished background jobs"),
                 "receiving a job counts as an attempt, and deleting it as its success",
                 format!("let them finish, or cancel them; to read them: holdfast peek {name} --reveal"),
             ));
@@ -288,7 +303,7 @@ pub(super) fn interrupted() -> Failure {
 
 /// Whether a server refused a dry run because it is older, or is not Holdfast.
 pub(super) fn is_without_dry_runs(failure: &Failure) -> bool {
-    failure.cause.contains(Action::DryRun.name())
+    failure.is_unknown_action()
 }
 
 /// Returns the entries of a batch that failed, each with its place and the reason.

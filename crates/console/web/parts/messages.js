@@ -1,83 +1,158 @@
 // The messages of a queue, and where its dead letters came from.
 import { html } from "../lit/lit-html.js";
 import { link, page, set } from "../page.js";
-import { action, button, chip, copy, empty, facts, pager, search, section, tabs } from "./controls.js";
-import { handle, send } from "./queue-actions.js";
+import { action, button, chip, empty, pager, search, section, tabs } from "./controls.js";
+import { download } from "./messages/download.js";
+import { bulkButtons, currentTally, filterOf, groupingToggle, matchActions, matchSummary, refreshCount, viewer } from "./messages/matches.js";
+import { handleListed, messageDetails } from "./messages/details.js";
+import { handle, lastOperation } from "./queue-actions.js";
+import { selection } from "./selection.js";
 import { table, unseen } from "./table.js";
-import { body, bytes, count, say, span, text, time, w } from "./words.js";
+import { bytes, count, say, span, text, time, w } from "./words.js";
 
 /** Where, and for whom, bodies are shown. It is not in the address: a link must not make its reader look. */
 let revealed = "";
-const here = () => `${location.pathname} ${page.session?.name} ${page.session?.reads_bodies}`;
 
 /** Answers that are too costly to ask for at each refresh, with their key and time. @type {Record<string, [string, number, unknown]>} */
 const kept = {};
 
-/** @type {<T>(kind: string, isFresh: boolean, ask: () => Promise<T>) => Promise<T>} */
-const seldom = async (kind, isFresh, ask) => {
-  const key = revealed + location.href;
+/** @type {<T>(kind: string, isFresh: boolean, ask: () => Promise<T>, incarnation?: number) => Promise<T>} */
+const seldom = async (kind, isFresh, ask, incarnation) => {
+  const key = [revealed, viewer(), location.href, incarnation].join();
   if (isFresh || kept[kind]?.[0] != key || Date.now() - kept[kind][1] > 15_000) kept[kind] = [key, Date.now(), await ask()];
   return /** @type {never} */ (kept[kind][2]);
 };
 
+/** Loads the progress of the last bulk action on this queue. Its end outdates the search results. @type {(get: Get) => Promise<Api.Operation | undefined>} */
+async function loadOperation(get) {
+  const { operation, place } = lastOperation;
+  if (!operation || place != location.pathname) return undefined;
+  if (operation.state != "running") return operation;
+  const now = await /** @type {Promise<Api.Operation>} */ (get(`/operations/${operation.id}`)).catch(unlessMissing);
+  if (lastOperation.operation == operation) lastOperation.operation = now;
+  if (now?.state != "running") page.refresh(true);
+  return now;
+}
+
+/** @type {(failure: Failure) => undefined} */
+function unlessMissing(failure) {
+  if (failure.status != 404) throw failure;
+}
+
 /** @type {(get: Get, at: string, query: Values, maxAge?: number) => Calls<MessageData>} */
-export const loadMessages = (get, at, { text, state = text ? "any" : "visible", source, after, newest, open }, max_age) => {
-  const reveal = revealed == here();
+export function loadMessages(get, at, query, max_age) {
+  const { after, newest, open, message } = query;
+  const filter = filterOf(query);
+  const reveal = revealed == viewer();
   /** @type {() => Promise<Api.MessageList>} */
-  const list = () => get(`${at}/messages`, { state, text, source, after, newest, reveal, cut: true, max: 50, max_age });
+  const loadList = () => get(`${at}/messages`, { ...filter, after, newest, reveal, cut: true, max: 50, max_age });
+  const list = filter.text || filter.attribute ? seldom("search", !max_age, loadList) : loadList();
+
+  /** Actions pair a message with the list's incarnation, so both must be of the same queue. @type {(kind: string, named: string) => Promise<Api.Message | undefined>} */
+  async function one(kind, named) {
+    const { incarnation } = await list;
+    /** @type {() => Promise<Api.Message>} */
+    const load = () => get(`${at}/messages/${named}`, { reveal, incarnation });
+    return seldom(kind, !max_age, () => load().catch(unlessMissing), incarnation);
+  }
+
+  refreshCount(at, !max_age);
   return {
-    list: text ? seldom("search", !max_age, list) : list(),
-    whole: reveal && open ? seldom("whole", !max_age, () => get(`${at}/messages/${+open}`, { reveal }).then((whole) => /** @type {Api.Message} */ (whole), () => undefined)) : undefined,
+    list,
+    whole: reveal && open ? one("whole", `${+open}`).catch(() => undefined) : undefined,
+    linked: /^[\da-f-]+$/i.test(message ?? "") ? one("linked", message) : undefined,
+    operation: loadOperation(get),
   };
-};
+}
 
-/** @type {(verb: "move" | "delete", queue: Api.QueueDetails, list: Api.MessageList, chosen: Api.Message[]) => () => void} */
-const handleShown = (verb, queue, { incarnation }, chosen) => () => {
-  const sources = [...new Set(chosen.map((message) => message.dead_letter_source))];
-  handle(verb, queue, chosen.length, { incarnation, sequences: chosen.map(({ sequence }) => sequence) }, sources.every(Boolean) ? sources.join(", ") : "");
-};
+function revealToggle() {
+  if (!page.session?.reads_bodies) return "";
+  const isRevealed = revealed == viewer();
+  return button(isRevealed ? w.hideBodies : w.showBodies, () => {
+    revealed = isRevealed ? "" : viewer();
+    page.refresh();
+  });
+}
 
-/** `isWhole` is false while the body may be cut. @type {(queue: Api.QueueDetails, list: Api.MessageList, message: Api.Message, isWhole: boolean) => View} */
-const details = (queue, list, message, isWhole) => html`<div class="cols"><div>
-    ${message.body == null ? html`<p class="soft note">${page.session?.reads_bodies ? w.bodyHidden : w.needsBodies}</p>` : body(message.body)}
-    <p class="row">${isWhole ? html`${button(w.copy, () => copy(`${message.body}`))}${action(w.sendCopy, () => send(queue, message))}` : ""}
-      ${action(`${w.move}…`, handleShown("move", queue, list, [message]))}${action(`${w.delete}…`, handleShown("delete", queue, list, [message]))}</p></div>
-  ${facts([
-    [w.messageId, html`<span class="mono">${message.message_id}</span>`],
-    [w.sent, time(message.sent)],
-    [w.firstReceive, message.first_received && time(message.first_received)],
-    [w.visible, message.visible_in_seconds == null ? null : say(w.within, { seconds: message.visible_in_seconds })],
-    [w.group, message.message_group_id && text(message.message_group_id)],
-    [w.cameFrom, message.dead_letter_source],
-    ...Object.entries(message.attributes ?? {}).map(([name, { value, base64 }]) => /** @type {[View, View]} */ ([text(name), text(base64 ?? value)])),
-  ])}</div>`;
+/** The message that `?message=` names by sequence number or ID, in any state. @type {(queue: Api.QueueDetails, data: MessageData) => View} */
+export function linkedMessage(queue, { list, linked }) {
+  // Right after a click, the data are still those of the previous address.
+  if (!page.query.message || new URL(page.shown).searchParams.get("message") != page.query.message) return "";
+  const details = linked ? messageDetails(queue, list.incarnation, linked, linked.body != null) : html`<p class="soft">${w.messageGone}</p>`;
+  return section(w.message, details, html`<div class="row end">${linked && revealToggle()}${button(w.close, () => set({ message: "" }))}</div>`);
+}
+
+/** @param {Api.Message} message */
+const shortId = ({ message_id, sequence }) => message_id?.slice(0, 8) ?? `${sequence}`;
+
+/** @param {Api.Message} message */
+function preview(message) {
+  const { body } = message.published ?? message;
+  return body == null ? w.hidden : html`<span class="mono">${text(body.slice(0, 200))}</span>`;
+}
+
+/** @type {(queue: Api.QueueDetails, incarnation: number, rows: Api.Message[]) => View} */
+function listedActions(queue, incarnation, rows) {
+  const sequences = rows.map(({ sequence }) => sequence);
+  const filter = { incarnation, sequences: sequences.join(), until: Math.max(...sequences) };
+  return bulkButtons((verb) => (verb == "download" ? download(queue, filter, rows.length) : handleListed(verb, queue, incarnation, rows)));
+}
 
 /** @type {(queue: Api.QueueDetails, data: MessageData, query: Values) => View} */
-export const messages = (queue, { list, whole }, { text: wanted, state = wanted ? "any" : "visible", source, open, newest }) => {
-  const isRevealed = revealed == here();
-  const toggle = () => {
-    revealed = isRevealed ? "" : here();
-    page.refresh();
-  };
-  const rows = table(w.messages, list.messages, [
+function messageTable(queue, { list, whole }, { open, after, newest }) {
+  const total = currentTally()?.matches;
+  const hasMore = total == null ? list.next != null || !!(after || newest) : total > list.messages.length;
+  const picks = selection(`messages ${list.incarnation}`, list.messages, { key: ({ sequence }) => `${sequence}`, label: shortId, total, hasMore });
+
+  /** @param {Api.Message} message */
+  function opener(message) {
+    const isOpen = +open == message.sequence;
+    return html`<button class="mono" aria-expanded=${isOpen} @click=${() => set({ open: isOpen ? "" : message.sequence })}>${shortId(message)}</button>`;
+  }
+
+  /** @param {Api.Message} message */
+  function detail(message) {
+    if (+open != message.sequence) return "";
+    if (whole?.sequence != message.sequence) return messageDetails(queue, list.incarnation, message, false);
+    const { body, attributes, published, decoded } = whole;
+    return messageDetails(queue, list.incarnation, { ...message, body, attributes, published, decoded }, true);
+  }
+
+  return html`${table(w.messages, list.messages, [
+    picks.column,
     [w.age, (message) => span(message.age_seconds), "short"],
-    [w.message, ({ sequence, message_id }) => html`<button class="mono" aria-expanded=${+open == sequence}
-      @click=${() => set({ open: +open == sequence ? "" : sequence })}>${message_id?.slice(0, 8) ?? sequence}</button>`],
+    [w.message, opener],
     [w.receives, (message) => count(message.receive_count), "n w3"],
     [w.size, (message) => bytes(message.body_bytes), "n w3"],
-    [w.body, (message) => (message.body == null ? w.hidden : html`<span class="mono">${text(message.body.slice(0, 200))}</span>`), "cut soft"],
-  ], {
-    detail: (message) => +open == message.sequence
-      && (whole?.sequence == message.sequence ? details(queue, list, { ...message, body: whole.body, attributes: whole.attributes }, true) : details(queue, list, message, false)),
-  });
-  return section(w.messages, html`<p class="note">${w.lookingChangesNothing}</p>${list.messages.length ? rows : empty(wanted ? w.noMatch : w.noMessages)}
-    <div class="row pager">${pager(list.searched == null ? "" : say(list.searched_bodies ? w.searched : w.searchedIds, list), list.next != null && { after: list.next })}
-      ${list.next != null || newest ? button(newest ? w.oldestFirst : w.newestFirst, () => set({ newest: newest ? "" : true, after: "" }), "act") : ""}
-      ${list.messages.length > 1 ? html`<span class="row end pager">${action(w.moveShown, handleShown("move", queue, list, list.messages), "act")}
-        ${action(w.deleteShown, handleShown("delete", queue, list, list.messages), "act")}</span>` : ""}</div>`,
-  html`${tabs(w.state, "state", [["visible", w.visible, queue.visible], ["in_flight", w.inFlight, queue.in_flight], ["delayed", w.delayed, queue.delayed]], state)}
-    ${chip("source", source)}${search(w.searchMessages, w.searchHint)}${page.session?.reads_bodies ? button(isRevealed ? w.hideBodies : w.showBodies, toggle) : ""}`);
-};
+    [w.body, preview, "cut soft"],
+  ], { detail })}${picks.bar(({ rows, isAll }) => (isAll ? matchActions(queue) : listedActions(queue, list.incarnation, rows)))}`;
+}
+
+/** `progress` shows the last bulk action. @type {(queue: Api.QueueDetails, data: MessageData, query: Values, progress: View) => View} */
+export function messages(queue, data, query, progress) {
+  const { list } = data;
+  const { state, source, attribute } = filterOf(query);
+  const searched = list.searched == null ? "" : say(list.searched_bodies ? w.searched : w.searchedIds, list);
+  const nothing = list.next != null ? w.noMatchOnPage : searched ? w.noMatch : w.noMessages;
+  const turn = () => set({ newest: query.newest ? "" : true, after: "" });
+  /** @type {Choice[]} */
+  const states = [["visible", w.visible, queue.visible], ["in_flight", w.inFlight, queue.in_flight], ["delayed", w.delayed, queue.delayed]];
+  const tools = html`${tabs(w.state, "state", states, state)}${chip("source", source)}${chip("attribute", attribute && say("{attribute}", { attribute }))}
+    ${search(w.searchMessages, w.searchHint)}${revealToggle()}`;
+  return section(w.messages, html`<p class="row note pager">${w.lookingChangesNothing}${page.session?.reads_bodies ? groupingToggle() : ""}</p>
+    ${progress}${matchSummary(queue)}${list.messages.length ? messageTable(queue, data, query) : empty(nothing)}
+    <div class="row pager">${pager(searched, list.next != null && { after: list.next })}
+      ${list.next != null || query.newest ? button(query.newest ? w.oldestFirst : w.newestFirst, turn, "act") : ""}</div>`, tools);
+}
+
+/** Names the source queue of dead letters, or the topics of failed deliveries. @type {(source: Api.SourceList["sources"][0]) => View} */
+function origin({ source, topics = [], sent_directly }) {
+  /** @type {View[]} */
+  const parts = topics.map((name) => html`<a href=${link("topics", [], { text: name })}>${say(w.fromTopic, { name })}</a>`);
+  if (source) parts.push(html`<a href=${link("queues", page.params, { source })}>${source}</a>`);
+  else if (sent_directly || !topics.length) parts.push(w.sentDirectly);
+  return parts.map((part, i) => html`${i ? ", " : ""}${part}`);
+}
 
 /** @type {(queue: Api.QueueDetails, list: Api.SourceList) => View} */
 export const moveAllBack = (queue, { returnable, sources, incarnation, until }) => returnable ? action(w.moveBack, () => handle("move", queue, returnable, { incarnation, until },
@@ -85,7 +160,7 @@ export const moveAllBack = (queue, { returnable, sources, incarnation, until }) 
 
 /** @type {(queue: Api.QueueDetails, list: Api.SourceList) => View} */
 export const sourceTable = (queue, { sources, incarnation, until }) => html`<section>${table(w.cameFrom, sources, [
-  [w.cameFrom, ({ source }) => (source ? html`<a href=${link("queues", page.params, { source })}>${source}</a>` : w.sentDirectly), "wrap"],
+  [w.cameFrom, origin, "wrap"],
   [w.messages, ({ messages }) => count(messages), "n"],
   [w.firstSent, ({ first }) => time(first), "w3"],
   [w.lastSent, ({ last }) => time(last), "w3"],

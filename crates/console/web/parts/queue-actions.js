@@ -2,8 +2,8 @@
 import { html } from "../lit/lit-html.js";
 import { call, go, link, path, post } from "../page.js";
 import { button, copy } from "./controls.js";
-import { area, ask, attributeFields, attributesOf, edited, field } from "./dialog.js";
-import { say, w } from "./words.js";
+import { area, ask, attributeFields, attributesOf, field } from "./dialog.js";
+import { period, say, w } from "./words.js";
 
 /** @type {(queue: Api.QueueDetails, name: string, input?: object) => Promise<never>} */
 const sqs = (queue, name, input) => post(path`/tenants/${queue.account}/sqs/${name}`, { QueueUrl: `${location.origin}/${queue.account}/${queue.name}`, ...input });
@@ -11,32 +11,34 @@ const sqs = (queue, name, input) => post(path`/tenants/${queue.account}/sqs/${na
 /** @type {(word: string) => string} */
 const quoted = (word) => (/^[\w./=-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`);
 
-/** The shell command that sends the same, if there is one. @type {(queue: Api.QueueDetails, typed: Values) => string} */
+/** The shell command that sends the same message. @type {(queue: Api.QueueDetails, typed: Values) => string} */
 const command = (queue, typed) => {
   const attributes = attributesOf(typed);
   const flags = [["tenant", queue.tenant], ["body", typed.body], ["delay", typed.delay && `${typed.delay}s`], ["group", typed.group], ["dedup", typed.dedup],
-    ...attributes.map(({ name, value }) => ["attr", `${name}=${value}`])];
-  return attributes.some(({ type }) => type != "String") ? ""
-    : ["holdfast send", queue.name, ...flags.flatMap(([flag, value]) => (value ? `--${flag}${value[0] == "-" ? "=" : " "}${quoted(value)}` : []))].join(" ");
+    ...attributes.map(({ name, type, value }) => ["attr", `${name}${type == "String" ? "" : `:${type}`}=${value}`])];
+  return ["holdfast", "send", queue.name, ...flags.flatMap(([flag, value]) => (value ? `--${flag}${value[0] == "-" ? "=" : " "}${quoted(value)}` : []))].join(" ");
 };
 
-/** @type {(queue: Api.QueueDetails, original?: Api.Message) => void} */
-export const send = (queue, original) => {
-  const given = Object.entries(original?.attributes ?? {}).map(([name, { type, value, base64 }]) => ({ name, type, value: base64 ?? value }));
+/** Returns the attribute fields of a dialog as SendMessage takes them. @type {(typed: Values, given?: Attribute[]) => object} */
+export function messageAttributes(typed, given) {
+  const attributes = attributesOf(typed, given);
+  if (new Set(attributes.map(({ name }) => name)).size < attributes.length) throw { message: w.sameAttribute };
+  return Object.fromEntries(attributes.map(({ name, type, value }) =>
+    [name, { DataType: type, [type.startsWith("Binary") ? "BinaryValue" : "StringValue"]: value }]));
+}
+
+/** @type {(queue: Api.QueueDetails) => void} */
+export const send = (queue) => {
   ask({
     title: say(w.sendTo, queue),
-    body: (typed) => html`${area(w.body, "body", original?.body ?? "", true)}${attributeFields(typed, given)}
-      ${queue.type == "fifo" ? html`<div class="row">${field(w.group, "group", { value: original?.message_group_id ?? "", required: true })}
+    body: (typed) => html`${area(w.body, "body", "", true)}${attributeFields(typed)}
+      ${queue.type == "fifo" ? html`<div class="row">${field(w.group, "group", { required: true })}
         ${field(w.deduplicationId, "dedup", { required: queue.attributes.ContentBasedDeduplication != "true" })}</div>` : field(w.delaySeconds, "delay", { max: 900 })}
-      <p>${command(queue, typed) && button(w.copyCommand, () => copy(command(queue, typed)), "act")}</p>`,
+      <p>${button(w.copyCommand, () => copy(command(queue, typed)), "act")}</p>`,
     submit: w.send,
     run: async (typed) => {
-      const attributes = attributesOf(typed, given);
-      const MessageAttributes = Object.fromEntries(attributes.map(({ name, type, value }) =>
-        [name, { DataType: type, [type.startsWith("Binary") ? "BinaryValue" : "StringValue"]: value }]));
-      if (Object.keys(MessageAttributes).length < attributes.length) throw { message: w.sameAttribute };
       const { MessageId } = await sqs(queue, "SendMessage", {
-        MessageBody: edited(typed.body, original?.body), MessageAttributes, DelaySeconds: typed.delay ? +typed.delay : undefined,
+        MessageBody: typed.body, MessageAttributes: messageAttributes(typed), DelaySeconds: typed.delay ? +typed.delay : undefined,
         MessageGroupId: typed.group, MessageDeduplicationId: typed.dedup || undefined,
       });
       return say(w.sentAs, { id: MessageId });
@@ -52,9 +54,9 @@ export const changeSettings = (queue) => {
   ask({
     title: `${w.changeSettings}: ${queue.name}`,
     body: (typed) => html`${Object.entries(w.settings).map(([name, label]) =>
-      field(`${label}, ${name == "MaximumMessageSize" ? w.bytes[0] : w.s}`, name, { value: before[name], max: 2 ** 31, required: true }))}
+      field(`${label} (${name == "MaximumMessageSize" ? w.bytes[0] : w.s})`, name, { value: before[name], max: 2 ** 31, required: true }))}
       <div class="row">${field(w.deadLetterQueue, "target", { value: before.target })}${field(w.maxReceives, "receives", { value: before.receives, min: 1, max: 1000, required: true })}</div>
-      <p class="critical" aria-live="polite">${total(queue) && +typed.MessageRetentionPeriod < queue.retention_seconds ? say(w.shorterRetention, { seconds: +typed.MessageRetentionPeriod }) : ""}</p>`,
+      <p class="critical" aria-live="polite">${total(queue) && +typed.MessageRetentionPeriod < queue.retention_seconds ? say(w.shorterRetention, { seconds: period(+typed.MessageRetentionPeriod) }) : ""}</p>`,
     submit: w.save,
     run: async (typed) => {
       const { target, receives, ...Attributes } = Object.fromEntries(Object.entries(typed).filter(([name, value]) => value != before[name]));
@@ -117,6 +119,9 @@ export const moreActions = (queue, incarnation) => [
   [`${w.delete}…`, () => destroy("delete", queue, incarnation)],
 ];
 
+/** The last bulk action on a search, and the screen that shows its progress. @type {{ operation?: Api.Operation, place?: string }} */
+export const lastOperation = {};
+
 /**
  * Moves or deletes the `n` messages that were shown: `selection` is fixed before the dialog opens.
  * `sources` are the queues that they go back to, if they all can.
@@ -134,6 +139,8 @@ export const handle = (verb, queue, n, selection, sources) => ask({
       { ...selection, destination: destination || undefined, rate: +rate || undefined }));
     const left = [...new Set(skipped.map(({ reason }) => w.skipped[reason]))].join(", ");
     if (skipped.length && !done) throw { message: say(w.handled, { done, n, left }) };
-    return operation ? w.started : say(w.handled, { done, n, left: left || null });
+    if (!operation) return say(w.handled, { done, n, left: left || null });
+    if (selection.state) Object.assign(lastOperation, { operation, place: location.pathname });
+    return operation.state == "running" ? w.started : say(w.handled, { done: operation.done, n: operation.total });
   },
 });

@@ -1,9 +1,11 @@
 //! `GET /api/v1/queues/{tenant}/{queue}/sources`.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
-use queue_core::{PartitionSnapshot, SourceCount, Sources};
+use queue_core::{PartitionSnapshot, SourceCount, Sources, WEBHOOK_QUEUE_PREFIX};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
@@ -13,9 +15,12 @@ use crate::operations::operation::Operation;
 use crate::protocol::refusals::refused;
 use crate::queues::queue::QueuePath;
 use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::state::message_list::Publishers;
 
 /// Most sources in a list.
 const LISTED_MAX: usize = 100;
+/// Most sources whose topics are looked up. Each takes a scan.
+const SAMPLED_MAX: usize = 8;
 /// How long the leader is waited for to say how many messages the queue has now.
 const PATIENCE: Duration = Duration::from_millis(250);
 
@@ -50,7 +55,7 @@ pub(crate) struct SourceList {
 /// The messages that came from one queue
 #[derive(Debug, Serialize, JsonSchema)]
 struct Source {
-    /// Name of the queue; null for messages that were not dead-lettered
+    /// Name of the queue; null for messages that came from a topic or were sent directly
     source: Option<String>,
     /// Whether the queue still exists, so that they can move back
     exists: bool,
@@ -63,6 +68,8 @@ struct Source {
     last_age_seconds: f64,
     /// The most receives that one had before it came here
     receives: u32,
+    #[serde(flatten)]
+    publishers: Publishers,
 }
 
 impl Endpoint for ListSources {
@@ -96,8 +103,42 @@ impl Endpoint for ListSources {
             .sources
             .get(key.to_string(), call.query.max_age, is_usable, count);
         let (age, counted) = recent.await?;
-        Ok(list(api, &key, &counted, age))
+        let publishers = publishers(api, &key, &counted.1, call.query.max_age).await;
+        Ok(list(api, &key, &counted, &publishers, age))
     }
+}
+
+type PublishersBySource = BTreeMap<Option<QueueKey>, Publishers>;
+
+/// Looks up the topics of the sources that stand for subscriptions: no queue at all, or that of a webhook.
+async fn publishers(
+    api: &AdminApi,
+    key: &QueueKey,
+    counted: &Sources,
+    max_age: Option<u32>,
+) -> PublishersBySource {
+    let mut found = BTreeMap::new();
+    for source in counted.counts.keys() {
+        let is_queue = source
+            .as_ref()
+            .is_some_and(|source| !source.name.as_str().starts_with(WEBHOOK_QUEUE_PREFIX));
+        if is_queue || found.len() == SAMPLED_MAX {
+            continue;
+        }
+        let (asked, sample) = (
+            format!("{key} {source:?}"),
+            Box::pin(api.publishers(key, source.as_ref())),
+        );
+        let shared = api
+            .recent
+            .publishers
+            .get(asked, max_age, |_, _| true, sample)
+            .await;
+        // The counts are still needed when contents cannot be read, such as without the seal key.
+        let publishers = shared.map(|(_, publishers)| Arc::unwrap_or_clone(publishers));
+        found.insert(source.clone(), publishers.unwrap_or_default());
+    }
+    found
 }
 
 /// Whether the queue has become empty since it was counted, or the task that ran then has done its work.
@@ -110,7 +151,13 @@ fn has_drained(counted: &Sources, held: u64) -> bool {
     held <= stay && held < before
 }
 
-fn list(api: &AdminApi, key: &QueueKey, (queue, counted): &(QueueId, Sources), age: Duration) -> SourceList {
+fn list(
+    api: &AdminApi,
+    key: &QueueKey,
+    (queue, counted): &(QueueId, Sources),
+    publishers: &PublishersBySource,
+    age: Duration,
+) -> SourceList {
     let mut counts = Vec::from_iter(&counted.counts);
     counts.sort_by_key(|(_, count)| Reverse(count.messages));
     let source = |(source, count): (&Option<QueueKey>, &SourceCount)| Source {
@@ -122,6 +169,7 @@ fn list(api: &AdminApi, key: &QueueKey, (queue, counted): &(QueueId, Sources), a
         first_age_seconds: api.seconds_since(count.first),
         last_age_seconds: api.seconds_since(count.last),
         receives: count.receives,
+        publishers: publishers.get(source).cloned().unwrap_or_default(),
     };
     let returnable = counted.counts.values().filter(|count| count.can_return);
     SourceList {

@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use broker::{BrokerError, PEEK_BYTES_MAX, Peeked};
-use queue_core::{MessageState, MessageView, Origins, Page, PartitionSnapshot, PeekOptions};
+use queue_core::{MessageView, Origins, Page, PartitionSnapshot, PeekOptions};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use types::{QueueId, QueueKey, Sequence};
 
 use crate::messages::message::Detail;
-use crate::messages::search::{SEARCHED_MAX, Search};
-use crate::protocol::refusals::{invalid, refused};
+use crate::messages::search::{SEARCHED_MAX, Search, parse_state};
+use crate::protocol::refusals::refused;
 use crate::queues::queue::QueuePath;
 use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
 use crate::state::message_list::MessageList;
@@ -34,6 +34,8 @@ pub(crate) struct MessagesQuery {
     /// Only messages with this text, in any case, in the id; for callers who may read bodies also in the body or an attribute, which
     /// the audit log records. A call searches at most 10,000 messages or 200 ms
     text: Option<String>,
+    /// Only messages with this exact attribute, as NAME=VALUE; needs the right to read bodies
+    attribute: Option<String>,
     /// `next` of the previous page
     #[serde(default)]
     after: u64,
@@ -98,11 +100,10 @@ type Found = (QueueId, Vec<MessageView>);
 
 impl<'a> Asked<'a> {
     async fn new(api: &AdminApi, key: &'a QueueKey, query: &MessagesQuery) -> Result<Self, AdminAnswer> {
-        let text = query.text.as_deref().filter(|text| !text.is_empty());
         Ok(Self {
             key,
             options: PeekOptions {
-                state: state(query.state.as_deref())?,
+                state: parse_state(query.state.as_deref())?,
                 page: match query.newest {
                     true => Page::Newest,
                     false => Page::After(Sequence(query.after)),
@@ -110,7 +111,7 @@ impl<'a> Asked<'a> {
                 max: query.max.unwrap_or(PAGE).clamp(1, PAGE_MAX),
             },
             origins: api.origins(key, query.source.as_deref()).await?,
-            search: text.map(|text| Search::new(text, api.caller.reads_bodies)),
+            search: Search::of(&api.caller, query.text.as_deref(), query.attribute.as_deref())?,
             detail: match (query.reveal, query.cut) {
                 (false, _) => Detail::Hidden,
                 (true, true) => Detail::Cut,
@@ -227,19 +228,5 @@ impl<'a> Asked<'a> {
             searched: None,
             searched_bodies: false,
         }
-    }
-}
-
-fn state(named: Option<&str>) -> Result<Option<MessageState>, AdminAnswer> {
-    match named {
-        None | Some("any") => Ok(None),
-        Some("visible") => Ok(Some(MessageState::Visible)),
-        Some("delayed") => Ok(Some(MessageState::Delayed)),
-        Some("in_flight" | "in-flight") => Ok(Some(MessageState::InFlight)),
-        Some(other) => Err(invalid(
-            format!("there is no state {other:?}"),
-            "the states are any, visible, delayed and in_flight",
-            "?state=visible",
-        )),
     }
 }

@@ -1,26 +1,14 @@
 //! `GET /api/v1/queues/{tenant}/{queue}/messages/{sequence}`.
 
-use queue_core::{PartitionSnapshot, PeekOptions};
 use schemars::JsonSchema;
 use serde::Deserialize;
-use types::Sequence;
 
-use crate::messages::message::{Detail, check_incarnation};
-use crate::protocol::refusals::{not_found, refused};
+use crate::messages::lookup::MessagePath;
+use crate::messages::message::Detail;
 use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
 use crate::state::message_list::Message;
 
 pub(crate) struct ShowMessage;
-
-#[derive(Debug, Deserialize, JsonSchema)]
-pub(crate) struct MessagePath {
-    /// Account number (12 digits) or name
-    tenant: String,
-    /// Name of the queue
-    queue: String,
-    /// `sequence` of the message
-    sequence: u64,
-}
 
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -51,23 +39,7 @@ impl Endpoint for ShowMessage {
             api.caller.require_bodies()?;
         }
         let key = api.key(&path.tenant, &path.queue).await?;
-        let options = PeekOptions::after(Sequence(path.sequence.saturating_sub(1)), 1);
-        let listed = api.broker.list_messages(key.clone(), options).await;
-        let (queue, mut messages) = match listed.map_err(|error| refused(&error))? {
-            Some(found) => found,
-            None => {
-                let scan = |state: &PartitionSnapshot, queue| state.messages(queue, options);
-                let scanned = api.broker.scan_queue(&key, scan).await;
-                scanned.map_err(|error| refused(&error))?
-            }
-        };
-        check_incarnation(&key, queue, query.incarnation.unwrap_or(queue.0))?;
-        messages.retain(|message| message.sequence.0 == path.sequence);
-        let peeked = api.broker.read_messages(queue, messages, options.page).await;
-        let Some(peeked) = peeked.map_err(|error| refused(&error))?.pop() else {
-            let hint = "it may have been deleted or moved; list the messages of the queue".to_owned();
-            return Err(not_found("message", &path.sequence.to_string(), Some(hint)));
-        };
+        let (_, peeked) = api.one_message(&key, &path.sequence, query.incarnation).await?;
         if !query.reveal {
             return Ok(api.message(&key, &peeked, Detail::Hidden));
         }

@@ -100,6 +100,15 @@ fn every_instance_shows_and_manages_all_partitions() -> Result<()> {
     check_move(&deployment, &accounts[3])
 }
 
+#[test]
+fn dead_letters_are_sorted_out_through_another_instance() -> Result<()> {
+    let redis = Redis::start(&[])?;
+    let mut deployment = Deployment::start(launch(&redis.url()), 3, 4)?;
+    let accounts: [Account; 2] = deployment.accounts()?;
+    let relayer = &deployment.instances[deployment.relayer(1)?];
+    crate::dead_letter_triage::sort_out(relayer, &accounts[1].name)
+}
+
 fn check_queues(instance: &Server, accounts: &[Account]) -> Result<()> {
     let all = get(instance, "/queues?prefix=orders")?;
     assert_eq!(column(&all["queues"], "partition"), json!([0, 1, 2, 3]));

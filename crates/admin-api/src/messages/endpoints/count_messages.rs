@@ -1,0 +1,97 @@
+//! `GET /api/v1/queues/{tenant}/{queue}/messages/count`.
+
+use std::time::{Duration, Instant};
+
+use admin_model::messages::{COUNTED_VALUES_MAX, MessageCount, MessageFilter};
+use broker::Peeked;
+use queue_core::content::{AttributeValue, Content};
+
+use crate::messages::scan::Scan;
+use crate::queues::queue::QueuePath;
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+
+/// A page ends after this time.
+const TIME_MAX: Duration = Duration::from_millis(500);
+/// Longest attribute value that is listed.
+const VALUE_BYTES_MAX: usize = 256;
+/// Most attribute names that are listed.
+const NAMES_MAX: usize = 100;
+
+pub(crate) struct CountMessages;
+
+impl Endpoint for CountMessages {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/queues/{tenant}/{queue}/messages/count";
+    const SUMMARY: &'static str =
+        "Counts the messages that match a search, optionally by the value of an attribute";
+    const ACCESS: Access = Access::Viewer;
+    type Path = QueuePath;
+    type Query = MessageFilter;
+    type Body = Nothing;
+    type Reply = MessageCount;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<MessageCount, AdminAnswer> {
+        let by = call.query.by.as_deref();
+        if by.is_some() {
+            api.caller.require_bodies()?;
+        }
+        let key = api.key(&call.path.tenant, &call.path.queue).await?;
+        let mut scan = Scan::open(api, &key, &call.query).await?;
+        let count = count_page(api, &mut scan, by).await?;
+        scan.note_search(api).await?;
+        if by.is_some() {
+            api.note_reading("messages.reveal", &key, scan.read).await?;
+        }
+        Ok(count)
+    }
+}
+
+async fn count_page(api: &AdminApi, scan: &mut Scan, by: Option<&str>) -> Result<MessageCount, AdminAnswer> {
+    let began = Instant::now();
+    let mut count = MessageCount {
+        incarnation: scan.queue.0,
+        until: scan.until.0,
+        ..MessageCount::default()
+    };
+    loop {
+        for one in scan.batch(api, by.is_some()).await? {
+            count.matches += 1;
+            count.with_source += u64::from(one.message.dead_letter_source.is_some());
+            if let Some(name) = by {
+                count_value(&mut count, &one, name);
+            }
+            if count.values.len() == COUNTED_VALUES_MAX {
+                count.next = Some(one.message.sequence.0);
+                return Ok(count);
+            }
+        }
+        count.next = scan.position();
+        if count.next.is_none() || began.elapsed() > TIME_MAX {
+            return Ok(count);
+        }
+    }
+}
+
+fn count_value(count: &mut MessageCount, message: &Peeked, name: &str) {
+    let content = message
+        .content
+        .as_deref()
+        .and_then(|bytes| Content::decode(bytes).ok());
+    let attributes = content.map(|content| content.attributes).unwrap_or_default();
+    for attribute in &attributes {
+        if count.attribute_names.len() < NAMES_MAX && !count.attribute_names.contains(attribute.name) {
+            count.attribute_names.insert(attribute.name.to_owned());
+        }
+    }
+    match attributes
+        .iter()
+        .find(|one| one.name == name)
+        .map(|one| one.value)
+    {
+        Some(AttributeValue::Text(value)) if value.len() <= VALUE_BYTES_MAX => {
+            *count.values.entry(value.to_owned()).or_default() += 1;
+        }
+        Some(_) => count.other += 1,
+        None => count.missing += 1,
+    }
+}

@@ -1,0 +1,68 @@
+//! `GET /api/v1/queues/{tenant}/{queue}/messages/export`.
+//!
+//! An export is a series of pages, not one long response: rights are checked for each, any node can serve the next one, and only the
+//! last one says that it is the last.
+
+use std::time::{Duration, Instant};
+
+use admin_model::messages::{ExportPage, MessageFilter};
+
+use crate::messages::scan::Scan;
+use crate::protocol::refusals::invalid;
+use crate::queues::queue::QueuePath;
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+
+/// A page ends with the batch that reaches one of these limits.
+const MESSAGES_MAX: usize = 2_000;
+const BYTES_MAX: u64 = 1 << 20;
+const TIME_MAX: Duration = Duration::from_millis(500);
+
+pub(crate) struct ExportMessages;
+
+impl Endpoint for ExportMessages {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/queues/{tenant}/{queue}/messages/export";
+    const SUMMARY: &'static str =
+        "Exports the messages that match a search, page by page, without receiving them";
+    const ACCESS: Access = Access::Viewer;
+    type Path = QueuePath;
+    type Query = MessageFilter;
+    type Body = Nothing;
+    type Reply = ExportPage;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<ExportPage, AdminAnswer> {
+        api.caller.require_bodies()?;
+        if call.query.by.is_some() {
+            return Err(invalid(
+                "an export cannot be grouped",
+                "by applies only to a count",
+                "remove by",
+            ));
+        }
+        let key = api.key(&call.path.tenant, &call.path.queue).await?;
+        let mut scan = Scan::open(api, &key, &call.query).await?;
+        let (began, mut messages, mut bytes, mut undecodable) = (Instant::now(), Vec::new(), 0, 0);
+        while scan.position().is_some()
+            && messages.len() < MESSAGES_MAX
+            && bytes < BYTES_MAX
+            && began.elapsed() < TIME_MAX
+        {
+            for one in scan.batch(api, true).await? {
+                bytes += u64::from(one.message.content_bytes);
+                match api.message_record(&key, &one) {
+                    Some(record) => messages.push(record),
+                    None => undecodable += 1,
+                }
+            }
+        }
+        scan.note_search(api).await?;
+        api.note_reading("messages.export", &key, messages.len()).await?;
+        Ok(ExportPage {
+            incarnation: scan.queue.0,
+            until: scan.until.0,
+            next: scan.position(),
+            messages,
+            unreadable: undecodable + scan.unreadable(api).await?,
+        })
+    }
+}

@@ -1,0 +1,65 @@
+//! `POST /api/v1/queues/{tenant}/{queue}/messages/{sequence}/release`: ChangeMessageVisibility to 0, on behalf of the consumer.
+
+use admin_model::messages::{MessageRelease, ReleasedMessage};
+use broker::Peeked;
+use queue_core::{Handle, MessageState};
+
+use crate::messages::lookup::MessagePath;
+use crate::protocol::refusals::{conflict, refused};
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Said};
+
+pub(crate) struct ReleaseMessage;
+
+impl Endpoint for ReleaseMessage {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/queues/{tenant}/{queue}/messages/{sequence}/release";
+    const SUMMARY: &'static str = "Makes an in-flight message visible now";
+    const ACCESS: Access = Access::Operator;
+    type Path = MessagePath;
+    type Query = Nothing;
+    type Body = MessageRelease;
+    type Reply = ReleasedMessage;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<ReleasedMessage, AdminAnswer> {
+        let (path, asked) = (call.path, call.body);
+        let key = api.key(&path.tenant, &path.queue).await?;
+        let (queue, Peeked { message, .. }) =
+            api.one_message(&key, &path.sequence, asked.incarnation).await?;
+        let sequence = message.sequence.0;
+        let refuse = |code, cause: &str| {
+            let what = format!("cannot make message {sequence} visible");
+            Err(conflict(code, what, cause.to_owned(), "check its current state"))
+        };
+        if message.state != MessageState::InFlight {
+            return refuse("not_in_flight", "it is not in flight");
+        }
+        if asked
+            .receive_count
+            .is_some_and(|count| count != message.receive_count)
+        {
+            return refuse("received_again", "a consumer has received it again");
+        }
+        let handle = Handle {
+            queue,
+            slot: message.slot,
+            sequence: message.sequence,
+            token: message.token,
+        };
+        let results = api.broker.change_visibility(key.clone(), vec![(handle, 0)]).await;
+        api.recent.forget();
+        if results
+            .map_err(|error| refused(&error))?
+            .iter()
+            .any(Result::is_err)
+        {
+            return refuse("not_in_flight", "it is no longer in flight");
+        }
+        let said = Said {
+            action: "messages.release",
+            target: &key.to_string(),
+            detail: &format!("sequence {sequence}"),
+        };
+        api.note(&call.actor, said).await?;
+        Ok(ReleasedMessage { sequence })
+    }
+}

@@ -1,0 +1,142 @@
+//! `POST /api/v1/queues/{tenant}/{queue}/messages/{sequence}/resend`.
+//!
+//! The copy is committed before the original is deleted, so a failure in between leaves both, never neither.
+
+use admin_model::messages::{Resend, Resent};
+use job_core::JOB_ID_ATTRIBUTE;
+use queue_core::{MessageState, MessageView};
+use serde_json::{Value, json};
+use types::QueueKey;
+
+use crate::messages::lookup::MessagePath;
+use crate::messages::message::public_name;
+use crate::messages::readable::Envelope;
+use crate::protocol::refusals::{conflict, invalid, not_found};
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Said};
+
+pub(crate) struct ResendMessage;
+
+impl Endpoint for ResendMessage {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/queues/{tenant}/{queue}/messages/{sequence}/resend";
+    const SUMMARY: &'static str = "Sends an edited copy of a message, by default to its source queue, and optionally deletes the original";
+    const ACCESS: Access = Access::Operator;
+    type Path = MessagePath;
+    type Query = Nothing;
+    type Body = Resend;
+    type Reply = Resent;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<Resent, AdminAnswer> {
+        api.caller.require_bodies()?;
+        let (path, asked) = (call.path, call.body);
+        let key = api.key(&path.tenant, &path.queue).await?;
+        let (queue, original) = api.one_message(&key, &path.sequence, asked.incarnation).await?;
+        check(&original.message, &asked)?;
+        let destination = match &asked.destination {
+            Some(name) => api.key(&path.tenant, name).await?,
+            None => api.resend_queue(&key, &original).ok_or_else(|| {
+                refusal(
+                    "no_destination",
+                    "it has no source queue",
+                    "choose a destination queue",
+                )
+            })?,
+        };
+        let record = api.message_record(&key, &original);
+        let record = record.ok_or_else(|| not_found("message", &path.sequence, None))?;
+        let input = send_input(api, record, &asked, &destination)?;
+        let sent = api.call(key.tenant, "SendMessage", &input).await?;
+        // The copy is stored. An error response from here on would make the caller send it again.
+        let sequence = original.message.sequence;
+        let said = Said {
+            action: "messages.resend",
+            target: &key.to_string(),
+            detail: &format!("sequence {} to {}", sequence.0, public_name(&destination)),
+        };
+        if let Err(refused) = api.note(&call.actor, said).await {
+            tracing::warn!(cause = refused.cause(), "a resend is missing in the audit log");
+        }
+        let delete_error = match asked.delete_original {
+            true => api.delete_original(&key, queue, sequence).await.err(),
+            false => None,
+        };
+        Ok(Resent {
+            message_id: sent["MessageId"].as_str().unwrap_or_default().to_owned(),
+            destination: api.name_of(&destination),
+            original_deleted: asked.delete_original && delete_error.is_none(),
+            delete_error,
+        })
+    }
+}
+
+fn check(original: &MessageView, asked: &Resend) -> Result<(), AdminAnswer> {
+    if original.is_job {
+        Err(refusal(
+            "is_job",
+            "it carries a job",
+            "replay the job instead, with a new input if needed",
+        ))
+    } else if asked.delete_original && original.state == MessageState::InFlight {
+        let hint = "make it visible first, or keep the original";
+        Err(refusal(
+            "in_flight",
+            "the original is in flight, so it cannot be deleted",
+            hint,
+        ))
+    } else {
+        Ok(())
+    }
+}
+
+/// Returns the input of SendMessage. It has no ID that the destination has seen: a duplicate would be acknowledged, but dropped.
+fn send_input(
+    api: &AdminApi,
+    mut record: Value,
+    asked: &Resend,
+    destination: &QueueKey,
+) -> Result<Value, AdminAnswer> {
+    let original = record["Body"].as_str().unwrap_or_default();
+    let wrong = |cause: &str| invalid("the message was not resent", cause, "set only body");
+    let body = match (&asked.body, &asked.published_body) {
+        (Some(_), Some(_)) => return Err(wrong("body and published_body cannot be combined")),
+        (Some(body), None) => body.clone(),
+        (None, Some(message)) => {
+            Envelope::rewrap(original, message).ok_or_else(|| wrong("it has no SNS envelope"))?
+        }
+        (None, None) => original.to_owned(),
+    };
+    let mut input = json!({ "QueueUrl": destination.name.as_str(), "MessageBody": body });
+    let attributes = match &asked.attributes {
+        Some(attributes) => json!(attributes),
+        None => record["MessageAttributes"].take(),
+    };
+    if let Value::Object(mut attributes) = attributes {
+        attributes.remove(JOB_ID_ATTRIBUTE);
+        input["MessageAttributes"] = attributes.into();
+    }
+    let system = &record["Attributes"];
+    if let Some(group) = asked
+        .message_group_id
+        .as_deref()
+        .or(system["MessageGroupId"].as_str())
+    {
+        input["MessageGroupId"] = group.into();
+    }
+    if let Some(header) = system["AWSTraceHeader"].as_str() {
+        input["MessageSystemAttributes"]["AWSTraceHeader"] =
+            json!({ "DataType": "String", "StringValue": header });
+    }
+    if destination.name.is_fifo() {
+        input["MessageDeduplicationId"] = api.broker.new_message_id().to_string().into();
+    }
+    Ok(input)
+}
+
+fn refusal(code: &'static str, cause: &str, hint: &str) -> AdminAnswer {
+    conflict(
+        code,
+        "the message was not resent".to_owned(),
+        cause.to_owned(),
+        hint,
+    )
+}

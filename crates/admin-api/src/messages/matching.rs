@@ -1,0 +1,116 @@
+//! The bulk operation that moves or deletes the matches of a search. The state machine cannot read bodies, so this node finds them.
+
+use std::time::{Duration, Instant};
+
+use queue_core::{BulkKind, Chosen, Disposal, DisposalAction};
+use types::{Sequence, Slot};
+
+use crate::messages::scan::Scan;
+use crate::operations::bulk::{BulkPlan, BulkWork, Step};
+use crate::operations::operation::Operation;
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::{conflict, refused};
+use crate::state::api::AdminApi;
+
+/// Longest search for the total of an operation. Messages that it does not reach count as matches.
+const COUNT_TIME_MAX: Duration = Duration::from_secs(10);
+
+struct Matching {
+    scan: Scan,
+    action: DisposalAction,
+    /// Matches of the current batch that are still to do.
+    pending: Vec<(Sequence, Slot)>,
+}
+
+/// Starts the operation on all that a scan finds.
+pub(crate) async fn start(
+    api: &AdminApi,
+    scan: Scan,
+    action: DisposalAction,
+    rate: Option<u32>,
+) -> Result<Operation, AdminAnswer> {
+    let (total, has_source) = count(api, scan.clone()).await?;
+    if action == DisposalAction::MoveBack && total > 0 && !has_source {
+        let cause = "none of the matches has a source queue".to_owned();
+        return Err(conflict(
+            "no_destination",
+            "no messages were moved".to_owned(),
+            cause,
+            "choose a destination queue",
+        ));
+    }
+    let (kind, destination) = match &action {
+        DisposalAction::Delete => (BulkKind::DeleteMessages, None),
+        DisposalAction::MoveBack => (BulkKind::MoveMessages, None),
+        DisposalAction::MoveTo(key) => (BulkKind::MoveMessages, Some(key.name.clone())),
+    };
+    let plan = BulkPlan {
+        kind,
+        account: scan.key.tenant,
+        queue: Some(scan.key.name.clone()),
+        destination,
+        total,
+        rate,
+    };
+    let pending = Vec::new();
+    api.start_bulk(
+        plan,
+        Matching {
+            scan,
+            action,
+            pending,
+        },
+    )
+    .await
+}
+
+/// Returns the number of matches, and whether any has a source queue.
+async fn count(api: &AdminApi, mut scan: Scan) -> Result<(u64, bool), AdminAnswer> {
+    let (began, mut total, mut has_source) = (Instant::now(), 0, false);
+    while scan.position().is_some() {
+        if began.elapsed() > COUNT_TIME_MAX {
+            scan.search = None;
+        }
+        let batch = scan.batch(api, false).await?;
+        total += batch.len() as u64;
+        has_source |= batch.iter().any(|one| one.message.dead_letter_source.is_some());
+    }
+    Ok((total, has_source))
+}
+
+impl BulkWork for Matching {
+    async fn step(&mut self, api: &AdminApi, max: usize) -> Result<Step, AdminAnswer> {
+        if self.pending.is_empty() {
+            if self.scan.position().is_none() {
+                let skipped = self.scan.unreadable(api).await?;
+                return Ok(Step {
+                    done: 0,
+                    skipped,
+                    is_last: true,
+                });
+            }
+            let batch = self.scan.batch(api, false).await?;
+            self.pending
+                .extend(batch.iter().map(|one| (one.message.sequence, one.message.slot)));
+            self.scan.note_search(api).await?;
+        }
+        let count = self.pending.len().min(max);
+        if count == 0 {
+            return Ok(Step::default());
+        }
+        let disposal = Disposal {
+            incarnation: self.scan.queue,
+            id: api.broker.new_message_id(),
+            action: self.action.clone(),
+            chosen: Chosen::Listed(self.pending[..count].into()),
+        };
+        let results = api.broker.dispose(self.scan.key.clone(), disposal).await;
+        let done = results.map_err(|error| refused(&error))?.iter().flatten().count() as u64;
+        self.pending.drain(..count);
+        Ok(Step {
+            done,
+            skipped: count as u64 - done,
+            is_last: false,
+        })
+    }
+}

@@ -1,0 +1,57 @@
+//! A message in the form of ReceiveMessage, which `holdfast import` reads.
+
+use api_core::message::sequence_text;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use broker::Peeked;
+use queue_core::content::{AttributeValue, Content};
+use serde_json::{Value, json};
+use topics::Arns;
+use types::QueueKey;
+
+use crate::state::api::AdminApi;
+
+impl AdminApi {
+    /// Returns what a consumer would receive, without a receipt handle; `None` if the content cannot be read.
+    pub(crate) fn message_record(&self, queue: &QueueKey, peeked: &Peeked) -> Option<Value> {
+        let bytes = self.delivered_content(queue, peeked)?;
+        let (message, content) = (&peeked.message, Content::decode(&bytes).ok()?);
+        let mut record = json!({
+            "MessageId": message.message_id.unwrap_or(content.message_id).to_string(),
+            "Body": content.body,
+            "Attributes": {
+                "SenderId": content.sender,
+                "SentTimestamp": message.sent.as_millis().to_string(),
+                "ApproximateReceiveCount": message.receive_count.to_string(),
+            },
+        });
+        let first_received = message.first_received.map(|at| at.as_millis().to_string());
+        let sequence = queue.name.is_fifo().then(|| sequence_text(message.sequence));
+        // The name of a webhook's queue is hidden from viewers.
+        let source = message
+            .dead_letter_source
+            .as_ref()
+            .filter(|key| self.name_of(key) == key.name.as_str());
+        let source = source.map(|key| Arns::from(&self.apis.core.options().region).queue(key));
+        for (name, value) in [
+            ("ApproximateFirstReceiveTimestamp", first_received.as_deref()),
+            ("SequenceNumber", sequence.as_deref()),
+            ("MessageGroupId", content.group),
+            ("MessageDeduplicationId", content.deduplication_id),
+            ("AWSTraceHeader", content.trace_header),
+            ("DeadLetterQueueSourceArn", source.as_deref()),
+        ] {
+            if let Some(value) = value {
+                record["Attributes"][name] = value.into();
+            }
+        }
+        for attribute in &content.attributes {
+            let (field, value) = match attribute.value {
+                AttributeValue::Text(text) => ("StringValue", text.to_owned()),
+                AttributeValue::Binary(bytes) => ("BinaryValue", BASE64_STANDARD.encode(bytes)),
+            };
+            record["MessageAttributes"][attribute.name] =
+                json!({ "DataType": attribute.data_type, field: value });
+        }
+        Some(record)
+    }
+}

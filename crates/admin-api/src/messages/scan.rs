@@ -1,0 +1,188 @@
+//! Walks the messages of a queue that match a filter, in sequence order and in bounded memory. Nothing is received.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use admin_model::messages::MessageFilter;
+use broker::Peeked;
+use queue_core::{MessageState, MessageView, Origins, Page, PartitionSnapshot, PeekOptions};
+use turns::aside;
+use types::{QueueId, QueueKey, Sequence};
+
+use crate::messages::message::check_incarnation;
+use crate::messages::search::{Search, parse_state};
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::{invalid, refused};
+use crate::state::api::AdminApi;
+
+/// Message headers held at a time. Each refill may walk the whole partition.
+const WINDOW: usize = 10_000;
+/// Most messages whose contents are read together.
+const BATCH: usize = 250;
+/// Most sequence numbers in a filter.
+const SEQUENCES_MAX: usize = 100;
+
+/// A cursor over the matches up to a fixed sequence number.
+#[derive(Debug, Clone)]
+pub(crate) struct Scan {
+    pub(crate) key: QueueKey,
+    pub(crate) queue: QueueId,
+    /// The fence: later arrivals have higher sequence numbers.
+    pub(crate) until: Sequence,
+    pub(crate) search: Option<Search>,
+    /// Number of contents read so far.
+    pub(crate) read: usize,
+    state: Option<MessageState>,
+    origins: Origins,
+    sequences: Option<BTreeSet<u64>>,
+    window: VecDeque<MessageView>,
+    /// The sequence number at which the window ends.
+    listed: Sequence,
+    /// Messages that were listed, but had no content: deleted meanwhile, or damaged.
+    missed: BTreeSet<Sequence>,
+    unreadable: u64,
+}
+
+impl Scan {
+    pub(crate) async fn open(
+        api: &AdminApi,
+        key: &QueueKey,
+        filter: &MessageFilter,
+    ) -> Result<Self, AdminAnswer> {
+        let search = Search::of(&api.caller, filter.text.as_deref(), filter.attribute.as_deref())?;
+        let newest = PeekOptions {
+            state: None,
+            page: Page::Newest,
+            max: 1,
+        };
+        let (queue, newest) = api.headers(key, newest, &Origins::Any).await?;
+        check_incarnation(key, queue, filter.incarnation.unwrap_or(queue.0))?;
+        let last = newest.last().map_or(0, |message| message.sequence.0);
+        Ok(Self {
+            key: key.clone(),
+            queue,
+            until: Sequence(filter.until.map_or(last, |until| until.min(last))),
+            search,
+            read: 0,
+            state: parse_state(filter.state.as_deref())?,
+            origins: api.origins(key, filter.source.as_deref()).await?,
+            sequences: filter.sequences.as_deref().map(parse_sequences).transpose()?,
+            window: VecDeque::new(),
+            listed: Sequence(filter.after.unwrap_or_default()),
+            missed: BTreeSet::new(),
+            unreadable: 0,
+        })
+    }
+
+    /// Returns the `after` with which another scan continues this one; `None` at the end.
+    pub(crate) fn position(&self) -> Option<u64> {
+        match self.window.front() {
+            Some(next) => Some(next.sequence.0.saturating_sub(1)),
+            None => (self.listed < self.until).then_some(self.listed.0),
+        }
+    }
+
+    /// Returns the matches of the next batch, which may have none. The cursor stays where it is after an error.
+    pub(crate) async fn batch(
+        &mut self,
+        api: &AdminApi,
+        needs_contents: bool,
+    ) -> Result<Vec<Peeked>, AdminAnswer> {
+        if self.window.is_empty() && self.listed < self.until {
+            self.refill(api).await?;
+        }
+        if !needs_contents && self.search.is_none() {
+            let headers = self.window.drain(..self.window.len().min(BATCH));
+            return Ok(headers
+                .map(|message| Peeked {
+                    message,
+                    content: None,
+                })
+                .collect());
+        }
+        let headers = self.window.iter().take(BATCH).cloned().collect();
+        let batch = api
+            .broker
+            .read_messages(self.queue, headers, Page::After(Sequence(0)));
+        let mut batch = batch.await.map_err(|error| refused(&error))?;
+        self.window.drain(..batch.len());
+        self.read += batch.len();
+        let missed = batch.extract_if(.., |one| one.content.is_none());
+        self.missed.extend(missed.map(|one| one.message.sequence));
+        if let Some(search) = &self.search {
+            aside(|| batch.retain(|one| search.matches(one)));
+        }
+        Ok(batch)
+    }
+
+    async fn refill(&mut self, api: &AdminApi) -> Result<(), AdminAnswer> {
+        self.unreadable(api).await?;
+        let options = PeekOptions {
+            state: self.state,
+            page: Page::After(self.listed),
+            max: WINDOW,
+        };
+        let (queue, mut headers) = api.headers(&self.key, options, &self.origins).await?;
+        check_incarnation(&self.key, queue, self.queue.0)?;
+        self.listed = headers.get(WINDOW - 1).map_or(self.until, |last| last.sequence);
+        headers.retain(|one| one.sequence <= self.until);
+        if let Some(sequences) = &self.sequences {
+            headers.retain(|one| sequences.contains(&one.sequence.0));
+        }
+        self.window = headers.into();
+        Ok(())
+    }
+
+    /// Returns how many messages the scan could not read although they are still in the queue.
+    pub(crate) async fn unreadable(&mut self, api: &AdminApi) -> Result<u64, AdminAnswer> {
+        if !self.missed.is_empty() {
+            let remaining = |state: &PartitionSnapshot, queue| state.slots_of(queue, &self.missed).len();
+            let scanned = api.broker.scan_queue(&self.key, remaining).await;
+            let (queue, remaining) = scanned.map_err(|error| refused(&error))?;
+            check_incarnation(&self.key, queue, self.queue.0)?;
+            self.unreadable += remaining as u64;
+            self.missed.clear();
+        }
+        Ok(self.unreadable)
+    }
+
+    /// Records in the audit log that bodies were searched, if they were.
+    pub(crate) async fn note_search(&self, api: &AdminApi) -> Result<(), AdminAnswer> {
+        match self.search.as_ref().is_some_and(|search| search.in_bodies) {
+            true => api.note_reading("messages.search", &self.key, self.read).await,
+            false => Ok(()),
+        }
+    }
+}
+
+impl AdminApi {
+    /// Returns a queue's incarnation and a page of its messages without contents: from its own lists if possible, else by a scan.
+    pub(crate) async fn headers(
+        &self,
+        key: &QueueKey,
+        options: PeekOptions,
+        origins: &Origins,
+    ) -> Result<(QueueId, Vec<MessageView>), AdminAnswer> {
+        if *origins == Origins::Any {
+            let listed = self.broker.list_messages(key.clone(), options).await;
+            if let Some(found) = listed.map_err(|error| refused(&error))? {
+                return Ok(found);
+            }
+        }
+        let scan = |state: &PartitionSnapshot, queue| state.messages_from(queue, options, origins);
+        self.broker
+            .scan_queue(key, scan)
+            .await
+            .map_err(|error| refused(&error))
+    }
+}
+
+fn parse_sequences(text: &str) -> Result<BTreeSet<u64>, AdminAnswer> {
+    let parsed: Option<BTreeSet<u64>> = text.split(',').map(|number| number.parse().ok()).collect();
+    parsed.filter(|all| all.len() <= SEQUENCES_MAX).ok_or_else(|| {
+        invalid(
+            "invalid sequences",
+            "expected 1 to 100 numbers, separated by commas",
+            "?sequences=17,21",
+        )
+    })
+}

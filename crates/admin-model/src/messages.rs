@@ -1,0 +1,140 @@
+//! Counting, exporting, resending and releasing the messages of a queue.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+/// Most distinct attribute values in one count.
+pub const COUNTED_VALUES_MAX: usize = 1_000;
+
+/// Which messages to count or export
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MessageFilter {
+    /// any, visible, delayed or in_flight
+    pub state: Option<String>,
+    /// Only messages that were dead-lettered from this queue; empty for those without a source queue
+    pub source: Option<String>,
+    /// Only messages that contain this text, as in the list of messages
+    pub text: Option<String>,
+    /// Only messages with this exact attribute, as NAME=VALUE; needs the right to read bodies
+    pub attribute: Option<String>,
+    /// Only these sequence numbers: up to 100, separated by commas
+    pub sequences: Option<String>,
+    /// `next` of the previous page
+    pub after: Option<u64>,
+    /// `until` of the first page, which leaves out later arrivals
+    pub until: Option<u64>,
+    /// `incarnation` of the first page; the call fails if the queue was recreated since
+    pub incarnation: Option<u64>,
+    /// For a count: groups by the value of this attribute, or with `*` lists only attribute names; needs the right to read bodies
+    pub by: Option<String>,
+}
+
+/// One page of a count; add up the pages until `next` is null
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct MessageCount {
+    /// Identifies this queue among all that ever had its name
+    pub incarnation: u64,
+    /// The last sequence number included; a move, delete or export with it leaves out later arrivals
+    pub until: u64,
+    /// `after` for the next page; null on the last page
+    pub next: Option<u64>,
+    /// Number of matching messages
+    pub matches: u64,
+    /// Matches that have a source queue
+    pub with_source: u64,
+    /// With `by`: matches for each value; at most 1,000 values
+    pub values: BTreeMap<String, u64>,
+    /// With `by`: matches without the attribute
+    pub missing: u64,
+    /// With `by`: matches whose value is not listed, such as a binary one or one above 256 bytes
+    pub other: u64,
+    /// With `by`: up to 100 attribute names of the matches
+    pub attribute_names: BTreeSet<String>,
+}
+
+impl MessageCount {
+    /// Adds the next page. Values beyond [`COUNTED_VALUES_MAX`] count as `other`, so every listed count is exact.
+    pub fn add_page(&mut self, page: Self) {
+        self.next = page.next;
+        self.matches += page.matches;
+        self.with_source += page.with_source;
+        self.missing += page.missing;
+        self.other += page.other;
+        self.attribute_names.extend(page.attribute_names);
+        for (value, messages) in page.values {
+            match self.values.len() < COUNTED_VALUES_MAX || self.values.contains_key(&value) {
+                true => *self.values.entry(value).or_default() += messages,
+                false => self.other += messages,
+            }
+        }
+    }
+}
+
+/// One page of an export; the export is complete only when `next` is null
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct ExportPage {
+    /// Identifies this queue among all that ever had its name
+    pub incarnation: u64,
+    /// The last sequence number included
+    pub until: u64,
+    /// `after` for the next page; null on the last page. An empty page may have a next one
+    pub next: Option<u64>,
+    /// Messages as ReceiveMessage returns them and `holdfast import` reads them
+    pub messages: Vec<Value>,
+    /// Messages that are left out because their stored content cannot be read
+    pub unreadable: u64,
+}
+
+/// How the copy of a message differs from the original
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct Resend {
+    /// Fails if the queue was recreated since it had this incarnation
+    pub incarnation: Option<u64>,
+    /// A queue of the same account; by default the source queue, or the queue of the subscription that failed
+    pub destination: Option<String>,
+    /// Replaces the whole body
+    pub body: Option<String>,
+    /// Replaces the published message, and keeps the SNS envelope around it
+    pub published_body: Option<String>,
+    /// Replaces all attributes, in the form of SendMessage's MessageAttributes
+    pub attributes: Option<BTreeMap<String, Value>>,
+    /// Replaces the message group
+    pub message_group_id: Option<String>,
+    /// Deletes the original after the copy is stored
+    pub delete_original: bool,
+}
+
+/// A copy that was sent
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct Resent {
+    /// ID of the copy
+    pub message_id: String,
+    /// The queue that has the copy
+    pub destination: String,
+    /// Whether the original was deleted
+    pub original_deleted: bool,
+    /// Why `delete_original` failed; the copy was sent all the same
+    pub delete_error: Option<String>,
+}
+
+/// Conditions for making an in-flight message visible
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct MessageRelease {
+    /// Fails if the queue was recreated since it had this incarnation
+    pub incarnation: Option<u64>,
+    /// Fails if the message was received again since it had this receive count
+    pub receive_count: Option<u32>,
+}
+
+/// A message whose visibility timeout was ended
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct ReleasedMessage {
+    /// Its sequence number
+    pub sequence: u64,
+}

@@ -1,0 +1,37 @@
+//! `--attr NAME[:TYPE]=VALUE`.
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use serde_json::{Value, json};
+
+use crate::queues::queue::pair;
+
+/// Parses the option into a name and a message attribute of SendMessage.
+pub(super) fn parse(text: &str) -> Result<(String, Value), String> {
+    let (name, value) = pair(text)?;
+    let (name, kind) = name.split_once(':').unwrap_or((&name, "String"));
+    match kind.split('.').next() {
+        Some("Binary") if BASE64_STANDARD.decode(&value).is_err() => {
+            Err("a Binary value must be base64".to_owned())
+        }
+        Some("String" | "Number" | "Binary") => Ok((name.to_owned(), of_type(kind, &value))),
+        _ => Err(format!("the type must be String, Number or Binary, not {kind:?}")),
+    }
+}
+
+/// Returns a message attribute of SendMessage. A binary value is given in base64.
+pub(super) fn of_type(kind: &str, value: &str) -> Value {
+    let field = if kind.starts_with("Binary") {
+        "BinaryValue"
+    } else {
+        "StringValue"
+    };
+    json!({ "DataType": kind, field: value })
+}
+
+/// Returns the value of an attribute as the admin API shows it, a binary one in base64.
+pub(super) fn shown_value(attribute: &Value) -> &str {
+    attribute["base64"]
+        .as_str()
+        .or(attribute["value"].as_str())
+        .unwrap_or_default()
+}

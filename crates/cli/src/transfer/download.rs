@@ -1,0 +1,106 @@
+//! `holdfast export` through the admin API: it receives nothing, and holds one page at a time.
+
+use admin_model::messages::MessageFilter;
+use serde_json::json;
+
+use super::admin_queue::AdminQueue;
+use super::archive;
+use super::draft::Draft;
+use super::export::{shown, unopened};
+use super::sender::{Queue, Sender};
+use super::{Ended, Export};
+use crate::connection::operator::{Operator, part};
+use crate::connection::session::account_of;
+use crate::display::output::counted;
+use crate::display::progress::Progress;
+use crate::invocation::dry_run;
+use crate::invocation::failure::{Failure, Kind};
+
+/// Returns the queue in the admin API, or inside `Ok` why this server or these credentials can export only by receiving.
+pub(super) fn connect(
+    arguments: &Export,
+    sender: &Sender,
+    queue: &Queue,
+) -> Result<Result<AdminQueue, Failure>, Failure> {
+    if sender.endpoint().aws_region().is_some() {
+        let (what, hint) = ("AWS has no admin API", "export without filters");
+        return Ok(Err(Failure::new(
+            Kind::Precondition,
+            what,
+            "SQS can only receive messages",
+            hint,
+        )));
+    }
+    let source = match Operator::find(&arguments.common.target, None) {
+        Ok(operator) => AdminQueue::new(operator, &part(account_of(&queue.url)), &queue.name),
+        Err(failure) => return Ok(Err(failure)),
+    };
+    let nothing = MessageFilter {
+        until: Some(0),
+        ..MessageFilter::default()
+    };
+    match source.export_page(&nothing) {
+        // A passing outage is no reason to start receiving.
+        Err(failure) if failure.kind == Kind::Unavailable => Err(failure),
+        probed => Ok(probed.map(|_| source)),
+    }
+}
+
+pub(super) fn run(
+    arguments: &Export,
+    sender: &Sender,
+    source: &AdminQueue,
+    queue: &str,
+) -> Result<Ended, Failure> {
+    let to = &arguments.to;
+    archive::check(to, arguments.append, false).map_err(|error| unopened(to, &error))?;
+    let mut filter = arguments.search.filter(arguments.from.as_deref());
+    filter.state.clone_from(&arguments.state);
+    let limit = arguments.limit.unwrap_or(u64::MAX);
+    let total = source.count(&mut filter)?.matches.min(limit);
+    let what =
+        |done: &str, count: u64| format!("{done} {} of {queue} to {}", counted(count, "message"), shown(to));
+    dry_run::stop_before(|| {
+        let change =
+            json!({ "action": "export", "queue": queue, "file": to, "messages": total, "delete": false });
+        (what("write", total), change)
+    })?;
+    let unwritten = |error| unopened(to, &error);
+    let mut draft = Draft::open(to, arguments.append).map_err(unwritten)?;
+    let progress = Progress::new("exporting", total, arguments.common.json);
+    let (mut written, mut unreadable) = (0, 0);
+    loop {
+        let page = sender
+            .check_interrupt()
+            .and_then(|()| sender.patiently(|| source.export_page(&filter)));
+        let page = page.map_err(|failure| Failure {
+            what: format!("the export of {queue} did not finish: {}", failure.what),
+            hint: "run the command again; no message was changed".to_owned(),
+            ..failure
+        })?;
+        written += draft.add(&page.messages, limit - written).map_err(unwritten)?;
+        unreadable += page.unreadable;
+        progress.at(written);
+        filter.after = page.next;
+        if page.next.is_none() || written == limit {
+            break;
+        }
+    }
+    draft.finish().map_err(unwritten)?;
+    Ok(Ended {
+        document: json!({
+            "schema": "holdfast.export/v1", "queue": queue, "file": to, "written": written, "of": total, "deleted": false,
+            "received": false, "left_visible": null, "left_hidden": null,
+        }),
+        text: what("wrote", written) + "\n",
+        failure: (unreadable > 0).then(|| {
+            let what = format!("the export is missing {}", counted(unreadable, "message"));
+            Failure::new(
+                Kind::Partial,
+                what,
+                "the server cannot read their contents",
+                "check the server: holdfast doctor",
+            )
+        }),
+    })
+}

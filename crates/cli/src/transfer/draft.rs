@@ -1,0 +1,99 @@
+//! The output of an export that never looks complete before it is, even if the process is killed.
+//!
+//! A new file gets its name only at the end. A pipe or an appended file cannot, so their last line stays unfinished until then:
+//! `import` rejects such a line, and `--append` replaces it.
+
+use std::collections::HashSet;
+use std::fs::File;
+use std::io::{self, IsTerminal, Write};
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
+use tempfile::TempPath;
+
+use super::archive::{folder, is_stdout, open_file, stdout};
+use crate::display::terminal::escape_lines;
+
+const LINE_END: &str = "}\n";
+
+pub(super) struct Draft {
+    file: File,
+    /// The temporary name of a new file, and its final one.
+    names: Option<(TempPath, PathBuf)>,
+    /// IDs of the messages that an appended file already has.
+    known: HashSet<String>,
+    has_open_line: bool,
+    is_finished: bool,
+}
+
+impl Draft {
+    pub(super) fn open(path: &Path, is_appending: bool) -> io::Result<Self> {
+        let ((file, known), names) = if is_stdout(path) {
+            ((stdout()?, HashSet::new()), None)
+        } else if is_appending {
+            (open_file(path, true)?, None)
+        } else {
+            let temporary = tempfile::Builder::new()
+                .prefix("export-")
+                .suffix(".partial")
+                .tempfile_in(folder(path))?;
+            let (file, name) = temporary.into_parts();
+            ((file, HashSet::new()), Some((name, path.to_owned())))
+        };
+        Ok(Self {
+            file,
+            names,
+            known,
+            has_open_line: false,
+            is_finished: false,
+        })
+    }
+
+    /// Writes at most `max` messages that the file does not have, and returns how many.
+    pub(super) fn add(&mut self, messages: &[Value], max: u64) -> io::Result<u64> {
+        let (is_terminal, mut count) = (self.file.is_terminal(), 0);
+        for message in messages {
+            if count == max
+                || self
+                    .known
+                    .contains(message["MessageId"].as_str().unwrap_or_default())
+            {
+                continue;
+            }
+            // One write for each message: a longer one could be cut exactly between two lines.
+            let mut text = format!("{}{message}", if self.has_open_line { LINE_END } else { "" });
+            text.pop();
+            if is_terminal {
+                text = escape_lines(&text).into_owned();
+            }
+            self.has_open_line = true;
+            self.file.write_all(text.as_bytes())?;
+            count += 1;
+        }
+        Ok(count)
+    }
+
+    pub(super) fn finish(mut self) -> io::Result<()> {
+        if self.has_open_line {
+            self.file.write_all(LINE_END.as_bytes())?;
+        }
+        self.is_finished = true;
+        if self.file.metadata()?.is_file() {
+            self.file.sync_data()?;
+        }
+        if let Some((temporary, path)) = self.names.take() {
+            temporary.persist_noclobber(&path)?;
+            File::open(folder(&path))?.sync_all()?;
+        }
+        Ok(())
+    }
+}
+
+impl Drop for Draft {
+    fn drop(&mut self) {
+        if !self.is_finished && !self.has_open_line {
+            // The failure that ended the export is the one to report.
+            drop(self.file.write_all(b"{"));
+        }
+    }
+}

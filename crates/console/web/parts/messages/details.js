@@ -1,0 +1,117 @@
+// One message: its readable body, its details, and the actions on it.
+import { html } from "../../lit/lit-html.js";
+import { link, page, path, post } from "../../page.js";
+import { action, button, copy, facts } from "../controls.js";
+import { area, ask, attributeFields, check, edited, field, tell } from "../dialog.js";
+import { handle, messageAttributes } from "../queue-actions.js";
+import { body, count, say, text, time, w } from "../words.js";
+
+/** The preferred form of bodies. It carries over to the next message, which is usually of the same kind. */
+let form = "";
+
+/** @type {(queue: Api.QueueDetails, message: Api.Message) => string} */
+const addressOf = (queue, message) => path`/queues/${queue.account}/${queue.name}/messages/${`${message.sequence}`}`;
+
+/** @type {(verb: "move" | "delete", queue: Api.QueueDetails, incarnation: number, chosen: Api.Message[]) => void} */
+export function handleListed(verb, queue, incarnation, chosen) {
+  const sources = [...new Set(chosen.map((message) => message.dead_letter_source))];
+  const sequences = chosen.map(({ sequence }) => sequence);
+  handle(verb, queue, chosen.length, { incarnation, sequences }, sources.every(Boolean) ? sources.join(", ") : "");
+}
+
+/** @type {(queue: Api.QueueDetails, incarnation: number, message: Api.Message) => void} */
+function resend(queue, incarnation, message) {
+  const given = Object.entries(message.attributes ?? {}).map(([name, { type, value, base64 }]) => ({ name, type, value: base64 ?? value }));
+  const published = form == "envelope" ? undefined : message.published;
+  const original = (published ?? message).body ?? "";
+  const destination = message.resend_to ?? (queue.is_dead_letter_queue ? "" : queue.name);
+
+  /** @param {Values} typed */
+  function fields(typed) {
+    const hasGroup = message.message_group_id || typed.destination?.endsWith(".fifo");
+    return html`${field(w.toQueue, "destination", { value: destination, required: true })}
+      ${area(w.body, "body", original, true)}${published ? html`<p class="soft">${w.envelopeKept}</p>` : ""}
+      ${attributeFields(typed, given)}
+      ${hasGroup ? field(w.group, "group", { value: message.message_group_id ?? "", required: true }) : ""}
+      ${message.state == "in_flight" ? "" : check(w.deleteOriginal, "deleteOriginal")}`;
+  }
+
+  /** @param {Values} typed */
+  async function run(typed) {
+    /** @type {Api.Resent} */
+    const resent = await post(`${addressOf(queue, message)}/resend`, {
+      incarnation,
+      destination: typed.destination,
+      [published ? "published_body" : "body"]: edited(typed.body, original),
+      attributes: messageAttributes(typed, given),
+      message_group_id: typed.group,
+      delete_original: !!typed.deleteOriginal,
+    });
+    const outcome = say(resent.original_deleted ? w.resentAndDeleted : w.resent, resent);
+    // The form must close, or the copy could be sent twice.
+    if (resent.delete_error) tell(outcome, html`<p role="alert" class="critical">${say(w.originalNotDeleted, resent)}</p>`);
+    return outcome;
+  }
+
+  ask({ title: w.editAndResend, body: fields, submit: w.send, run });
+}
+
+/** @type {(queue: Api.QueueDetails, incarnation: number, message: Api.Message) => void} */
+function release(queue, incarnation, message) {
+  ask({
+    title: w.makeVisible,
+    body: () => html`<p>${message.is_job ? w.makeJobVisibleHint : w.makeVisibleHint}</p>`,
+    submit: w.makeVisible,
+    run: async () => {
+      await post(`${addressOf(queue, message)}/release`, { incarnation, receive_count: message.receive_count });
+      return w.madeVisible;
+    },
+  });
+}
+
+/** @type {(name: string, show: string, hide: string) => View} */
+function formToggle(name, show, hide) {
+  return button(form == name ? hide : show, () => {
+    form = form == name ? "" : name;
+    page.draw();
+  }, "act");
+}
+
+/** @param {Api.Message} message */
+function shownBody(message) {
+  if (form == "envelope") return message.body;
+  return (form == "decoded" && message.decoded) || (message.published ?? message).body;
+}
+
+/** @param {Api.Message} message */
+function properties(message) {
+  const { published, topic } = message;
+  const attributes = Object.entries({ ...published?.attributes, ...message.attributes });
+  return facts([
+    [w.messageId, html`<a class="mono" href=${link("queues", page.params, { message: message.message_id ?? message.sequence })}>${message.message_id ?? message.sequence}</a>`],
+    [w.state, message.state == "in_flight" ? w.inFlight : w[message.state]],
+    [w.visible, message.visible_in_seconds == null ? null : say(w.within, { seconds: message.visible_in_seconds })],
+    [w.sent, time(message.sent)],
+    [w.firstReceive, message.first_received && time(message.first_received)],
+    [w.receives, count(message.receive_count)],
+    [w.group, message.message_group_id && text(message.message_group_id)],
+    [w.cameFrom, message.dead_letter_source],
+    [w.publishedTo, topic && html`<a href=${link("topics", [], { text: topic })}>${topic}</a>`],
+    [w.messageSubject, published?.subject && text(published.subject)],
+    ...attributes.map(([name, { value, base64 }]) => /** @type {[View, View]} */ ([text(name), text(base64 ?? value)])),
+  ]);
+}
+
+/** `isWhole` is false while the body may be cut. @type {(queue: Api.QueueDetails, incarnation: number, message: Api.Message, isWhole: boolean) => View} */
+export function messageDetails(queue, incarnation, message, isWhole) {
+  const shown = shownBody(message);
+  const disposal = (/** @type {"move" | "delete"} */ verb) => action(`${w[verb]}…`, () => handleListed(verb, queue, incarnation, [message]));
+  return html`<div class="cols"><div class="message">
+    ${shown == null ? html`<p class="soft note">${page.session?.reads_bodies ? w.bodyHidden : w.needsBodies}</p>` : body(shown)}
+    <p class="row pager">${message.published && formToggle("envelope", w.showEnvelope, w.hideEnvelope)}
+      ${message.decoded && formToggle("decoded", w.decodeBase64, w.showEncoded)}</p>
+    <p class="row">${isWhole ? button(w.copy, () => copy(`${shown}`)) : ""}
+      ${isWhole && !message.is_job ? action(`${w.editAndResend}…`, () => resend(queue, incarnation, message)) : ""}
+      ${message.state == "in_flight" ? action(`${w.makeVisible}…`, () => release(queue, incarnation, message)) : [disposal("move"), disposal("delete")]}</p>
+    </div>${properties(message)}</div>`;
+}

@@ -1,0 +1,49 @@
+// Downloads messages in the format of `holdfast import`. The file is saved only after the last page, so it is never truncated.
+import { html } from "../../lit/lit-html.js";
+import { call, path, withQuery } from "../../page.js";
+import { button, notify } from "../controls.js";
+import { open } from "../dialog.js";
+import { reason, say, w } from "../words.js";
+
+/** How long the browser has to start saving a file before its data are released. */
+const SAVE_MILLIS = 60_000;
+
+/** @type {(name: string, parts: Blob[]) => void} */
+function save(name, parts) {
+  const href = URL.createObjectURL(new Blob(parts, { type: "application/x-ndjson" }));
+  Object.assign(document.createElement("a"), { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), SAVE_MILLIS);
+}
+
+/** Shows progress in a dialog; closing it cancels. @type {(queue: Api.QueueDetails, filter: Query, total: number) => Promise<void>} */
+export async function download(queue, filter, total) {
+  const title = say(w.downloadFrom, { n: total, name: queue.name });
+  const [dialog, draw] = open(title);
+  /** @type {(status: View, dismiss: string) => void} */
+  const show = (status, dismiss) => draw(html`<div class="form"><h2>${title}</h2>${status}<p class="end">${button(dismiss, () => dialog.close())}</p></div>`);
+  const isWanted = () => dialog.open && dialog.isConnected;
+  // One Blob a page keeps the messages out of this page's heap: the browser may move them to disk.
+  const parts = [];
+  let done = 0;
+  /** @type {Query} */
+  let cursor = { after: 0 };
+  try {
+    while (cursor.after != null) {
+      show(html`<p aria-live="polite">${say(w.progress, { done, total })}</p>`, w.cancel);
+      /** @type {Api.ExportPage} */
+      const part = await call("GET", withQuery(path`/queues/${queue.account}/${queue.name}/messages/export`, { ...filter, ...cursor }));
+      if (!isWanted()) return;
+      if (!part.messages) throw { code: "no_answer" };
+      if (part.unreadable) throw { message: w.unreadableMessages };
+      parts.push(new Blob([part.messages.map((message) => `${JSON.stringify(message)}\n`).join("")]));
+      done += part.messages.length;
+      cursor = { after: part.next, until: part.until, incarnation: part.incarnation };
+    }
+  } catch (error) {
+    if (isWanted()) show(html`<p role="alert" class="critical">${w.downloadFailed} ${reason(/** @type {Failure} */ (error))}</p>`, w.close);
+    return;
+  }
+  dialog.close();
+  save(`${queue.name}.jsonl`, parts);
+  notify(say(w.downloaded, { n: done }));
+}
