@@ -10,6 +10,7 @@ mod exit;
 mod operations;
 mod pages;
 mod parameters;
+mod paramfile;
 mod printer;
 mod profile;
 mod settings;

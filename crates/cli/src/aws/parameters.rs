@@ -1,8 +1,5 @@
 //! Makes the input of an action from its options: plain words, shorthand syntax, JSON and files.
 
-use std::env;
-use std::path::{Path, PathBuf};
-
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value};
@@ -10,11 +7,9 @@ use serde_json::{Map, Value};
 use super::arguments::{Arity, Options};
 use super::exit::Exit;
 use super::operations::Operation;
+use super::paramfile::file_text;
 use super::shape::{Member, Shape};
 use super::shorthand;
-
-/// Room for the largest request, written with escapes.
-const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// Returns the options of an action.
 pub(super) fn options_of(operation: &Operation) -> Vec<(String, Arity)> {
@@ -95,22 +90,6 @@ pub(super) fn input(operation: &Operation, options: &Options, is_base64: bool) -
             check.problems.join("\n")
         ))),
     }
-}
-
-/// Returns the content of the file that `file://` or `fileb://` names, and any other word as it is.
-pub(super) fn file_text(word: &str) -> Result<String, String> {
-    let Some(name) = word
-        .strip_prefix("file://")
-        .or_else(|| word.strip_prefix("fileb://"))
-    else {
-        return Ok(word.to_owned());
-    };
-    let path = match (name.strip_prefix("~/"), env::var_os("HOME")) {
-        (Some(below), Some(home)) => Path::new(&home).join(below),
-        _ => PathBuf::from(name),
-    };
-    input::read_file(path, FILE_BYTES_MAX)
-        .map_err(|error| format!("Unable to load paramfile {word}: {error}"))
 }
 
 fn object(word: &str) -> Result<Map<String, Value>, String> {

@@ -9,10 +9,12 @@ use input::TextError;
 
 use super::arguments::Options;
 use super::exit::Exit;
-use super::settings::Variables;
 
 const DEFAULT: &str = "default";
 const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// Returns a variable of the environment, unless it is empty.
+pub(super) type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 /// The settings that `configure set` writes to the file of credentials.
 const CREDENTIALS: [&str; 3] = ["aws_access_key_id", "aws_secret_access_key", "aws_session_token"];
 

@@ -6,15 +6,12 @@ use client::{Credentials, Endpoint, SessionToken};
 
 use super::arguments::Options;
 use super::exit::Exit;
-use super::profile::Profile;
+use super::profile::{Profile, Variables};
 
 /// The port of LocalStack.
 const PORT: &str = "4566";
 /// The key that `awslocal` uses if there is none.
 const KEY: &str = "test";
-
-/// Returns a variable of the environment, unless it is empty.
-pub(super) type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 pub(super) struct Settings {
     pub(super) endpoint: Endpoint,

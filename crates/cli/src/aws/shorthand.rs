@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value};
 
-use super::parameters::file_text;
+use super::paramfile::file_text;
 
 /// Far deeper than any parameter.
 const DEPTH_MAX: usize = 32;

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::report::{Latency, Report, SCHEMA};
-use super::tally::Operation;
+use super::report::{Report, SCHEMA};
+use super::tally::{Latency, Operation};
 use super::text;
 use crate::display::output;
 use crate::invocation::failure::{Failure, Kind};

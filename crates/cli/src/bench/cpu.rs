@@ -59,7 +59,8 @@ fn of_threads(pid: u32) -> Option<Duration> {
     Some(Duration::from_nanos(nanos))
 }
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(target_os = "linux")]
+#[cfg(test)]
 mod tests {
     use super::*;
 

@@ -7,12 +7,25 @@ use serde::{Deserialize, Serialize};
 
 use super::ledger::Checked;
 use super::load::{Load, Spent};
-use super::run::Ended;
 use super::scenario::Scenario;
+use super::tally::{Errors, Latency};
 use crate::invocation::failure::{Failure, Kind};
 
 /// The name and version of the form. A field may be added; a change of one makes another version.
 pub(crate) const SCHEMA: &str = "holdfast.bench/v1";
+
+/// How a run ended.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Ended {
+    /// With everything received.
+    Complete,
+    /// By a signal.
+    Interrupted,
+    /// Because the server did not answer, with the latest error.
+    Unreachable(String),
+    /// Because no call succeeded, with the latest error.
+    GaveUp(String),
+}
 
 /// The result of a run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -65,26 +78,6 @@ pub(crate) struct Messages {
     pub(crate) received_per_second: f64,
     /// Those received in each second, or those sent where nothing is received.
     pub(crate) each_second: Vec<u64>,
-}
-
-/// Percentiles in microseconds.
-#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Latency {
-    pub(crate) count: u64,
-    pub(crate) mean: f64,
-    pub(crate) p50: f64,
-    pub(crate) p90: f64,
-    pub(crate) p99: f64,
-    pub(crate) p999: f64,
-    pub(crate) max: f64,
-}
-
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Errors {
-    pub(crate) total: u64,
-    /// By the code of the API, or `connect`, `connection`, `timeout`, `unreadable`.
-    pub(crate) by_code: BTreeMap<String, u64>,
-    pub(crate) first: Option<String>,
 }
 
 /// What the client itself took while it was measured.

@@ -14,7 +14,7 @@ use tokio::time::{MissedTickBehavior, interval, sleep_until, timeout};
 use super::load::{Load, Shared};
 use super::queue::{self, Queue, VISIBILITY_SECONDS};
 use super::receiver::Receiver;
-use super::report::Report;
+use super::report::{Ended, Report};
 use super::scenario::Scenario;
 use super::sender::Sender;
 use super::target::Target;
@@ -33,19 +33,6 @@ const PATIENCE: Duration = Duration::from_secs(VISIBILITY_SECONDS as u64 + 15);
 const LOOK: Duration = Duration::from_millis(100);
 /// How long a queue may take to be deleted after a run that ended early.
 const CLOSE_LIMIT: Duration = Duration::from_secs(3);
-
-/// How a run ended.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Ended {
-    /// With everything received.
-    Complete,
-    /// By a signal.
-    Interrupted,
-    /// Because the server did not answer, with the latest error.
-    Unreachable(String),
-    /// Because no call succeeded, with the latest error.
-    GaveUp(String),
-}
 
 /// Runs a scenario. Progress is told on the standard error stream.
 pub(crate) fn run(

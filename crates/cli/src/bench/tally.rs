@@ -5,13 +5,32 @@ use std::time::Duration;
 
 use client::CallError;
 use hdrhistogram::Histogram;
-
-use super::report::{Errors, Latency};
+use serde::{Deserialize, Serialize};
 
 /// Latencies are kept in nanoseconds with an error of at most a thousandth.
 const SIGNIFICANT_DIGITS: u8 = 3;
 /// A day, which is as long as a run; longer ones count as about this.
 const LATENCY_NANOS_MAX: u64 = 86_400_000_000_000;
+
+/// Percentiles in microseconds.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Latency {
+    pub(crate) count: u64,
+    pub(crate) mean: f64,
+    pub(crate) p50: f64,
+    pub(crate) p90: f64,
+    pub(crate) p99: f64,
+    pub(crate) p999: f64,
+    pub(crate) max: f64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Errors {
+    pub(crate) total: u64,
+    /// By the code of the API, or `connect`, `connection`, `timeout`, `unreadable`.
+    pub(crate) by_code: BTreeMap<String, u64>,
+    pub(crate) first: Option<String>,
+}
 
 /// What a latency is of.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,9 +3,9 @@
 use std::fmt::{self, Write};
 
 use super::ledger::Checked;
-use super::report::{Latency, Report};
+use super::report::Report;
 use super::scenario::Scenario;
-use super::tally::Operation;
+use super::tally::{Latency, Operation};
 use crate::display::quantity::{grouped, rate};
 
 /// From here on the client is likely to be what was measured.

@@ -1,0 +1,23 @@
+//! Reads the file that a parameter names.
+
+use std::env;
+use std::path::{Path, PathBuf};
+
+/// Room for the largest request, written with escapes.
+const FILE_BYTES_MAX: u64 = 16 << 20;
+
+/// Returns the content of the file that `file://` or `fileb://` names, and any other word as it is.
+pub(super) fn file_text(word: &str) -> Result<String, String> {
+    let Some(name) = word
+        .strip_prefix("file://")
+        .or_else(|| word.strip_prefix("fileb://"))
+    else {
+        return Ok(word.to_owned());
+    };
+    let path = match (name.strip_prefix("~/"), env::var_os("HOME")) {
+        (Some(below), Some(home)) => Path::new(&home).join(below),
+        _ => PathBuf::from(name),
+    };
+    input::read_file(path, FILE_BYTES_MAX)
+        .map_err(|error| format!("Unable to load paramfile {word}: {error}"))
+}
