@@ -25,6 +25,7 @@ mod protocol;
 mod queues;
 mod routing;
 mod samples;
+mod schedules;
 mod sessions;
 mod state;
 mod table;

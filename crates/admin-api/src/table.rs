@@ -65,14 +65,20 @@ endpoints! {
     deployment::show_seal::ShowSeal,
     deployment::show_server::ShowServer,
     deployment::transfer_leadership::TransferLeadership,
+    jobs::act_on_jobs::ActOnJobs,
+    jobs::count_jobs::CountJobs,
     jobs::find::Find,
     jobs::list_jobs::ListJobs,
     jobs::list_quarantine::ListQuarantine,
     jobs::show_job::ShowJob,
+    messages::count_messages::CountMessages,
     messages::delete_messages::DeleteMessages,
+    messages::export_messages::ExportMessages,
     messages::list_sources::ListSources,
     messages::move_messages::MoveMessages,
     messages::peek_messages::PeekMessages,
+    messages::release_message::ReleaseMessage,
+    messages::resend_message::ResendMessage,
     messages::show_message::ShowMessage,
     operations::cancel_move::CancelMove,
     operations::cancel_operation::CancelOperation,
@@ -92,12 +98,17 @@ endpoints! {
     queues::stream_events::StreamEvents,
     routing::call_sns::CallSns,
     routing::call_sqs::CallSqs,
+    schedules::edit_schedule::EditSchedule,
+    schedules::list_all_schedules::ListAllSchedules,
+    schedules::show_schedule_detail::ShowScheduleDetail,
     sessions::close_session::CloseSession,
     sessions::open_session::OpenSession,
     sessions::show_session::ShowSession,
+    topics::list_publishes::ListPublishes,
     topics::list_subscriptions::ListSubscriptions,
     topics::list_topics::ListTopics,
     topics::match_message::MatchMessage,
+    topics::suggest_queues::SuggestQueues,
 }
 
 /// Reads a question, and answers it for the partition of an API.
@@ -113,9 +124,11 @@ static QUESTIONS: &[(&str, Answerer)] = &[
     question::<crate::jobs::endpoints::find::FindQuestion>(),
     question::<crate::definitions::endpoints::import_definitions::ImportQuestion>(),
     question::<crate::deployment::endpoints::list_findings::FindingsQuestion>(),
+    question::<crate::jobs::endpoints::count_jobs::JobMatchesQuery>(),
     question::<crate::jobs::endpoints::list_jobs::JobsQuery>(),
     question::<crate::jobs::endpoints::list_quarantine::QuarantineQuestion>(),
     question::<crate::queues::endpoints::list_queues::QueuesQuestion>(),
+    question::<crate::schedules::endpoints::list_all_schedules::SchedulesQuestion>(),
     question::<crate::topics::endpoints::list_topics::TopicsQuestion>(),
     question::<crate::queues::endpoints::show_history::HistoryQuestion>(),
     question::<crate::queues::endpoints::stream_events::EventsQuestion>(),
@@ -167,7 +180,8 @@ async fn no_such_path() -> Response {
         hint: "see /api/v1/openapi.json".to_owned(),
         retryable: false,
     };
-    answer(AdminAnswer::refused(StatusCode::NOT_FOUND, &error))
+    let refused = AdminAnswer::refused(StatusCode::NOT_FOUND, &error);
+    answer(refused.with(types::Reason::HEADER, types::Reason::NoSuchPath.name()))
 }
 
 async fn no_such_method(method: Method) -> Response {

@@ -1,15 +1,15 @@
-//! Schedules that do not come by a call: those of the configuration file and of definitions. They are written as the body of a `PUT`.
+//! Schedules that do not come by a call: those of the configuration file and of the admin API. They are written as the body of a `PUT`.
 
 use api_core::{ApiError, Context};
 use job_core::{Rule, Word};
-use queue_core::ScheduleDefinition;
+use queue_core::{Schedule, ScheduleDefinition};
 use timetable::Ambiguity;
 use types::QueueKey;
 use wire::Protocol;
 
 use crate::RestApi;
 use crate::call::read;
-use crate::calls::schedule_fields::{CheckedSchedule, ScheduleInput};
+use crate::calls::schedule_fields::{CheckedSchedule, ScheduleInput, ScheduleView};
 
 /// Runs those checks of a schedule that need no server.
 pub fn check_schedule(key: &QueueKey, name: &str, body: &str) -> Result<(), ApiError> {
@@ -24,6 +24,14 @@ fn checked<'a>(key: &QueueKey, name: &str, body: &'a str) -> Result<(Word, Check
 }
 
 impl RestApi {
+    /// Returns a schedule as `GET /schedules/{queue}/{name}` shows it: with metadata and unique key, without the payload.
+    #[must_use]
+    pub fn describe_schedule(&self, key: &QueueKey, schedule: &Schedule) -> serde_json::Value {
+        let context = Context::of_operator(&self.core, key.tenant, "", Protocol::Rest, "ShowSchedule");
+        let view = ScheduleView::new(key.name.as_str(), schedule, &context);
+        serde_json::to_value(view).expect("plain values always encode")
+    }
+
     /// Returns the name and the definition that a `PUT` of this schedule would store.
     pub async fn read_schedule(
         &self,

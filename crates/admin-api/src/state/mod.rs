@@ -6,4 +6,5 @@ pub(crate) mod found_jobs;
 pub(crate) mod lookups;
 pub(crate) mod message_list;
 pub(crate) mod recent;
+mod schedule_index;
 pub(crate) mod views;

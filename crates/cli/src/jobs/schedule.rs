@@ -6,22 +6,25 @@ use clap::{ArgGroup, ArgMatches, Args, Command, FromArgMatches, Parser, Subcomma
 use client::Method;
 use serde_json::{Value, json};
 
-use crate::connection::operator::{items, part, with_schema};
+use crate::connection::operator::{Operator, OperatorOptions, items, part, with_schema};
 use crate::connection::session::{Common, Session, confirm};
 use crate::display::output::complain;
 use crate::display::table::Table;
-use crate::display::time::seconds;
-use crate::invocation::failure::{Failure, finish};
-use crate::invocation::queue_arg::split_job;
+use crate::display::time::{exact, seconds};
+use crate::invocation::failure::{Failure, Kind, finish};
+use crate::invocation::queue_arg::{QueueArg, split_job};
+use crate::jobs::all_schedules;
 use crate::jobs::fields::{JobFields, given, random_id};
 use crate::jobs::printed::{backoff, labelled, state, text};
 
 const AFTER_HELP: &str = "\
-A schedule submits a job at each of its times, once, also through a failover. The job's id is NAME-TIME, in UTC.
+Each run of a schedule submits one job, even across a failover. The job's ID is NAME-TIME, in UTC.
 
 Examples:
   holdfast schedule set exports/nightly --cron '30 2 * * *' --timezone Europe/Berlin --kind export
   holdfast schedule set exports/sync --every 5m --overlap skip --kind sync
+  holdfast schedule list
+  holdfast schedule edit exports/nightly --cron '0 4 * * *'
   holdfast schedule show exports/nightly
   holdfast schedule run exports/nightly
 
@@ -41,12 +44,16 @@ enum Verb {
     /// Creates or replaces a schedule. Setting the same one again changes nothing.
     #[command(visible_alias = "create")]
     Set(Box<Set>),
-    /// Lists the schedules of a queue.
+    /// Changes the given settings of a schedule and keeps the others. Needs the operator token.
+    ///
+    /// The defaults below apply only after --unset. Metadata and backoff are each replaced as a whole.
+    Edit(Box<Edit>),
+    /// Lists schedules.
     List {
-        /// The queue.
-        queue: String,
+        /// Only this queue [default: all queues that the operator token or the access key can see].
+        queue: Option<String>,
     },
-    /// Shows a schedule with its next five times.
+    /// Shows a schedule with its last result and its next five runs.
     Show {
         #[command(flatten)]
         schedule: OneSchedule,
@@ -56,17 +63,17 @@ enum Verb {
     },
     /// Stops a schedule from submitting jobs.
     Pause(OneSchedule),
-    /// Lets a paused schedule go on with its next time.
+    /// Resumes a paused schedule, starting with its next run.
     Resume(OneSchedule),
-    /// Submits the job of a schedule now, in addition to its times.
+    /// Submits the schedule's job now, as an extra run.
     Run {
         #[command(flatten)]
         schedule: OneSchedule,
-        /// Id of the job, so that the command can be repeated [default: a random one].
+        /// Job ID, which makes the command safe to retry [default: random].
         #[arg(long)]
         id: Option<String>,
     },
-    /// Deletes a schedule. The jobs that it has submitted stay.
+    /// Deletes a schedule. Jobs that it already submitted are kept.
     Delete {
         #[command(flatten)]
         schedule: OneSchedule,
@@ -88,6 +95,39 @@ struct OneSchedule {
 struct Set {
     #[command(flatten)]
     schedule: OneSchedule,
+    #[command(flatten)]
+    settings: Settings,
+    /// Creates the schedule paused.
+    #[arg(long)]
+    paused: bool,
+}
+
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("times"))]
+struct Edit {
+    #[command(flatten)]
+    schedule: OneSchedule,
+    #[command(flatten)]
+    settings: Settings,
+    /// Resets a setting to its default; can be repeated.
+    #[arg(long, value_name = "SETTING", value_parser = RESETS.map(|(setting, _)| setting))]
+    unset: Vec<String>,
+}
+
+/// The values of `--unset`, each with the fields that it resets.
+const RESETS: [(&str, &[&str]); 8] = [
+    ("kind", &["kind"]),
+    ("payload", &["body"]),
+    ("group", &["group"]),
+    ("max-attempts", &["max_attempts"]),
+    ("timeout", &["timeout_seconds"]),
+    ("backoff", &["backoff"]),
+    ("unique-key", &["unique_key", "unique_until"]),
+    ("metadata", &["metadata"]),
+];
+
+#[derive(Debug, Args)]
+struct Settings {
     /// Cron expression: five fields, or a name such as @daily.
     #[arg(long, value_name = "EXPRESSION", group = "times")]
     cron: Option<String>,
@@ -97,15 +137,12 @@ struct Set {
     /// Time zone of the cron expression, such as Europe/Berlin [default: UTC].
     #[arg(long, value_name = "ZONE")]
     timezone: Option<String>,
-    /// Which of the times run that pass while the server is down [default: latest].
+    /// Which runs to make up after downtime [default: latest].
     #[arg(long, value_parser = ["latest", "all", "none"])]
     missed: Option<String>,
-    /// Whether a time runs while the previous job is unfinished [default: allow].
+    /// Whether to run while the previous job is unfinished [default: allow].
     #[arg(long, value_parser = ["allow", "skip"])]
     overlap: Option<String>,
-    /// Leaves the schedule paused.
-    #[arg(long)]
-    paused: bool,
     #[command(flatten)]
     job: JobFields,
 }
@@ -116,7 +153,7 @@ type Output = (&'static str, Value, fn(&Value) -> String);
 /// Returns the command with its verbs.
 pub fn command() -> Command {
     Arguments::augment_args(Command::new("schedule"))
-        .about("Submits jobs at set times")
+        .about("Manages schedules for recurring jobs")
         .long_about(None)
         .after_help(AFTER_HELP)
 }
@@ -126,7 +163,7 @@ pub fn run(matches: &ArgMatches) -> ExitCode {
     let Arguments { verb, common } =
         Arguments::from_arg_matches(matches).expect("the matches are those of this command");
     let printed = Session::open(&common).and_then(|mut session| {
-        let (schema, mut document, print) = verb.perform(&mut session)?;
+        let (schema, mut document, print) = verb.perform(&mut session, &common)?;
         if let Some(tenant) = session.tenant() {
             document["tenant"] = tenant.into();
         }
@@ -142,19 +179,25 @@ pub fn run(matches: &ArgMatches) -> ExitCode {
 }
 
 impl Verb {
-    fn perform(&self, session: &mut Session) -> Result<Output, Failure> {
+    fn perform(&self, session: &mut Session, common: &Common) -> Result<Output, Failure> {
+        let options = OperatorOptions {
+            target: common.target.clone(),
+            token: None,
+            json: common.json,
+        };
         let post = || Method::Post(json!({}));
         let output: Output = match self {
             Self::Set(set) => ("schedule.set", set.call(session)?, details),
-            Self::List { queue } => ("schedule.list", all(session, queue)?, list),
-            Self::Show { schedule, payload } => {
-                let query = if *payload { "?payload=true" } else { "" };
-                (
-                    "schedule.show",
-                    schedule.call(session, Method::Get, query)?,
-                    details,
-                )
-            }
+            Self::Edit(edit) => ("schedule.edit", edit.call(common, &options)?, |edited| {
+                format!("updated {}; next: {}\n", name(edited), next(edited)[0])
+            }),
+            Self::List { queue: Some(queue) } => ("schedule.list", all(session, queue)?, list),
+            Self::List { queue: None } => (
+                "schedule.list",
+                all_schedules::fetch(session, &options)?,
+                all_schedules::table,
+            ),
+            Self::Show { schedule, payload } => ("schedule.show", schedule.show(session, *payload)?, details),
             Self::Pause(schedule) => (
                 "schedule.pause",
                 schedule.call(session, post(), "/pause")?,
@@ -189,6 +232,20 @@ impl Verb {
 }
 
 impl OneSchedule {
+    /// Returns the schedule, with the state of its last job unless that is forgotten.
+    fn show(&self, session: &mut Session, with_payload: bool) -> Result<Value, Failure> {
+        let query = if with_payload { "?payload=true" } else { "" };
+        let mut schedule = self.call(session, Method::Get, query)?;
+        if let Some(id) = schedule["last"]["job_id"].as_str() {
+            let path = format!("/jobs/{}/{}", part(&text(&schedule, "queue")), part(id));
+            schedule["last"]["state"] = match session.rest(Method::Get, &path) {
+                Err(failure) if failure.kind == Kind::NotFound => Value::Null,
+                job => job?["state"].take(),
+            };
+        }
+        Ok(schedule)
+    }
+
     fn call(&self, session: &mut Session, method: Method, rest: &str) -> Result<Value, Failure> {
         let (queue, name) = (session.own_queue(&self.name.0)?, &self.name.1);
         let answer = session.rest(
@@ -207,14 +264,59 @@ impl OneSchedule {
 
 impl Set {
     fn call(&self, session: &mut Session) -> Result<Value, Failure> {
+        let mut input = self.settings.input()?;
+        input["paused"] = self.paused.then_some(true).into();
+        self.schedule.call(session, Method::Put(given(input)), "")
+    }
+}
+
+impl Edit {
+    fn call(&self, common: &Common, options: &OperatorOptions) -> Result<Value, Failure> {
+        let refuse = |cause: String, hint: &str| {
+            Failure::new(Kind::Usage, "the schedule was not changed", cause, hint)
+        };
+        let mut changes = given(self.settings.input()?);
+        for (setting, fields) in RESETS {
+            if !self.unset.iter().any(|unset| unset == setting) {
+                continue;
+            }
+            for &field in fields {
+                if !changes[field].is_null() {
+                    return Err(refuse(
+                        format!("{setting} is both set and unset"),
+                        "remove one of the two options",
+                    ));
+                }
+                changes[field] = Value::Null;
+            }
+        }
+        if changes.as_object().is_some_and(serde_json::Map::is_empty) {
+            return Err(refuse(
+                "there is nothing to change".to_owned(),
+                "pass a setting, such as --cron or --payload",
+            ));
+        }
+        let (queue, name) = &self.schedule.name;
+        let account = common.account.of(queue, options)?;
+        let path = format!(
+            "/schedules/{account}/{}/{}",
+            part(QueueArg::parse(queue)?.name),
+            part(name)
+        );
+        Operator::open(options)?.call(Method::Patch(changes), &path)
+    }
+}
+
+impl Settings {
+    /// Returns the fields of a request. Those that were not given are null.
+    fn input(&self) -> Result<Value, Failure> {
         let mut input = self.job.input()?;
         input["cron"] = self.cron.as_deref().into();
         input["every_seconds"] = self.every.into();
         input["timezone"] = self.timezone.as_deref().into();
         input["missed"] = self.missed.as_deref().into();
         input["overlap"] = self.overlap.as_deref().into();
-        input["paused"] = self.paused.then_some(true).into();
-        self.schedule.call(session, Method::Put(given(input)), "")
+        Ok(input)
     }
 }
 
@@ -226,15 +328,7 @@ fn queue_and_name(text: &str) -> Result<(String, String), &'static str> {
 
 fn all(session: &mut Session, given: &str) -> Result<Value, Failure> {
     let queue = session.own_queue(given)?;
-    let (mut schedules, mut query) = (Vec::new(), String::new());
-    loop {
-        let page = session.rest(Method::Get, &format!("/schedules/{}{query}", part(&queue)))?;
-        schedules.extend(items(&page, "schedules").cloned());
-        match page["next"].as_str() {
-            Some(after) => query = format!("?after={}", part(after)),
-            None => return Ok(json!({ "queue": queue, "schedules": schedules })),
-        }
-    }
+    Ok(json!({ "queue": queue, "schedules": all_schedules::of_queue(session, &queue)? }))
 }
 
 fn warn(schedule: &Value) {
@@ -295,6 +389,7 @@ fn details(schedule: &Value) -> String {
         .map(field),
     );
     lines.push(("last_job", text(&schedule["last"], "job_id")));
+    lines.push(("last_result", text(&schedule["last"], "state")));
     lines.retain(|(name, value)| *name != "metadata" || value != "{}");
     let labels = std::iter::once("next").chain(std::iter::repeat(""));
     lines.extend(labels.zip(next(schedule)));
@@ -314,7 +409,7 @@ fn name(schedule: &Value) -> String {
 
 fn times(schedule: &Value) -> String {
     match schedule["cron"].is_null() {
-        true => format!("every {}s", schedule["every_seconds"]),
+        true => format!("every {}", exact(schedule["every_seconds"].as_u64().unwrap_or(0))),
         false => format!("{} ({})", text(schedule, "cron"), text(schedule, "timezone")),
     }
 }

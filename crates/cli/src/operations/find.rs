@@ -1,4 +1,4 @@
-//! `holdfast find`: queues and topics by name, jobs and messages by id.
+//! `holdfast find`: queues, topics and schedules by name, jobs and messages by id.
 
 use std::process::ExitCode;
 
@@ -38,7 +38,7 @@ struct Find {
 /// Returns the command.
 pub fn command() -> Command {
     Find::augment_args(Command::new("find"))
-        .about("Finds queues and topics by name, and jobs and messages by id")
+        .about("Finds queues, topics and schedules by name, and jobs and messages by id")
         .long_about(None)
         .after_help(AFTER_HELP)
 }
@@ -58,7 +58,7 @@ fn find(arguments: &Find) -> Result<ExitCode, Failure> {
         return Err(Failure::new(
             Kind::NotFound,
             what,
-            "no queue, topic, job or message matches",
+            "no queue, topic, schedule, job or message matches",
             "try a shorter part of the name; a message needs its whole id, and is gone once it is deleted",
         ));
     }
@@ -75,7 +75,7 @@ fn find(arguments: &Find) -> Result<ExitCode, Failure> {
     let rows = Vec::from_iter(results.iter().map(row));
     let code = print(Table::new(header, &rows).optional(&["STATE", "SEQUENCE"]).text());
     if has_more {
-        complain("More match: give more of the name.");
+        complain("More results exist. Use a longer search text.");
     }
     Ok(code)
 }
@@ -89,7 +89,7 @@ fn search(arguments: &Find, document: &mut Value) -> Result<(Vec<Value>, bool), 
     let (mut results, mut has_more, mut after) = (Vec::new(), false, String::new());
     loop {
         let answer = match operator.get(&format!("{path}&after={after}")) {
-            Err(failure) if failure.what == "there is no such path" => {
+            Err(failure) if failure.is_unknown_path() => {
                 let (cause, hint) = ("the server is too old for it", "upgrade the server");
                 return Err(Failure::new(Kind::Usage, "cannot search", cause, hint));
             }

@@ -274,7 +274,7 @@ pub fn schedule_body(definition: &ScheduleDefinition, paused: bool) -> serde_jso
 /// A schedule as it stands.
 #[derive(Serialize, JsonSchema)]
 #[schemars(rename = "Schedule")]
-pub(super) struct ScheduleView<'a> {
+pub(crate) struct ScheduleView<'a> {
     queue: &'a str,
     name: &'a str,
     #[serde(flatten)]
@@ -320,7 +320,7 @@ struct LastJob<'a> {
 
 impl<'a> ScheduleView<'a> {
     /// Shows it without its payload.
-    pub(super) fn new(queue: &'a str, schedule: &'a Schedule, context: &Context<'_>) -> Self {
+    pub(crate) fn new(queue: &'a str, schedule: &'a Schedule, context: &Context<'_>) -> Self {
         let (now, level) = (context.broker.schedule_now(), context.broker.feature_level());
         let definition = &*schedule.definition;
         let timetable = Timetable::new(&definition.timing)

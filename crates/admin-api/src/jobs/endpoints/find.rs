@@ -1,4 +1,4 @@
-//! `GET /api/v1/find`: queues and topics by name, jobs and messages by id.
+//! `GET /api/v1/find`: queues, topics and schedules by name, jobs and messages by id.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub(crate) struct Find;
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct FindQuery {
-    /// Part of the name of a queue or topic, or of a job id, in any case; or a whole message id
+    /// Part of the name of a queue, topic or schedule, or of a job id, in any case; or a whole message id
     text: String,
     /// Only in this account
     tenant: Option<String>,
@@ -61,9 +61,9 @@ struct Found {
     account: String,
     /// The name of the account, if it is managed
     tenant: Option<String>,
-    /// The name of a queue or topic, or the id of a job or message
+    /// The name of a queue, topic or schedule, or the id of a job or message
     name: String,
-    /// The queue of a job or message
+    /// The queue of a schedule, job or message
     queue: Option<String>,
     /// The sequence number of a message
     sequence: Option<u64>,
@@ -76,6 +76,7 @@ struct Found {
 enum FoundType {
     Queue,
     Topic,
+    Schedule,
     Job,
     Message,
 }
@@ -85,16 +86,19 @@ type Cursor = (Option<usize>, Option<Slot>);
 
 /// Asks a partition to search.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct FindQuestion {
+pub(crate) struct FindQuestion {
     text: String,
     scope: Scope,
     /// Where the partitions go on that have not finished; `None` to begin.
     after: Option<Vec<(PartitionId, Cursor)>>,
     max_age: Option<u32>,
+    /// Absent if an older instance asks, which could not read a result of that type.
+    #[serde(default)]
+    with_schedules: bool,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct FindPart {
+pub(crate) struct FindPart {
     /// The best of each type.
     found: Vec<Found>,
     next: Cursor,
@@ -103,7 +107,7 @@ pub(super) struct FindPart {
 impl Endpoint for Find {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/find";
-    const SUMMARY: &'static str = "Finds queues and topics by name, and jobs and messages by id";
+    const SUMMARY: &'static str = "Finds queues, topics and schedules by name, and jobs and messages by id";
     const ACCESS: Access = Access::Viewer;
     type Path = Nothing;
     type Query = FindQuery;
@@ -126,6 +130,7 @@ impl Endpoint for Find {
             after: given(query.after).as_deref().map(cursors).transpose()?,
             scope: api.scope(query.tenant, None)?,
             max_age: query.max_age,
+            with_schedules: true,
         };
         let gathered = api
             .gather(&question, question.scope.only())
@@ -177,6 +182,9 @@ impl Question for FindQuestion {
         let _turn = api.lookups.find_turn.lock().await;
         if self.after.is_none() {
             search.names(api, self.max_age).await?;
+            if self.with_schedules {
+                search.schedules(api, self.max_age).await?;
+            }
         }
         let row = match row {
             Some(row) => search.jobs(&api.jobs_of(&self.scope, self.max_age).await?, row),
@@ -258,6 +266,22 @@ impl Search<'_> {
             .filter(|topic| self.scope.has_account(topic.key.tenant));
         let topics = topics.map(|topic| (topic.key.name.as_str(), topic.key.tenant));
         self.add_names(FoundType::Topic, topics.collect());
+        Ok(())
+    }
+
+    async fn schedules(&mut self, api: &AdminApi, max_age: Option<u32>) -> Result<(), AdminAnswer> {
+        let index = api.schedule_index(max_age).await?;
+        let names = index.iter().map(|(key, schedule)| (&*schedule.name, key));
+        let mut matches = Vec::from_iter(
+            names.filter(|(name, key)| self.sees(key) && contains(name.as_bytes(), self.text.as_bytes())),
+        );
+        matches.sort_by_key(|&(name, _)| rank(self.text, name));
+        let best = matches.iter().take(RESULTS_MAX + 1).map(|&(name, key)| Found {
+            queue: Some(key.name.to_string()),
+            ..self.found(FoundType::Schedule, key.tenant, name)
+        });
+        let list = best.collect();
+        self.lists.push(list);
         Ok(())
     }
 

@@ -1,0 +1,66 @@
+//! Finds one schedule, and describes it with the result of its last run.
+
+use admin_model::schedules::{ScheduleDetail, ScheduleRow};
+use broker::BrokerError;
+use job_core::Word;
+use queue_core::{JOBS_2_LEVEL, QueueError, Schedule, ScheduleError};
+use schemars::JsonSchema;
+use serde::Deserialize;
+use types::QueueKey;
+
+use crate::accounts::account::name_of;
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::{not_found, refused};
+use crate::state::api::AdminApi;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+pub(crate) struct SchedulePath {
+    /// Account number (12 digits) or name
+    tenant: String,
+    /// Name of the queue
+    queue: String,
+    /// Name of the schedule
+    name: String,
+}
+
+impl SchedulePath {
+    /// Reads the schedule at the leader.
+    pub(super) async fn find(&self, api: &AdminApi) -> Result<(QueueKey, Schedule), AdminAnswer> {
+        let key = api.key(&self.tenant, &self.queue).await?;
+        let missing = || not_found("schedule", &self.name, None);
+        let name = self.name.parse::<Word>().map_err(|_| missing())?;
+        // Below this level there are no schedules, and the leader may not understand the question.
+        if api.broker.feature_level() < JOBS_2_LEVEL {
+            return Err(missing());
+        }
+        match api.broker.schedule(key.clone(), name).await {
+            Ok(schedule) => Ok((key, schedule)),
+            Err(BrokerError::Queue(QueueError::NoSuchQueue)) => Err(not_found("queue", &self.queue, None)),
+            Err(BrokerError::Queue(error)) if error == ScheduleError::Missing.into() => Err(missing()),
+            Err(error) => Err(refused(&error)),
+        }
+    }
+}
+
+pub(super) async fn row(api: &AdminApi, key: &QueueKey, schedule: &Schedule) -> ScheduleRow {
+    let mut document = api.apis.rest.describe_schedule(key, schedule);
+    document["account"] = key.tenant.to_string().into();
+    let mut row: ScheduleRow =
+        serde_json::from_value(document).expect("a row has a subset of the fields of the jobs API");
+    row.tenant = name_of(&api.directory.said().tenants, key.tenant);
+    if let (Some(last), Some((_, id))) = (&mut row.last, &schedule.last) {
+        let answer = api.broker.job(key.clone(), id.clone()).await;
+        let job = answer.ok().and_then(|answer| answer.job);
+        last.state = job.map(|job| job.state.name().to_owned());
+    }
+    row
+}
+
+/// Describes a schedule without its contents.
+pub(super) async fn detail(api: &AdminApi, key: &QueueKey, schedule: &Schedule) -> ScheduleDetail {
+    ScheduleDetail {
+        row: row(api, key, schedule).await,
+        revision: schedule.revision,
+        revealed: None,
+    }
+}

@@ -1,0 +1,86 @@
+//! `PATCH /api/v1/schedules/{tenant}/{queue}/{name}`: changes some fields of a schedule.
+//!
+//! The server merges them, so that a caller who may not read the payload can change the times without losing it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use admin_model::schedules::{ScheduleDetail, ScheduleEdit};
+use api_core::ApiError;
+use queue_core::{QueueError, ScheduleDefinition, ScheduleStep};
+use rest_api::schedule_body;
+
+use crate::parts::encoded;
+use crate::protocol::answer::encode;
+use crate::protocol::refusals::{invalid, refused};
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing, Said};
+use crate::schedules::detail::{SchedulePath, detail};
+
+/// Giving the first field of a pair a value removes the stored second one.
+const REPLACES: [(&str, &str); 3] = [
+    ("cron", "every_seconds"),
+    ("every_seconds", "cron"),
+    ("payload", "body"),
+];
+
+pub(crate) struct EditSchedule;
+
+impl Endpoint for EditSchedule {
+    const METHOD: Method = Method::PATCH;
+    const PATH: &'static str = "/api/v1/schedules/{tenant}/{queue}/{name}";
+    const SUMMARY: &'static str = "Changes the given fields of a schedule, and keeps all others";
+    const ACCESS: Access = Access::Operator;
+    type Path = SchedulePath;
+    type Query = Nothing;
+    type Body = ScheduleEdit;
+    type Reply = ScheduleDetail;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<ScheduleDetail, AdminAnswer> {
+        let refuse = |cause: &str, hint: &str| invalid("the schedule was not changed", cause, hint);
+        if call.body.0.contains_key("paused") {
+            return Err(refuse(
+                "paused cannot be edited",
+                "pause or resume the schedule instead",
+            ));
+        }
+        let (key, old) = call.path.find(api).await?;
+        let fields = Vec::from_iter(call.body.0.keys().cloned()).join(", ");
+        let body = merged(&old.definition, call.body);
+        let read = api.apis.rest.read_schedule(&key, &old.name, &body).await;
+        let (name, mut definition) = read.map_err(|error| match error == ApiError::FeatureLevelTooLow {
+            true => refused(&QueueError::LevelTooLow.into()),
+            false => refuse(&error.to_string(), "correct the field and try again"),
+        })?;
+        // Keeping what the application declared means that its next start does not undo an operator's pause.
+        definition.paused = old.definition.paused;
+        let step = ScheduleStep::Put(Arc::new(definition));
+        let changed = api.broker.change_schedule(key.clone(), name, step).await;
+        let schedule = changed.map_err(|error| refused(&error))?.schedule;
+        let said = Said {
+            action: "schedule.set",
+            target: &format!("{key}/{}", schedule.name),
+            detail: &fields,
+        };
+        api.note(&call.actor, said).await?;
+        Ok(detail(api, &key, &schedule).await)
+    }
+}
+
+/// Returns the body of a `PUT` with the edit applied. Payloads stay text, which keeps their layout and long numbers.
+fn merged(old: &ScheduleDefinition, ScheduleEdit(changes): ScheduleEdit) -> String {
+    let mut stored = schedule_body(old, false);
+    stored.remove("payload");
+    stored.insert("body".to_owned(), (&*old.job.body).into());
+    for (given, replaced) in REPLACES {
+        // The payload is stored as `body`, so resetting it removes that too.
+        if changes
+            .get(given)
+            .is_some_and(|value| given == "payload" || value.get() != "null")
+        {
+            stored.remove(replaced);
+        }
+    }
+    let mut fields = BTreeMap::from_iter(stored.into_iter().map(|(name, value)| (name, encoded(&value))));
+    fields.extend(changes);
+    encode(&fields)
+}

@@ -1,0 +1,156 @@
+//! `GET /api/v1/schedules`: the schedules of all queues and accounts, page by page.
+
+use admin_model::schedules::{ScheduleList, ScheduleRow};
+use futures_util::future::join_all;
+use job_core::{Word, contains};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use types::QueueKey;
+
+use crate::jobs::lists::{Scope, given};
+use crate::parts::{Question, numbers};
+use crate::protocol::refusals::invalid;
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::schedules::detail::row;
+
+const PAGE: usize = 50;
+/// Each row costs a read of its last job at the leader.
+const PAGE_MAX: usize = 100;
+
+pub(crate) struct ListAllSchedules;
+
+#[derive(Debug, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SchedulesQuery {
+    /// Only schedules of this account
+    tenant: Option<String>,
+    /// Only schedules of queues with this name
+    queue: Option<String>,
+    /// Only schedules whose names contain this, in any case
+    #[serde(default)]
+    text: String,
+    /// `next` of the previous page
+    after: Option<String>,
+    /// Schedules per page, 1 to 100
+    max: Option<usize>,
+    /// Accepts a list that is this many seconds old
+    max_age: Option<u32>,
+}
+
+/// Where a schedule stands in the list.
+type Place = (QueueKey, Word);
+
+/// Asks for one page of a partition's schedules.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct SchedulesQuestion {
+    scope: Scope,
+    queue: Option<String>,
+    text: String,
+    after: Option<Place>,
+    max: usize,
+    max_age: Option<u32>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct SchedulesPart {
+    rows: Vec<(Place, ScheduleRow)>,
+    /// How many follow `after`, also beyond the page.
+    rest: usize,
+    total: usize,
+}
+
+impl Endpoint for ListAllSchedules {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/schedules";
+    const SUMMARY: &'static str = "Lists the schedules of all queues, with their next runs and last results";
+    const ACCESS: Access = Access::Viewer;
+    type Path = Nothing;
+    type Query = SchedulesQuery;
+    type Body = Nothing;
+    type Reply = ScheduleList;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<ScheduleList, AdminAnswer> {
+        let query = call.query;
+        let question = SchedulesQuestion {
+            scope: api.scope(query.tenant, None)?,
+            queue: given(query.queue),
+            text: query.text,
+            after: given(query.after).as_deref().map(page_end).transpose()?,
+            max: query.max.unwrap_or(PAGE).clamp(1, PAGE_MAX),
+            max_age: query.max_age,
+        };
+        let gathered = api
+            .gather(&question, question.scope.only())
+            .await?
+            .require_any()?;
+        let mut all = SchedulesPart::default();
+        for (_, part) in gathered.parts {
+            all.rows.extend(part.rows);
+            all.rest += part.rest;
+            all.total += part.total;
+        }
+        all.rows.sort_by(|(one, _), (other, _)| one.cmp(other));
+        all.rows.truncate(question.max);
+        let last = all.rows.last().filter(|_| all.rest > question.max);
+        Ok(ScheduleList {
+            next: last.map(|((key, name), _)| format!("{key}/{name}")),
+            schedules: all.rows.into_iter().map(|(_, row)| row).collect(),
+            total: all.total,
+            missing_partitions: numbers(&gathered.missing),
+        })
+    }
+}
+
+impl Question for SchedulesQuestion {
+    const NAME: &'static str = "schedules";
+    type Part = SchedulesPart;
+
+    async fn answer(&self, api: &AdminApi) -> Result<SchedulesPart, AdminAnswer> {
+        let index = api.schedule_index(self.max_age).await?;
+        let after = self.after.as_ref().map(|(key, name)| (key, name));
+        let (mut part, mut page) = (SchedulesPart::default(), Vec::new());
+        for (key, schedule) in index.iter() {
+            if !self.matches(key, &schedule.name) || !api.caller.sees_queue(key) {
+                continue;
+            }
+            part.total += 1;
+            if Some((key, &schedule.name)) <= after {
+                continue;
+            }
+            part.rest += 1;
+            if page.len() < self.max {
+                let place = (key.clone(), schedule.name.clone());
+                page.push(async move { (place, row(api, key, schedule).await) });
+            }
+        }
+        part.rows = join_all(page).await;
+        Ok(part)
+    }
+}
+
+impl SchedulesQuestion {
+    fn matches(&self, key: &QueueKey, name: &str) -> bool {
+        self.scope.has_account(key.tenant)
+            && self.queue.as_ref().is_none_or(|queue| queue == key.name.as_str())
+            && contains(name.as_bytes(), self.text.as_bytes())
+    }
+}
+
+fn page_end(text: &str) -> Result<Place, AdminAnswer> {
+    let parse = || -> Option<Place> {
+        let (tenant, rest) = text.split_once('/')?;
+        let (queue, name) = rest.rsplit_once('/')?;
+        let key = QueueKey {
+            tenant: tenant.parse().ok()?,
+            name: queue.parse().ok()?,
+        };
+        Some((key, name.parse().ok()?))
+    };
+    parse().ok_or_else(|| {
+        invalid(
+            format!("after cannot be {text:?}"),
+            "it must be ACCOUNT/QUEUE/NAME",
+            "use `next` of the previous page",
+        )
+    })
+}

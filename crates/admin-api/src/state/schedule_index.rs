@@ -1,0 +1,40 @@
+//! All schedules of a partition in order, for lists and searches.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use queue_core::Schedule;
+use types::QueueKey;
+
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::refused;
+use crate::state::api::AdminApi;
+
+impl AdminApi {
+    /// Returns the schedules of every account, by queue and name. Callers leave out what their own caller may not see.
+    pub(crate) async fn schedule_index(
+        &self,
+        max_age: Option<u32>,
+    ) -> Result<Arc<Vec<(QueueKey, Arc<Schedule>)>>, AdminAnswer> {
+        let make = async {
+            // The sample comes first because it lets a follower catch up.
+            let sample = self.sample(max_age).await?;
+            let state = self.broker.state().await.map_err(|error| refused(&error))?;
+            let queues = sample.queues().iter();
+            let keys = BTreeMap::from_iter(queues.map(|queue| (queue.view.id, queue.view.key())));
+            let mut all = Vec::new();
+            for schedule in state.schedules() {
+                if let Some(&key) = keys.get(&schedule.queue) {
+                    all.push((key.clone(), Arc::clone(schedule)));
+                }
+            }
+            all.sort_unstable_by(|one, other| (&one.0, &one.1.name).cmp(&(&other.0, &other.1.name)));
+            Ok(all)
+        };
+        let recent = &self.recent.schedules;
+        let (_, all) = recent
+            .get(String::new(), max_age, |is_young, _| is_young, make)
+            .await?;
+        Ok(all)
+    }
+}

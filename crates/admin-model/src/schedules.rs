@@ -1,0 +1,115 @@
+//! Schedules across queues and accounts.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use serde_json::value::RawValue;
+
+/// One page of schedules, ordered by account, queue and name
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ScheduleList {
+    /// The schedules on this page
+    pub schedules: Vec<ScheduleRow>,
+    /// `after` for the next page; null on the last page
+    pub next: Option<String>,
+    /// Schedules that match, on all pages
+    pub total: usize,
+    /// Partitions that are unavailable, and so are not covered
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub missing_partitions: Vec<u32>,
+}
+
+/// A schedule without its payload, metadata and unique key
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ScheduleRow {
+    /// The account number
+    pub account: String,
+    /// The name of the account, if it is managed
+    pub tenant: Option<String>,
+    /// The queue that gets its jobs
+    pub queue: String,
+    /// Unique within the queue
+    pub name: String,
+    /// Null if it runs at a fixed interval
+    pub cron: Option<String>,
+    /// Null if it has a cron expression
+    pub every_seconds: Option<u32>,
+    /// The time zone of `cron`
+    pub timezone: String,
+    /// Which missed runs are made up: latest, all or none
+    pub missed: String,
+    /// Whether a run starts while the last job is unfinished: allow or skip
+    pub overlap: String,
+    /// A paused schedule submits no jobs
+    pub paused: bool,
+    /// The kind of its jobs
+    pub kind: Option<String>,
+    /// The payload version of its jobs
+    pub payload_version: u32,
+    /// Null for the default
+    pub max_attempts: Option<u16>,
+    /// The longest time for one attempt
+    pub timeout_seconds: Option<u32>,
+    /// The message group of its jobs
+    pub group: Option<String>,
+    /// Its next five runs, in UTC; none while it is paused
+    pub next: Vec<String>,
+    /// Null until it has submitted a job
+    pub last: Option<LastRun>,
+    /// Runs that submitted no job: they were missed, or another job was in the way
+    pub skipped: u64,
+    /// Present if Debian's cron reads the days of `cron` differently
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<ScheduleWarning>,
+}
+
+/// The last job of a schedule
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct LastRun {
+    /// When it was due, or was started with `run`
+    pub at: String,
+    /// The id of the job
+    pub job_id: String,
+    /// The state of the job; null if it is forgotten or cannot be read now
+    pub state: Option<String>,
+}
+
+/// The two meanings of an ambiguous cron expression
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ScheduleWarning {
+    /// The warning in English
+    pub message: String,
+    /// An expression for what the schedule does: it runs when the day or the weekday matches
+    pub either: String,
+    /// An expression that requires both; null if no date matches both
+    pub both: Option<String>,
+}
+
+/// One schedule
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ScheduleDetail {
+    /// What lists show of it
+    #[serde(flatten)]
+    pub row: ScheduleRow,
+    /// Grows with each change and each run
+    pub revision: u64,
+    /// Null without `reveal`
+    pub revealed: Option<ScheduleContents>,
+}
+
+/// The parts of a schedule that need the right to read bodies
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ScheduleContents {
+    /// The payload as text, exactly as it was given
+    pub input: String,
+    /// Texts for the handler
+    pub metadata: BTreeMap<String, String>,
+    /// Runs are skipped while another job holds this key
+    pub unique_key: Option<String>,
+}
+
+/// Any fields of `PUT /schedules/{queue}/{name}` except `paused`. Null resets a field, and fields that are left out keep their values
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ScheduleEdit(#[schemars(with = "BTreeMap<String, Value>")] pub BTreeMap<String, Box<RawValue>>);
