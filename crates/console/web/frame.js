@@ -90,6 +90,7 @@ const retry = () => (failure && !page.isPaused ? say(w.tryingAgain, { seconds: M
 
 const content = () => {
   if (failure?.status == 401) return signIn();
+  if (failure?.no_token) return html`<div class="state"><h1>${w.noToken}</h1><p>${w.noTokenHint}</p></div>`;
   if (data && screen) return screen.view(data, page.query);
   if (screen && !failure) return Date.now() - opened > 150 ? html`<h1 class="sr">${w.loading}</h1><div class="bones" aria-busy="true"></div>` : "";
   const title = failure?.status == 403 ? w.forbidden : !failure || failure.status == 404 ? w.notFound : w.failed;

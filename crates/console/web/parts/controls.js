@@ -1,6 +1,7 @@
 // Buttons, filters and the other small parts of screens.
 import { html, nothing } from "../lit/lit-html.js";
 import { may, page, post, set } from "../page.js";
+import { forThisServer } from "./first-steps.js";
 import { count, reason, say, w } from "./words.js";
 
 /** @type {(label: string, run: () => void, kind?: string) => View} */
@@ -59,7 +60,13 @@ export const sums = (pairs) => html`<section><dl class="sums">${pairs.map(([name
 export const section = (title, body, tools) => html`<section aria-label=${title}><div class="row bar"><h2>${title}</h2>${tools}</div>${body}</section>`;
 
 /** What stands in place of rows. @type {(title: string, detail?: View, commands?: string) => View} */
-export const empty = (title, detail, commands) => html`<div class="state"><h2>${title}</h2><p>${detail}</p>${commands ? html`<pre>${commands}</pre>` : ""}</div>`;
+export const empty = (title, detail, commands) => html`<div class="state"><h2>${title}</h2><p>${detail}</p>${commands ? suggested(forThisServer(commands)) : ""}</div>`;
+
+/** @param {string} commands */
+function suggested(commands) {
+  if (!may("operator")) return "";
+  return html`<pre>${commands}</pre><p>${page.session?.dev ? "" : w.commandsNeedToken} ${button(w.copyCommands, () => copy(commands), "act")}</p>`;
+}
 
 /** Trouble has a colour and a sign. @type {(level: string | null | undefined, label: View) => View} */
 export const flagged = (level, label) =>

@@ -7,6 +7,9 @@ export const language = [stored("language"), ...navigator.languages].map((tag) =
 /** @type {Words} */
 export const w = (await import(`../words/${language}.js`)).default;
 
+const HOUR = 3600;
+const DAY = 24 * HOUR;
+
 /** @type {(format: (n: number) => string) => Format} */
 const known = (format) => (n) => (n == null ? "–" : format(n));
 
@@ -23,21 +26,36 @@ export const bytes = known((n) => {
   return `${fixed(scaled, scaled < 10 && scaled % 1 ? 1 : 0)} ${w.bytes[power]}`;
 });
 
-/** @type {Format} */
+/** A duration that somebody has set, exactly. @type {Format} */
+export const period = known((seconds) => {
+  const days = seconds < 2 * DAY ? 0 : Math.floor(seconds / DAY);
+  const hours = Math.floor(seconds / HOUR) - 24 * days;
+  const minutes = Math.floor(seconds / 60) % 60;
+  const rest = seconds % 60;
+  const parts = [
+    days && say(w.days, { n: days }),
+    hours && `${hours} ${w.h}`,
+    minutes && `${minutes} ${w.min}`,
+    rest && `${rest.toLocaleString(language)} ${w.s}`,
+  ];
+  return parts.filter(Boolean).join(" ") || `0 ${w.s}`;
+});
+
+/** An age or an estimate: hours come with minutes, and days with hours. @type {Format} */
 export const span = known((seconds) => {
-  const minutes = Math.floor(seconds / 60);
-  if (seconds < 60) return `${Math.floor(seconds)} ${w.s}`;
-  if (minutes < 60) return `${minutes} ${w.min}`;
-  if (minutes < 2880) return `${Math.floor(minutes / 60)} ${w.h}${minutes % 60 ? ` ${minutes % 60} ${w.min}` : ""}`;
-  return say(w.days, { n: Math.floor(minutes / 1440) });
+  const step = seconds < 60 ? 1 : seconds < 2 * DAY ? 60 : HOUR;
+  return period(Math.max(0, Math.floor(seconds / step) * step));
+});
+
+/** A size that somebody has set, exactly. */
+export const exactBytes = known((n) => {
+  const power = Math.max(0, w.bytes.findLastIndex((_, i) => n > 0 && n % 1024 ** i == 0));
+  return `${fixed(n / 1024 ** power)} ${w.bytes[power]}`;
 });
 
 /** A duration with more digits than `span`. @type {Format} */
 export const millis = known((n) =>
   n < 1000 ? `${fixed(n, n < 10 && n % 1 ? 1 : 0)} ${w.ms}` : n < 60_000 ? `${fixed(n / 1000, 1)} ${w.s}` : span(n / 1000) + (n < 3_600_000 && n % 60_000 >= 1000 ? ` ${span((n % 60_000) / 1000)}` : ""));
-
-/** A duration that somebody has set, where `span` would drop its seconds. @type {Format} */
-export const period = known((seconds) => (seconds < 60 ? span(seconds) : millis(seconds * 1000)));
 
 /** @type {(at?: string | number | null, style?: Intl.DateTimeFormatOptions) => string} */
 export const time = (at, style = { month: "short", day: "numeric", hour: "2-digit", minute: "2-digit", second: "2-digit" }) =>
@@ -86,6 +104,7 @@ export const say = (template, values = {}) => {
       const forms = plurals.split("|");
       if (plurals) return forms[["one", "few"].indexOf(new Intl.PluralRules(language).select(value)) + 1] || forms.at(-1);
       if (typeof value == "string") return /^[ -~\u202f]*$/.test(value) ? value : `\u2068${visible(value)}\u2069`;
+      if (/(retention|timeout|delay)_seconds$/.test(name)) return period(value);
       return (/seconds/.test(name) ? span : /per_second$/.test(name) ? rate : /bytes$/.test(name) ? bytes : /millis$/.test(name) ? millis : count)(value);
     });
 };

@@ -1,29 +1,19 @@
 import { html } from "../lit/lit-html.js";
 import { call, link, may, path, post } from "../page.js";
-import { action, button, copy, empty, flagged, menu } from "../parts/controls.js";
-import { accountField, ask, check, field, select, tell } from "../parts/dialog.js";
+import { keyTable, newKey, showOnce } from "../parts/access-keys.js";
+import { action, empty, flagged, menu } from "../parts/controls.js";
+import { accountField, ask, check, field, select } from "../parts/dialog.js";
+import { FIRST_ACCOUNT } from "../parts/first-steps.js";
 import { table, unseen } from "../parts/table.js";
-import { bytes, count, rate, say, time, w } from "../parts/words.js";
+import { bytes, count, exactBytes, rate, say, time, w } from "../parts/words.js";
 
 const LIMITS = /** @type {Api.Limit[]} */ (Object.keys(w.limits));
 
 /** @type {(label: string, run: () => void, kind?: string) => View} */
 const manage = (label, run, kind = "act") => action(label, run, kind, "admin");
 
-/** @type {(title: string, secret: string) => void} */
-const showOnce = (title, secret) => tell(title, html`<p>${w.shownOnce}</p><pre>${secret}</pre><p>${button(w.copy, () => copy(secret))}</p>`);
-
-/** @type {(key: Api.NewKey) => void} */
-const showKey = (key) => showOnce(w.newKey, `AWS_ACCESS_KEY_ID=${key.access_key_id}\nAWS_SECRET_ACCESS_KEY=${key.secret_access_key}`);
-
 /** @type {(account: Api.Account) => [string, () => void][]} */
 const changes = ({ account, name, quotas, suspended }) => [
-  [`${w.newKey}…`, () => ask({
-    title: w.newKey,
-    body: () => html`${field(w.scopes, "scopes")}<p class="faint">${w.scopesHint}</p>${field(w.validDays, "days", { min: 1, max: 3650 })}`,
-    submit: w.create,
-    run: ({ scopes, days }) => post(path`/tenants/${account}/keys`, { scopes: scopes.match(/[^\s,]+/g) ?? [], expires_in_seconds: +days * 86400 || null }).then(showKey),
-  })],
   [`${w.changeLimits}…`, () => ask({
     title: `${w.changeLimits}: ${name}`,
     body: () => LIMITS.map((limit) => field(w.limits[limit], limit, { value: quotas[limit] ?? "", max: 2 ** 53 })),
@@ -38,21 +28,6 @@ const changes = ({ account, name, quotas, suspended }) => [
   })],
 ];
 
-/** @type {(keys: Api.Key[]) => View} */
-const keyTable = (keys) => table(w.accessKeys, keys, [
-  [w.accessKey, (key) => key.access_key_id, "mono wrap third"],
-  [w.scopes, (key) => key.scopes.join(", ") || w.everything, "wrap third w3"],
-  [w.expires, (key) => (key.expired ? flagged("warning", w.expired) : key.expires ? say(w.within, { seconds: key.expires_in_seconds }) : "–")],
-  [unseen(w.actions), ({ access_key_id: name }) => html`<span class="row tools">
-    ${manage(`${w.replace}…`, () => ask({
-      title: `${w.replace}: ${name}`,
-      body: () => field(w.graceHours, "hours", { value: 24, max: 720, required: true }),
-      submit: w.replace,
-      run: ({ hours }) => post(path`/keys/${name}/rotate`, { grace_seconds: +hours * 3600 }).then(showKey),
-    }))}
-    ${manage(`${w.revoke}…`, () => ask({ title: `${w.revoke}: ${name}`, confirm: name, submit: w.revoke, run: () => call("DELETE", path`/keys/${name}`) }))}</span>`],
-]);
-
 const newOperator = () => ask({
   title: w.newOperator,
   body: ({ role }) => html`${field(w.name, "name", { required: true })}${select(w.role, "role", Object.entries(w.roles))}
@@ -61,17 +36,25 @@ const newOperator = () => ask({
   run: ({ name, role, account, reads }) => post("/operators", { name, role, tenants: account ? [account] : [], reads_bodies: !!reads }).then(({ token }) => showOnce(w.token, token)),
 });
 
-const newAccount = () => ask({
-  title: w.newAccount,
-  body: () => html`${field(w.name, "name", { required: true })}${field(w.accountNumber, "account", { required: true })}`,
-  submit: w.create,
-  run: (typed) => post("/tenants", typed),
-});
+/** @param {(account: Api.Account) => void} [next] Continues with the account once it exists. */
+export function newAccount(next) {
+  ask({
+    title: w.newAccount,
+    body: () => html`${field(w.name, "name", { required: true })}${field(w.accountNumber, "account")}<p class="faint">${w.accountNumberHint}</p>`,
+    submit: w.create,
+    run: ({ name, account }) => post("/tenants", { name, account: account.trim() || undefined }).then(next),
+  });
+}
+
+/** @param {Api.Account} account */
+function tools(account) {
+  return html`${manage(w.newKey, () => newKey(account), "button")}${menu(`account-${account.account}`, w.more, changes(account))}`;
+}
 
 /** @type {(account: Api.UnmanagedAccount & Partial<Api.Account>) => View} */
 const usage = ({ usage, per_second, quotas, near_limits }) => html`<dl class="sums small">${LIMITS.map((limit) => {
   const [format, used] = limit == "requests_per_second" ? [rate, per_second.requests] : [limit == "bytes" ? bytes : count, usage[limit]];
-  const shown = quotas?.[limit] == null ? format(used) : say(w.progress, { done: format(used), total: (format == rate ? count : format)(quotas[limit]) });
+  const shown = quotas?.[limit] == null ? format(used) : say(w.progress, { done: format(used), total: (limit == "bytes" ? exactBytes : count)(quotas[limit]) });
   return html`<div><dt>${w.limits[limit]}</dt><dd>${near_limits?.includes(limit) ? flagged("warning", shown) : shown}</dd></div>`;
 })}</dl>`;
 
@@ -82,15 +65,15 @@ export const accounts = {
   load: (get, _, max_age) => ({ list: get("/tenants", { details: true, max_age }) }),
   view: ({ list: { tenants, unmanaged, access_keys, operators } }) => html`
     <div class="row bar"><h1>${w.tabs.accounts}</h1><div class="row end">${manage(w.newOperator, newOperator, "button")}${manage(w.newAccount, newAccount, "button")}</div></div>
-    ${/** @type {(Api.UnmanagedAccount & Partial<Api.Account>)[]} */ ([...tenants, ...unmanaged]).map((account) => {
+    ${/** @type {(Api.UnmanagedAccount & Partial<Api.Account>)[]} */ ([...tenants.toSorted((a, b) => a.name.localeCompare(b.name)), ...unmanaged]).map((account) => {
       const name = account.name ?? account.account, keys = access_keys?.filter((key) => key.account == account.account) ?? [];
       return html`<section class="rule" aria-label=${name}>
         <div class="row bar"><h2><a href=${link("", [], { tenant: name })}>${name}</a></h2><span class="faint">${account.name ? account.account : w.unmanaged}</span>
           ${account.suspended ? flagged("warning", w.suspended) : ""}
-          <div class="end">${account.name && may("admin") ? menu(name, w.more, changes(/** @type {Api.Account} */ (account))) : ""}</div></div>
-        ${usage(account)}${keys.length ? keyTable(keys) : ""}</section>`;
+          <div class="row end">${account.name && may("admin") ? tools(/** @type {Api.Account} */ (account)) : ""}</div></div>
+        ${usage(account)}${keys.length ? keyTable(keys) : account.name && html`<p class="note">${w.noKeys}</p>`}</section>`;
     })}
-    ${tenants.length + unmanaged.length ? "" : empty(w.noAccounts, w.fromShell, "holdfast tenant create shop\nholdfast key create --tenant shop")}
+    ${tenants.length + unmanaged.length ? "" : empty(w.noAccounts, w.fromShell, FIRST_ACCOUNT)}
     ${operators?.length ? html`<h2>${w.operators}</h2>${table(w.operators, operators, [
       [w.name, ({ name }) => name, "wrap third"],
       [w.role, ({ role, reads_bodies }) => `${w.roles[role]}${reads_bodies ? `, ${w.readsBodies.toLowerCase()}` : ""}`],

@@ -1,12 +1,17 @@
 import { html } from "../lit/lit-html.js";
 import { link, may, page, path, set } from "../page.js";
+import { addresses } from "../parts/address.js";
 import { chart } from "../parts/chart.js";
-import { action, button, facts, heading, menu, section, tabs, toggle } from "../parts/controls.js";
+import { action, button, copy, facts, heading, menu, section, tabs, toggle } from "../parts/controls.js";
+import { tell } from "../parts/dialog.js";
 import { outlook } from "../parts/findings.js";
-import { loadMessages, messages, moveAllBack, sourceTable } from "../parts/messages.js";
+import { linkedMessage, loadMessages, messages, moveAllBack, sourceTable } from "../parts/messages.js";
 import { changeLimits, changeSettings, moreActions, send } from "../parts/queue-actions.js";
-import { bytes, count, period, rate, say, sentence, span, text, w, word } from "../parts/words.js";
+import { body, count, exactBytes, period, rate, say, sentence, span, text, w, word } from "../parts/words.js";
 import { operationTable } from "./activity.js";
+
+/** The outlooks in which messages expire unless somebody acts. */
+const AT_RISK = ["unread", "expiring", "dead_letters", "new_dead_letters"];
 
 const address = () => path`/queues/${page.params[0]}/${page.params[1]}`;
 
@@ -26,6 +31,24 @@ const charts = (queue, past, { for: range = "1h", table }) => {
     ${button(table ? w.showCharts : w.showTable, () => set({ table: table ? "" : 1 }), "end soft")}`)}</div>`;
 };
 
+/** @type {(attributes: Values) => [View, View][]} */
+function typeSettings(attributes) {
+  if (attributes.FifoQueue != "true") return [[w.type, w.standardQueue]];
+  return [
+    [w.type, "FIFO"],
+    [w.contentDeduplication, attributes.ContentBasedDeduplication == "true" ? w.yes : w.no],
+    [w.deduplicationScope, attributes.DeduplicationScope == "messageGroup" ? w.perGroup : w.perQueue],
+    [w.throughputLimit, attributes.FifoThroughputLimit == "perMessageGroupId" ? w.perGroup : w.perQueue],
+  ];
+}
+
+/** A policy is too long for the column of settings, so it opens in a dialog. @type {(title: string, policy?: string) => View} */
+function policyButton(title, policy) {
+  if (!policy) return null;
+  const show = () => tell(title, html`<p>${button(w.copy, () => copy(policy))}</p>${body(policy)}`);
+  return html`<button class="act" aria-label="${w.look}: ${title}" @click=${show}>${w.look}</button>`;
+}
+
 /** @type {(queue: Api.QueueDetails) => View} */
 const aside = (queue) => {
   const { attributes, listeners, limits, dead_letter_queue: target } = queue, tags = Object.entries(queue.tags);
@@ -44,13 +67,16 @@ const aside = (queue) => {
       ...Object.entries(w.jobLimits).map(([name, label]) => /** @type {[View, View]} */ ([label, shown[name]]))])}
       <p class="note">${action(w.changeLimits, () => changeLimits(queue), "act")}</p>`)}
     ${section(w.settingsTitle, html`${facts([
-      ...Object.entries(w.settings).map(([name, label]) => /** @type {[View, View]} */ ([label, +attributes[name] ? (name == "MaximumMessageSize" ? bytes : span)(+attributes[name]) : w.none])),
+      ...typeSettings(attributes),
+      ...Object.entries(w.settings).map(([name, label]) => /** @type {[View, View]} */ ([label, +attributes[name] ? (name == "MaximumMessageSize" ? exactBytes : period)(+attributes[name]) : w.none])),
       [w.deadLetterQueue, target ? links([target], toQueue) : w.none],
       [w.maxReceives, JSON.parse(attributes.RedrivePolicy || "{}").maxReceiveCount],
       [w.deadLettersOf, links(queue.dead_letter_sources.map(({ name }) => name), toQueue)],
+      [w.accessPolicy, policyButton(w.accessPolicy, attributes.Policy) ?? w.none],
+      [w.redriveAllowPolicy, policyButton(w.redriveAllowPolicy, attributes.RedriveAllowPolicy)],
       [w.tabs.topics, links(queue.topics.map(({ name }) => name), (text) => link("topics", [], { text }))],
-      [w.tabs.jobs, queue.jobs && html`<a href=${link("jobs", [], { tenant: page.params[0], queue: queue.name })}>${w.lookAtThem}</a>`],
-      [w.schedules, html`<a href=${link("schedules", [page.params[0], queue.name])}>${w.open}</a>`],
+      [w.tabs.jobs, queue.jobs && html`<a href=${link("jobs", [], { tenant: page.params[0], queue: queue.name })}>${w.look}</a>`],
+      [w.schedules, html`<a href=${link("schedules", [page.params[0], queue.name])}>${w.look}</a>`],
     ])}<p class="note">${action(w.changeSettings, () => changeSettings(queue), "act")}</p>`)}
     ${tags.length ? section(w.tags, facts(tags.map(([name, value]) => [text(name), text(value)]))) : ""}
   </aside>`;
@@ -61,7 +87,7 @@ export const queue = {
   path: "/queues/*/*",
   tab: "",
   load: (get, query, max_age) => {
-    const at = address(), queue = /** @type {Promise<Api.QueueDetails>} */ (get(at, { max_age }));
+    const at = address(), queue = /** @type {Promise<Api.QueueDetails>} */ (get(at, { host: location.host, max_age }));
     return {
       queue,
       past: get(`${at}/history`, { for: query.for, max_age }),
@@ -74,10 +100,12 @@ export const queue = {
     return html`${heading([[w.tabs[""], link("", [])], [owner, link("", [], { tenant: owner })]], html`<h1>${queue.name}</h1><b>${outlook(queue)}</b>`, html`
         ${sources && moveAllBack(queue, sources)}${action(w.sendMessage, () => send(queue))}${toggle(address(), queue.state == "paused")}
         ${may("operator") ? menu("more", w.more, moreActions(queue, data.list.incarnation)) : ""}`)}
+      ${addresses([["URL", queue.url], ["ARN", queue.arn]])}
       <p class="story">${sentence(w.stories[queue.outlook.state], { ...queue, ...queue.outlook })}
-        ${queue.outlook.state == "unread" && queue.first_expires_in_seconds != null ? html`${sentence(w.expiry, queue)} ${action(w.changeIt, () => changeSettings(queue), "act")}` : ""}</p>
+        ${AT_RISK.includes(queue.outlook.state) && queue.first_expires_in_seconds != null ? html`${sentence(w.expiry, queue)} ${action(w.changeIt, () => changeSettings(queue), "act")}` : ""}</p>
+      ${linkedMessage(queue, data)}
       ${sources?.operation ? html`<section>${operationTable([sources.operation])}</section>` : ""}${sources?.sources.length ? sourceTable(queue, sources) : ""}
       ${charts(queue, data.past, query)}
-      <div class="cols rule">${messages(queue, data, query)}${aside(queue)}</div>`;
+      <div class="cols rule">${messages(queue, data, query, data.operation && operationTable([data.operation]))}${aside(queue)}</div>`;
   },
 };

@@ -1,11 +1,14 @@
 import { html } from "../lit/lit-html.js";
 import { go, link, path, post } from "../page.js";
+import { newKey } from "../parts/access-keys.js";
 import { spark } from "../parts/chart.js";
 import { action, button, chip, empty, narrow, pager, search, section, sums, tabs } from "../parts/controls.js";
 import { accountField, ask, field } from "../parts/dialog.js";
 import { attention, outlook } from "../parts/findings.js";
+import { needsAccount } from "../parts/first-steps.js";
 import { table } from "../parts/table.js";
 import { count, rate, say, span, w } from "../parts/words.js";
+import { newAccount } from "./accounts.js";
 
 const PAGE = 50;
 
@@ -52,7 +55,7 @@ export const queues = {
   },
   view: ({ list, findings, past, info }, { tenant, sort = "outlook", order = sort == "name" ? "asc" : "desc", skip }) => {
     const { counts, sums: all, total } = list, from = +skip || 0, to = from + list.queues.length;
-    const rows = info ? empty(w.noQueues, say(w.noQueuesHint, info), `holdfast queue create orders\nholdfast send orders --body '{"id":42}'`)
+    const rows = info ? empty(w.noQueues, needsAccount() ? w.accountFirst : say(w.noQueuesHint, info), `holdfast queue create orders\nholdfast send orders --body '{"id":42}'`)
       : to > from ? html`${table(w.tabs[""], list.queues, columns(), { key: (queue) => linkTo(queue), sort, order })}${pager(say(w.range, { from: from + 1, to, total }), to < total && { skip: to })}`
       : empty(w.noQueueMatches, button(w.showAllQueues, () => narrow({ text: "", show: "" })));
     return html`<h1 class="sr">${w.tabs[""]}</h1>
@@ -66,6 +69,7 @@ export const queues = {
       ${attention(findings)}
       ${section(w.tabs[""], rows, html`
         ${tabs(w.show, "show", [["", w.all, counts.all], ["with_messages", w.withMessages, counts.with_messages], ["dead_letters", w.deadLetters, counts.dead_letters], ["paused", w.paused, counts.paused]])}
-        ${chip("tenant", tenant)}${search(w.filterByName)}${action(w.newQueue, create)}`)}`;
+        ${chip("tenant", tenant)}${search(w.filterByName)}
+        ${needsAccount() ? action(w.newAccount, () => newAccount(newKey), "button main", "admin") : action(w.newQueue, create)}`)}`;
   },
 };

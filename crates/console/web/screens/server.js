@@ -35,7 +35,7 @@ export const server = {
   view: ({ info, findings, config, list }, query) => {
     const own = findings.findings.filter(({ subject }) => !subject.account);
     return html`<div class="row head"><h1>${info.name}</h1><span class="soft">${say(w.modes[info.mode], { ...info, total: info.nodes.length })}</span></div>
-      <p class="story">${sentence(w.durability[info.durability], info)} ${say(w.serverStory, info)}
+      <p class="story">${sentence(w.durability[info.durability], { copies: info.copies > 1 ? info.copies : null })} ${say(w.serverStory, info)}
         ${info.last_backup ? say(w.lastBackup, info) : w.noBackup} ${info.redis && text(info.redis.problem ?? info.redis.promise ?? "")}</p>
       ${own.length ? attention({ ...findings, findings: own }) : ""}
       ${section(w.nodes, table(w.nodes, info.nodes, [

@@ -1,5 +1,10 @@
 // The background jobs of the demo scene, in the queue `exports`.
 
+const STACK = `Traceback (most recent call last):
+  File "/app/exports/tasks.py", line 41, in export
+    report = REPORTS[name]
+KeyError: 'margins'`;
+
 /** Returns the calls of a submitter and of workers. */
 function calls(account, queue) {
   const submit = (id, more) =>
@@ -38,7 +43,7 @@ exports.pastJobs = async (account, pass) => {
     await (await jobs.claim("worker-3"))(verb, input);
   };
   for (let number = 43; number < 51; number++) await run(`export-${number}`, {}, "succeed");
-  const unknown = { class: "permanent", code: "unknown_report_kind", message: "there is no report named margins" };
+  const unknown = { class: "permanent", code: "unknown_report_kind", message: "there is no report named margins", error_type: "KeyError", stack: STACK };
   for (let number = 51; number < 54; number++) await run(`export-${number}`, {}, "fail", unknown);
   const missing = { class: "permanent", code: "missing_address", message: "the customer has no postal address" };
   for (const id of ["letter-7", "letter-8", "letter-9"]) await run(id, { kind: "letter", payload_version: 1 }, "fail", missing);

@@ -35,17 +35,40 @@ async function assertFits(page) {
   assert.deepEqual(faults, [], `at ${page.viewportSize().width} px: ${faults.join("; ")}`);
 }
 
+/** On a phone, every control must be 24 px each way. axe-core excuses links in text, and small controls with room around them. */
+async function assertTouchable(page) {
+  const small = await page.evaluate(() => {
+    const within = document.querySelector("dialog[open]") ?? document;
+    const controls = [...within.querySelectorAll("a, button:not(.skip), input, select, textarea, summary")].filter((it) => it.checkVisibility());
+    return controls.flatMap((control) => {
+      const { width, height } = (control.closest("label") ?? control).getBoundingClientRect();
+      return Math.min(width, height) < 23.99 ? [`${control.localName} "${control.textContent.trim()}" is ${width} by ${height} px`] : [];
+    });
+  });
+  assert.deepEqual(small, []);
+}
+
+/** The footer must end the page, and on a short page the window. */
+async function assertFooterAtBottom(page) {
+  const gap = await page.evaluate(() => document.documentElement.scrollHeight - window.scrollY - document.querySelector("footer").getBoundingClientRect().bottom);
+  assert.ok(Math.abs(gap) <= 1, `${gap} px are below the footer`);
+}
+
 /** The Tab key must reach every control, and the focus must show. */
 async function assertReachable(page) {
   const count = await page.evaluate(() => {
-    const controls = [...document.querySelectorAll("a, button, input, select, textarea")].filter((it) => it.checkVisibility() && !it.disabled);
+    const controls = [...document.querySelectorAll("a, button, input, select, textarea, summary")].filter((it) => it.checkVisibility() && !it.disabled);
     window.missed = new Set(controls);
     document.addEventListener("focusin", ({ target }) => getComputedStyle(target).outlineStyle !== "none" && window.missed.delete(target));
     return controls.length + document.querySelectorAll("[tabindex='0']").length;
   });
-  // Two more stops are the browser's own, between the end of the page and its start.
-  for (let step = 0; step < count + 2; step++) await page.keyboard.press("Tab");
-  assert.deepEqual(await page.evaluate(() => [...window.missed].filter((it) => it.isConnected).map((it) => it.outerHTML)), []);
+  const missed = () => page.evaluate(() => [...window.missed].filter((it) => it.isConnected && it.checkVisibility()).map((it) => it.outerHTML));
+  // A refresh can add controls on the way, such as those of a new finding, so one round may not get to the end.
+  for (let round = 0; round < 3 && (await missed()).length; round++) {
+    // Two more stops are the browser's own, between the end of the page and its start.
+    for (let step = 0; step < count + 2; step++) await page.keyboard.press("Tab");
+  }
+  assert.deepEqual(await missed(), []);
 }
 
 /** Checks the open dialog, in the narrow window where it has the least room. */
@@ -53,8 +76,9 @@ async function assertGoodDialog(page) {
   await page.dialog.waitFor();
   await page.setViewportSize(NARROW);
   await assertFits(page);
+  await assertTouchable(page);
   await assertAccessible(page);
   await page.setViewportSize(WIDE);
 }
 
-module.exports = { NARROW, WIDE, assertAccessible, assertFits, assertGoodDialog, assertReachable };
+module.exports = { NARROW, WIDE, assertAccessible, assertFits, assertFooterAtBottom, assertGoodDialog, assertReachable, assertTouchable };

@@ -41,9 +41,9 @@ const QUEUES = {
 
 async function createAccounts(api) {
   for (const [name, account] of Object.entries(ACCOUNTS)) await api.call("POST", "/tenants", { account, name });
-  await api.call("POST", "/tenants/shop/keys", { scopes: ["send:orders*", "recv:orders"], expires_in_seconds: 12 * 86400 });
-  await api.call("POST", "/tenants/shop/keys", {});
-  await api.call("POST", "/tenants/media/keys", { scopes: ["recv:video-*"] });
+  await api.call("POST", "/tenants/shop/keys", { label: "checkout service", scopes: ["send:orders*", "recv:orders"], expires_in_seconds: 12 * 86400 });
+  await api.call("POST", "/tenants/shop/keys", { label: "Terraform" });
+  await api.call("POST", "/tenants/media/keys", { label: "transcoder", scopes: ["recv:video-*"] });
 }
 
 async function createQueues(api) {
@@ -74,6 +74,19 @@ async function createTopic(account, name, filters) {
       "Attributes.entry.1.key": "RawMessageDelivery",
       "Attributes.entry.1.value": "true",
       ...(filter && { "Attributes.entry.2.key": "FilterPolicy", "Attributes.entry.2.value": JSON.stringify(filter) }),
+    });
+  }
+}
+
+/** Publishes what one subscription takes and the other filters out. */
+async function publishUploads(account) {
+  for (const [number, type] of ["image", "image", "video"].entries()) {
+    await account.sns("Publish", {
+      TopicArn: account.arn("uploads", "sns"),
+      Message: JSON.stringify({ upload: 7001 + number, type }),
+      "MessageAttributes.entry.1.Name": "type",
+      "MessageAttributes.entry.1.Value.DataType": "String",
+      "MessageAttributes.entry.1.Value.StringValue": type,
     });
   }
 }
@@ -109,6 +122,7 @@ async function fill(api, { minutes = 60, share = 1 } = {}) {
     await api.call("GET", "/queues?max=1");
   }
   await presentJobs(shop);
+  await publishUploads(media);
   await api.call("PATCH", "/tenants/shop", { quotas: { queues: 200, messages: 1e6, bytes: 2 ** 30, requests_per_second: 500 } });
   await api.call("PATCH", "/tenants/media", { quotas: { queues: 50, bytes: 2 ** 28 } });
 

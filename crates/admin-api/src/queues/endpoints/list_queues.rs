@@ -70,7 +70,7 @@ pub(crate) struct QueueList {
 
 /// Asks for one page of a partition's queues.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct QueuesQuestion {
+pub(crate) struct QueuesQuestion {
     filter: Filter,
     after: Option<PageEnd>,
     skip: usize,
@@ -82,7 +82,7 @@ pub(super) struct QueuesQuestion {
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct QueuesPart {
+pub(crate) struct QueuesPart {
     queues: Vec<(PageEnd, Option<Encoded>)>,
     has_more: bool,
     total: usize,

@@ -25,7 +25,7 @@ pub(crate) struct HistoryQuery {
 
 /// Asks for the sums of a partition.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct HistoryQuestion {
+pub(crate) struct HistoryQuestion {
     accounts: Option<Vec<TenantId>>,
     period: HistoryPeriod,
     max_age: Option<u32>,

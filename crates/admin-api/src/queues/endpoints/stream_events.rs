@@ -85,7 +85,7 @@ struct Topics {
 
 /// Asks a partition for the present of what a client looks at, as lines `KIND NAME DOCUMENT`. That of `job.event` is the whole job.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct EventsQuestion {
+pub(crate) struct EventsQuestion {
     tenant: Option<TenantId>,
     topics: Topics,
     /// Whether the answer must have everything that was answered before the question.

@@ -1,8 +1,10 @@
-// Accounts, in the demo scene.
+// Accounts and keys, and the addresses and settings that their applications use.
 const assert = require("node:assert/strict");
 const { test } = require("node:test");
 const { api, eventually, visit } = require("../harness.cjs");
+const { assertGoodDialog } = require("../looks.cjs");
 const { fill } = require("../scene.cjs");
+const { shell } = require("../shell.cjs");
 
 test("the demo scene fills the server", () => fill(api, { minutes: 1, share: 0.02 }));
 
@@ -11,13 +13,13 @@ visit("an account is made, limited, and given a key that is shown once and revok
   await page.open("/accounts");
   await page.push("New account");
   await page.field("Name").fill("games");
-  await page.field("Number, 12 digits").fill("200000000003");
+  await page.field("Account number (optional)").fill("200000000003");
   await page.submit("Create");
-  await page.choose("Change limits…", account);
+  await page.choose("Edit limits…", account);
   await page.field("Queues").fill("7");
   await page.submit("Save");
   await page.sees("0 of 7", account);
-  await page.choose("New key…", account);
+  await page.push("New key", account);
   await page.field("Scopes").fill("send:scores");
   await page.push("Create");
   const [, key, secret] = /ID=(\S+)\s+\w+=(\S+)/.exec(await page.dialog.locator("pre").innerText());
@@ -29,3 +31,67 @@ visit("an account is made, limited, and given a key that is shown once and revok
   await page.submit("Revoke");
   assert.deepEqual((await api.call("GET", "/tenants/games/keys")).keys, []);
 });
+
+visit("a key shows its label as text and its last use, and rotation keeps the label", async (page) => {
+  const label = "<img src=x onerror=alert(1)> *a*";
+  const account = page.role("region", "media");
+  const rows = account.getByRole("row").filter({ hasText: label });
+  await page.open("/accounts");
+  await page.role("button", "New key", account).press("Enter");
+  await page.field("Label").fill("x".repeat(101));
+  await page.keyboard.press("Enter");
+  await page.sees("at most 100 characters", page.dialog);
+  await page.field("Label").fill(label);
+  await page.keyboard.press("Enter");
+  const variables = await page.dialog.locator("pre").innerText();
+  assert.ok(variables.includes(`AWS_ENDPOINT_URL=${api.sqsUrl}\nAWS_REGION=us-east-1`), variables);
+  await page.submit("Close");
+  await page.sees("no use recorded", rows);
+  shell(`set -a\n${variables}\nholdfast send subtitles --body hello`);
+  await page.sees("in the last minute", rows);
+  await page.push("Rotate…", rows);
+  await page.push("Rotate", page.dialog);
+  await page.submit("Close");
+  await eventually(() => rows.count(), 2);
+  await page.push("Edit…", rows.first());
+  await assertGoodDialog(page);
+  await page.field("Label").fill("retired");
+  await page.keyboard.press("Enter");
+  await page.sees("retired", account);
+  assert.equal(await rows.count(), 1);
+}, { failing: /400/ });
+
+visit("a queue shows a URL that works, its ARN, its policy and its exact settings", async (page) => {
+  const account = api.account("000000000000");
+  const statement = { Effect: "Allow", Principal: "*", Action: "sqs:SendMessage", Resource: account.arn("exact.fifo") };
+  const Attributes = {
+    FifoQueue: "true",
+    ContentBasedDeduplication: "true",
+    DeduplicationScope: "messageGroup",
+    VisibilityTimeout: "90",
+    MessageRetentionPeriod: `${4 * 86400 + 3661}`,
+    MaximumMessageSize: "262143",
+    ReceiveMessageWaitTimeSeconds: "20",
+    Policy: JSON.stringify({ Version: "2012-10-17", Id: "<b>id</b>", Statement: [statement] }),
+  };
+  const { QueueUrl } = await account.sqs("CreateQueue", { QueueName: "exact.fifo", Attributes });
+  await page.open("/queues/000000000000/exact.fifo");
+  for (const [name, value] of Object.entries({ URL: QueueUrl, ARN: account.arn("exact.fifo") })) {
+    await page.push(`Copy ${name}`);
+    await eventually(() => page.evaluate(() => navigator.clipboard.readText()), value);
+  }
+  const settings = (await page.role("region", "Settings").innerText()).replace(/\s+/g, " ");
+  for (const expected of [
+    "Type FIFO Content-based deduplication yes Deduplication scope per message group FIFO throughput limit per queue",
+    "Retention period 4 days 1 h 1 min 1 s Visibility timeout 1 min 30 s",
+    "Maximum message size 262 143 B Long-poll wait 20 s",
+  ]) {
+    assert.ok(settings.includes(expected), settings);
+  }
+  await account.sqs("SendMessage", { QueueUrl, MessageBody: "old", MessageGroupId: "g" });
+  await api.advance(4 * 86400 - 600);
+  await page.sees("3 days 23 h");
+  await page.push("View: Access policy");
+  await page.sees("<b>id</b>", page.dialog);
+  await assertGoodDialog(page);
+}, { permissions: ["clipboard-read", "clipboard-write"] });

@@ -8,13 +8,13 @@ visit("the Server screen shows all nodes, and hands leadership over", async (pag
   await eventually(async () => (await nodes()).filter((node) => node.can_lead).length, 2);
   await page.open("/server");
   await page.signIn(api.token);
-  await page.sees("3 of 3 nodes agree");
-  await page.sees("Answers are on 2 disks.");
+  await page.sees("3 of 3 nodes ready");
+  await page.sees("Acknowledged writes are synced to disk on 2 nodes.");
   await assertAccessible(page);
   const next = (await nodes()).find((node) => node.can_lead);
   const row = page.rows("Nodes").filter({ hasText: next.id });
-  await page.push("Hand over…", row);
-  await page.submit("Hand over");
+  await page.push("Make leader…", row);
+  await page.submit("Make leader");
   await page.sees("leader", row);
   assert.equal(await page.rows("Nodes").count(), 3);
   await page.setViewportSize(NARROW);

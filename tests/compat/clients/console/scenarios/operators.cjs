@@ -51,7 +51,7 @@ test("the server gets two accounts and two operators", async () => {
 visit("a wrong token is refused, a right one opens the linked page, and signing out ends it", async (page) => {
   await page.open(ORDERS);
   await page.signIn("not the token");
-  await page.sees("This token is wrong.");
+  await page.sees("Invalid token.");
   await assertAccessible(page);
   await page.setViewportSize(NARROW);
   await assertFits(page);
@@ -73,8 +73,8 @@ visit("a viewer is offered no actions, and gets no bodies and nothing of other a
   page.on("requestfinished", (request) => answers.push(request.response().then((answer) => answer.text()).catch(() => "")));
   await enter(page, tokens.support);
   await page.rows("Messages").getByRole("button").click();
-  await page.sees("This needs the right to read bodies.");
-  const screens = { [ORDERS]: "Retention", "/": "exports", "/jobs": "export-1", "/jobs/shop/exports/export-1": "It waits for a worker", "/topics": "order-events",
+  await page.sees("You need permission to read message bodies.");
+  const screens = { [ORDERS]: "Retention", "/": "exports", "/jobs": "export-1", "/jobs/shop/exports/export-1": "Waiting for a worker", "/topics": "order-events",
     "/accounts": shop.id, "/server": "one node", "/activity": "Audit log" };
   for (const [path, text] of Object.entries(screens)) {
     if (path !== ORDERS) await page.go(path);
@@ -84,7 +84,7 @@ visit("a viewer is offered no actions, and gets no bodies and nothing of other a
   }
   assert.doesNotMatch((await Promise.all(answers)).join(), new RegExp(`card 4111|videos|${media.id}`));
   await page.go("/queues/media/videos");
-  await page.role("heading", "There is no such page").waitFor();
+  await page.role("heading", "Page not found").waitFor();
 }, { failing: /40[14]/ });
 
 visit("a look at bodies is in Activity, under the operator's name", async (page) => {
@@ -92,7 +92,7 @@ visit("a look at bodies is in Activity, under the operator's name", async (page)
   await page.push("Show bodies");
   await page.sees("card 4111");
   await page.role("link", "Activity").click();
-  await page.role("row", /on-call shop\/orders looked at bodies 1 message$/, page.role("table", "Audit log")).first().waitFor();
+  await page.role("row", /on-call shop\/orders viewed message bodies 1 message$/, page.role("table", "Audit log")).first().waitFor();
 }, { failing });
 
 visit("what was typed waits while a session has ended, and a removed operator is signed out", async (page) => {
@@ -112,7 +112,7 @@ visit("what was typed waits while a session has ended, and a removed operator is
   await api.call("DELETE", "/operators/temporary");
   await page.refresh();
   await page.signIn(tokens.temporary);
-  await page.sees("This token is wrong.");
+  await page.sees("Invalid token.");
   assert.doesNotMatch(await page.content(), /card 4111/);
 }, { failing });
 
@@ -192,9 +192,9 @@ visit("a crash of the server loses neither the session nor what was typed", asyn
   console.log("kill the server");
   await eventually(() => orders().then(() => "running", (error) => error.code), "ECONNREFUSED");
   await status("not connected");
-  await page.sees(/These numbers are .* old/, page.locator("body"));
+  await page.sees(/Last updated .* ago/, page.locator("body"));
   await page.push("Send");
-  await page.sees("The server does not answer.", page.dialog);
+  await page.sees("The server did not respond.", page.dialog);
   console.log("start the server");
   await eventually(() => orders().then(() => "running"), "running");
   await status("live");

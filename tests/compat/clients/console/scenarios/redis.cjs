@@ -5,7 +5,7 @@ const { NARROW, assertAccessible, assertFits } = require("../looks.cjs");
 visit("the Server screen shows both instances and partitions, and a queue is made through the owner", async (page) => {
   await page.open("/server");
   await page.signIn(api.token);
-  await page.sees("over Redis, 2 of 2 instances serve");
+  await page.sees("Redis, 2 of 2 instances ready");
   const roles = async () => (await page.rows("Nodes").allInnerTexts()).map((row) => /leader|follower/.exec(row)?.[0]).sort();
   await eventually(roles, ["follower", "leader"]);
   await eventually(() => page.rows("Partitions").filter({ hasText: "serving" }).count(), 2);
@@ -28,7 +28,7 @@ visit("a banner names the partitions that a list lacks, for as long as it does",
   await page.open("/");
   await page.signIn(api.token);
   const banner = async () => (await page.locator(".banner").innerText()).trim();
-  await eventually(banner, "Unavailable partitions are left out: 1.");
+  await eventually(banner, "Data from unavailable partitions is missing: 1.");
   missing = undefined;
   await eventually(banner, "");
 }, { failing: /401/ });

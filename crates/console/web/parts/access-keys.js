@@ -1,0 +1,116 @@
+// The access keys of an account: their table, and the dialogs that create and change them.
+import { html } from "../lit/lit-html.js";
+import { call, path, withQuery } from "../page.js";
+import { action, button, copy, flagged } from "./controls.js";
+import { ask, field, tell } from "./dialog.js";
+import { table, unseen } from "./table.js";
+import { say, text, time, w } from "./words.js";
+
+/** @type {(title: string, secret: string) => void} */
+export function showOnce(title, secret) {
+  tell(title, html`<p>${w.shownOnce}</p><pre>${secret}</pre><p>${button(w.copy, () => copy(secret))}</p>`);
+}
+
+/** Creates or rotates a key, and shows the variables that an SDK needs. @type {(to: string, request: object) => Promise<void>} */
+async function requestKey(to, request) {
+  /** @type {Api.NewKey} */
+  const key = await call("POST", withQuery(to, { host: location.host }), request);
+  showOnce(w.newKey, [
+    `AWS_ACCESS_KEY_ID=${key.access_key_id}`,
+    `AWS_SECRET_ACCESS_KEY=${key.secret_access_key}`,
+    `AWS_ENDPOINT_URL=${key.endpoint}`,
+    `AWS_REGION=${key.region}`,
+    // boto3 reads only this one.
+    `AWS_DEFAULT_REGION=${key.region}`,
+  ].join("\n"));
+}
+
+/** @param {Api.NamedAccount} account */
+export function newKey({ account, name }) {
+  ask({
+    title: `${w.newKey}: ${name}`,
+    body: () => html`${field(w.keyLabel, "label")}
+      ${field(w.scopes, "scopes")}<p class="faint">${w.scopesHint}</p>
+      ${field(w.validDays, "days", { min: 1, max: 3650 })}`,
+    submit: w.create,
+    run: ({ label, scopes, days }) => requestKey(path`/tenants/${account}/keys`, {
+      label,
+      scopes: scopes.match(/[^\s,]+/g) ?? [],
+      expires_in_seconds: +days * 86400 || null,
+    }),
+  });
+}
+
+/** @param {Api.Key} key */
+function editLabel({ access_key_id: id, label }) {
+  ask({
+    title: `${w.edit}: ${id}`,
+    body: () => field(w.keyLabel, "label", { value: label ?? "" }),
+    submit: w.save,
+    run: (typed) => call("PATCH", path`/keys/${id}`, typed),
+  });
+}
+
+/** @param {Api.Key} key */
+function rotate({ access_key_id: id }) {
+  ask({
+    title: `${w.rotate}: ${id}`,
+    body: () => field(w.graceHours, "hours", { value: 24, max: 720, required: true }),
+    submit: w.rotate,
+    run: ({ hours }) => requestKey(path`/keys/${id}/rotate`, { grace_seconds: +hours * 3600 }),
+  });
+}
+
+/** @param {Api.Key} key */
+function revoke(key) {
+  const id = key.access_key_id;
+  ask({
+    title: `${w.revoke}: ${id}`,
+    body: () => html`<p>${w.lastUsed}: ${lastUsed(key)}</p>`,
+    confirm: id,
+    submit: w.revoke,
+    run: () => call("DELETE", path`/keys/${id}`),
+  });
+}
+
+/** A key without a record may have been used under an earlier version, so this never says "never". @param {Api.Key} key */
+function lastUsed({ last_used, last_used_seconds: seconds }) {
+  if (seconds == null) return html`<span class="faint">${w.noUseRecorded}</span>`;
+  return html`<span title=${time(last_used)}>${seconds < 60 ? w.justUsed : say(w.ago, { seconds })}</span>`;
+}
+
+/** @param {Api.Key} key */
+function expiry(key) {
+  if (key.expired) return flagged("warning", w.expired);
+  return key.expires ? say(w.within, { seconds: key.expires_in_seconds }) : "–";
+}
+
+/** @param {Api.Key} key */
+function scopesOf(key) {
+  return key.scopes.join(", ") || w.everything;
+}
+
+/** On a phone, this cell also holds what the hidden columns say. @param {Api.Key} key */
+function identity(key) {
+  return html`${key.label ? html`<div><b>${text(key.label)}</b></div>` : ""}<span class="mono">${key.access_key_id}</span>
+    <span class="narrow soft">${scopesOf(key)}<br>${w.lastUsed}: ${lastUsed(key)}${key.expires ? html`<br>${w.expires}: ${expiry(key)}` : ""}</span>`;
+}
+
+/** @param {Api.Key} key */
+function tools(key) {
+  return html`<span class="row tools">
+    ${action(`${w.edit}…`, () => editLabel(key), "act", "admin")}
+    ${action(`${w.rotate}…`, () => rotate(key), "act", "admin")}
+    ${action(`${w.revoke}…`, () => revoke(key), "act", "admin")}</span>`;
+}
+
+/** @param {Api.Key[]} keys */
+export function keyTable(keys) {
+  return table(w.accessKeys, keys, [
+    [w.accessKey, identity, "wrap third"],
+    [w.scopes, scopesOf, "wrap fifth w3"],
+    [w.lastUsed, lastUsed, "fifth w3"],
+    [w.expires, expiry, "w3"],
+    [unseen(w.actions), tools],
+  ]);
+}
