@@ -56,19 +56,6 @@ impl ApiOptions {
         is_https.unwrap_or_else(by_options)
     }
 
-    /// Returns the URL of a queue for a client of `region` that reaches the data port at `base`.
-    pub fn queue_url(&self, base: String, region: &Region, key: &types::QueueKey) -> String {
-        let Some(regions) = self.topics.regions.as_deref() else {
-            return crate::queue_url::of(&base, key);
-        };
-        let (region, name) = regions.locate(topics::Resource::Queue, key.name.as_str(), region);
-        let base = match &self.emulation.queue_urls {
-            Some(urls) => urls.base(&base, self.public_url.is_some(), &region),
-            None => base,
-        };
-        format!("{base}/{}/{name}", key.tenant)
-    }
-
     /// Returns the URL of this server for a client that has used this host.
     pub fn base_url(&self, host: &str) -> String {
         self.base_url_for(host, None)

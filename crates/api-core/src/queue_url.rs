@@ -1,11 +1,26 @@
 //! The URL and the ARN of a queue. What clients write is read by [`QueueAddress`].
 
 use serde::Deserialize;
-use topics::Arns;
+use topics::{Arns, Resource};
 use types::{QueueAddress, QueueArn, QueueKey, QueueName, Region, TenantId};
 use wire::{Input, Protocol, Request, Text};
 
 use crate::ApiOptions;
+
+impl ApiOptions {
+    /// Returns the URL of a queue for a client of `region` that reaches the data port at `base`.
+    pub fn queue_url(&self, base: String, region: &Region, key: &QueueKey) -> String {
+        let Some(regions) = self.topics.regions.as_deref() else {
+            return of(&base, key);
+        };
+        let (region, name) = regions.locate(Resource::Queue, key.name.as_str(), region);
+        let base = match &self.emulation.queue_urls {
+            Some(urls) => urls.base(&base, self.public_url.is_some(), &region),
+            None => base,
+        };
+        format!("{base}/{}/{name}", key.tenant)
+    }
+}
 
 /// Returns the name of the queue that a request is about, whoever may do so: for whoever traces requests.
 pub fn queue_named(request: &Request<'_>, body: &[u8]) -> Option<QueueName> {

@@ -11,7 +11,7 @@ use types::{QueueKey, TenantId, WallTime};
 use crate::key_details::{KeyDetails, KeyUse};
 use crate::placement::Placement;
 use crate::tenant::{Quotas, Tenant};
-use crate::{Bulk, BulkChange, LossCause, Losses, SealChange, Sealing, TaskId};
+use crate::{Bulk, BulkChange, LossCause, Losses, QueueError, SealChange, Sealing, TaskId};
 
 /// The feature level from which on operators can change the state.
 pub const OPERATOR_LEVEL: u32 = 2;
@@ -221,4 +221,35 @@ pub struct Operations {
     pub bulks: Arc<Vec<Bulk>>,
     /// Private, because the copies that a broker hands out are renewed only by operators' changes.
     pub(crate) losses: Arc<Losses>,
+}
+
+impl Operations {
+    pub(crate) fn label_key(
+        &mut self,
+        tenant: TenantId,
+        id: &str,
+        label: Option<&str>,
+    ) -> Result<(), QueueError> {
+        self.details_mut(tenant, id).ok_or(QueueError::NoSuchKey)?.label = label.map(Box::from);
+        Ok(())
+    }
+
+    /// Skips keys that were revoked in the meantime.
+    pub(crate) fn record_key_uses(&mut self, uses: &[KeyUse], now: WallTime) {
+        for used in uses {
+            if let Some(details) = self.details_mut(used.tenant, &used.id) {
+                // A time in the future, from a wrong clock, would hide all later uses.
+                details.last_used = details.last_used.max(Some(used.at)).min(Some(now));
+            }
+        }
+    }
+
+    pub(crate) fn forget_key(&mut self, id: &str) {
+        Arc::make_mut(&mut self.key_details).remove(id);
+    }
+
+    fn details_mut(&mut self, tenant: TenantId, id: &str) -> Option<&mut KeyDetails> {
+        self.tenants.get(&tenant)?.keys.get(id)?;
+        Some(Arc::make_mut(&mut self.key_details).entry(id.into()).or_default())
+    }
 }
