@@ -5,8 +5,10 @@ import { job } from "./screens/job.js";
 import { jobs } from "./screens/jobs.js";
 import { queue } from "./screens/queue.js";
 import { queues } from "./screens/queues.js";
-import { schedules } from "./screens/schedules.js";
+import { schedule } from "./screens/schedule.js";
+import { queueSchedules, schedules } from "./screens/schedules.js";
 import { server } from "./screens/server.js";
+import { topic } from "./screens/topic.js";
 import { topics } from "./screens/topics.js";
 
-start([queues, queue, jobs, job, schedules, topics, accounts, server, activity]);
+start([queues, queue, jobs, job, schedules, queueSchedules, schedule, topics, topic, accounts, server, activity]);

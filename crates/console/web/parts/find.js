@@ -1,4 +1,4 @@
-// One search for queues, topics, jobs and messages.
+// One search for queues, topics, schedules, jobs and messages.
 import { html } from "../lit/lit-html.js";
 import { call, link, withQuery } from "../page.js";
 import { open } from "./dialog.js";
@@ -8,6 +8,7 @@ import { reason, w } from "./words.js";
 const target = ({ type, account, tenant, name, queue, sequence }) => ({
   queue: link("queues", [tenant ?? account, name]),
   topic: link("topics", [], { text: name }),
+  schedule: link("schedules", [tenant ?? account, `${queue}`, name]),
   job: link("jobs", [tenant ?? account, `${queue}`, name]),
   message: link("queues", [tenant ?? account, `${queue}`], { state: "any", after: Number(sequence) - 1, open: sequence }),
 })[type];

@@ -5,11 +5,18 @@ import { ask } from "../parts/dialog.js";
 import { table, unseen } from "../parts/table.js";
 import { bytes, say, text, time, w, word } from "../parts/words.js";
 
-/** An operation without a queue moves an account to another partition, and counts bytes. @type {(operations: Api.Operation[]) => View} */
+/** @param {Api.Operation} operation */
+function describe({ kind, account, queue, destinations, to_partition }) {
+  if (kind == "account_move") return `${w.move}: ${account} → ${w.partition} ${to_partition}`;
+  const name = word({ ...w.jobOperations, delete: w.delete, redrive: w.move }, kind);
+  const source = queue ? html`<a href=${link("queues", [account, queue])}>${queue}</a>` : `${w.account} ${account}`;
+  return html`${name}: ${source}${destinations.length ? ` → ${destinations.join(", ")}` : ""}`;
+}
+
+/** The move of an account counts bytes, and other operations count messages or jobs. @type {(operations: Api.Operation[]) => View} */
 export const operationTable = (operations) => table(w.operations, operations, [
-  [w.what, ({ kind, account, queue, destinations, to_partition }) =>
-    html`${kind == "delete" ? w.delete : w.move}: ${queue ? html`<a href=${link("queues", [account, queue])}>${queue}</a>` : `${account} → ${w.partition} ${to_partition}`}${destinations.length ? ` → ${destinations.join(", ")}` : ""}`, "wrap"],
-  [w.messages, ({ queue, done, total }) => say(w.progress, queue ? { done, total } : { done: bytes(done), total: bytes(total) }), "n"],
+  [w.what, describe, "wrap"],
+  [w.jobProgress, ({ kind, done, total }) => say(w.progress, kind == "account_move" ? { done: bytes(done), total: bytes(total) } : { done, total }), "n"],
   [w.state, (operation) => flagged(operation.state == "failed" ? "warning" : "soft",
     say(w.operationStates[operation.state], { ...operation, seconds: operation.seconds_left })), "wrap"],
   [w.time, ({ started }) => time(started), "w3 soft"],

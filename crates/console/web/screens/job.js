@@ -1,9 +1,13 @@
 import { html, svg } from "../lit/lit-html.js";
-import { call, go, link, page, path, post } from "../page.js";
-import { action, button, copy, facts, flagged, heading, notify, section } from "../parts/controls.js";
-import { area, ask, edited, field } from "../parts/dialog.js";
+import { link, page, path, post } from "../page.js";
+import { action, button, copy, facts, flagged, heading, section } from "../parts/controls.js";
+import { ask } from "../parts/dialog.js";
+import { isDestructive } from "../parts/jobs/bulk.js";
+import { copyable, loadWithContents, onRequest } from "../parts/jobs/contents.js";
+import { failureOf, hasFailed } from "../parts/jobs/failure.js";
+import { editAndReplay, reporting, submitCopy } from "../parts/jobs/forms.js";
 import { unseen } from "../parts/table.js";
-import { body, bytes, count, millis, period, reason, say, sentence, text, time, w } from "../parts/words.js";
+import { bytes, count, millis, period, say, sentence, text, time, w } from "../parts/words.js";
 import { jobState, kindOf, SIGNS } from "./jobs.js";
 
 const STRETCHES = { waits: "visible", holds: "flight", silent: "flight dashed", delayed: "delayed", quarantined: "delayed dashed" };
@@ -39,82 +43,82 @@ const timeline = ({ lanes, events }) => {
     html`<span><svg width="24" height="6" aria-hidden="true"><line class=${kind} x2="18" y1="2" y2="2"/></svg>${w.stretches[/** @type {keyof STRETCHES} */ (state)]}</span>`)}</p>`;
 };
 
-/** The input that is shown, and at which address. It is read once, because each reading is noted. @type {[string?, Api.JobContents?]} */
-let shown = [];
-
 const address = () => path`/jobs/${page.params[0]}/${page.params[1]}/${page.params[2]}`;
 
-const reveal = async () => {
-  try {
-    const at = address(), { revealed } = /** @type {Api.JobDetail} */ (await call("GET", `${at}?reveal=true`));
-    shown = [at + page.session?.name, revealed ?? undefined];
-    page.draw();
-    return revealed;
-  } catch (failure) {
-    notify(reason(/** @type {Failure} */ (failure)));
-  }
-};
+/** @type {(job: Api.JobDetail, isRequested: boolean) => unknown} */
+function versionOf({ created, state, attempt, replays, events, age_seconds }, isRequested) {
+  // A worker changes its checkpoint and progress text without an event.
+  return [created, state, attempt, replays, events.map(({ at }) => at), isRequested && state == "running" && age_seconds];
+}
 
-/** @type {(job: Api.JobDetail) => Promise<void>} */
-const submitCopy = async ({ account, tenant, queue, id, kind, payload_version, max_attempts, timeout_seconds, backoff, has_input }) => {
-  const contents = has_input && page.session?.reads_bodies ? await reveal() : null;
-  ask({
-    title: say(w.copyOf, { id }),
-    body: () => html`${field(w.jobId, "id", { value: `${id.slice(0, 110)}-${Date.now().toString(36)}`, required: true })}
-      ${area(w.input, "input", contents?.input ?? "", true)}${queue.endsWith(".fifo") ? field(w.group, "group", { value: contents?.group ?? "", required: true }) : ""}`,
-    submit: w.submit,
-    run: async (typed) => {
-      // In a path, an id with a slash or of dots would be refused as an unknown path.
-      const jobs = [{ id: typed.id, kind, payload_version, max_attempts, timeout_seconds, backoff, metadata: contents?.metadata,
-        group: typed.group, body: edited(typed.input, contents?.input) }];
-      const { results: [{ error }] } = /** @type {{ results: { error?: Failure }[] }} */ (await post(path`/tenants/${account}/jobs/${queue}`, { jobs }));
-      if (error) throw error;
-      go(link("jobs", [tenant ?? account, queue, typed.id]));
-    },
-  });
-};
-
-/** @type {(job: Api.JobDetail) => View} */
-const contentsOf = (job) => {
-  const contents = shown[0] == address() + page.session?.name && shown[1];
-  if (!contents) return page.session?.reads_bodies ? html`<p class="soft note">${w.inputHidden}</p>${button(w.showInput, reveal)}` : html`<p class="soft">${w.needsBodies}</p>`;
-  const { input, output, metadata, error_message, error_type, stack, checkpoint, result, unique_key, progress_text } = contents;
-  const block = (/** @type {string} */ source) => html`${body(source)}<p class="note">${button(w.copy, () => copy(source))}</p>`;
-  const texts = [[w.error, error_message], [w.jobProgress, progress_text], [w.checkpoint, checkpoint], [w.uniqueKey, unique_key],
-    ...Object.entries(metadata), [w.result, result?.key]];
-  return html`${input == null ? html`<p class="soft note">${w.inputDeleted}</p>` : block(input)}
-    ${output && html`<h3 class="note">${w.output}</h3>${block(output)}`}
+/** @type {(job: Api.JobDetail, contents: Api.JobContents) => View} */
+function contentsOf(job, { input, output, metadata, error_message, checkpoint, result, unique_key, progress_text }) {
+  const texts = [[w.lastError, hasFailed(job) ? null : error_message], [w.jobProgress, progress_text], [w.checkpoint, checkpoint],
+    [w.uniqueKey, unique_key], ...Object.entries(metadata), [w.result, result?.key]];
+  return html`${input == null ? html`<p class="soft note">${w.inputDeleted}</p>` : copyable(input)}
+    ${output && html`<h3 class="note">${w.output}</h3>${copyable(output)}`}
     ${facts([...texts.map(([name, value]) => /** @type {[View, View]} */ ([name, value && text(value)])),
-      [w.size, job.result_state == "saved" ? bytes(result?.size) : null], ["SHA-256", result?.sha256]])}
-    ${error_type && html`<h3 class="note wrap">${text(error_type)}</h3>`}${stack && block(stack)}`;
-};
+      [w.size, job.result_state == "saved" ? bytes(result?.size) : null], ["SHA-256", result?.sha256]])}`;
+}
+
+/** Returns the seconds until the job's next attempt by the server's clock, or 0 if none is pending. @param {Api.JobDetail} job */
+function secondsUntilDue({ state, attempt, events, run_at, created, age_seconds }) {
+  if (state != "waiting" && state != "queued") return 0;
+  const last = events.findLast(({ event }) => event != "duplicate_suppressed");
+  if (!last || last.event == "run_requested" || last.event == "replayed") return 0;
+  const due = run_at && !attempt && !last.seconds ? Date.parse(run_at) : Date.parse(last.at) + (last.seconds ?? 0) * 1000;
+  return Math.max(0, (due - Date.parse(created)) / 1000 - age_seconds);
+}
+
+/** @param {Api.JobDetail} job */
+function storyOf(job) {
+  const seconds = Math.round(secondsUntilDue(job));
+  const values = { ...job, seconds: seconds > 600 ? Math.round(seconds / 60) * 60 : seconds, worker: job.attempts.at(-1)?.worker };
+  return sentence(seconds ? w.nextAttempt : w.jobStories[job.state], values);
+}
+
+/** @param {Api.JobDetail} job */
+function actionsOf(job) {
+  /** @param {Api.JobAction} verb */
+  function confirm(verb) {
+    ask({
+      title: say(w.jobActions[verb], job),
+      body: () => html`<p class="soft">${w.jobEffects[verb]}</p>`,
+      submit: w.jobButtons[verb],
+      dismiss: isDestructive(verb) ? w.keepJob : undefined,
+      danger: isDestructive(verb),
+      run: () => post(path`/tenants/${job.account}/jobs/${job.queue}/${job.id}/${verb}`),
+    });
+  }
+
+  const takesNewInput = ["quarantined", "cancelled", "discarded"].includes(job.state) && page.session?.reads_bodies;
+  return [
+    job.actions.map((verb) => action(`${w[verb]}…`, () => confirm(verb))),
+    takesNewInput ? action(w.editAndReplay, reporting(() => editAndReplay(job))) : "",
+    action(w.submitCopy, reporting(() => submitCopy(job))),
+  ];
+}
 
 /** @type {ScreenOf<{ job: Api.JobDetail }>} */
 export const job = {
   path: "/jobs/*/*/*",
   tab: "jobs",
-  load: (get) => ({ job: get(address()) }),
+  load: (get) => ({ job: loadWithContents(get, address(), versionOf, hasFailed) }),
   view: ({ job }) => {
     const { id, queue, attempts, progress } = job, owner = job.tenant ?? job.account;
     const saver = attempts.find((attempt) => attempt.saved_result);
-    const change = (/** @type {Api.JobAction} */ verb) => action(`${w[verb]}…`, () => ask({
-      title: say(w.jobActions[verb], job),
-      submit: say(w.jobActions[verb], job),
-      danger: verb == "cancel" || verb == "discard",
-      run: () => post(path`/tenants/${job.account}/jobs/${queue}/${id}/${verb}`),
-    }));
     return html`${heading([[w.tabs.jobs, link("jobs", [])], [queue, link("jobs", [], { tenant: owner, queue })]], html`<h1 class="mono">${id}</h1><b>${jobState(job.state)}</b>`,
-        html`${button(w.copyLink, () => copy(location.href))}${job.actions.map(change)}${action(w.submitCopy, () => submitCopy(job))}`)}
-      <p class="story">${sentence(w.jobStories[job.state], { ...job, worker: attempts.at(-1)?.worker })}
+        html`${button(w.copyLink, () => copy(location.href))}${actionsOf(job)}`)}
+      <p class="story">${storyOf(job)}
         ${job.state == "succeeded" && saver && attempts.at(-1)?.found_result ? sentence(w.ranOnce, { first: saver.attempt, last: job.attempt }) : ""}
         ${job.is_cancel_requested && job.state == "running" ? w.cancelRequested : ""}</p>
-      <div class="cols"><section>${timeline(job)}</section><aside>
+      <div class="cols"><div>${failureOf(job)}${section(w.timeline, timeline(job))}</div><aside>
         ${attempts.length ? section(w.attempts, html`<ul>${attempts.map(({ attempt, worker, outcome, reason, millis: took }) => html`<li>
           <p class="row"><span>${flagged(SIGNS[outcome], "")}${attempt} · ${worker ?? "–"}</span><span class="end">${millis(took)}</span></p>
           <p class="soft">${flagged(null, [w.outcomes[outcome], reason].filter(Boolean).join(": "))}</p></li>`)}</ul>`) : ""}
-        ${section(w.input, contentsOf(job))}
+        ${section(w.input, onRequest(job.revealed, (contents) => contentsOf(job, contents)))}
         ${section(w.job, facts([[w.queue, html`<a href=${link("queues", [owner, queue])}>${queue}</a>`], [w.account, owner], [w.kind, kindOf(job)],
-          [w.schedule, job.schedule && html`<a href=${link("schedules", [owner, queue])}>${job.schedule}</a>`],
+          [w.schedule, job.schedule && html`<a href=${link("schedules", [owner, queue, job.schedule])}>${job.schedule}</a>`],
           [w.jobProgress, progress && (progress.total == null ? count(progress.done) : say(w.progress, progress))],
           [w.timeout, job.timeout_seconds && period(job.timeout_seconds)], [w.output, job.output_bytes && bytes(job.output_bytes)],
           [w.runsAt, job.run_at && time(job.run_at)], [w.knownUntil, job.known_until && time(job.known_until, { dateStyle: "long" })]]))}

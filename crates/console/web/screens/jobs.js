@@ -1,70 +1,151 @@
 import { html } from "../lit/lit-html.js";
-import { call, link, path, post } from "../page.js";
-import { action, chip, empty, flagged, pager, search, section, tabs } from "../parts/controls.js";
-import { ask, field } from "../parts/dialog.js";
+import { call, link, may, page, path } from "../page.js";
+import { action, chip, empty, flagged, narrow, pager, search, section, tabs } from "../parts/controls.js";
+import { ask } from "../parts/dialog.js";
+import { bulkActions, replayGroup, watchedOperations } from "../parts/jobs/bulk.js";
+import { newJob } from "../parts/jobs/forms.js";
+import { selection } from "../parts/selection.js";
 import { table, unseen } from "../parts/table.js";
-import { count, say, span, w } from "../parts/words.js";
+import { count, say, span, w, word } from "../parts/words.js";
+import { operationTable } from "./activity.js";
 
 /** The sign of a job's state, or of an attempt's outcome. @type {Partial<Values>} */
 export const SIGNS = { quarantined: "warning", failed: "warning", lost: "warning", succeeded: "done" };
+/** @type {Api.JobState[]} */
+const UNFINISHED = ["queued", "running", "waiting", "quarantined"];
+/** Searching inputs and counting matches read many jobs, so they are repeated less often than the screen refreshes. */
+const COSTLY_MILLIS = 10_000;
 
-/** @type {(state: Api.JobState) => View} */
-export const jobState = (state) => flagged(SIGNS[state] ?? "soft", w.jobStates[state].toLowerCase());
+/** A page of jobs. `total` counts the unfinished matches on all pages, if that is known. @typedef {Api.JobList & { total?: number }} Listed */
+
+/** @type {(state: string) => View} */
+export const jobState = (state) => flagged(SIGNS[state] ?? "soft", word(w.jobStates, state).toLowerCase());
 
 /** @type {(job: { kind?: string | null, payload_version: number }) => string} */
 export const kindOf = (job) => (job.kind ? say(w.kindVersion, job) : "–");
 
-/** @type {(group: Api.QuarantineGroup) => string} */
-const jobsOf = ({ account, tenant, queue, reason, kind, payload_version }) =>
-  link("jobs", [], { tenant: tenant ?? account, queue, state: "quarantined", reason, kind, payload_version });
+/** @type {(job: Api.JobRow | Api.QuarantineGroup) => string | null | undefined} */
+const errorOf = (job) => job.error_code ?? job.reason;
 
-/** @type {(group: Api.QuarantineGroup) => View} */
-const replayOf = (group) => {
-  const to = path`/tenants/${group.account}/quarantine/${group.queue}/replay`;
-  if (group.replaying) return html`${say(w.progress, { done: group.replaying.replayed, total: group.replaying.to_replay })}
-    ${action(w.stop, () => ask({ title: w.stopReplay, submit: w.stop, run: () => call("DELETE", to) }), "act")}`;
-  return group.replay && action(`${w.replay}…`, () => ask({
-    title: say(w.replayJobs, group),
-    body: () => field(w.atMost, "rate", { value: 50, min: 1, max: 500, required: true }),
-    submit: say(w.replayJobs, group),
-    run: ({ rate }) => post(to, { ...group.replay, rate: +rate }),
-  }), "act");
-};
+/** @param {Values} query */
+function filterOf({ tenant, queue, state, kind, reason, payload_version, text, input }) {
+  return { tenant, queue, state, kind, reason, payload_version, text, input };
+}
 
-/** @type {ScreenOf<{ list: Api.JobList, quarantine: Api.QuarantineGroups }>} */
+/** @type {{ question?: string, version?: string, at: number, answer?: unknown }} */
+let costly = { at: 0 };
+
+/** @type {(get: Get, query: Values, maxAge?: number) => Promise<Listed>} */
+async function loadList(get, query, max_age) {
+  const filter = filterOf(query);
+  const { after } = query;
+  const list = /** @type {Api.JobList} */ (await get("/jobs", { ...filter, input: "", after, max_age }));
+
+  /** Asks again after the user's own change, or after a pause if the jobs have changed. @type {(to: string, asked: Query) => Promise<unknown>} */
+  async function getCostly(to, asked) {
+    const question = JSON.stringify([to, asked]);
+    const version = JSON.stringify([list.counts, list.jobs.map((job) => [job.id, job.state, job.attempt, errorOf(job)])]);
+    const isOutdated = version != costly.version && Date.now() - costly.at > COSTLY_MILLIS;
+    if (!max_age || question != costly.question || isOutdated) costly = { question, version, answer: await get(to, asked), at: Date.now() };
+    return costly.answer;
+  }
+
+  if (filter.input) return { .../** @type {Api.JobList} */ (await getCostly("/jobs", { ...filter, after })), counts: list.counts };
+  if (!may("operator") || !(list.next || after) || list.missing_partitions) return list;
+  const states = UNFINISHED.filter((state) => !filter.state || state == filter.state);
+  const total = states.reduce((sum, state) => sum + list.counts[state], 0);
+  if (!total || !(filter.kind || filter.reason || filter.payload_version || filter.text)) return { ...list, total };
+  const matches = /** @type {Api.JobMatches} */ (await getCostly("/job-matches", filter));
+  return { ...list, total: matches.count };
+}
+
+/** @param {Api.QuarantineGroup} group */
+function groupTools(group) {
+  const { account, tenant, queue, kind, payload_version, replaying } = group;
+  const members = link("jobs", [], { tenant: tenant ?? account, queue, state: "quarantined", reason: errorOf(group), kind, payload_version });
+  const stop = () => ask({ title: w.stopReplay, submit: w.stop, run: () => call("DELETE", path`/tenants/${account}/quarantine/${queue}/replay`) });
+  const replay = replaying
+    ? html`${say(w.progress, { done: replaying.replayed, total: replaying.to_replay })} ${action(w.stop, stop, "act")}`
+    : group.replay && action(`${w.replay}…`, () => replayGroup(group), "act");
+  return html`<span class="row tools"><a class="act" href=${members}>${w.look}</a>${replay}</span>`;
+}
+
+/** @param {Api.QuarantineGroup[]} groups */
+function groupTable(groups) {
+  return table(w.quarantined, groups, [
+    [w.error, (group) => html`${flagged("warning", errorOf(group) ?? "–")}
+      <span class="narrow soft">${group.kind ? `${kindOf(group)} · ` : ""}${group.queue}</span>`, "wrap"],
+    [w.kind, kindOf, "wrap w3"],
+    [w.queue, (group) => group.queue, "wrap w3"],
+    [w.tabs.jobs, (group) => count(group.count), "n"],
+    [w.oldest, (group) => span(group.since_seconds), "n w3"],
+    [unseen(w.actions), groupTools],
+  ]);
+}
+
+/** @type {(list: Listed, query: Values) => View} */
+function jobTable(list, query) {
+  /** @type {(label: string | null | undefined, more: Query) => View} */
+  const only = (label, more) => (label ? html`<a class="plain" href=${link("jobs", [], { ...query, after: "", ...more })}>${label}</a>` : "–");
+  const key = (/** @type {Api.JobRow} */ job) => `${job.account}/${job.queue}/${job.id}`;
+  /** @type {Column<Api.JobRow>[]} */
+  const columns = [
+    [w.job, (job) => html`<a class="mono" href=${link("jobs", [job.tenant ?? job.account, job.queue, job.id])}>${job.id}</a>
+      <span class="narrow soft">${[job.kind, job.queue, errorOf(job)].filter(Boolean).join(" · ")}</span>`, "wrap"],
+    [w.kind, ({ kind }) => only(kind, { kind }), "w2"],
+    [w.queue, ({ account, tenant, queue }) => only(queue, { tenant: tenant ?? account, queue }), "w3"],
+    [w.state, (job) => jobState(job.state), "short"],
+    [w.attempt, (job) => say(w.progress, { done: job.attempt, total: job.max_attempts }), "n w3"],
+    [w.age, (job) => span(job.age_seconds), "n w3"],
+    [w.lastError, (job) => only(errorOf(job), { reason: errorOf(job) }), "w2"],
+  ];
+  const selectable = list.jobs.filter((job) => may("operator") && UNFINISHED.includes(job.state));
+  const picks = selection("jobs", selectable, { key, label: (job) => job.id, total: list.total, hasMore: Boolean(list.next || query.after) });
+  const [head, checkBox, classes] = picks.column;
+  if (selectable.length) columns.unshift([head, (job) => (selectable.includes(job) ? checkBox(job) : ""), classes]);
+  return html`${table(w.tabs.jobs, list.jobs, columns, { key })}${picks.bar((selected) => bulkActions(selected, filterOf(query)))}`;
+}
+
+/** Searches on Enter instead of on each key, because the server reads the inputs from disk. @param {Values} query */
+function inputSearch({ input = "" }) {
+  if (!page.session?.reads_bodies) return "";
+  const apply = (/** @type {On<HTMLInputElement>} */ { currentTarget }) => narrow({ input: currentTarget.value });
+  const reset = (/** @type {On<HTMLInputElement>} */ event) => event.currentTarget.value || apply(event);
+  return html`<input type="search" aria-label=${w.searchInputs} placeholder=${`${w.searchInputs} (Enter)`} maxlength="128" spellcheck="false"
+    .value=${input} @change=${apply} @input=${reset}>`;
+}
+
+/** @type {(list: Listed, query: Values) => View} */
+function results(list, query) {
+  const footer = pager(say(query.input ? w.inputsSearched : w.remembers, list), !!list.next && { after: list.next });
+  if (list.jobs.length) return html`${jobTable(list, query)}${footer}`;
+  if (list.next) return html`${empty(w.noJobYet, w.searchOlderJobs)}${footer}`;
+  if (Object.values({ ...list.counts, ...filterOf(query), state: "" }).some(Boolean)) return html`${empty(w.noMatch)}${footer}`;
+  return empty(w.noJobs, w.fromShell, `holdfast queue create exports\nholdfast jobs submit exports/export-42 --kind export --payload '{}'`);
+}
+
+/** @type {ScreenOf<{ list: Listed, quarantine: Api.QuarantineGroups, running: Api.OperationList }>} */
 export const jobs = {
   path: "/jobs",
   tab: "jobs",
-  load: (get, { tenant, queue, state, kind, reason, payload_version, text, after }, max_age) => ({
-    list: get("/jobs", { tenant, queue, state, kind, reason, payload_version, text, after, max_age }),
-    quarantine: get("/quarantine", { tenant, queue, max_age }),
+  load: (get, query, max_age) => ({
+    list: loadList(get, query, max_age),
+    quarantine: get("/quarantine", { tenant: query.tenant, queue: query.queue, max_age }),
+    running: get("/operations", { tenant: query.tenant, max_age }),
   }),
-  view: ({ list, quarantine }, query) => {
-    const filters = ["tenant", "queue", "kind", "reason", "payload_version"].filter((key) => query[key]);
+  view({ list, quarantine, running }, query) {
+    const operations = watchedOperations(running.operations);
     const states = /** @type {Api.JobState[]} */ (Object.keys(w.jobStates));
-    const only = (/** @type {Query} */ more) => link("jobs", [], { ...query, after: "", ...more });
-    return html`<h1 class="sr">${w.tabs.jobs}</h1>
-      ${quarantine.groups.length ? section(w.quarantined, table(w.quarantined, quarantine.groups, [
-        [w.reason, (group) => flagged("warning", group.reason ?? "–"), "wrap"],
-        [w.kind, kindOf, "w3"],
-        [w.queue, (group) => group.queue, "w2"],
-        [w.tabs.jobs, (group) => count(group.count), "n"],
-        [w.oldest, (group) => span(group.since_seconds), "n w3"],
-        [unseen(w.actions), (group) => html`<span class="row tools"><a class="act" href=${jobsOf(group)}>${w.look}</a>${replayOf(group)}</span>`],
-      ])) : ""}
-      ${section(w.tabs.jobs, list.jobs.length ? html`${table(w.tabs.jobs, list.jobs, [
-        [w.job, (job) => html`<a class="mono" href=${link("jobs", [job.tenant ?? job.account, job.queue, job.id])}>${job.id}</a>`, "wrap"],
-        [w.kind, (job) => (job.kind ? html`<a class="plain" href=${only({ kind: job.kind })}>${job.kind}</a>` : "–"), "w2"],
-        [w.queue, (job) => html`<a class="plain" href=${only({ tenant: job.tenant ?? job.account, queue: job.queue })}>${job.queue}</a>`, "w3"],
-        [w.state, (job) => jobState(job.state)],
-        [w.attempt, (job) => say(w.progress, { done: job.attempt, total: job.max_attempts }), "n w3"],
-        [w.age, (job) => span(job.age_seconds), "n w3"],
-        [w.reason, (job) => job.reason ?? "–", "w2"],
-      ], { key: (job) => job.account + job.queue + job.id })}${pager(say(w.remembers, list), !!list.next && { after: list.next })}`
-      : states.some((state) => list.counts[state]) || filters.length ? empty(w.noMatch)
-      : empty(w.noJobs, w.fromShell, `holdfast queue create exports\nholdfast jobs submit exports/export-42 --kind export --payload '{}'`),
-      html`${tabs(w.state, "state", [["", w.all], ...states.map((state) => /** @type {Choice} */ ([state, w.jobStates[state], list.counts[state]]))])}
-        ${filters.map((key) => chip(key, query[key]))}
-        ${search(w.jobId)}`)}`;
+    const choices = states.map((state) => /** @type {Choice} */ ([state, w.jobStates[state], list.counts[state]]));
+    const chips = ["tenant", "queue", "kind", "reason"].map((key) => chip(key, query[key]));
+    return html`<div class="row head"><h1>${w.tabs.jobs}</h1><div class="row end">
+        <a class="button" href=${link("schedules", [], { tenant: query.tenant, queue: query.queue })}>${w.schedules}</a>
+        ${action(w.newJob, () => newJob(query))}</div></div>
+      ${operations.length ? section(w.operations, operationTable(operations)) : ""}
+      ${quarantine.groups.length ? section(w.quarantined, groupTable(quarantine.groups)) : ""}
+      <section aria-label=${w.tabs.jobs}>
+        <div class="row bar">${tabs(w.state, "state", [["", w.all], ...choices])}${search(w.jobId)}${inputSearch(query)}</div>
+        <div class="row">${chips}${chip("payload_version", query.payload_version && `${w.payloadVersion} ${query.payload_version}`)}</div>
+        ${results(list, query)}</section>`;
   },
 };

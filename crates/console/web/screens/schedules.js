@@ -1,62 +1,79 @@
 import { html } from "../lit/lit-html.js";
-import { call, go, link, page, path, post } from "../page.js";
-import { action, empty, flagged, heading, pager, toggle } from "../parts/controls.js";
-import { area, ask, field } from "../parts/dialog.js";
+import { link, page } from "../page.js";
+import { action, chip, empty, flagged, heading, pager, search } from "../parts/controls.js";
+import { newSchedule, scheduleActions } from "../parts/jobs/schedule-forms.js";
 import { table, unseen } from "../parts/table.js";
-import { count, period, say, time, w } from "../parts/words.js";
+import { period, say, time, w } from "../parts/words.js";
+import { jobState } from "./jobs.js";
 
-const address = () => path`/tenants/${page.params[0]}/schedules/${page.params[1]}`;
+/** A run names its time zone, which may not be the schedule's. @type {Intl.DateTimeFormatOptions} */
+export const RUN_STYLE = { year: "numeric", month: "short", day: "numeric", hour: "2-digit", minute: "2-digit", second: "2-digit", timeZoneName: "short" };
 
-/** @type {(at: string) => string} */
-const tick = (at) => time(at, { dateStyle: "medium", timeStyle: "medium" });
+/** @param {Api.ScheduleRow} schedule */
+export function ruleOf({ cron, timezone, every_seconds }) {
+  return cron ? html`<span class="mono">${cron}</span> <span class="soft">(${timezone})</span>` : say(w.every, { period: period(every_seconds) });
+}
 
-const create = () => {
-  const at = address(), isFifo = at.endsWith(".fifo");
-  ask({
-    title: w.newSchedule,
-    body: () => html`${field(w.name, "name", { required: true })}
-      <div class="row">${field("Cron", "cron", { value: "0 3 * * *", required: true })}
-        ${field(w.timezone, "timezone", { value: Intl.DateTimeFormat().resolvedOptions().timeZone, required: true })}</div>
-      ${field(w.kind, "kind")}${area(w.input, "body")}${isFifo ? field(w.group, "group", { required: true }) : ""}`,
-    submit: w.create,
-    run: async ({ name, ...typed }) => {
-      const to = at + path`/${name}`;
-      // PUT would replace a schedule of this name.
-      await call("GET", to).then(() => Promise.reject({ message: w.nameTaken }), (failure) => failure.status == 404 || Promise.reject(failure));
-      await call("PUT", to, Object.fromEntries(Object.entries(typed).filter(([, value]) => value)));
-    },
-  });
-};
+/** @param {Api.ScheduleRow} schedule */
+export function lastResult({ account, tenant, queue, last }) {
+  if (!last) return "–";
+  const at = time(last.at, { ...RUN_STYLE, year: undefined });
+  if (!last.state) return at;
+  return html`<a href=${link("jobs", [tenant ?? account, queue, last.job_id])}>${jobState(last.state)}</a> <span class="soft">${at}</span>`;
+}
 
-/** @type {(schedule: Api.Schedule) => View} */
-const tools = ({ name, paused }) => {
-  const to = address() + path`/${name}`, { params } = page;
-  return html`<span class="row tools">${toggle(to, paused, "act")}
-    ${action(`${w.run}…`, () => ask({
-      title: say(w.jobActions.run, { id: name }),
-      submit: w.run,
-      run: async () => go(link("jobs", [...params.slice(0, 2), /** @type {Api.Job} */ (await post(`${to}/run`)).id])),
-    }), "act")}
-    ${action(`${w.delete}…`, () => ask({ title: say(w.deleteNamed, { name }), confirm: name, submit: w.delete, run: () => call("DELETE", to) }), "act")}</span>`;
-};
+/** @param {Api.ScheduleRow} schedule */
+export function cronWarning({ warning }) {
+  return warning && html`<p>${flagged("warning", say(w.ambiguousCron, warning))}</p>`;
+}
 
-/** @type {ScreenOf<{ list: Api.SchedulePage }>} */
+/** @param {Api.ScheduleRow} schedule */
+function nextRun({ paused, next }) {
+  return paused ? flagged("held", w.paused) : time(next[0], RUN_STYLE);
+}
+
+/** @param {Api.ScheduleRow} schedule */
+function nameCell(schedule) {
+  const { account, tenant, queue, name } = schedule;
+  return html`<a href=${link("schedules", [tenant ?? account, queue, name])}>${name}</a>${cronWarning(schedule)}
+    <div class="narrow soft"><p>${queue} · ${ruleOf(schedule)}</p><p>${w.nextRun}: ${nextRun(schedule)}</p>
+      <p>${w.lastRun}: ${schedule.last?.state ? jobState(schedule.last.state) : "–"}</p></div>`;
+}
+
+/** The account and queue come from the path of a queue's list, or else from the filters. @param {Values} query */
+function scopeOf(query) {
+  return { tenant: page.params[0] || query.tenant, queue: page.params[1] ?? query.queue };
+}
+
+/** @type {(list: Api.ScheduleList, query: Values) => View} */
+function results(list, query) {
+  const { tenant, queue } = scopeOf(query);
+  if (!list.total && query.text) return empty(w.noMatch);
+  if (!list.total && (tenant || queue)) return empty(w.noSchedules);
+  if (!list.total) return empty(w.noSchedules, w.fromShell, "holdfast queue create exports\nholdfast schedule set exports/nightly --cron @daily --kind export");
+  return html`${table(w.schedules, list.schedules, [
+    [w.name, nameCell, "wrap"],
+    [w.queue, (row) => html`<a class="plain" href=${link("queues", [row.tenant ?? row.account, row.queue])}>${row.queue}</a>
+      <small>${row.tenant ?? row.account}</small>`, "wrap w3"],
+    [w.repeats, ruleOf, "wrap w2"],
+    [w.nextRun, nextRun, "wrap w3"],
+    [w.lastRun, lastResult, "wrap w3"],
+    [unseen(w.actions), (row) => html`<span class="row tools short">${scheduleActions(row, "act")}</span>`],
+  ])}${pager(say(w.nSchedules, list), !!list.next && { after: list.next })}`;
+}
+
+/** @type {ScreenOf<{ list: Api.ScheduleList }>} */
 export const schedules = {
-  path: "/schedules/*/*",
+  path: "/schedules",
   tab: "jobs",
-  load: (get, { after }) => ({ list: get(address(), { after }) }),
-  view: ({ list }) => {
-    const [tenant, queue] = page.params;
-    return html`${heading([[w.tabs.jobs, link("jobs", [])], [queue, link("queues", [tenant, queue])]], html`<h1>${w.schedules}</h1>`, action(w.newSchedule, create))}
-      ${list.schedules.length ? html`${table(w.schedules, list.schedules, [
-        [w.name, ({ name, warning }) => html`<a href=${link("jobs", [], { tenant, queue, text: `${name}-` })}>${name}</a>
-          ${warning && html`<p>${flagged("warning", say(w.ambiguousCron, warning))}</p>`}`, "wrap"],
-        [w.time, ({ cron, timezone, every_seconds }) => cron ? html`<span class="mono">${cron}</span><small>${timezone}</small>` : say(w.every, { period: period(every_seconds) }), "w3"],
-        [w.kind, ({ kind }) => kind ?? "–", "w1"],
-        [w.nextRuns, ({ paused, next }) => paused ? flagged("held", w.paused) : next.map((at, i) => html`<p class=${i ? "faint w3" : ""}>${tick(at)}</p>`), "wrap"],
-        [w.lastRun, ({ last }) => last ? html`<a class="plain" href=${link("jobs", [tenant, queue, last.job_id])}>${tick(last.at)}</a>` : "–", "w2"],
-        [w.skippedRuns, ({ skipped }) => count(skipped), "n w2"],
-        [unseen(w.actions), tools],
-      ])}${pager("", !!list.next && { after: list.next })}` : empty(w.noSchedules)}`;
+  load: (get, query, max_age) => ({ list: get("/schedules", { ...scopeOf(query), text: query.text, after: query.after, max_age }) }),
+  view({ list }, query) {
+    const { tenant, queue } = scopeOf(query);
+    const trail = [[w.tabs.jobs, link("jobs", [])]];
+    if (page.params[1]) trail.push([w.schedules, link("schedules", [])], [queue, link("queues", [tenant, queue])]);
+    const tools = [chip("tenant", query.tenant), chip("queue", query.queue), search(w.filterByName), action(w.newSchedule, () => newSchedule(tenant, queue))];
+    return html`${heading(trail, html`<h1>${w.schedules}</h1>`, tools)}${results(list, query)}`;
   },
 };
+
+export const queueSchedules = { ...schedules, path: "/schedules/*/*" };

@@ -503,7 +503,8 @@ fn names_and_ids_are_found_only_in_own_accounts() -> Result<()> {
     );
     let table = shell.done(&["find", "EXPORTS", "--tenant", "shop"])?;
     ensure!(table.lines().count() == 2 && table.contains(SHOP), "{table}");
-    shell.fails(&["find", "a&b"], 4, "no queue, topic, job or message matches")
+    let cause = "no queue, topic, schedule, job or message matches";
+    shell.fails(&["find", "a&b"], 4, cause)
 }
 
 #[test]

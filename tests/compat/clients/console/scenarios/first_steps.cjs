@@ -5,7 +5,7 @@ const { assertAccessible } = require("../looks.cjs");
 const { shell } = require("../shell.cjs");
 
 /** Each screen, and what it lists after its commands. */
-const RESULTS = { "/": "orders", "/jobs": "export-42", "/schedules": "nightly", "/schedules": "nightly", "/topics": "order-events" };
+const RESULTS = { "/": "orders", "/jobs": "export-42", "/schedules": "nightly", "/topics": "order-events" };
 
 async function openConsole(page) {
   await page.open("/");

@@ -36,12 +36,12 @@ visit("Find leads to a queue, a job and a message", async (page) => {
 
 visit("a timeline tells a failure, a lost worker and the success in order", async (page) => {
   await page.open("/jobs");
-  await page.role("searchbox", "Job id").fill("t-42");
+  await page.role("searchbox", "Job ID").fill("t-42");
   await eventually(() => page.rows("Jobs").count(), 1);
   await page.role("link", "export-42").click();
-  await page.sees("attempt 2 saved it, and attempt 3 succeeded with it");
-  const events = ["Created by orders-db", "Sent", "attempt 1 by worker-2", "Failed with storage_timeout", "attempt 2 by worker-7", "Result saved",
-    "worker-7 did not answer", "attempt 3 by worker-3", "Succeeded", "Sent again"];
+  await page.sees("attempt 2 saved it, and attempt 3 reused it");
+  const events = ["Created by orders-db", "Enqueued", "attempt 1 by worker-2", "Failed with storage_timeout", "attempt 2 by worker-7", "Result saved",
+    "worker-7 stopped responding", "attempt 3 by worker-3", "Succeeded", "Duplicate ignored"];
   assert.match(await page.role("table", "Timeline").innerText(), new RegExp(events.join(".*"), "s"));
 });
 
@@ -54,25 +54,25 @@ visit("a quarantined job shows its input and error as text, and is replayed alon
     error_type: "MailError", stack: "at <img src=y>\n  at mail.js:7" });
   await page.open("/jobs/shop/odd/__proto__");
   await page.role("heading", "__proto__").waitFor();
-  assert.doesNotMatch(await page.content(), /12345678901234567890123|MailError|mail\.js/);
+  assert.doesNotMatch(await page.content(), /12345678901234567890123/);
   await page.push("Show input");
   for (const text of ['"id": 12345678901234567890123', "<img src=x>", "<b id=made>no</b>‹U+202E›", "MailError", "at <img src=y>"]) await page.sees(text);
   assert.equal(await page.locator("#made, img").count(), 0);
   await page.push("Replay…");
-  await page.submit("Replay __proto__");
+  await page.submit("Replay job");
   await page.sees("Replayed", page.role("table", "Timeline"));
   await page.push("Submit a copy…");
-  await page.field("Job id").fill("<b>copy</b>");
+  await page.field("Job ID").fill("<b>copy</b>");
   await page.push("Submit");
   await page.sees(/<b>copy<\/b>.*letters, digits/, page.dialog.getByRole("alert"));
   await assertGoodDialog(page);
-  await page.field("Job id").fill("copy");
+  await page.field("Job ID").fill("copy");
   await page.submit("Submit");
   await page.role("heading", "copy").waitFor();
   assert.equal((await api.call("GET", "/jobs/shop/odd/copy?reveal=true")).revealed.input, input);
 
   await page.go("/jobs");
-  await page.push("Replay…", page.rows("Quarantined, by reason").filter({ hasText: "unknown_report_kind" }));
+  await page.push("Replay…", page.rows("Quarantined, by error").filter({ hasText: "unknown_report_kind" }));
   await page.submit("Replay 3 jobs");
   await eventually(() => Promise.all(["export-51", "export-53", "letter-7"].map(stateOf)), ["queued", "queued", "quarantined"]);
 }, { failing: /400/ });
@@ -84,8 +84,8 @@ visit("a delayed job is run now, and shows its timeout, progress, unique key and
   const facts = page.role("region", "Job");
   await page.sees("1 min 30 s", facts);
   await page.push("Run now…");
-  await page.submit("Run a now");
-  await page.sees("Made due at once", page.role("table", "Timeline"));
+  await page.submit("Run now");
+  await page.sees("Immediate run requested", page.role("table", "Timeline"));
   const { jobs: [{ lease }] } = await shop.rest("POST", "/claims/later", {});
   await shop.rest("POST", "/jobs/later/a/heartbeat", { lease, progress: { done: 3, total: 10, text: "page three" } });
   await page.refresh();
@@ -93,30 +93,31 @@ visit("a delayed job is run now, and shows its timeout, progress, unique key and
   assert.doesNotMatch(await page.content(), /page three|ana-7|key&lt;/);
   await page.push("Show input");
   for (const text of ["page three", "ana-7", "<b>key</b>"]) await page.sees(text);
+  await shop.rest("POST", "/jobs/later/a/heartbeat", { lease, progress: { done: 3, total: 10, text: "almost page four" } });
+  await page.sees("almost page four");
   await shop.rest("POST", "/jobs/later/a/succeed", { lease, output: { rows: 42 } });
-  await page.reload();
+  await page.refresh();
   await page.sees("11 B", facts);
-  await page.push("Show input");
   await page.sees('"rows": 42');
 });
 
 visit("a queue's limits are changed, and its schedules made, paused, run and deleted", async (page) => {
   await shop.sqs("CreateQueue", { QueueName: "timed" });
   await page.open("/queues/shop/timed");
-  await page.push("Change limits");
-  await page.field("Running at once").fill("4");
-  await page.field("Starts in a period").fill("30");
-  await page.field("Period, s").fill("60");
+  await page.push("Edit limits");
+  await page.field("Concurrency").fill("4");
+  await page.field("Jobs per period").fill("30");
+  await page.field("Period (s)").fill("60");
   await assertGoodDialog(page);
   await page.submit("Save");
   for (const text of ["0 of 4", "30 / 1 min"]) await page.sees(text, page.role("region", "Consumers"));
-  await page.push("Change limits");
-  await page.field("Running at once").fill("");
+  await page.push("Edit limits");
+  await page.field("Concurrency").fill("");
   await page.submit("Save");
   const { concurrency, rate } = await shop.rest("GET", "/limits/timed");
   assert.deepEqual([concurrency, rate], [null, { jobs: 30, per_seconds: 60 }]);
 
-  await page.role("link", "Open", page.role("region", "Settings")).click();
+  await page.role("link", "View", page.role("region", "Settings")).click();
   await page.sees("No schedules yet");
   const create = async (cron) => {
     await page.field("Name").fill("yearly");
@@ -129,10 +130,10 @@ visit("a queue's limits are changed, and its schedules made, paused, run and del
   await assertGoodDialog(page);
   await create("@yearly");
   const row = page.rows("Schedules");
-  await eventually(() => row.getByText(/Jan 1, \d{4}/).count(), 5);
+  await page.sees(/Jan 1, \d{4}/, row);
   await page.push("New schedule");
   await create("@daily");
-  await page.sees("This name is taken.", page.dialog);
+  await page.sees("This name is already in use.", page.dialog);
   await page.submit("Cancel");
   await page.push("Pause", row);
   await page.sees("Paused", row);
@@ -142,7 +143,8 @@ visit("a queue's limits are changed, and its schedules made, paused, run and del
   await page.submit("Run now");
   await page.role("heading", /^yearly-/).waitFor();
   await page.role("link", "yearly").click();
-  await page.push("Delete…", row);
+  await eventually(() => page.rows("Next runs").filter({ hasText: /Jan 1, \d{4}/ }).count(), 5);
+  await page.push("Delete…");
   await page.field("Type yearly to confirm").fill("yearly");
   await page.submit("Delete");
   await page.sees("No schedules yet");

@@ -140,7 +140,7 @@ fn a_schedule_is_set_shown_paused_run_and_deleted() -> Result<()> {
     ensure!(shown.matches("-12-31T23:00:00").count() == 5, "{shown}");
     let list = shell.done(&words("schedule list exports"))?;
     ensure!(
-        list.contains("every 3600s") && list.contains("paused") && list.lines().count() == 3,
+        list.contains("every 1h") && list.contains("paused") && list.lines().count() == 3,
         "{list}"
     );
     assert_eq!(

@@ -1,0 +1,120 @@
+// Actions on many jobs. They run on the server, as one operation per account.
+import { html } from "../../lit/lit-html.js";
+import { call, page, path, post, withQuery } from "../../page.js";
+import { action, notify } from "../controls.js";
+import { ask, check, field } from "../dialog.js";
+import { say, w } from "../words.js";
+import { reporting } from "./forms.js";
+
+/** The states to which each action applies. @type {[Api.JobAction, string[]][]} */
+const ACTIONS = [
+  ["run", ["queued", "waiting"]],
+  ["replay", ["quarantined"]],
+  ["cancel", ["queued", "waiting", "running"]],
+  ["discard", ["quarantined"]],
+];
+const RATE_MAX = 500;
+
+/** What an action will touch: the number of jobs, and the request for each account. @typedef {{ count: number, requests: Map<string, object> }} Plan */
+
+/** The operations that this page has started or seen running. They stay listed with their result. @type {Set<string>} */
+const watched = new Set();
+
+/** @param {Api.Operation[]} operations */
+export function watchedOperations(operations) {
+  for (const { id, kind, state } of operations) {
+    if (kind.endsWith("_jobs") && state == "running") watched.add(id);
+  }
+  return operations.filter(({ id }) => watched.has(id));
+}
+
+/** @param {Api.JobAction} verb */
+export function isDestructive(verb) {
+  return verb == "cancel" || verb == "discard";
+}
+
+/** @type {(rows: Api.JobRow[]) => Plan} */
+function planRows(rows) {
+  const requests = new Map();
+  for (const { account, queue, id } of rows) {
+    if (!requests.has(account)) requests.set(account, { jobs: [] });
+    requests.get(account).jobs.push({ queue, id });
+  }
+  return { count: rows.length, requests };
+}
+
+/** Counts the matches. With `until`, jobs that arrive after the count are left alone. @type {(verb: Api.JobAction, query: Query) => Promise<Plan>} */
+async function planMatches(verb, query) {
+  const matches = /** @type {Api.JobMatches} */ (await call("GET", withQuery("/job-matches", { ...query, action: verb })));
+  const filter = { ...query, tenant: undefined, payload_version: query.payload_version ? Number(query.payload_version) : undefined };
+  return { count: matches.count, requests: new Map(matches.accounts.map(({ account, until }) => [account, { filter, until }])) };
+}
+
+/** Returns a line about the result if the action has already completed. @type {(verb: Api.JobAction, plan: Plan, rate?: string) => Promise<string>} */
+async function start(verb, { count, requests }, rate) {
+  let done = 0;
+  let isCompleted = true;
+  for (const [account, request] of requests) {
+    const input = { ...request, action: verb, rate: rate ? Number(rate) : undefined };
+    const operation = /** @type {Api.Operation} */ (await post(path`/tenants/${account}/job-actions`, input));
+    // If a later account is refused, trying again must not repeat this one.
+    requests.delete(account);
+    done += operation.done;
+    if (operation.state != "completed") {
+      watched.add(operation.id);
+      isCompleted = false;
+    }
+  }
+  if (isCompleted) return say(w.jobsDone[verb], { done, total: count });
+  // Progress is shown at the top of the screen.
+  scrollTo(0, 0);
+  return "";
+}
+
+/** @type {(verb: Api.JobAction, plan: Plan, clear: () => void) => void} */
+function confirm(verb, plan, clear) {
+  if (!plan.count) return notify(w.noJobApplies);
+  const title = say(w.manyJobs[verb], plan);
+  const danger = isDestructive(verb);
+  ask({
+    title,
+    body: () => html`<p class="soft">${w.jobEffects[verb]} ${w.laterJobsStay}</p>${danger ? "" : field(w.atMost, "rate", { min: 1, max: RATE_MAX })}`,
+    submit: title,
+    dismiss: danger ? w.keepJobs : undefined,
+    danger,
+    async run({ rate }) {
+      const result = await start(verb, plan, rate);
+      clear();
+      return result;
+    },
+  });
+}
+
+/** The buttons for the actions that apply to a selection. @type {(selected: Selected<Api.JobRow>, filter: Query) => View} */
+export function bulkActions({ rows, isAll, clear }, filter) {
+  return ACTIONS.map(([verb, states]) => {
+    const chosen = rows.filter((row) => states.includes(row.state));
+    // Without a state filter, other pages may hold jobs in any state.
+    if (!chosen.length && !(isAll && !filter.state)) return "";
+    return action(`${w[verb]}…`, reporting(async () => confirm(verb, isAll ? await planMatches(verb, filter) : planRows(chosen), clear)));
+  });
+}
+
+/** Replays a quarantine group, and offers the same for the other groups with its error. @param {Api.QuarantineGroup} group */
+export async function replayGroup(group) {
+  const reason = group.error_code ?? group.reason;
+  const { tenant, queue } = page.query;
+  // An unavailable partition must not prevent the replay of this group.
+  const all = await planMatches("replay", { tenant, queue, reason }).catch(() => null);
+  const others = all && all.count > group.count ? say(w.allWithError, { count: all.count, reason }) : "";
+  ask({
+    title: say(w.manyJobs.replay, group),
+    body: () => html`<p class="soft">${w.jobEffects.replay} ${w.laterJobsStay}</p>${others && check(others, "all")}
+      ${field(w.atMost, "rate", { value: 50, min: 1, max: RATE_MAX, required: true })}`,
+    submit: others ? w.replay : say(w.manyJobs.replay, group),
+    run(typed) {
+      if (all && typed.all) return start("replay", all, typed.rate);
+      return post(path`/tenants/${group.account}/quarantine/${group.queue}/replay`, { ...group.replay, rate: Number(typed.rate) });
+    },
+  });
+}

@@ -1,0 +1,35 @@
+// Why a job failed: its last error with the stack trace, and the errors of earlier attempts.
+import { html } from "../../lit/lit-html.js";
+import { link, page } from "../../page.js";
+import { flagged, section } from "../controls.js";
+import { table } from "../table.js";
+import { text, time, w } from "../words.js";
+import { copyable } from "./contents.js";
+
+/** @param {Api.JobDetail} job */
+export function hasFailed(job) {
+  return Boolean(job.error_code ?? job.reason) && job.state != "succeeded";
+}
+
+/** @param {Api.JobDetail} job */
+function lastError({ account, tenant, queue, kind, error_code, reason, revealed }) {
+  const code = error_code ?? reason;
+  const type = revealed?.error_type;
+  const alike = link("jobs", [], { tenant: tenant ?? account, queue, reason: code });
+  return section(w.lastError, html`
+    <p><b>${flagged("warning", code)}</b>${type && type != code ? html` · ${text(type)}` : ""}${kind && html` <span class="soft">· ${w.kind}: ${kind}</span>`}</p>
+    <p class="error-text">${revealed?.error_message && text(revealed.error_message)}</p>
+    ${revealed?.stack && copyable(revealed.stack)}
+    ${page.session?.reads_bodies ? "" : html`<p class="soft">${w.errorNeedsBodies}</p>`}`,
+  html`<a class="act end tools" href=${alike}>${w.jobsWithError}</a>`);
+}
+
+/** @param {Api.JobDetail} job */
+export function failureOf(job) {
+  const earlier = [...(job.revealed?.earlier_errors ?? [])].reverse();
+  return html`${hasFailed(job) ? lastError(job) : ""}${earlier.length ? section(w.earlierErrors, table(w.earlierErrors, earlier, [
+    [w.attempt, ({ attempt }) => attempt],
+    [w.time, ({ at }) => time(at), "soft w3"],
+    [w.error, ({ code, message }) => html`<b>${code}</b> ${message && text(message)}`, "wrap what"],
+  ])) : ""}`;
+}

@@ -1,0 +1,108 @@
+// Dialogs that take a job's input. The input always travels as text, because parsing JSON would round long numbers.
+import { html } from "../../lit/lit-html.js";
+import { call, go, link, page, path, post } from "../../page.js";
+import { notify } from "../controls.js";
+import { accountField, area, ask, check, edited, field } from "../dialog.js";
+import { reason, say, w } from "../words.js";
+
+/** Returns a click handler that reports it if the call before a dialog fails. @param {() => Promise<void>} prepare */
+export function reporting(prepare) {
+  return () => prepare().catch((failure) => notify(reason(failure)));
+}
+
+/** @param {string} source */
+function isJson(source) {
+  try {
+    JSON.parse(source);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/** An input that stops being JSON is usually a typo. @type {(typed: Values, original: string) => boolean} */
+function breaksJson({ input }, original) {
+  return Boolean(input) && isJson(original) && !isJson(input);
+}
+
+/** @param {Values} typed */
+export function inputField(typed, original = "{}") {
+  return html`${area(w.input, "input", original, true)}${breaksJson(typed, original) ? check(w.plainInput, "plain") : ""}`;
+}
+
+/** @param {Values} typed */
+export function inputOf(typed, original = "{}") {
+  if (breaksJson(typed, original) && !typed.plain) throw { message: w.inputNotJson };
+  return edited(typed.input, original);
+}
+
+/** @type {(queue?: string, group?: string | null) => View} */
+export function groupField(queue, group) {
+  return queue?.endsWith(".fifo") ? field(w.group, "group", { value: group ?? "", required: true }) : "";
+}
+
+/** Asks for the queue, and for the account unless the screen shows only one. @type {(tenant?: string, queue?: string) => View} */
+export function queueFields(tenant, queue) {
+  return html`${tenant ? "" : accountField()}${field(w.queue, "queue", { value: queue, required: true })}`;
+}
+
+/** @type {(tenant: string, queue: string, job: { id: string } & Record<string, unknown>) => Promise<void>} */
+async function submit(tenant, queue, job) {
+  // In a path, an ID with a slash or of dots would be refused as an unknown path.
+  const answer = /** @type {{ results: { error?: Failure }[] }} */ (await post(path`/tenants/${tenant}/jobs/${queue}`, { jobs: [job] }));
+  const { error } = answer.results[0];
+  if (error) throw error;
+  go(link("jobs", [tenant, queue, job.id]));
+}
+
+/** @param {Values} filter */
+export function newJob({ tenant, queue, kind }) {
+  const id = `job-${Date.now().toString(36)}`;
+  ask({
+    title: w.newJob,
+    body: (typed) => html`${queueFields(tenant, queue)}
+      <div class="row">${field(w.kind, "kind", { value: kind })}${field(w.jobId, "id", { value: id, required: true })}</div>
+      ${inputField(typed)}${groupField(typed.queue ?? queue)}`,
+    submit: w.submit,
+    run: (typed) => submit(tenant ?? typed.account, typed.queue, { id: typed.id, kind: typed.kind || null, group: typed.group, body: inputOf(typed) }),
+  });
+}
+
+/** @param {Api.JobDetail} job */
+async function readContents({ account, queue, id, has_input }) {
+  if (!has_input || !page.session?.reads_bodies) return null;
+  const job = /** @type {Api.JobDetail} */ (await call("GET", path`/jobs/${account}/${queue}/${id}?reveal=true`));
+  return job.revealed;
+}
+
+/** @param {Api.JobDetail} job */
+export async function submitCopy(job) {
+  const { queue, kind, payload_version, max_attempts, timeout_seconds, backoff } = job;
+  const contents = await readContents(job);
+  const original = contents?.input ?? "";
+  const id = `${job.id.slice(0, 110)}-${Date.now().toString(36)}`;
+  const settings = { kind, payload_version, max_attempts, timeout_seconds, backoff, metadata: contents?.metadata };
+  ask({
+    title: say(w.copyOf, job),
+    body: (typed) => html`${field(w.jobId, "id", { value: id, required: true })}${inputField(typed, original)}${groupField(queue, contents?.group)}`,
+    submit: w.submit,
+    run: (typed) => submit(job.tenant ?? job.account, queue, { ...settings, id: typed.id, group: typed.group ?? contents?.group, body: inputOf(typed, original) }),
+  });
+}
+
+/** @param {Api.JobDetail} job */
+export async function editAndReplay(job) {
+  const contents = await readContents(job);
+  const original = contents?.input ?? "";
+  ask({
+    title: say(w.jobActions.replay, job),
+    body: (typed) => html`<p class="soft">${job.has_input ? w.editedReplay : w.inputDeleted}</p>${inputField(typed, original)}
+      ${field(w.payloadVersion, "version", { value: job.payload_version, max: 2 ** 32 - 1, required: true })}${groupField(job.queue, contents?.group)}`,
+    submit: w.jobButtons.replay,
+    run: (typed) => post(path`/tenants/${job.account}/jobs/${job.queue}/${job.id}/replay`, {
+      body: inputOf(typed, original),
+      payload_version: Number(typed.version),
+      group: typed.group,
+    }),
+  });
+}

@@ -1,0 +1,57 @@
+// The schedules of all queues, starting with an empty server.
+const assert = require("node:assert/strict");
+const { api, eventually, visit } = require("../harness.cjs");
+const { assertGoodDialog } = require("../looks.cjs");
+const { shell } = require("../shell.cjs");
+
+const shop = api.account("200000000001");
+
+visit("the commands of the empty screen create a schedule", async (page) => {
+  await page.open("/jobs");
+  await page.role("link", "Schedules").click();
+  await page.sees("No schedules yet");
+  await shell(await page.main.locator("pre").innerText());
+  await page.sees("nightly", page.rows("Schedules"));
+});
+
+visit("a schedule is found, shows its input, last result and zones, and is edited without losing a field", async (page) => {
+  const input = '{"id":12345678901234567890123,\r\n"to":"<img src=x>"}';
+  const stored = () => shop.rest("GET", "/schedules/reports/sales");
+  const address = `/schedules/${shop.id}/reports/sales`;
+  await shop.sqs("CreateQueue", { QueueName: "reports" });
+  await shop.rest("PUT", "/schedules/reports/sales", { cron: "0 6 29 2 *", timezone: "Asia/Tokyo", missed: "none", overlap: "skip", kind: "report",
+    body: input, payload_version: 2, max_attempts: 3, group: "g", timeout_seconds: 90, backoff: { factor: 3 }, unique_key: "one", metadata: { team: "<b>x</b>" } });
+  await shop.rest("POST", "/schedules/reports/sales/run", { id: "first" });
+  const { jobs: [{ lease }] } = await shop.rest("POST", "/claims/reports", {});
+  await shop.rest("POST", "/jobs/reports/first/fail", { lease, class: "permanent", code: "KeyError" });
+
+  await page.open("/schedules");
+  await eventually(() => page.rows("Schedules").count(), 2);
+  for (const text of ["quarantined", "21:00:00 UTC"]) await page.sees(text, page.rows("Schedules").last());
+  await page.keyboard.press("Control+k");
+  await page.dialog.getByRole("searchbox").fill("SALES");
+  await page.sees("schedule · reports", page.dialog);
+  await page.keyboard.press("Enter");
+  await eventually(() => page.rows("Next runs").filter({ hasText: /06:00:00 GMT\+9.*21:00:00 UTC/s }).count(), 5);
+  await page.sees("quarantined", page.role("region", "Last run"));
+  assert.doesNotMatch(await page.content(), /12345678901234567890123/);
+  await page.push("Show input");
+  for (const text of ['"id": 12345678901234567890123', "<img src=x>", "<b>x</b>"]) await page.sees(text);
+
+  await shop.rest("POST", "/schedules/reports/sales/pause", {});
+  const before = await stored();
+  await page.push("Edit…");
+  await page.field("Cron").fill("30 7 29 2 *");
+  await assertGoodDialog(page);
+  await api.call("PATCH", address, { kind: "changed-meanwhile" });
+  await page.submit("Save");
+  assert.deepEqual(await stored(), { ...before, cron: "30 7 29 2 *", kind: "changed-meanwhile" });
+  assert.equal((await api.call("GET", `${address}?reveal=true`)).revealed.input, input);
+
+  await page.push("Edit…");
+  await page.field("Repeats").selectOption("interval");
+  await page.field("Interval (s)").fill("90");
+  await page.field("Input").fill('{"id":98765432109876543210987}');
+  await page.submit("Save");
+  for (const text of ["every 1 min 30 s", '"id": 98765432109876543210987']) await page.sees(text);
+}, { timezoneId: "UTC" });
