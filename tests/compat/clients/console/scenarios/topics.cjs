@@ -1,9 +1,115 @@
-// Topics, in the demo scene.
+// Topics: from an empty server to the demo scene.
 const assert = require("node:assert/strict");
 const { test } = require("node:test");
-const { api, visit } = require("../harness.cjs");
-const { assertGoodDialog } = require("../looks.cjs");
+const { api, eventually, visit } = require("../harness.cjs");
+const { NARROW, assertAccessible, assertFits, assertGoodDialog } = require("../looks.cjs");
 const { fill } = require("../scene.cjs");
+const { shell } = require("../shell.cjs");
+
+const DENY_ALL = '{"Statement":{"Effect":"Deny","Principal":"*","Action":"sqs:SendMessage"}}';
+const rowOf = (page, name) => page.rows("sales").filter({ hasText: name });
+
+async function settingsOf(name) {
+  const { subscriptions } = await api.call("GET", "/topics/000000000000/sales/subscriptions");
+  const { filter, filter_scope, raw, dead_letter_queue } = subscriptions.find(({ target }) => target == name);
+  return [filter, filter_scope, raw, dead_letter_queue];
+}
+
+visit("the commands of the empty screen deliver a message", async (page) => {
+  await page.open("/topics");
+  assert.match(shell(await page.main.locator("pre").innerText()), /delivered to 1 of 1/);
+  await page.role("link", "order-events").click();
+  await page.sees("delivered to 1 of 1");
+  await page.choose("Delete…");
+  await page.dialog.getByRole("textbox").fill("order-events");
+  await page.submit("Delete");
+  await page.sees("No topics yet");
+}, { failing: /404/ });
+
+visit("at most four actions from the home page show why a publish was filtered out or dropped", async (page) => {
+  shell(`holdfast topic create sales
+    holdfast sub create sales billing --create --filter '{"total":[{"numeric":[">",10]}]}'
+    holdfast sub create sales review --create --scope body --filter '{"note":["urgent"]}'
+    holdfast queue create analytics --attribute 'Policy=${DENY_ALL}'
+    holdfast sub create sales analytics
+    holdfast sub create sales archive --create
+    holdfast queue delete archive --yes
+    holdfast topic publish sales '{"note":"<img src=x>"}' --attr total=12`);
+  await page.open("/");
+  let actions = 0;
+  await page.exposeFunction("countAction", () => actions++);
+  await page.locator("body").evaluate((body) => {
+    for (const kind of ["pointerdown", "keydown"]) body.addEventListener(kind, () => globalThis.countAction(), true);
+  });
+  await page.role("link", "Topics").click();
+  await page.sees("1 dropped: denied by the queue's policy", rowOf(page, "analytics"));
+  await page.sees("1 dropped: the queue does not exist", rowOf(page, "archive"));
+  assert.equal(await rowOf(page, "active").count(), 2);
+  await page.sees("on attributes", rowOf(page, "billing"));
+  await page.sees("on body", rowOf(page, "review"));
+  await page.sees("1 message published since");
+  await page.role("link", "Recent publishes").press("Enter");
+  const recent = page.role("table", "Recent publishes");
+  for (const cause of ["delivered to 0 of 4", "total is a String; numeric needs a Number", 'note is "<img src=x>"', "denied by", "does not exist"]) {
+    await page.sees(cause, recent);
+  }
+  await eventually(() => actions, 2);
+  await assertAccessible(page);
+  await page.setViewportSize(NARROW);
+  await page.sees("0 delivered, 1 filtered out");
+  await assertFits(page);
+});
+
+visit("causes are translated", async (page) => {
+  await page.open("/topics/000000000000/sales");
+  await page.sees("total es String; numeric necesita Number");
+}, { locale: "es" });
+
+visit("the ARN is copied, and a publish says where it went", async (page) => {
+  await page.open("/topics");
+  await page.push("Copy ARN");
+  await eventually(() => page.evaluate("navigator.clipboard.readText()"), "arn:aws:sns:us-east-1:000000000000:sales");
+  await page.choose("Publish…");
+  await page.field("Body").fill('{"note":"urgent"}');
+  await page.submit("Publish");
+  await page.sees("delivered to 1 of 4", page);
+}, { permissions: ["clipboard-read", "clipboard-write"] });
+
+visit("a misspelt queue is not subscribed", async (page) => {
+  await page.open("/topics");
+  await page.push("Subscribe…");
+  await page.field("Queue name or webhook URL").fill("biling");
+  await eventually(() => page.locator("#queues-to option").allTextContents(), ["billing"]);
+  await page.push("Subscribe", page.dialog);
+  await page.sees("Queue biling does not exist. Did you mean billing?", page.dialog);
+  assert.doesNotMatch(shell("holdfast sub list"), /biling/);
+});
+
+visit("a subscription is edited whole or not at all", async (page) => {
+  const [before, nested] = [await settingsOf("billing"), '{"order":{"total":[12]}}'];
+  await page.open("/topics");
+  await page.role("button", "Edit…", rowOf(page, "billing")).press("Enter");
+  assert.equal(await page.field("Filter policy").inputValue(), before[0]);
+  await page.field("Filter policy").fill(nested);
+  await page.field("Raw message delivery").check();
+  await page.field("Dead-letter queue").fill("billing-dlq");
+  await page.field("Create missing queues").check();
+  await page.push("Save");
+  await page.sees("nested filter policy", page.dialog);
+  await assertGoodDialog(page);
+  assert.deepEqual(await settingsOf("billing"), before);
+  assert.doesNotMatch(shell("holdfast queue list"), /billing-dlq/);
+  await page.field("Filter policy scope").selectOption("Message body");
+  await page.submit("Save");
+  assert.deepEqual(await settingsOf("billing"), [nested, "body", true, "billing-dlq"]);
+  assert.match(shell("holdfast queue list"), /billing-dlq/);
+  await page.sees(nested);
+  await page.push("Edit…", rowOf(page, "billing"));
+  await page.field("Filter policy").fill("");
+  await page.field("Dead-letter queue").fill("");
+  await page.submit("Save");
+  assert.deepEqual(await settingsOf("billing"), [null, null, true, null]);
+}, { failing: /400/ });
 
 test("the demo scene fills the server", () => fill(api, { minutes: 1, share: 0.02 }));
 
@@ -13,7 +119,7 @@ visit("a message is tried on a topic without being published", async (page) => {
   await page.open("/topics");
   await page.push("Subscribe…", topic);
   await page.field("Queue name or webhook URL").fill("reminders");
-  await page.field("Filter").fill('{"kind":["<b>late</b>"]}');
+  await page.field("Filter policy").fill('{"kind":["<b>late</b>"]}');
   await assertGoodDialog(page);
   await page.submit("Subscribe");
   await page.sees("<b>late</b>", topic);
@@ -21,8 +127,8 @@ visit("a message is tried on a topic without being published", async (page) => {
   await page.field("Attribute").fill("kind");
   await page.field("Value").first().fill("refund");
   await page.push("Try");
-  await page.sees("gets it", page.dialog);
-  const results = await page.dialog.locator("dt").evaluateAll((terms) => terms.map((it) => [it.innerText, /gets it/.test(it.nextElementSibling.innerText)]));
+  await page.sees('kind is "refund", which does not match', page.dialog);
+  const results = await page.dialog.locator("dt").evaluateAll((terms) => terms.map((it) => [it.innerText, /delivered/.test(it.nextElementSibling.innerText)]));
   assert.deepEqual(Object.fromEntries(results), { orders: false, refunds: true, audit: true, reminders: false });
   await assertGoodDialog(page);
   assert.equal(await published(), 0);

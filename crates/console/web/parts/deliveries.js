@@ -1,0 +1,74 @@
+// What becomes of published messages: the results with their causes, and the subscriptions of a topic with their totals.
+import { html } from "../lit/lit-html.js";
+import { link } from "../page.js";
+import { action, facts, flagged } from "./controls.js";
+import { editSubscription, unsubscribe } from "./subscription-actions.js";
+import { table, unseen } from "./table.js";
+import { count, say, text, time, w, word } from "./words.js";
+
+/** @typedef {Pick<Api.Match, "result" | "reason" | "causes">} Verdict */
+
+const LEVELS = { delivered: "done", filtered: "soft", skipped: "soft", dead_lettered: "warning", dropped: "critical" };
+
+/**
+ * Says why a message is not delivered. A cause that only a newer server knows stays in that server's words.
+ * @type {(verdict: Verdict) => string}
+ */
+function explain({ causes = [], reason }) {
+  const areKnown = causes.length && causes.every(({ code }) => Object.hasOwn(w.deliveryCauses, code));
+  if (!areKnown) return say("[{reason}]", { reason });
+  return causes.map((cause) => say(word(w.deliveryCauses, cause.code), cause)).join("; ");
+}
+
+/**
+ * Shows what becomes of one message at each subscription.
+ * @type {(results: (Verdict & { target: string })[]) => View}
+ */
+export function verdicts(results) {
+  if (!results.length) return html`<p class="soft">${w.noSubscriptions}</p>`;
+  return facts(results.map((one) => [
+    text(one.target),
+    html`${flagged(LEVELS[one.result], word(w.matches, one.result))}<p class="soft">${explain(one)}</p>`,
+  ]));
+}
+
+/** @type {(topic: Api.Topic, subscription: Api.Subscription) => View} */
+function subscriberCell(topic, { type, queue, target, raw, state, filter, filter_scope }) {
+  const hasPage = queue && type != "webhook" && state != "queue_missing";
+  const name = hasPage ? html`<a href=${link("queues", [topic.tenant ?? topic.account, queue])}>${target}</a>` : text(target);
+  const policy = html`<p class="soft">${word(w.filterScopes, filter_scope)} <span class="mono">${text(filter)}</span></p>`;
+  return html`${name}<small>${w.kinds[type]}${raw ? ` · ${w.raw}` : ""}</small>${filter ? policy : ""}`;
+}
+
+/**
+ * The state, and below it what has failed. On a phone the totals stand here too, as their columns do not fit.
+ * @type {(subscription: Api.Subscription) => View}
+ */
+function stateCell(subscription) {
+  const { refused, state, totals } = subscription;
+  const label = refused ? say(w.webhookRefused, subscription) : word(w.subscriptionStates, state);
+  const failures = totals?.failures.map((failure) =>
+    html`<p class=${LEVELS[failure.result]}>${say(word(w.failedDeliveries, failure.result), failure)}: ${explain(failure)}</p>`);
+  return html`${flagged(state == "ok" && !refused ? "soft" : "warning", label)}
+    ${totals ? html`<p class="soft narrow">${say(w.deliveryTotals, totals)}</p>` : ""}${failures}`;
+}
+
+/** @type {(topic: Api.Topic, subscription: Api.Subscription) => View} */
+function actionsCell(topic, subscription) {
+  return html`<div class="row">${action(`${w.edit}…`, () => editSubscription(topic, subscription), "act")}
+    ${action(`${w.remove}…`, () => unsubscribe(topic, subscription), "act")}</div>`;
+}
+
+/** @type {(topic: Api.Topic, subscriptions: Api.Subscription[], totals?: Api.PublishTotals | null) => View} */
+export function subscriptionTable(topic, subscriptions, totals) {
+  const rows = table(topic.name, subscriptions, [
+    [w.subscription, (one) => subscriberCell(topic, one), "wrap third"],
+    [w.state, stateCell, "wrap third"],
+    [w.deliveryColumns.delivered, (one) => count(one.totals?.delivered), "n w3"],
+    [w.deliveryColumns.filtered, (one) => count(one.totals?.filtered), "n w3"],
+    [w.deliveryColumns.dropped, (one) => count(one.totals?.dropped), "n w3"],
+    [unseen(w.actions), (one) => actionsCell(topic, one), "n"],
+  ]);
+  return html`${subscriptions.length ? rows : html`<p class="soft">${w.noSubscriptions}</p>`}
+    <p class="note">${totals ? say(w.publishedSince, { ...totals, since: time(totals.since) }) : w.noTotals}</p>`;
+}

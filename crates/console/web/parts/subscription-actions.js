@@ -1,0 +1,166 @@
+// The dialogs that create, edit and remove a subscription.
+import { html } from "../lit/lit-html.js";
+import { call, path, post, withQuery } from "../page.js";
+import { area, ask, check, edited, select } from "./dialog.js";
+import { say, w } from "./words.js";
+
+/** A new dead-letter queue keeps messages for as long as SQS allows. */
+const DEAD_LETTER_ATTRIBUTES = { MessageRetentionPeriod: "1209600" };
+const SUGGEST_AFTER_MILLIS = 120;
+
+/** @type {(account: string, action: string, input: object) => Promise<never>} */
+export function sns(account, action, input) {
+  return post(path`/tenants/${account}/sns/${action}`, input);
+}
+
+/**
+ * Writes attributes as parameters of the Query protocol.
+ * @type {(attributes: string[][]) => Values}
+ */
+export function attributeEntries(attributes) {
+  return Object.fromEntries(attributes.flatMap(([key, value], i) => [
+    [`Attributes.entry.${i + 1}.key`, key],
+    [`Attributes.entry.${i + 1}.value`, value],
+  ]));
+}
+
+/** @type {(topic: Api.Topic, queue: string) => string} */
+function queueArn(topic, queue) {
+  return topic.arn.replace(":sns:", ":sqs:").slice(0, -topic.name.length) + queue;
+}
+
+/** @type {(topic: Api.Topic, like: string) => Promise<Api.QueueSuggestions>} */
+function similarQueues(topic, like) {
+  return call("GET", withQuery(path`/topics/${topic.account}/${topic.name}/queues`, { like }));
+}
+
+let suggesting = 0;
+
+/** @type {(topic: Api.Topic, input: HTMLInputElement) => void} */
+function suggest(topic, input) {
+  clearTimeout(suggesting);
+  suggesting = setTimeout(async () => {
+    const like = input.value;
+    // The URL of a webhook may hold a secret, and must not end up in the log of a proxy.
+    const found = like.includes(":") ? undefined : await similarQueues(topic, like).catch(() => undefined);
+    if (input.value == like) input.list?.replaceChildren(...(found?.names ?? []).map((name) => new Option(name, name)));
+  }, SUGGEST_AFTER_MILLIS);
+}
+
+/** @type {(topic: Api.Topic, label: string, name: string, options: FieldOptions) => View} */
+function queueField(topic, label, name, { value = "", required }) {
+  const update = (/** @type {On<HTMLInputElement>} */ event) => suggest(topic, event.currentTarget);
+  return html`<label>${label}<input name=${name} value=${value} list="queues-${name}" ?required=${required}
+    spellcheck="false" autocapitalize="off" @focus=${update} @input=${update}></label><datalist id="queues-${name}"></datalist>`;
+}
+
+/** @type {(topic: Api.Topic, before: Values) => View} */
+function settingFields(topic, before) {
+  return html`${area(w.filterPolicy, "filter", before.filter)}
+    ${select(w.filterScope, "scope", Object.entries(w.scopeChoices), before.scope)}
+    ${check(w.rawDelivery, "raw", !!before.raw)}
+    ${queueField(topic, w.deadLetterQueue, "dlq", { value: before.dlq })}
+    ${check(w.createMissing, "create")}`;
+}
+
+/**
+ * Returns what those fields start with.
+ * @type {(subscription?: Api.Subscription) => Values}
+ */
+function settingsOf(subscription) {
+  return {
+    filter: subscription?.filter ?? "",
+    scope: subscription?.attributes.FilterPolicyScope ?? "MessageAttributes",
+    raw: subscription?.raw ? "on" : "",
+    dlq: subscription?.dead_letter_queue ?? "",
+  };
+}
+
+/**
+ * Returns only the attributes that were edited, so that somebody else's change of another one stays.
+ * @type {(topic: Api.Topic, typed: Values, before: Values) => string[][]}
+ */
+function changedAttributes(topic, typed, before) {
+  const all = [
+    ["FilterPolicy", typed.filter, "filter"],
+    ["FilterPolicyScope", typed.scope, "scope"],
+    ["RawMessageDelivery", `${!!typed.raw}`, "raw"],
+    ["RedrivePolicy", typed.dlq && JSON.stringify({ deadLetterTargetArn: queueArn(topic, typed.dlq) }), "dlq"],
+  ];
+  return all.filter(([, , name]) => edited(typed[name], before[name]) != before[name]);
+}
+
+/**
+ * Makes a call that names queues. SNS accepts any name, so a missing queue is refused here, or created if that was asked for.
+ * @param {Api.Topic} topic
+ * @param {string} action
+ * @param {Values} input
+ * @param {{ queue?: string, dlq: string, create: string }} named
+ */
+async function callWithQueues(topic, action, input, { queue, dlq, create }) {
+  const missing = [];
+  for (const name of new Set([queue, dlq])) {
+    if (!name) continue;
+    const { exists, names } = await similarQueues(topic, name);
+    if (exists) continue;
+    if (!create) throw { message: say(w.noQueueNamed, { name, near: names[0] }) };
+    missing.push(name);
+  }
+  // A call that is refused must leave no new queue behind.
+  if (missing.length) await sns(topic.account, "DryRun", { Call: action, Input: `${new URLSearchParams(input)}` });
+  for (const name of missing) {
+    const Attributes = { ...(name == dlq && DEAD_LETTER_ATTRIBUTES), ...(name.endsWith(".fifo") && { FifoQueue: "true" }) };
+    await post(path`/tenants/${topic.account}/sqs/CreateQueue`, { QueueName: name, Attributes });
+  }
+  return sns(topic.account, action, input);
+}
+
+/** @type {(topic: Api.Topic) => void} */
+export function subscribe(topic) {
+  const before = settingsOf();
+  ask({
+    title: say(w.subscribeTo, topic),
+    body: () => html`${queueField(topic, w.queueOrUrl, "to", { required: true })}${settingFields(topic, before)}`,
+    submit: w.subscribe,
+    run(typed) {
+      const to = typed.to.trim();
+      const scheme = /^(https?):/.exec(to)?.[1];
+      const input = {
+        TopicArn: topic.arn,
+        Protocol: scheme ?? "sqs",
+        Endpoint: scheme ? to : queueArn(topic, to),
+        ...attributeEntries(changedAttributes(topic, typed, before)),
+      };
+      return callWithQueues(topic, "Subscribe", input, { queue: scheme ? "" : to, dlq: typed.dlq, create: typed.create });
+    },
+  });
+}
+
+/** @type {(topic: Api.Topic, subscription: Api.Subscription) => void} */
+export function editSubscription(topic, subscription) {
+  const before = settingsOf(subscription);
+  ask({
+    title: say(w.editSubscription, subscription),
+    body: () => settingFields(topic, before),
+    submit: w.save,
+    run(typed) {
+      const changed = changedAttributes(topic, typed, before);
+      // Saving without a change may still be meant to create the queues.
+      const attributes = changed.length ? changed : [["RawMessageDelivery", `${subscription.raw}`]];
+      const input = { SubscriptionArn: `${subscription.arn}`, ...attributeEntries(attributes) };
+      const queue = typed.create && subscription.protocol == "sqs" ? `${subscription.queue}` : "";
+      return callWithQueues(topic, "SetSubscriptionAttributes", input, { queue, dlq: typed.dlq, create: typed.create });
+    },
+  });
+}
+
+/** @type {(topic: Api.Topic, subscription: Api.Subscription) => void} */
+export function unsubscribe(topic, { arn, target, type }) {
+  ask({
+    title: say(w.unsubscribe, { name: target }),
+    body: () => html`<p>${type == "webhook" ? w.unsubscribeWebhook : w.unsubscribeQueue}</p>`,
+    danger: true,
+    submit: w.remove,
+    run: () => sns(topic.account, "Unsubscribe", { SubscriptionArn: arn }),
+  });
+}

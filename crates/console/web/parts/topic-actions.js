@@ -1,0 +1,94 @@
+// The dialogs that create and delete a topic, publish a message and try one.
+import { html } from "../lit/lit-html.js";
+import { go, link, may, page, path, post } from "../page.js";
+import { action, button, menu } from "./controls.js";
+import { verdicts } from "./deliveries.js";
+import { accountField, area, ask, attributeFields, attributesOf, field } from "./dialog.js";
+import { attributeEntries, sns, subscribe } from "./subscription-actions.js";
+import { say, w } from "./words.js";
+
+export function createTopic() {
+  ask({
+    title: w.newTopic,
+    body: () => html`${accountField()}${field(w.name, "Name", { required: true })}<p class="faint">${w.fifoHint}</p>`,
+    submit: w.create,
+    run: ({ account, Name }) => sns(account, "CreateTopic", { Name, ...attributeEntries(Name.endsWith(".fifo") ? [["FifoTopic", "true"]] : []) }),
+  });
+}
+
+/** @type {(topic: Api.Topic) => void} */
+function deleteTopic(topic) {
+  ask({
+    title: say(w.deleteNamed, topic),
+    confirm: topic.name,
+    submit: w.delete,
+    async run() {
+      await sns(topic.account, "DeleteTopic", { TopicArn: topic.arn });
+      if (page.params[1]) go(link("topics", []), true);
+    },
+  });
+}
+
+/** @type {(typed: Values) => Values} */
+function messageAttributes(typed) {
+  return Object.fromEntries(attributesOf(typed).flatMap(({ name, type, value }, i) => {
+    const entry = `MessageAttributes.entry.${i + 1}`;
+    return [
+      [`${entry}.Name`, name],
+      [`${entry}.Value.DataType`, type],
+      [`${entry}.Value.${type == "Binary" ? type : "String"}Value`, value],
+    ];
+  }));
+}
+
+/** @type {(output: { MessageId: string, Deliveries?: Record<string, number> }) => string} */
+function published({ MessageId, Deliveries }) {
+  if (!Deliveries) return say(w.publishedAs, { id: MessageId });
+  const { Duplicate, Delivered, Filtered, DeadLettered, Dropped } = Deliveries;
+  const subscriptions = Delivered + Filtered + DeadLettered + Dropped;
+  const outcome = Duplicate ? w.duplicatePublish : say(w.deliveredTo, { delivered: Delivered, subscriptions });
+  return say(w.publishedAs, { id: MessageId, outcome });
+}
+
+/** @type {(topic: Api.Topic) => void} */
+function publish(topic) {
+  const fifoFields = html`<div class="row">${field(w.group, "group", { required: true })}${field(w.deduplicationId, "deduplication")}</div>`;
+  ask({
+    title: say(w.publishTo, topic),
+    body: (typed) => html`${area(w.body, "body", "", true)}${attributeFields(typed)}${topic.type == "fifo" ? fifoFields : ""}`,
+    submit: w.publish,
+    run: (typed) => sns(topic.account, "Publish", {
+      TopicArn: topic.arn,
+      Message: typed.body,
+      MessageGroupId: typed.group,
+      MessageDeduplicationId: typed.deduplication || undefined,
+      ReturnDeliveries: "true",
+      ...messageAttributes(typed),
+    }).then(published),
+  });
+}
+
+/** @type {(topic: Api.Topic) => void} */
+function tryMessage(topic) {
+  ask({
+    title: w.tryMessage,
+    body: (typed) => html`<p class="soft">${w.tryHint}</p>${area(w.body, "body")}${attributeFields(typed)}`,
+    submit: w.try,
+    staysOpen: true,
+    async run(typed) {
+      const attributes = Object.fromEntries(attributesOf(typed).map(({ name, ...rest }) => [name, rest]));
+      /** @type {Api.Matches} */
+      const matches = await post(path`/topics/${topic.account}/${topic.name}/match`, { body: typed.body || "{}", attributes });
+      return verdicts(matches.subscriptions);
+    },
+  });
+}
+
+/** @type {(topic: Api.Topic) => View} */
+export function topicTools(topic) {
+  const more = menu(topic.arn, w.more, [
+    [`${w.publish}…`, () => publish(topic)],
+    [`${w.delete}…`, () => deleteTopic(topic)],
+  ]);
+  return html`${button(w.tryMessage, () => tryMessage(topic))}${action(`${w.subscribe}…`, () => subscribe(topic))}${may("operator") ? more : ""}`;
+}

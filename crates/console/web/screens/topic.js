@@ -1,0 +1,61 @@
+// One topic: all its subscriptions, and what became of its latest publishes.
+import { html } from "../lit/lit-html.js";
+import { link, page, path } from "../page.js";
+import { addresses } from "../parts/address.js";
+import { empty, heading, section } from "../parts/controls.js";
+import { subscriptionTable, verdicts } from "../parts/deliveries.js";
+import { table } from "../parts/table.js";
+import { topicTools } from "../parts/topic-actions.js";
+import { say, text, time, w } from "../parts/words.js";
+
+/** @type {(publish: Api.PublishRecord) => View} */
+function messageCell({ at, body, message_id }) {
+  return html`<p>${time(at)}<small class="mono">${message_id}</small></p><p class="mono soft">${text(body)}</p>`;
+}
+
+/** @type {(publish: Api.PublishRecord) => View} */
+function resultCell(publish) {
+  return publish.duplicate ? w.duplicatePublish : say(w.deliveredTo, publish);
+}
+
+/**
+ * Lists the subscriptions that did not get a message, with the causes.
+ * @type {(publish: Api.PublishRecord) => View}
+ */
+function undelivered({ results }) {
+  const missed = results.filter(({ result }) => result != "delivered");
+  return missed.length ? verdicts(missed) : "";
+}
+
+/** @type {(recent?: Api.PublishList) => View} */
+function publishTable(recent) {
+  if (!recent?.publishes.length) return html`<p class="soft">${recent?.recorded ? w.noPublishes : w.publishesNeedDev}</p>`;
+  return table(w.recentPublishes, recent.publishes, [
+    [w.publishColumns.message, messageCell, "wrap"],
+    [w.publishColumns.result, resultCell, "wrap third"],
+  ], { key: ({ message_id, at }) => message_id + at, detail: undelivered });
+}
+
+/** @type {ScreenOf<{ list: Api.TopicList, all: Api.SubscriptionList, recent?: Api.PublishList }>} */
+export const topic = {
+  path: "/topics/*/*",
+  tab: "topics",
+  load(get, _, max_age) {
+    const [tenant, name] = page.params;
+    const at = path`/topics/${tenant}/${name}`;
+    return {
+      list: get("/topics", { tenant, prefix: name, max: 1, max_age }),
+      all: get(`${at}/subscriptions`, { max_age }),
+      recent: page.session?.dev ? get(`${at}/publishes`) : undefined,
+    };
+  },
+  view({ list, all, recent }) {
+    const shown = list.topics.find(({ name }) => name == page.params[1]);
+    if (!shown) return empty(w.noMatch);
+    const title = html`<h1>${shown.name}</h1><span class="faint">${shown.tenant ?? shown.account} · ${say(w.topicSummary, shown)}</span>`;
+    return html`${heading([[w.tabs.topics, link("topics", [])]], title, topicTools(shown))}
+      ${addresses([["ARN", shown.arn]])}
+      ${section(w.subscriptionsTitle, subscriptionTable(shown, all.subscriptions, all.totals))}
+      ${section(w.recentPublishes, publishTable(recent))}`;
+  },
+};
