@@ -187,7 +187,11 @@ fn the_guide_to_topics_works_as_written() -> Result<()> {
         r#""payload_text":"Ada signed up""#,
         "crm     signups--crm     1\nemails  signups--emails  0",
         "Ada signed up\n",
-        "billing     delivered  -\nreview      filtered   no match for total in the body",
+        "billing     delivered  -\nreview      filtered   total is 25, which does not match",
+        "delivered to 1 of 2, 1 filtered out",
+        "review      0          1         0              0",
+        "review: filtered out (total is 25, which does not match)",
+        "changed 3 settings",
         r#"{"total": 25}"#,
         r#"New order {"total": 2500}"#,
     ];

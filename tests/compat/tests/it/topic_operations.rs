@@ -111,7 +111,7 @@ fn the_verbs_work_with_an_access_key() -> Result<()> {
     let sender = with_key(&server, json!({ "scopes": ["send:orders"] }))?;
     run(&sender, "topic publish orders third --attr n:Number=1")?;
     assert_eq!(bodies(&shell, "billing")?, json!(["third"]));
-    sender.fails(&words("topic delete orders --yes"), 6, "a key that may")?;
+    sender.fails(&words("topic delete orders --yes"), 6, "this permission")?;
 
     for (line, code, says) in [
         ("topic publish ordres m", 4, "did you mean orders?"),

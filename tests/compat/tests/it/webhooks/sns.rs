@@ -272,6 +272,11 @@ fn failed_messages_are_retried_and_then_dropped_dead_lettered_or_kept() -> Resul
     fail("dead", BROKEN, 2)?;
     assert_eq!(dead_letter(0)?["Body"], "dead");
     counted(&server, "requests", "rejected", 9)?;
+    let (_, listed) = server.operate("GET", "/topics/000000000000/events/subscriptions", &Value::Null)?;
+    let totals = &listed["subscriptions"][0]["totals"];
+    let counts = ["delivered", "dead_lettered", "dropped"].map(|name| &totals[name]);
+    assert_eq!(json!(counts), json!([0, 2, 1]));
+    assert_eq!(totals["failures"][0]["causes"][0]["code"], "webhook_failed");
     assert_eq!(
         String::from_utf8(server.log())?
             .matches("a webhook request failed")
