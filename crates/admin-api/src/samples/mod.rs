@@ -4,6 +4,7 @@
 //! memory.
 
 mod course;
+mod filter;
 mod history;
 mod outlook;
 mod ring;
@@ -12,9 +13,10 @@ mod sampler;
 mod selection;
 mod track;
 
+pub(crate) use filter::{Filter, Order, QueueCounts, QueueSums, Show, Sort};
 pub(crate) use history::{Point, Window};
 pub(crate) use outlook::{Outlook, OutlookLevel, OutlookState};
 pub(crate) use sample::{Sample, SampledQueue, Subscriber};
 pub use sampler::Sampler;
-pub(crate) use selection::{Filter, Order, PageEnd, QueueCounts, QueueSums, Show, Sort, is_of_webhook};
+pub(crate) use selection::{PageEnd, is_of_webhook};
 pub(crate) use track::rounded;

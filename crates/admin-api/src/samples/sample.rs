@@ -11,8 +11,8 @@ use serde::Serialize;
 use types::{QueueKey, QueueName, TenantId, Timestamp, TopicName, WallTime};
 
 use super::course::{Course, Flow, News, Stock, Subject};
+use super::filter::Selections;
 use super::outlook::{Outlook, OutlookLevel, OutlookState};
-use super::selection::Selections;
 use super::track::{Rates, Reading, Step, Track};
 
 /// How far the state clock may drift from the time of day before ages are aligned anew.

@@ -1,148 +1,22 @@
 //! The queues of a sample that a list shows: filtered, counted and sorted once for all who ask for the same.
 
 use std::cmp::Ordering;
-use std::collections::VecDeque;
 use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use queue_core::WEBHOOK_QUEUE_PREFIX;
-use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use types::{QueueKey, TenantId};
+use types::QueueKey;
 
+use super::filter::{Filter, Order, QueueCounts, QueueSums, Selection, Show, Sort};
 use super::outlook::OutlookState;
 use super::sample::{Sample, SampledQueue};
-use super::sampler::lock;
 use super::track::{Rates, rounded};
-
-/// How many selections a sample remembers.
-const REMEMBERED_MAX: usize = 32;
-
-/// What is asked for.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Filter {
-    /// In order; `None` for all.
-    pub(crate) accounts: Option<Vec<TenantId>>,
-    pub(crate) hides_webhooks: bool,
-    pub(crate) prefix: String,
-    /// Anywhere in the name, in any case.
-    pub(crate) text: String,
-    pub(crate) show: Show,
-    pub(crate) sort: Sort,
-    pub(crate) order: Option<Order>,
-}
-
-/// Which queues are listed
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[schemars(rename = "QueueShow")]
-pub(crate) enum Show {
-    #[default]
-    All,
-    WithMessages,
-    DeadLetters,
-    Paused,
-}
-
-/// What queues are sorted by; equal ones by account and name
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-pub(crate) enum Sort {
-    #[default]
-    Name,
-    Visible,
-    InFlight,
-    Delayed,
-    Oldest,
-    Bytes,
-    Sent,
-    Deleted,
-    DeadLetters,
-    Outlook,
-}
-
-/// The direction of a sort
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "snake_case")]
-#[schemars(rename = "SortOrder")]
-pub(crate) enum Order {
-    Asc,
-    Desc,
-}
-
-/// How many queues each value of `show` would list
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct QueueCounts {
-    all: usize,
-    with_messages: usize,
-    dead_letters: usize,
-    paused: usize,
-}
-
-/// Sums over all queues of the accounts, whatever the other filters are
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize, JsonSchema)]
-pub(crate) struct QueueSums {
-    queues: usize,
-    visible: u64,
-    in_flight: u64,
-    delayed: u64,
-    sent_per_second: Option<f64>,
-    received_per_second: Option<f64>,
-    deleted_per_second: Option<f64>,
-}
-
-#[derive(Debug)]
-pub(crate) struct Selection {
-    /// Places in the sample, in the order that was asked for.
-    pub(crate) places: Vec<usize>,
-    pub(crate) counts: QueueCounts,
-    pub(crate) sums: QueueSums,
-}
-
-/// The last selections of one sample.
-#[derive(Debug, Default)]
-pub(super) struct Selections(Mutex<VecDeque<(Filter, Arc<Selection>)>>);
 
 impl Sample {
     pub(crate) fn select(&self, filter: &Filter) -> Arc<Selection> {
-        let mut known = lock(&self.selections.0);
-        if let Some((_, selection)) = known.iter().find(|(asked, _)| asked == filter) {
-            return Arc::clone(selection);
-        }
-        let selection = Arc::new(Selection::new(self, filter));
-        known.truncate(REMEMBERED_MAX - 1);
-        known.push_front((filter.clone(), Arc::clone(&selection)));
-        selection
-    }
-}
-
-impl QueueCounts {
-    pub(crate) const fn plus(self, other: Self) -> Self {
-        Self {
-            all: self.all + other.all,
-            with_messages: self.with_messages + other.with_messages,
-            dead_letters: self.dead_letters + other.dead_letters,
-            paused: self.paused + other.paused,
-        }
-    }
-}
-
-impl QueueSums {
-    pub(crate) fn plus(self, other: Self) -> Self {
-        let rate = |one: Option<f64>, other: Option<f64>| {
-            one.into_iter()
-                .chain(other)
-                .reduce(|one, other| rounded(one + other))
-        };
-        Self {
-            queues: self.queues + other.queues,
-            visible: self.visible + other.visible,
-            in_flight: self.in_flight + other.in_flight,
-            delayed: self.delayed + other.delayed,
-            sent_per_second: rate(self.sent_per_second, other.sent_per_second),
-            received_per_second: rate(self.received_per_second, other.received_per_second),
-            deleted_per_second: rate(self.deleted_per_second, other.deleted_per_second),
-        }
+        self.selections
+            .find_or_make(filter, || Selection::new(self, filter))
     }
 }
 
