@@ -32,9 +32,8 @@ fn every_kind_of_entry_keeps_its_bytes() {
     let later = later.chain(crate::bulk_actions::examples());
     let later = later.chain(crate::marks::examples());
     let later = later.chain(crate::recovery::examples());
-    let later = later
-        .chain(crate::sealing::examples())
-        .chain(crate::losses::examples());
+    let later = later.chain(crate::sealing::examples());
+    let later = later.chain(crate::losses::examples());
     let later = later.chain(crate::key_details::examples());
     for (name, command) in entries().into_iter().chain(job_calls::examples()).chain(later) {
         let mut bytes = Vec::new();

@@ -217,7 +217,13 @@ fn a_blocked_group_names_its_message_until_that_is_deleted() -> Result<()> {
     ensure!(blocked["group"] == "g" && blocked["count"] == 20, "{blocked}");
     ensure!(outlook(&server, "steps.fifo")? == "blocked");
     check_printed(&server, "blocked for 1")?;
-    let shown = shell(&server).done(&["messages", "show", "steps.fifo", &blocked["sequence"].to_string()])?;
+    let shown = shell(&server).done(&[
+        "messages",
+        "show",
+        "--reveal",
+        "steps.fifo",
+        &blocked["sequence"].to_string(),
+    ])?;
     ensure!(shown.contains("step 0"), "{shown}");
 
     // The next message is as old, but its lease is new.

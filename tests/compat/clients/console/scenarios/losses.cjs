@@ -60,14 +60,14 @@ visit("a blocked group leads to the message that blocks it", async (page) => {
   const Attributes = { FifoQueue: "true", ContentBasedDeduplication: "true", VisibilityTimeout: "7200" };
   await sqs("CreateQueue", { QueueName: "steps.fifo", Attributes });
   await send("steps.fifo", 21, { MessageGroupId: "<b>g</b>" });
-  await sqs("ReceiveMessage", { QueueUrl: "steps.fifo" });
+  const { Messages } = await sqs("ReceiveMessage", { QueueUrl: "steps.fifo" });
   await api.advance(60 * MINUTE + 5);
   await openHome(page);
   await page.sees(/Group <b>g<\/b> blocked for 1\sh/);
   assert.match(await page.rows("Queues").filter({ hasText: "steps.fifo" }).innerText(), /blocked/);
   await assertAccessible(page);
   await page.role("link", "View message").press("Enter");
-  await page.sees("step 0");
+  await page.sees(Messages[0].MessageId);
 });
 
 visit("a purge is listed too", async (page) => {
