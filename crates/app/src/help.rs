@@ -49,7 +49,7 @@ Examples:
   holdfast send orders --create --body hello
   holdfast receive orders --delete
 
-For the options of a command, run `holdfast help COMMAND`.";
+Start with `holdfast serve --dev`. For the options of a command, run `holdfast help COMMAND`.";
 
 /// Replaces clap's single list of commands by the groups.
 pub(crate) fn declare(command: Command) -> Command {
@@ -79,6 +79,9 @@ pub(crate) fn summary(parent: &Command, name: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use std::any::TypeId;
+    use std::path::PathBuf;
+
     use super::*;
 
     #[test]
@@ -89,5 +92,36 @@ mod tests {
         all.sort_unstable();
         grouped.sort_unstable();
         assert_eq!(grouped, all);
+    }
+
+    fn check_arguments(command: &Command, faults: &mut Vec<String>) {
+        for argument in command.get_arguments() {
+            let id = argument.get_long().unwrap_or(argument.get_id().as_str());
+            let help = argument.get_help().map(ToString::to_string).unwrap_or_default();
+            let names = argument.get_value_names().unwrap_or_default();
+            let is_named = |word: &str| names.iter().any(|name| name.contains(word));
+            let is_path = argument.get_value_parser().type_id() == TypeId::of::<PathBuf>()
+                || ["-dir", "-file", "-cert", "-ca", "tls-key", "config"]
+                    .iter()
+                    .any(|end| id.ends_with(end));
+            let is_vague = is_path && !["FILE", "DIR", ".json"].into_iter().any(is_named)
+                || command.get_name() == "serve" && is_named("TEXT");
+            let has_empty_default = [": ;", ": ]"].iter().any(|empty| help.contains(empty))
+                || !argument.is_hide_default_value_set()
+                    && argument.get_default_values().iter().any(|value| value.is_empty());
+            if is_vague || has_empty_default {
+                faults.push(format!("{} {id} {names:?}: {help}", command.get_name()));
+            }
+        }
+        for inner in command.get_subcommands() {
+            check_arguments(inner, faults);
+        }
+    }
+
+    #[test]
+    fn every_path_is_a_file_or_a_directory_and_no_default_is_empty() {
+        let mut faults = Vec::new();
+        check_arguments(&crate::command(), &mut faults);
+        assert!(faults.is_empty(), "{faults:#?}");
     }
 }

@@ -19,7 +19,7 @@ pub(crate) fn command() -> Command {
         .after_help(
             "No data is lost. If the command is interrupted, run it again. It writes the cluster settings, with a new secret, to \
              cluster.toml in the data directory; flags, environment variables and the configuration file take precedence. \
-             Then start the node, and add other machines with `holdfast cluster token` and `holdfast cluster join`.\n\n\
+             Then start the node, and add other machines: see `holdfast cluster join --help`.\n\n\
              Exit codes: 0 done, or already a cluster node; 1 the directory cannot be read; 4 no such directory; 5 the \
              directory is in use by a server, or empty.",
         )
@@ -120,7 +120,7 @@ fn converted(matches: &ArgMatches) -> Result<String, Failure> {
     Ok(format!(
         "{directory} is now node {node:016x}, the first of cluster {cluster}, with all data up to entry {index}; its cluster \
          settings and secret are in {NODE_FILE}\n  next: start it with `holdfast serve --data-dir {directory}`; to add a machine, run \
-         `holdfast cluster token URL` here, and `holdfast cluster join URL --token TOKEN` there"
+         `holdfast cluster token URL` here, and `holdfast cluster join URL --token TOKEN --data-dir DIR --advertise HOST:PORT` there"
     ))
 }
 

@@ -26,7 +26,7 @@ pub(crate) fn command() -> Command {
         .after_help(
             "Writes the addresses of the other nodes and their shared secret to the data directory. Then start the node: it \
              joins without a vote, copies the state, and `holdfast cluster status` shows it as `learner`. Give it a vote with \
-             `holdfast cluster add`.\n\n\
+             `holdfast cluster add URL --node HOST:PORT`.\n\n\
              Exit codes: 0 done; 1 failed; 2 invalid argument; 5 the directory is in use or already belongs to a node, or the \
              nodes share no secret; 6 token not accepted; 7 the node does not answer.",
         )
@@ -164,7 +164,7 @@ fn check_is_unused(directory: &Path) -> Result<(), Failure> {
     }
     if directory.join(NODE_FILE).exists() {
         let cause = format!("it contains {NODE_FILE}");
-        let hint = "start it with `holdfast serve --data-dir`, or use an empty directory";
+        let hint = "start it with `holdfast serve --data-dir DIR`, or use an empty directory";
         return Err(refuse(
             Failure::CONFLICT,
             "already belongs to a node",

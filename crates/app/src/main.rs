@@ -10,10 +10,13 @@ mod export_backup;
 mod help;
 mod init;
 mod join;
+mod leading_options;
 mod manual;
 mod meant;
 mod node_file;
 mod pages;
+#[cfg(test)]
+mod printed_commands;
 mod recover;
 #[cfg(test)]
 mod reference;
@@ -25,6 +28,7 @@ mod restore_redis;
 mod serve;
 mod settings;
 mod stopped;
+mod synonyms;
 mod verbs;
 mod verify;
 mod verify_backup;
@@ -60,9 +64,11 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: Vec<OsString>) -> ExitCode {
-    let matches = command()
-        .try_get_matches_from(meant::with_verb(arguments))
-        .unwrap_or_else(|error| meant::explain(error).exit());
+    let root = command();
+    let arguments = leading_options::moved(&root, meant::with_verb(arguments));
+    let matches = root
+        .try_get_matches_from(&arguments)
+        .unwrap_or_else(|error| meant::explain(error, &command(), &arguments).exit());
     if dry_run::is_wanted(&matches) {
         cli::begin_dry_run();
     }

@@ -35,7 +35,7 @@ The access key that signs requests.
 Without them, the key of the context is used, then AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
 .TP
 .B HOLDFAST_ADMIN_TOKEN
-The operator token, for the server and for the commands of operators.
+The operator token, for the server and for operator commands.
 .PP
 The options of
 .B holdfast serve

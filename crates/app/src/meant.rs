@@ -1,23 +1,25 @@
-//! What somebody meant who named a verb or an option that there is not.
+//! Tips for a command or an option that does not exist.
 
 use std::ffi::OsString;
 use std::path::Path;
 
-use clap::Error;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{Command, Error};
 
-use crate::command;
+use crate::synonyms;
 
-/// Verbs of other tools, and ours that do the same.
-const OTHERS: [(&str, &str); 8] = [
-    ("start", "serve"),
-    ("run", "serve"),
-    ("server", "serve"),
-    ("up", "serve"),
-    ("ls", "queue list"),
-    ("rm", "queue delete"),
-    ("subscribe", "sub create"),
-    ("consume", "receive"),
+/// Our options, each with its names in other tools. A tip names one only if the command has it.
+const OPTIONS: [(&str, &[&str]); 10] = [
+    ("endpoint", &["--endpoint-url", "--url", "--server", "--host"]),
+    ("context", &["--profile"]),
+    ("tenant", &["--account", "--namespace", "-n"]),
+    ("json", &["--output", "--format", "-o"]),
+    ("yes", &["--force", "-f", "-y"]),
+    ("body", &["--message-body", "--message", "-m"]),
+    ("attr", &["--message-attributes"]),
+    ("group", &["--message-group-id"]),
+    ("dedup", &["--message-deduplication-id"]),
+    ("payload", &["--args", "--body", "--input"]),
 ];
 
 /// Adds `serve` if the binary is called `shared-sqs` and no verb follows, so that the commands and units of that server keep working.
@@ -36,57 +38,144 @@ pub(crate) fn with_verb(mut arguments: Vec<OsString>) -> Vec<OsString> {
 }
 
 /// Puts the right suggestion into an error of clap, which knows similar names and nothing else.
-pub(crate) fn explain(mut error: Error) -> Error {
+pub(crate) fn explain(mut error: Error, root: &Command, arguments: &[OsString]) -> Error {
+    let words = Vec::from_iter(arguments.iter().skip(1).filter_map(|word| word.to_str()));
+    let mut tip = None;
     if error.kind() == ErrorKind::UnknownArgument {
         // It would be to pass the option as a value.
         error.remove(ContextKind::Suggested);
+        if let Some(ContextValue::String(option)) = error.get(ContextKind::InvalidArg) {
+            tip = option_tip(&path_of(root, &words), option);
+        }
+    } else if let Some(ContextValue::String(word)) = error.get(ContextKind::InvalidSubcommand) {
+        tip = command_for(root, &words, word).map(|ours| format!("did you mean `holdfast {ours}`?"));
     }
-    if let Some(ContextValue::String(name)) = error.get(ContextKind::InvalidSubcommand)
-        && let Some(verb) = verb(name)
-    {
-        error.insert(
-            ContextKind::SuggestedSubcommand,
-            ContextValue::Strings(vec![verb]),
-        );
+    if let Some(tip) = tip {
+        error.remove(ContextKind::SuggestedSubcommand);
+        error.remove(ContextKind::SuggestedArg);
+        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     }
     error
 }
 
-/// Returns the verb that does what this word says, of queues first.
-fn verb(name: &str) -> Option<String> {
-    if let Some((_, ours)) = OTHERS.iter().find(|(other, _)| *other == name) {
-        return Some((*ours).to_owned());
+/// Returns the commands that the words name, the outermost first. Options may stand between them.
+fn path_of<'a>(root: &'a Command, words: &[&str]) -> Vec<&'a Command> {
+    let mut path = Vec::new();
+    for word in words {
+        let parent = path.last().copied().unwrap_or(root);
+        path.extend(parent.find_subcommand(word));
     }
-    let command = command();
-    let has_it = |group: &&clap::Command| group.find_subcommand(name).is_some();
-    let group = command.get_subcommands().find(has_it)?;
-    Some(format!("{} {name}", group.get_name()))
+    path
+}
+
+fn command_for(root: &Command, words: &[&str], unknown: &str) -> Option<String> {
+    let at = words.iter().position(|word| *word == unknown)?;
+    match path_of(root, &words[..at]).first() {
+        Some(group) => synonyms::in_group(root, group, unknown),
+        None => synonyms::at_top(root, unknown, words.get(at + 1).unwrap_or(&"")),
+    }
+}
+
+fn option_tip(path: &[&Command], option: &str) -> Option<String> {
+    let arguments = || path.iter().flat_map(|command| command.get_arguments());
+    let has = |long: &str| arguments().any(|argument| argument.get_long() == Some(long));
+    if let Some((ours, _)) = OPTIONS
+        .iter()
+        .find(|(ours, others)| others.contains(&option) && has(ours))
+    {
+        return Some(format!("use --{ours}"));
+    }
+    let takes = |id: &str| arguments().any(|argument| argument.is_positional() && argument.get_id() == id);
+    let tip = match option {
+        _ if option.strip_prefix("--").is_some_and(has) => "put this option after the command",
+        "--fifo" => "a queue or topic is FIFO if its name ends with .fifo",
+        "--region" if has("endpoint") => "set AWS_REGION, or save the region in a context",
+        "--token" if has("endpoint") => "set HOLDFAST_ADMIN_TOKEN, or save the token in a context",
+        "--endpoint" if takes("url") => "give the URL as an argument, without --endpoint",
+        "--queue" | "--queue-url" | "--queue-name" | "--topic" | "--topic-arn" | "--name"
+            if takes("queue") || takes("topic") || takes("name") =>
+        {
+            "give the name as an argument, without an option"
+        }
+        _ => return None,
+    };
+    Some(tip.to_owned())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn error_of(line: &str) -> String {
+        let words = Vec::from_iter(
+            ["holdfast"]
+                .into_iter()
+                .chain(line.split(' '))
+                .map(OsString::from),
+        );
+        let error = crate::command().try_get_matches_from(&words).unwrap_err();
+        explain(error, &crate::command(), &words).to_string()
+    }
+
     #[test]
-    fn a_word_of_another_tool_leads_to_the_verb() {
+    fn a_word_of_another_tool_leads_to_the_command() {
         for (line, expected) in [
-            ("create queue orders", "'queue create'"),
-            ("list", "'queue list'"),
-            ("purge orders", "'queue purge'"),
-            ("start", "'serve'"),
-            ("stauts", "'status'"),
+            ("create queue orders", "queue create"),
+            ("create topic events", "topic create"),
+            ("list", "queue list"),
+            ("rm q", "queue delete"),
+            ("purge orders", "queue purge"),
+            ("start", "serve"),
+            ("jobs retry q", "jobs replay"),
+            ("jobs --json kill q/1", "jobs cancel"),
+            ("jobs delete q/1", "jobs discard"),
+            ("jobs dead", "jobs quarantine"),
+            ("messages list q", "peek"),
+            ("messages ls", "peek"),
+            ("queue send q", "send"),
+            ("get queues", "queue list"),
+            ("get nodes", "cluster status"),
+            ("describe job q/1", "jobs show"),
+            ("accounts", "tenant list"),
+            ("subscriptions add", "sub create"),
+            ("key delete K", "key revoke"),
+            ("sqs send-message", "send"),
+            ("sqs delete-message", "ack"),
+            ("sqs get-queue-attributes", "queue show"),
+            ("sns list-topics", "topic list"),
+            ("config use-context c", "context use"),
         ] {
-            let words = ["holdfast"].into_iter().chain(line.split(' '));
-            let error = explain(command().try_get_matches_from(words).unwrap_err());
-            let text = error.to_string();
-            assert!(text.contains(expected), "{line}: {text}");
+            let text = error_of(line);
+            assert!(text.contains(&format!("`holdfast {expected}`")), "{line}: {text}");
         }
     }
 
     #[test]
+    fn a_typo_keeps_its_tip_and_no_tip_leads_to_an_unrelated_group() {
+        assert!(error_of("stauts").contains("'status'"));
+        assert!(!error_of("topic purge t").contains("queue"));
+    }
+
+    #[test]
+    fn an_option_of_another_tool_leads_to_ours() {
+        for (line, expected) in [
+            ("--endpoint-url U queue list", "use --endpoint"),
+            ("queue list -o json", "use --json"),
+            ("queue purge q --force", "use --yes"),
+            ("--yes queue purge q", "after the command"),
+            ("send --queue-url U", "as an argument"),
+            ("cluster status --endpoint U", "as an argument"),
+            ("queue set q --fifo", "ends with .fifo"),
+        ] {
+            let text = error_of(line);
+            assert!(text.contains(expected), "{line}: {text}");
+        }
+        assert!(!error_of("queue list --force").contains("--yes"));
+    }
+
+    #[test]
     fn an_unknown_option_is_no_value() {
-        let words = ["holdfast", "send", "orders", "-m", "hello"];
-        let text = explain(command().try_get_matches_from(words).unwrap_err()).to_string();
-        assert!(text.contains("-m") && !text.contains("-- -m"), "{text}");
+        let text = error_of("send orders -z hello");
+        assert!(text.contains("-z") && !text.contains("-- -z"), "{text}");
     }
 }

@@ -57,9 +57,9 @@ pub(crate) fn secret(random: &dyn Random) -> String {
 pub(crate) fn check_address(flag: &str, address: &str, place: &Path) -> Result<(), Failure> {
     let checked = port(address).and_then(|_| match NodeAddress::parse(address) {
         None => Err("its host is not a name or an IP address".to_owned()),
-        Some(address) if flag == "--advertise" && address.is_unspecified() => Err(
-            "it stands for every address of a machine, so other nodes would connect to themselves".to_owned(),
-        ),
+        Some(address) if flag == "--advertise" && address.is_unspecified() => {
+            Err("it is a wildcard address, so other nodes would connect to themselves".to_owned())
+        }
         Some(_) => Ok(()),
     });
     checked.map_err(|cause| Failure {

@@ -33,7 +33,7 @@ pub(crate) fn command() -> Command {
         .arg(flag("yes", "Skips the confirmation"))
         .arg(flag(
             "start-empty",
-            "Allows a repair that can keep no data",
+            "Repairs even if no data can be recovered",
         ))
         .arg(json_argument())
 }

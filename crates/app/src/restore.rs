@@ -31,7 +31,7 @@ pub(crate) fn command() -> Command {
         .after_help(
             "The data directory has everything as it was when the backup began: messages, leases, deduplication ids, settings and \
              receipt handles. All checksums are verified before anything is written, and no server starts in the directory \
-             until the restore is complete. To make it the first node of a new cluster, run `holdfast cluster init`. A backup \
+             until the restore is complete. To make it the first node of a new cluster, see `holdfast cluster init --help`. A backup \
              of any number of partitions can be restored into a data directory, or into any number of partitions in Redis.\n\n\
              With --account, one account that has no queues or topics is restored into a running server instead, while the others \
              are served.\n\n\
@@ -45,14 +45,14 @@ pub(crate) fn command() -> Command {
             Arg::new("backup")
                 .long("backup")
                 .value_name("ID")
-                .help("Id of the backup, as shown by `holdfast backup list` [default: the newest]"),
+                .help("Backup ID, as shown by `holdfast backup list` [default: the newest]"),
         )
         .arg(
             path("data-dir")
                 .long("data-dir").value_parser(cli::backup::local_path)
                 .required(false)
                 .required_unless_present_any(["redis", "account"])
-                .value_name("NEW")
+                .value_name("NEW_DIR")
                 .help("Data directory to create; must be empty or missing"),
         )
         .arg(
@@ -76,7 +76,7 @@ pub(crate) fn command() -> Command {
             Arg::new("paused")
                 .long("paused")
                 .action(ArgAction::SetTrue)
-                .help("Pauses all webhooks and schedules, so that a trial restore calls nobody"),
+                .help("Pauses all webhooks and schedules, so that a test restore triggers nothing"),
         )
         .args(cli::backup::location_arguments())
         .arg(json_argument());

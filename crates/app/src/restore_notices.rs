@@ -184,7 +184,7 @@ impl Notices {
         if self.access_keys + self.operators > 0 {
             warnings.push(format!(
                 "the backup has {} and {}. Any that were revoked or removed after it work again, and later suspensions and \
-                 policies are undone. Check `holdfast key list` and `holdfast operator list` before clients connect",
+                 policies are undone. Check `holdfast key list --tenant ACCOUNT` and `holdfast operator list` before clients connect",
                 count(self.access_keys, "access key"),
                 count(self.operators, "operator"),
             ));

@@ -144,9 +144,7 @@ impl Target {
     fn finish(self, place: &str) -> Result<StateInspection, Failure> {
         let found = self.state.inspect(place);
         if !found.is_whole() {
-            return Err(failed(
-                "the state of the backup and its contents do not fit together",
-            ));
+            return Err(failed("the backup's state does not match its message bodies"));
         }
         let (snapshot, segments) = self.state.snapshot().map_err(failed)?;
         self.log.finish(&snapshot, &segments).map_err(failed)?;

@@ -164,7 +164,7 @@ impl Failure {
             JournalError::IsLocal { .. } => (
                 Self::CONFLICT,
                 "belongs to a single node",
-                "make it the first node of a cluster with `holdfast cluster init`",
+                "make it the first node of a cluster with `holdfast cluster init --data-dir DIR --advertise HOST:PORT`",
             ),
             JournalError::Full { .. } => (
                 Self::FAILED,

@@ -157,7 +157,7 @@ fn judge(cluster: &Cluster, (index, since): Point) {
         ),
         Verdict::NoMajority => format!(
             "{what} up to entry {index} differs between the nodes, and no majority has the same. None of them serves any \
-             more: keep all their directories, and restore a backup, or run `holdfast cluster recover` on the node whose state is right"
+             more: keep all their directories, and restore a backup, or recover the node whose state is right: holdfast cluster recover --help"
         ),
     };
     cluster.halt(reason);

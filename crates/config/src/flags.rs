@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use clap::{Arg, ArgAction, ArgMatches};
+use clap::{Arg, ArgAction, ArgMatches, ValueHint};
 
 use crate::declared::{Declared, Kind};
 use crate::table::OPTIONS;
@@ -81,10 +81,10 @@ fn argument(option: &'static Declared) -> Option<Arg> {
     if let Kind::Choice(words) = option.kind {
         notes.push(words.join("|"));
     }
-    if let Some(default) = option.default {
+    if let Some(default) = option.default.filter(|text| !text.is_empty()) {
         notes.push(format!("default: {default}"));
     }
-    if let Some(default_dev) = option.default_dev {
+    if let Some(default_dev) = option.default_dev.filter(|text| !text.is_empty()) {
         notes.push(format!("with --dev: {default_dev}"));
     }
     if let Some(variable) = option.variable {
@@ -106,13 +106,36 @@ fn argument(option: &'static Declared) -> Option<Arg> {
             .num_args(0..=1)
             .require_equals(true)
             .default_missing_value("true"),
-        Kind::Text(_) | Kind::Secret => argument.value_name("TEXT"),
+        Kind::Text(form) => with_placeholder(argument, flag, form),
+        Kind::Secret => argument.value_name(if option.name.ends_with(".url") {
+            "URL"
+        } else {
+            "SECRET"
+        }),
         Kind::Duration(_) => argument.value_name("TIME"),
         Kind::NodeAddress => argument.value_name("HOST:PORT"),
         Kind::NodeAddresses => argument.value_name("HOST:PORT,…"),
-        Kind::Number { .. } | Kind::Bytes(_) => argument.value_name("N"),
+        Kind::Number { .. } => argument.value_name("N"),
+        Kind::Bytes(_) => argument.value_name("SIZE"),
         Kind::Choice(_) => argument.value_name("WORD"),
     })
+}
+
+/// Names the value of a text option after the last word of its flag, and lets shells complete paths.
+fn with_placeholder(argument: Arg, flag: &str, form: &str) -> Arg {
+    match flag.rsplit('-').next().unwrap_or(flag) {
+        "dir" => argument.value_name("DIR").value_hint(ValueHint::DirPath),
+        _ if form == "a path" => argument.value_name("FILE").value_hint(ValueHint::FilePath),
+        "bind" => argument.value_name("ADDRESS"),
+        "log" => argument.value_name("FILTER"),
+        "name" => argument.value_name("NAME"),
+        "proxies" => argument.value_name("NETWORK,…"),
+        "queues" => argument.value_name("NAME,…"),
+        "region" => argument.value_name("REGION"),
+        "silence" => argument.value_name("RANGE"),
+        "url" => argument.value_name("URL"),
+        _ => argument.value_name("TEXT"),
+    }
 }
 
 #[cfg(test)]

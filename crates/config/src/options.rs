@@ -650,7 +650,7 @@ fn warnings(
     if !auth.dev && auth.keys.is_empty() && admin.token.is_none() {
         warnings.push(
             "every request will be refused, because there is no access key: set HOLDFAST_ADMIN_TOKEN and create keys with \
-             `holdfast key create`, add a [[key]] to the configuration file, or start with --dev"
+             `holdfast key create --tenant ACCOUNT`, add a [[key]] to the configuration file, or start with --dev"
                 .to_owned(),
         );
     }

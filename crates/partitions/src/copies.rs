@@ -127,7 +127,7 @@ async fn report(broker: &Broker, partition: PartitionId, account: TenantId) -> R
     let bytes: u64 = contents.iter().map(|(_, _, bytes)| u64::from(*bytes)).sum();
     error!(
         %account, %partition, bodies = contents.len(), bytes, served_by = %broker.home(account),
-        "an account has a second copy, which is paused: choose one with `holdfast partition keep-copy`"
+        "an account has a second copy, which is paused: choose one with `holdfast partition keep-copy ACCOUNT --in N`"
     );
     Ok(())
 }

@@ -53,7 +53,7 @@ impl Failure {
         match self {
             Self::Broker(BrokerError::NoRoom) => "the shard of the target has no space left".to_owned(),
             Self::Broker(error) if is(error, PlacementError::AlreadyServed) => {
-                "the target has a second copy of the account: choose one with `holdfast partition keep-copy`"
+                "the target has a second copy of the account: choose one with `holdfast partition keep-copy ACCOUNT --in N`"
                     .to_owned()
             }
             Self::Broker(error) => error.to_string(),

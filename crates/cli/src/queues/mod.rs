@@ -1,5 +1,6 @@
 //! Commands that manage queues.
 
+mod description;
 pub(crate) mod protection;
 pub mod queue;
 pub(crate) mod rehearsal;

@@ -12,26 +12,26 @@ use crate::connection::operator::age;
 use crate::connection::operator::{Operator, part, text, with_schema};
 use crate::connection::session::{Common, Session, account_of, confirm, name_of};
 use crate::display::output::{counted, print, text_or_json};
-use crate::display::table::{Table, table};
-use crate::display::time::seconds;
+use crate::display::table::Table;
+use crate::display::time::{exact, seconds};
 use crate::invocation::dry_run::is_dry_run;
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::queue_arg::{QueueArg, queue_name};
-use crate::queues::protection;
+use crate::queues::{description, protection};
 
 const AFTER_HELP: &str = "\
 Examples:
   holdfast queue create orders --visibility 2m --dlq orders-dlq --max-receives 5
   holdfast queue list --json
-  holdfast queue set orders --protect
   holdfast queue purge orders --dry-run
+  holdfast queue set orders --protect
 
 Exit codes: 0 done, 1 failed, 2 invalid argument, 4 no such queue, 5 not possible in the current state or not confirmed,
 6 key not accepted, 7 the server is unavailable or throttling.";
 
 #[derive(Debug, Subcommand)]
 enum Verb {
-    /// Lists queues with their messages.
+    /// Lists queues with their message counts.
     List {
         /// Only queues whose names start with this.
         prefix: Option<String>,
@@ -40,24 +40,27 @@ enum Verb {
     Create {
         /// Name of the queue; a FIFO queue's name ends with .fifo.
         name: String,
+        /// Creates a FIFO queue, and adds .fifo to the name if it is missing.
+        #[arg(long)]
+        fifo: bool,
         #[command(flatten)]
         settings: Settings,
     },
-    /// Shows the settings and counters of a queue.
+    /// Shows a queue's URL, ARN, message counts, settings and access policy.
     Show {
-        /// The queue.
+        /// Queue name, URL or ARN.
         name: String,
     },
-    /// Changes settings of a queue.
+    /// Changes a queue's settings.
     Set {
-        /// The queue.
+        /// Queue name, URL or ARN.
         name: String,
         #[command(flatten)]
         settings: Settings,
-        /// Denies purging and deleting the queue to everybody, by a statement in its policy.
+        /// Protects the queue from purge and delete, with a Deny statement in its access policy.
         #[arg(long)]
         protect: bool,
-        /// Removes that statement.
+        /// Removes the protection.
         #[arg(long, conflicts_with = "protect")]
         unprotect: bool,
         /// Skips the confirmation when a shorter retention deletes messages.
@@ -66,25 +69,25 @@ enum Verb {
     },
     /// Adds tags to a queue.
     Tag {
-        /// The queue.
+        /// Queue name, URL or ARN.
         name: String,
         /// Tags, each as KEY=VALUE.
         #[arg(required = true, value_parser = pair)]
         tags: Vec<(String, String)>,
     },
-    /// Stops delivering messages; the queue still accepts them. Needs the operator token.
+    /// Pauses delivery; producers can still send. Needs the operator token.
     Pause {
-        /// The queue.
+        /// Queue name, URL or ARN.
         name: String,
     },
     /// Resumes delivery. Needs the operator token.
     Resume {
-        /// The queue.
+        /// Queue name, URL or ARN.
         name: String,
     },
-    /// Deletes all messages of a queue.
+    /// Deletes all messages in a queue.
     Purge {
-        /// The queue.
+        /// Queue name, URL or ARN.
         name: String,
         /// Skips the confirmation.
         #[arg(long)]
@@ -93,9 +96,9 @@ enum Verb {
         #[arg(long)]
         dry_run: bool,
     },
-    /// Deletes a queue with its messages.
+    /// Deletes a queue and its messages.
     Delete {
-        /// The queue.
+        /// Queue name, URL or ARN.
         name: String,
         /// Skips the confirmation.
         #[arg(long)]
@@ -115,19 +118,19 @@ struct Settings {
     /// Visibility timeout, up to 12h.
     #[arg(long, value_parser = seconds, value_name = "TIME")]
     visibility: Option<u64>,
-    /// Delay before a sent message can be received, up to 15m.
+    /// Delivery delay for new messages, up to 15m.
     #[arg(long, value_parser = seconds, value_name = "TIME")]
     delay: Option<u64>,
-    /// Default wait time for receives, up to 20s.
+    /// Default long-poll wait time, up to 20s.
     #[arg(long, value_parser = seconds, value_name = "TIME")]
     wait: Option<u64>,
-    /// Retention, 60s to 14d.
+    /// Message retention period, 60s to 14d.
     #[arg(long, value_parser = seconds, value_name = "TIME")]
     retention: Option<u64>,
-    /// Dead-letter queue for messages received too often; created if missing.
+    /// Dead-letter queue for messages that exceed --max-receives; created if missing.
     #[arg(long, requires = "max_receives", value_name = "QUEUE")]
     dlq: Option<String>,
-    /// Receives before a message moves to the dead-letter queue, up to 1000.
+    /// Maximum receives before a message moves to the dead-letter queue, up to 1000.
     #[arg(long, requires = "dlq", value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1_000))]
     max_receives: Option<u32>,
     /// Any SQS attribute by name.
@@ -192,7 +195,16 @@ pub(crate) fn pair(text: &str) -> Result<(String, String), String> {
 fn perform(mut session: Session, verb: Verb, as_json: bool) -> Result<String, Failure> {
     match verb {
         Verb::List { prefix } => list(&mut session, prefix.as_deref().unwrap_or_default(), as_json),
-        Verb::Create { name, settings } => create(&mut session, &name, &settings, as_json),
+        Verb::Create {
+            mut name,
+            fifo,
+            settings,
+        } => {
+            if fifo && !queue_name(&name).ends_with(".fifo") {
+                name += ".fifo";
+            }
+            create(&mut session, &name, &settings, as_json)
+        }
         Verb::Show { name } => show(&mut session, &name, as_json),
         Verb::Pause { name } => deliver(&mut session, &name, "pause", as_json),
         Verb::Resume { name } => deliver(&mut session, &name, "resume", as_json),
@@ -325,7 +337,7 @@ fn check_protection(session: &mut Session, url: &str) -> Result<(), Failure> {
         Kind::Precondition,
         format!("queue {} can still be deleted", name_of(url)),
         "the server stored the policy, but ignores it: the server is older, or another statement is malformed",
-        "upgrade the server, or correct the policy that holdfast queue show prints",
+        "upgrade the server, or correct the policy that `holdfast queue show QUEUE` prints",
     ))
 }
 
@@ -342,8 +354,9 @@ fn confirm_retention(session: &mut Session, given: &str, retention: &str, yes: b
     }
     session.check_server(given, &url)?;
     let has = counted(messages, "message");
+    let retention = exact(retention.parse().unwrap_or_default());
     let question =
-        format!("This will delete messages of {name} that are older than {retention} s (it has {has})");
+        format!("This will delete messages of {name} that are older than {retention} (it has {has})");
     confirm(&question, yes)
 }
 
@@ -576,16 +589,11 @@ fn show(session: &mut Session, name: &str, as_json: bool) -> Result<String, Fail
             age(&queue)
         );
     }
-    let rows: Vec<[String; 2]> = attributes
-        .as_object()
-        .into_iter()
-        .flatten()
-        .map(|(name, value)| [name.clone(), value.as_str().unwrap_or_default().to_owned()])
-        .collect();
+    let arn = text(&attributes, "QueueArn");
     Ok(text_or_json(
         as_json,
         &document,
-        format!("{url}\n{state}{}", table(["ATTRIBUTE", "VALUE"], &rows)),
+        format!("{url}\n{arn}\n{state}\n{}", description::settings(&attributes)),
     ))
 }
 

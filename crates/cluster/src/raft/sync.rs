@@ -179,7 +179,7 @@ async fn read(
         error!(
             error = %damaged,
             "the state cannot be sent: another node with undamaged contents has to lead; without one, stop this node and \
-             run `holdfast repair`"
+             run `holdfast repair DIR`"
         );
         store.outgoings().damaged();
         failed(&io::Error::other(damaged))

@@ -80,7 +80,7 @@ fn refuse_keys(error: &BrokerError) -> AdminAnswer {
     ) {
         (
             "this deployment has too many data keys, or another one with the id of one in the backup",
-            "move the messages with holdfast export --from-backup and holdfast import",
+            "move the messages with `holdfast export QUEUE --from-backup DIR --to FILE` and `holdfast import FILE QUEUE`",
         )
     } else {
         return refused(error);

@@ -214,7 +214,7 @@ fn partitioned() -> AdminAnswer {
         code: "partitioned",
         message: "no backup was taken".to_owned(),
         cause: "this server has several partitions, and the request names none".to_owned(),
-        hint: "run `holdfast backup create` in the version of the server".to_owned(),
+        hint: "run `holdfast backup create --to DIR` in the version of the server".to_owned(),
         retryable: false,
     };
     AdminAnswer::refused(StatusCode::CONFLICT, &error)

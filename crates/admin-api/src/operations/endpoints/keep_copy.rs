@@ -75,7 +75,7 @@ fn refusal(error: &KeepCopyError, account: TenantId, partition: PartitionId) -> 
     let (cause, hint) = match error {
         KeepCopyError::OnlyCopy(home) => (
             format!("account {account} has no second copy; it lives in partition {home}"),
-            "to move it, use: holdfast partition move",
+            "to move it, use: holdfast partition move ACCOUNT --to N",
         ),
         KeepCopyError::NoCopy(copies) => (
             format!(

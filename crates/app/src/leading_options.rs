@@ -1,0 +1,83 @@
+//! Connection options before the command, where `aws` and `kubectl` accept them: `holdfast --endpoint URL queue list`.
+//!
+//! They are moved behind the command instead of being declared as global, so that a command without one still rejects it.
+
+use std::ffi::OsString;
+
+use clap::Command;
+
+const WITH_VALUE: [&str; 5] = [
+    "--endpoint",
+    "--control-endpoint",
+    "--context",
+    "--tenant",
+    "--token",
+];
+
+/// Returns the arguments with the leading options behind the last word of the command's name.
+pub(crate) fn moved(root: &Command, mut arguments: Vec<OsString>) -> Vec<OsString> {
+    let mut end = 1;
+    while let Some(words) = arguments
+        .get(end)
+        .and_then(|word| words_of_option(word.to_str()?))
+    {
+        end += words;
+    }
+    if end == 1 {
+        return arguments;
+    }
+    let options = Vec::from_iter(arguments.drain(1..end.min(arguments.len())));
+    let (mut command, mut behind) = (root, 1);
+    while let Some(inner) = arguments
+        .get(behind)
+        .and_then(|word| command.find_subcommand(word))
+    {
+        (command, behind) = (inner, behind + 1);
+    }
+    // Without a command, the rest leads to help or to an error, which the options would only hide.
+    if behind > 1 {
+        arguments.splice(behind..behind, options);
+    }
+    arguments
+}
+
+/// Returns how many words a connection option takes, itself included.
+fn words_of_option(word: &str) -> Option<usize> {
+    match word.split_once('=') {
+        Some((name, _)) => WITH_VALUE.contains(&name).then_some(1),
+        None if word == "--json" => Some(1),
+        None => WITH_VALUE.contains(&word).then_some(2),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn options_go_behind_the_command_and_before_its_arguments() {
+        let words = |line: &str| {
+            Vec::from_iter(
+                ["holdfast"]
+                    .into_iter()
+                    .chain(line.split_whitespace())
+                    .map(OsString::from),
+            )
+        };
+        let root = crate::command();
+        for (typed, expected) in [
+            ("--endpoint U queue list", "queue list --endpoint U"),
+            (
+                "--context queue --json account list",
+                "account list --context queue --json",
+            ),
+            ("--context=c jobs work q -- run", "jobs work --context=c q -- run"),
+            ("--json send list --json", "send --json list --json"),
+            ("--endpoint U stauts", "stauts"),
+            ("--endpoint", ""),
+            ("--version", "--version"),
+        ] {
+            assert_eq!(moved(&root, words(typed)), words(expected), "{typed}");
+        }
+    }
+}

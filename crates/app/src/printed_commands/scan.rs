@@ -1,0 +1,128 @@
+//! Finds the commands in a text, and splits them into words as a shell would.
+
+use std::str::Chars;
+
+/// Stands for what a format string or a template fills in.
+pub(super) const HOLE: char = '§';
+/// Stands for a double quote inside a string, so that it differs from the one that ends the string.
+pub(super) const INNER_QUOTE: &str = "¨";
+
+const PROGRAM: &str = "holdfast ";
+/// Words with which a sentence goes on after a command, or after the program's name.
+const PROSE: [&str; 8] = ["and", "or", "then", "that", "itself", "names", "shows", "lists"];
+/// Words after which a quoted command is something to type, and not only a name.
+const IMPERATIVES: [&str; 6] = ["run", "see", "use", "with", "check", "try"];
+
+/// A command in a text.
+pub(super) struct Printed {
+    /// The arguments, without the program's name.
+    pub(super) words: Vec<String>,
+    /// Whether the text only refers to the command, as in "the file that `holdfast export` writes".
+    pub(super) is_reference: bool,
+}
+
+/// Returns Rust or JavaScript source without its comments and unit tests, and with the escapes of its strings resolved.
+pub(super) fn text_of_source(source: &str) -> String {
+    let code = source
+        .split("#[cfg(test)]\nmod tests {")
+        .next()
+        .unwrap_or_default();
+    let is_comment = |line: &str| ["//", "/*", "* "].iter().any(|start| line.starts_with(start));
+    let lines = Vec::from_iter(code.lines().map(str::trim_start).filter(|line| !is_comment(line)));
+    let escapes = [
+        ("\\\\\n", ""),
+        ("\\\n", ""),
+        ("\\n", "\n"),
+        ("\\\"", INNER_QUOTE),
+        ("\\`", "`"),
+        ("\\-", "-"),
+        ("${", "{"),
+    ];
+    escapes.iter().fold(lines.join("\n"), |text, (escape, plain)| {
+        text.replace(escape, plain)
+    })
+}
+
+/// Returns the commands of a text.
+pub(super) fn commands(text: &str) -> Vec<Printed> {
+    let mut found = Vec::new();
+    for (at, _) in text.match_indices(PROGRAM) {
+        let (before, mut rest) = (&text[..at], text[at + PROGRAM.len()..].chars());
+        // Ends of paths and names, and the byte strings that label keys.
+        if before.ends_with(|last: char| last.is_alphanumeric() || "/_-.".contains(last))
+            || before.ends_with("b\"")
+        {
+            continue;
+        }
+        let words = words(&mut rest);
+        let lead = before
+            .strip_suffix(" `")
+            .and_then(|lead| lead.rsplit([' ', '\n', '"']).next());
+        let is_order =
+            lead.is_some_and(|lead| IMPERATIVES.iter().any(|word| lead.to_lowercase().ends_with(word)));
+        // After a colon, a command that the sentence goes on from is its subject.
+        let is_order = is_order || before.ends_with(": `") && !rest.as_str().starts_with(' ');
+        let has_values = words
+            .iter()
+            .any(|word| word.contains(HOLE) || word.contains(char::is_uppercase));
+        let is_reference =
+            before.ends_with('`') && !has_values && (!is_order || rest.as_str().starts_with(" again"));
+        if !words.is_empty() {
+            found.push(Printed { words, is_reference });
+        }
+    }
+    found
+}
+
+/// Reads up to the end of the string, the quotation, the clause or the shell command.
+fn words(rest: &mut Chars<'_>) -> Vec<String> {
+    let (mut words, mut word) = (Vec::new(), String::new());
+    while let Some(character) = rest.next() {
+        let ends_word = rest
+            .as_str()
+            .chars()
+            .next()
+            .is_none_or(|next| " \n\"".contains(next));
+        match character {
+            '`' | '"' | '\n' | ';' | '|' | '>' | '<' | '(' | ')' | '&' => break,
+            '#' if word.is_empty() => break,
+            '.' | ',' | ':' if ends_word => break,
+            ' ' if word.is_empty() => {}
+            ' ' => words.push(std::mem::take(&mut word)),
+            '[' | ']' => {}
+            '{' => {
+                skip_braces(rest);
+                word.push(HOLE);
+            }
+            _ if character == '\'' || INNER_QUOTE.contains(character) => {
+                let quoted: String = rest.by_ref().take_while(|inner| *inner != character).collect();
+                word += &quoted.replace(INNER_QUOTE, "\"");
+            }
+            _ => word.push(character),
+        }
+    }
+    words.push(word);
+    let words = words
+        .into_iter()
+        .take_while(|word| !word.is_empty() && !PROSE.contains(&word.as_str()));
+    words.map(without_suffix).collect()
+}
+
+fn skip_braces(rest: &mut Chars<'_>) {
+    while let Some(character) = rest.next() {
+        match character {
+            '{' => skip_braces(rest),
+            '}' => return,
+            _ => {}
+        }
+    }
+}
+
+/// Drops a hole that is attached to a fixed word, as in `--all{tenant}`: it holds further options, or nothing.
+fn without_suffix(word: String) -> String {
+    let fixed = word.trim_end_matches(HOLE);
+    match fixed.ends_with(char::is_alphanumeric) {
+        true => fixed.to_owned(),
+        false => word,
+    }
+}

@@ -1,0 +1,107 @@
+//! The text of `queue show`: a queue's attributes under the names that the SQS console gives them.
+
+use jiff::Timestamp;
+use serde_json::Value;
+
+use crate::display::output::counted;
+use crate::display::quantity::grouped;
+use crate::display::table::table;
+use crate::display::time;
+
+/// Writes the value of an attribute for people. A value that it cannot read is shown as the server sent it.
+type Format = fn(&str) -> Option<String>;
+
+/// The attributes in the order of their rows, with label and format.
+#[rustfmt::skip] // One line for each row.
+const ROWS: [(&str, &str, Format); 14] = [
+    ("ApproximateNumberOfMessages", "Messages visible", count),
+    ("ApproximateNumberOfMessagesNotVisible", "Messages in flight", count),
+    ("ApproximateNumberOfMessagesDelayed", "Messages delayed", count),
+    ("VisibilityTimeout", "Visibility timeout", duration),
+    ("MessageRetentionPeriod", "Retention period", duration),
+    ("DelaySeconds", "Delivery delay", duration),
+    ("ReceiveMessageWaitTimeSeconds", "Long-poll wait time", duration),
+    ("MaximumMessageSize", "Maximum message size", size),
+    ("ContentBasedDeduplication", "Content-based deduplication", word),
+    ("DeduplicationScope", "Deduplication scope", word),
+    ("FifoThroughputLimit", "FIFO throughput limit", word),
+    ("RedrivePolicy", "Dead-letter queue", dead_letter_queue),
+    ("CreatedTimestamp", "Created", moment),
+    ("LastModifiedTimestamp", "Last updated", moment),
+];
+/// Attributes that are shown in another way than by a row of their own name.
+const SHOWN_APART: [&str; 3] = ["QueueArn", "FifoQueue", "Policy"];
+
+/// Returns the table of settings and the access policy, which stands below the table so that it can be copied.
+pub(super) fn settings(attributes: &Value) -> String {
+    let kind = if attributes["FifoQueue"] == "true" {
+        "FIFO"
+    } else {
+        "standard"
+    };
+    let mut rows = vec![["Type".to_owned(), kind.to_owned()]];
+    for (name, label, format) in ROWS {
+        if let Some(value) = attributes[name].as_str() {
+            rows.push([
+                label.to_owned(),
+                format(value).unwrap_or_else(|| value.to_owned()),
+            ]);
+        }
+    }
+    for (name, value) in attributes.as_object().into_iter().flatten() {
+        if !SHOWN_APART.contains(&name.as_str()) && ROWS.iter().all(|(known, ..)| known != name) {
+            rows.push([name.clone(), value.as_str().unwrap_or_default().to_owned()]);
+        }
+    }
+    let policy = match attributes["Policy"].as_str() {
+        None | Some("") => " none".to_owned(),
+        Some(text) => format!(
+            "\n{:#}",
+            serde_json::from_str(text).unwrap_or_else(|_| Value::from(text))
+        ),
+    };
+    format!(
+        "{}\nAccess policy:{policy}\n",
+        table(["ATTRIBUTE", "VALUE"], &rows)
+    )
+}
+
+fn count(value: &str) -> Option<String> {
+    value.parse().ok().map(grouped)
+}
+
+fn duration(value: &str) -> Option<String> {
+    value.parse().ok().map(time::exact)
+}
+
+fn size(value: &str) -> Option<String> {
+    let bytes: u64 = value.parse().ok()?;
+    Some(match bytes.is_multiple_of(1024) {
+        true => format!("{} KiB", bytes / 1024),
+        false => format!("{bytes} bytes"),
+    })
+}
+
+fn word(value: &str) -> Option<String> {
+    let word = match value {
+        "true" => "enabled",
+        "false" => "disabled",
+        "messageGroup" => "message group",
+        "perQueue" => "per queue",
+        "perMessageGroupId" => "per message group",
+        _ => return None,
+    };
+    Some(word.to_owned())
+}
+
+fn moment(value: &str) -> Option<String> {
+    Some(Timestamp::from_second(value.parse().ok()?).ok()?.to_string())
+}
+
+fn dead_letter_queue(value: &str) -> Option<String> {
+    let policy: Value = serde_json::from_str(value).ok()?;
+    let name = policy["deadLetterTargetArn"].as_str()?.rsplit(':').next()?;
+    let receives = &policy["maxReceiveCount"];
+    let receives = receives.as_u64().or_else(|| receives.as_str()?.parse().ok())?;
+    Some(format!("{name}, after {}", counted(receives, "receive")))
+}
