@@ -46,7 +46,7 @@ fn f25_every_verb_takes_a_queue_by_its_url_or_arn() -> Result<()> {
             ("send @q hello", &format!("queue={name}\n")),
             ("peek @q --reveal", "hello"),
             ("tail @q --reveal --count 0", "hello"),
-            ("check queue @q", &format!("waits in {name}")),
+            ("check queue @q", &format!("waiting in {name}")),
             ("queue show @q --json", &format!(r#""name":"{name}""#)),
             ("queue set @q --delay 0s", &format!("of {name}")),
             ("queue pause @q", &format!("{name} is paused")),
