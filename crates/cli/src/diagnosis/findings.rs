@@ -92,7 +92,7 @@ impl Diagnosis {
     pub(super) fn lines(&self, max: usize) -> String {
         let mut lines = Vec::from_iter(self.gap().map(|gap| labelled("unknown", &escape(&gap))));
         for finding in self.findings().iter().take(max) {
-            let text = format!("{} [{}]", sentence(finding), duration(finding.age_seconds));
+            let text = sentence(finding) + &age(finding);
             lines.push(labelled(finding.level.name(), &text));
             // Commands are not wrapped, so that they can be copied.
             lines.extend(
@@ -123,6 +123,31 @@ pub(super) fn runbook(finding: &Finding) -> String {
         "holdfast docs runbooks {}",
         section.unwrap_or("incomplete-diagnosis")
     )
+}
+
+/// Says how old a finding is, unless its sentence does.
+fn age(finding: &Finding) -> String {
+    use FindingCode::{
+        ContentsLost, DeliveriesDropped, GroupBlocked, MessagesExpired, MessagesRemoved, RunsSkipped,
+        WritesLost,
+    };
+    let (code, age) = (finding.known_code(), duration(finding.age_seconds));
+    if [
+        ContentsLost,
+        GroupBlocked,
+        MessagesExpired,
+        MessagesRemoved,
+        RunsSkipped,
+        WritesLost,
+    ]
+    .contains(&code)
+    {
+        String::new()
+    } else if code == DeliveriesDropped {
+        format!(" (most recently {age} ago)")
+    } else {
+        format!(" (for {age})")
+    }
 }
 
 /// Puts a label before a text, and wraps that to the terminal.

@@ -5,7 +5,7 @@ import { addresses } from "./address.js";
 import { flagged, section } from "./controls.js";
 import { bytes, say, w, word } from "./words.js";
 
-/** Further findings about chosen states are folded, so that they do not push the queues off the screen. */
+/** Further notices of past events are folded, so that they do not push the queues off the screen. */
 const NOTICES_SHOWN = 3;
 
 /** @type {(queue: Api.Queue) => View} */
@@ -17,7 +17,7 @@ export const outlook = (queue) => flagged(queue.outlook.level ?? "soft", say(wor
  */
 export function attention(list) {
   const isComplete = list.complete && !page.isOld;
-  const folded = list.findings.filter(({ level }) => level == "held").slice(NOTICES_SHOWN);
+  const folded = list.findings.filter(({ code }) => code == "messages_removed" || code == "runs_skipped").slice(NOTICES_SHOWN);
   const rows = list.findings.filter((finding) => !folded.includes(finding)).map(row);
   if (folded.length) {
     rows.push(html`<li><details><summary>${say(w.moreNotices, { n: folded.length })}</summary><ul>${folded.map(row)}</ul></details></li>`);

@@ -97,11 +97,13 @@ fn cause_and_repair(server: &Server, lasting: &[&str]) -> Result<()> {
         "queue create --tenant shop -- --help",
         "queue pause --tenant shop -- --help",
         "topic create events --tenant shop",
-        "sub create events gone --create --tenant shop",
-        "queue delete gone --yes --tenant shop",
     ] {
         run(server, line)?;
     }
+    let arn = |service, name| format!("arn:aws:{service}:us-east-1:200000000001:{name}");
+    let subscription =
+        json!({ "TopicArn": arn("sns", "events"), "Protocol": "sqs", "Endpoint": arn("sqs", "absent") });
+    done(server, "POST", "/tenants/shop/sns/Subscribe", subscription)?;
     found(server, "missing_queue")?;
     let expected = [&["account_suspended", "missing_queue", "paused"], lasting].concat();
     all_show(server, &expected)?;
@@ -165,7 +167,7 @@ fn remedies_that_only_look_change_no_message() -> Result<()> {
     let server = Server::dev()?;
     for line in [
         "tenant create full --account 200000000001 --max-queues 0",
-        "queue create orders --dlq dead",
+        "queue create orders --dlq dead --max-receives 5",
         "send orders --body m",
         "send dead --body m",
         "send purged --create --body m",

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::backup::back_up;
 use crate::job_api;
-use crate::operators::{TOKEN, call_as, done, make_key, managed};
+use crate::operators::{TOKEN, call_as, done, launch, make_key};
 use crate::verbs::Shell;
 
 fn get(server: &Server, path: &str) -> Result<Value> {
@@ -180,7 +180,7 @@ fn dead_letters_quarantined_jobs_and_a_failing_webhook_are_found() -> Result<()>
 
 #[test]
 fn an_operator_sees_the_findings_of_its_own_accounts() -> Result<()> {
-    let server = managed()?;
+    let server = Server::start(launch().variable("HOLDFAST_SEAL_KEY", "any long text"))?;
     for (name, account) in [("shop", "200000000001"), ("other", "200000000002")] {
         let tenant =
             json!({ "name": name, "account": account, "quotas": { "queues": 1, "requests_per_second": 0 } });

@@ -91,7 +91,8 @@ fn doctor_reads_the_lists_of_an_older_server() -> Result<()> {
     ] {
         Shell::of(&server).done(&Vec::from_iter(line.split(' ')))?;
     }
-    let (report, _) = through_older_control_port(&server)?.run(&["doctor"])?;
+    let control = through_older_control_port(&server)?.endpoint;
+    let (report, _) = Shell::of(&server).run(&["doctor", "--control-endpoint", &control])?;
     for text in [
         "queue resume orders",
         "using 0 of 0 queues",

@@ -152,7 +152,7 @@ fn ready(page: &Page, called: &Result<(), Failure>) -> Check {
         _ if is_redis => "do not restart it; see `holdfast redis status` and `holdfast docs runbooks redis`",
         _ => {
             "wait, or check its log and `holdfast cluster status URL`; if a majority is lost for good, keep this \
-             node's directory and use `holdfast cluster recover`: holdfast docs disaster-recovery"
+             node's directory and see `holdfast cluster recover --help` and `holdfast docs disaster-recovery`"
         }
     };
     match called {

@@ -29,7 +29,7 @@ export default {
     jobs_forgotten: "Finished jobs are forgotten after {remembered_seconds}, so a later duplicate runs again.",
     missing_queue: "Cannot deliver[ to {queue}]: {why}.",
     subscription_blocked: "Cannot deliver[ to {queue}]: {why}.",
-    deliveries_dropped: "{count} {count|delivery|deliveries}[ to {queue}] dropped: {why}.",
+    deliveries_dropped: "{count} {count|delivery|deliveries}[ to {queue}] dropped: {why}. Most recently {age_seconds} ago.",
     webhook_failing: "{count} webhook {count|request|requests} failed.",
     account_suspended: "Suspended. All its requests are rejected.",
     account_limit: "{limit}: {used} of {max} used.",

@@ -30,7 +30,7 @@ export default {
     jobs_forgotten: "Las tareas se olvidan tras {remembered_seconds}: un duplicado posterior se ejecuta de nuevo.",
     missing_queue: "No puede entregar[ a {queue}]: {why}.",
     subscription_blocked: "No puede entregar[ a {queue}]: {why}.",
-    deliveries_dropped: "{count} {count|entrega descartada|entregas descartadas}[ para {queue}]: {why}.",
+    deliveries_dropped: "{count} {count|entrega descartada|entregas descartadas}[ para {queue}]: {why}. La última, hace {age_seconds}.",
     webhook_failing: "Peticiones fallidas a un webhook: {count}.",
     account_suspended: "Suspendida: se rechazan sus peticiones.",
     account_limit: "{limit}: usa {used} de {max}.",

@@ -30,7 +30,7 @@ export default {
     jobs_forgotten: "Задачи забываются через {remembered_seconds}: поздний дубликат выполнится снова.",
     missing_queue: "Нет доставки[ в {queue}]: {why}.",
     subscription_blocked: "Нет доставки[ в {queue}]: {why}.",
-    deliveries_dropped: "Отброшено доставок[ в {queue}]: {count}, {why}.",
+    deliveries_dropped: "Отброшено доставок[ в {queue}]: {count}, {why}. Последняя {age_seconds} назад.",
     webhook_failing: "Ошибок вебхука: {count}.",
     account_suspended: "Приостановлен: запросы отклоняются.",
     account_limit: "{limit}: занято {used} из {max}.",

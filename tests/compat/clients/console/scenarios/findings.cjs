@@ -54,7 +54,7 @@ visit("only a complete diagnosis reports no issues", async (page) => {
 
 visit("every code has a sentence, and a group's name stays text", async (page) => {
   const { components } = await api.call("GET", "/openapi.json");
-  const codes = components.schemas.FindingCode.oneOf.map((one) => one.const).filter((code) => code != "unknown");
+  const codes = components.schemas.FindingCode.oneOf.flatMap((one) => one.enum).filter((code) => code != "unknown");
   const findings = codes.map((code) => ({ ...FINDING, code, loss: LOSSES[code], group: "<i>g</i>" }));
   const attention = await openWith(page, { findings });
   await page.sees("Group <i>g</i> blocked for 3 min", attention);
