@@ -7,7 +7,7 @@ use std::fmt;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use types::{Slot, Timestamp};
 
-use crate::{Backoff, ErrorDetail, Word};
+use crate::{Backoff, EarlierError, ErrorDetail, Word};
 
 /// The optional fields of a job or of its submission.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -36,6 +36,8 @@ pub struct Extras {
     pub unsupported_since: Option<Timestamp>,
     /// Submissions that its unique key has kept out during its present stay in quarantine.
     pub blocked_submissions: u32,
+    /// The failures before its last one, oldest first, until it ends. From feature level 19 on.
+    pub earlier_errors: Vec<EarlierError>,
 }
 
 /// How long a job holds its unique key.
@@ -114,6 +116,7 @@ enum Extra {
     ErrorDetail(Box<ErrorDetail>),
     UnsupportedSince(Timestamp),
     BlockedSubmissions(u32),
+    EarlierErrors(Vec<EarlierError>),
 }
 
 impl Extras {
@@ -129,6 +132,7 @@ impl Extras {
             self.unsupported_since,
             self.blocked_submissions,
         ) = (None, None, 0);
+        self.earlier_errors.clear();
     }
 }
 
@@ -149,6 +153,7 @@ impl Serialize for Extras {
             self.error_detail.clone().map(Extra::ErrorDetail),
             self.unsupported_since.map(Extra::UnsupportedSince),
             (self.blocked_submissions > 0).then_some(Extra::BlockedSubmissions(self.blocked_submissions)),
+            (!self.earlier_errors.is_empty()).then(|| Extra::EarlierErrors(self.earlier_errors.clone())),
         ];
         Vec::from_iter(fields.iter().flatten()).serialize(serializer)
     }
@@ -171,6 +176,7 @@ impl<'de> Deserialize<'de> for Extras {
                 Extra::ErrorDetail(detail) => extras.error_detail = Some(detail),
                 Extra::UnsupportedSince(at) => extras.unsupported_since = Some(at),
                 Extra::BlockedSubmissions(count) => extras.blocked_submissions = count,
+                Extra::EarlierErrors(errors) => extras.earlier_errors = errors,
                 Extra::OutputOverhead(overhead_bytes) => {
                     extras.output = extras.output.map(|output| Output {
                         overhead_bytes,

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use types::{Timestamp, WallTime};
 use xxhash_rust::xxh3::Xxh3;
 
+use crate::error_history::{ERROR_HISTORY_LEVEL, EarlierError, OUT_OF_ATTEMPTS, error_code};
 use crate::flags::Flags;
 use crate::limits::{
     CRASHES_ALONE, CRASHES_MAX, DELIVERIES_MAX, UNSUPPORTED_MAX, UNSUPPORTED_PATIENCE_SECONDS,
@@ -61,6 +62,11 @@ impl State {
         Self::Cancelled,
         Self::Discarded,
     ];
+
+    /// Whether a job in this state has ended, and so has no payload.
+    pub const fn has_ended(self) -> bool {
+        matches!(self, Self::Succeeded | Self::Cancelled | Self::Discarded)
+    }
 
     /// Returns the name that clients see.
     pub const fn name(self) -> &'static str {
@@ -236,6 +242,11 @@ impl Job {
         }
     }
 
+    /// Returns the code of the last error, also where [`OUT_OF_ATTEMPTS`] has replaced it.
+    pub fn error_code(&self) -> Option<&str> {
+        Some(error_code(&self.error.as_ref()?.code, self.events.iter()))
+    }
+
     /// Returns its optional fields.
     pub const fn extras(&self) -> &Extras {
         &self.tail.extras
@@ -349,7 +360,7 @@ impl Job {
 
     /// Whether nothing more happens to it by itself.
     pub const fn has_ended(&self) -> bool {
-        matches!(self.state, State::Succeeded | State::Cancelled | State::Discarded)
+        self.state.has_ended()
     }
 
     /// Whether it is to be claimed alone: it may take its worker with it once more.
@@ -464,6 +475,13 @@ impl Job {
     ) -> Result<Verdict, Refused> {
         self.must_run()?;
         let class = failure.class;
+        if now.level >= ERROR_HISTORY_LEVEL {
+            EarlierError::keep(
+                &mut self.tail.extras.earlier_errors,
+                self.error.as_ref(),
+                &self.events,
+            );
+        }
         self.events.push(
             EventKind::Failed,
             now.wall,
@@ -518,7 +536,7 @@ impl Job {
             return Ok(self.quarantine(Some("worker_crashed"), now));
         }
         if !self.may_try_again(now) {
-            return Ok(self.quarantine(Some("max_attempts"), now));
+            return Ok(self.quarantine(Some(OUT_OF_ATTEMPTS), now));
         }
         (self.state, self.lost) = (State::Queued, Lost::Lapsed);
         Ok(Verdict::Show)
@@ -689,7 +707,7 @@ impl Job {
     /// Lets it wait for its next attempt, if there may be one.
     fn retry(&mut self, seconds: u32, event: EventKind, now: Moment) -> Verdict {
         if !self.may_try_again(now) {
-            return self.quarantine(Some("max_attempts"), now);
+            return self.quarantine(Some(OUT_OF_ATTEMPTS), now);
         }
         self.wait(seconds, event, now)
     }

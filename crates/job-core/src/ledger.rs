@@ -346,10 +346,10 @@ impl Ledger {
     }
 
     /// Returns the next quarantined job of a bulk replay, if the filter selects it. [`Ledger::advance_replay`] moves past it.
-    pub fn replay_candidate(&self, home: Home) -> Option<RowId> {
+    pub fn replay_candidate(&self, home: Home, level: u32) -> Option<RowId> {
         let replay = self.replay(home)?;
         let row = *self.quarantined.get(&(home, replay.cursor))?;
-        replay.selects(&self.read(row).job).then_some(row)
+        replay.selects(&self.read(row).job, level).then_some(row)
     }
 
     /// Moves a bulk replay to its next job, and counts the last one if it was replayed.

@@ -7,8 +7,10 @@
 
 #![forbid(unsafe_code)]
 
+mod action;
 mod backoff;
 mod coverage;
+mod error_history;
 mod extras;
 mod failure;
 mod flags;
@@ -27,8 +29,10 @@ mod tail;
 mod timeline;
 mod timing;
 
+pub use action::{Action, Pick};
 pub use backoff::Backoff;
 pub use coverage::{Advance, Coverage, Span};
+pub use error_history::{ERROR_HISTORY_LEVEL, EarlierError, OUT_OF_ATTEMPTS};
 pub use extras::{Extras, Output, Progress, UniqueKey, UniqueUntil};
 pub use failure::{ErrorDetail, Failure, FailureClass};
 pub use job::{Checkpoint, Job, Moment, Refused, ResultRef, State, Verdict, WORKERS_LEVEL};

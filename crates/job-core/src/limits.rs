@@ -60,6 +60,10 @@ pub const FIRST_EVENTS: usize = 8;
 pub const EVENTS_MAX: usize = 64;
 /// Longest text of a failure in bytes; a longer one is cut.
 pub const ERROR_BYTES_MAX: usize = 256;
+/// Failures before the last one that an unfinished job keeps: the newest.
+pub const EARLIER_ERRORS_MAX: usize = 9;
+/// Most bytes of their codes and texts together.
+pub const EARLIER_ERRORS_BYTES_MAX: usize = 1_024;
 /// Longest type name of an error; a longer one is cut.
 pub const ERROR_TYPE_BYTES_MAX: usize = 128;
 /// Longest stack trace; a longer one is cut.

@@ -53,6 +53,8 @@ pub struct Selection {
     pub text: String,
     /// Only jobs that are older than this.
     pub before: Option<Position>,
+    /// Only jobs that still have their payload.
+    pub is_unfinished: bool,
 }
 
 impl Outline {
@@ -69,6 +71,7 @@ impl Outline {
             filter,
             text,
             before,
+            is_unfinished,
         } = selection;
         let mut chunks = self.chunks(picture, homes, *state);
         chunks.retain(|(_, block, _)| before.is_none_or(|before| block.oldest <= before.created));
@@ -83,6 +86,7 @@ impl Outline {
                 let Some(bytes) = bytes else { continue };
                 let (head, rest) = Head::read(bytes);
                 let is_wanted = state.is_none_or(|state| state == head.state)
+                    && !(*is_unfinished && head.state.has_ended())
                     && contains(head.id, text.as_bytes())
                     && homes.contains(&head.home);
                 let detail = is_wanted.then(|| Detail::read(rest));

@@ -11,6 +11,7 @@ use cow::CowVec;
 use serde::Deserialize;
 use types::{Timestamp, WallTime};
 
+use crate::error_history::error_code;
 use crate::limits::GROUPS_MAX;
 use crate::row::Head;
 use crate::{FailureClass, Filter, Home, Job, Replay, Row, State, Timeline};
@@ -51,10 +52,12 @@ pub struct Quarantine<'a> {
     pub count: u64,
 }
 
-/// Quarantined jobs with the same code, kind and payload version.
+/// Quarantined jobs with the same error code, kind and payload version.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Group<'a> {
-    /// Why they were quarantined.
+    /// The code of their last error.
+    pub error_code: Option<&'a str>,
+    /// Why they were quarantined; the error code if the reasons differ.
     pub code: Option<&'a str>,
     /// Their kind.
     pub kind: Option<&'a str>,
@@ -91,8 +94,13 @@ impl<'a> Detail<'a> {
         self.error.map(|(_, code, _)| code)
     }
 
+    fn error_code(&self) -> Option<&'a str> {
+        Some(error_code(self.code()?, Timeline::read(self.events)))
+    }
+
     pub(crate) fn matches(&self, filter: &Filter) -> bool {
         filter.matches(self.code(), self.kind, self.payload_version)
+            || filter.matches(self.error_code(), self.kind, self.payload_version)
     }
 
     pub(crate) fn created(&self) -> WallTime {
@@ -116,13 +124,15 @@ pub(crate) struct Groups<'a> {
 impl<'a> Groups<'a> {
     pub(crate) fn add(&mut self, id: &'a [u8], detail: &Detail<'a>) {
         self.count += 1;
-        let key @ (code, kind, payload_version) = (detail.code(), detail.kind, detail.payload_version);
+        let key @ (error_code, kind, payload_version) =
+            (detail.error_code(), detail.kind, detail.payload_version);
         if self.groups.len() == GROUPS_MAX && !self.groups.contains_key(&key) {
             return;
         }
         let at = detail.changed();
         let group = self.groups.entry(key).or_insert_with(|| Group {
-            code,
+            error_code,
+            code: detail.code(),
             kind,
             payload_version,
             count: 0,
@@ -130,6 +140,9 @@ impl<'a> Groups<'a> {
             last: at,
             id: std::str::from_utf8(id).expect("ids are ASCII"),
         });
+        if group.code != detail.code() {
+            group.code = error_code;
+        }
         group.count += 1;
         (group.first, group.last) = (group.first.min(at), group.last.max(at));
     }
@@ -199,6 +212,14 @@ impl Picture {
     pub fn quarantined_until(&self, home: Home, filter: &Filter, until: WallTime) -> u64 {
         let all = self.quarantined(home, filter);
         all.filter(|(_, detail)| detail.changed() <= until).count() as u64
+    }
+
+    /// Whether a filter selects a quarantined job only by its error code, which a bulk replay ignores below feature level 19.
+    pub fn selects_by_error_code(&self, home: Home, filter: &Filter) -> bool {
+        filter.code.is_some()
+            && self
+                .quarantined(home, filter)
+                .any(|(_, detail)| detail.code() != filter.code.as_deref())
     }
 
     /// Reports each job of these queues, among these rows, whose id contains a text in any case.

@@ -5,7 +5,7 @@
 use serde::{Deserialize, Serialize};
 use types::{Timestamp, WallTime};
 
-use crate::{Job, Moment, State, Word};
+use crate::{ERROR_HISTORY_LEVEL, Job, Moment, State, Word};
 
 /// How far a replay that fell behind its rate catches up.
 const CATCH_UP_MICROS: u64 = 100_000;
@@ -13,7 +13,7 @@ const CATCH_UP_MICROS: u64 = 100_000;
 /// Selects jobs. A field that is not set matches every job.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Filter {
-    /// The code of the last error.
+    /// The code of the last error, or the reason for the quarantine.
     pub code: Option<Word>,
     /// The kind.
     pub kind: Option<Word>,
@@ -134,11 +134,14 @@ impl Replay {
         self.next_micros = micros(shifted).saturating_add(self.next_micros % 1_000);
     }
 
-    pub(crate) fn selects(&self, job: &Job) -> bool {
+    pub(crate) fn selects(&self, job: &Job, level: u32) -> bool {
         let code = job.error.as_ref().map(|error| &*error.code);
-        self.plan
-            .filter
-            .matches(code, job.spec.kind.as_deref(), job.spec.payload_version)
+        let matches = |code| {
+            self.plan
+                .filter
+                .matches(code, job.spec.kind.as_deref(), job.spec.payload_version)
+        };
+        matches(code) || (level >= ERROR_HISTORY_LEVEL && matches(job.error_code()))
     }
 
     /// Counts a job that was returned to its queue.

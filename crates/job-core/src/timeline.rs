@@ -138,6 +138,10 @@ impl Timeline {
         Self::read(&self.bytes)
     }
 
+    pub(crate) fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
     /// Returns the events in these stored bytes.
     pub(crate) fn read(mut rest: &[u8]) -> impl Iterator<Item = Event<'_>> {
         let mut at = 0;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use job_core::{Counts, Home, Job, JobId, Refused, Replay, Word};
+use job_core::{Action, Counts, Home, Job, JobId, Refused, Replay, Word};
 use serde::{Deserialize, Serialize};
 use types::WallTime;
 
@@ -62,6 +62,27 @@ pub enum JobStep {
     },
     /// Its delay or its wait ends now. From [`JOBS_2_LEVEL`](crate::JOBS_2_LEVEL) on.
     Run,
+    /// A step of a bulk action. It is refused with `JobConflict` if the job has changed since it was selected. From
+    /// [`DIAGNOSIS_LEVEL`](crate::DIAGNOSIS_LEVEL) on.
+    IfUnchanged {
+        /// The [`Job::stamp`] at that time.
+        stamp: u64,
+        /// What happens to the job.
+        action: Action,
+    },
+}
+
+impl From<Action> for JobStep {
+    fn from(action: Action) -> Self {
+        match action {
+            Action::Run => Self::Run,
+            Action::Replay => Self::Replay,
+            Action::Cancel => Self::Cancel { is_forced: false },
+            Action::Discard => Self::Discard {
+                code: Word::known("discarded"),
+            },
+        }
+    }
 }
 
 /// What a call about a job came to.

@@ -98,6 +98,10 @@ impl Partition {
     fn growth_by(&self, queue: QueueId, call: &JobCall) -> JobGrowth {
         let (handle, step) = match &call.step {
             JobStep::Work(handle, step) => (handle, step),
+            JobStep::IfUnchanged { action, .. } => {
+                let (id, step) = (call.id.clone(), JobStep::from(*action));
+                return self.growth_by(queue, &JobCall { id, step });
+            }
             JobStep::Replay => return JobGrowth::Net,
             JobStep::Discard { .. } => return JobGrowth::Offset,
             JobStep::Cancel { .. } | JobStep::Run => return JobGrowth::None,

@@ -2,7 +2,9 @@
 
 use job_core::{NewJob, UniqueUntil};
 
-use crate::{Command, JOBS_2_LEVEL, JOBS_LEVEL, JobStep, ScheduleStep, WORKERS_LEVEL, WorkStep};
+use crate::{
+    Command, DIAGNOSIS_LEVEL, JOBS_2_LEVEL, JOBS_LEVEL, JobStep, ScheduleStep, WORKERS_LEVEL, WorkStep,
+};
 
 impl Command {
     /// Leaves its jobs with the digests of their bytes alone, as nodes below [`JOBS_2_LEVEL`] compare them.
@@ -48,6 +50,7 @@ impl Command {
             match &call.step {
                 JobStep::Work(_, step) => step.level(),
                 JobStep::Run => JOBS_2_LEVEL,
+                JobStep::IfUnchanged { .. } => DIAGNOSIS_LEVEL,
                 JobStep::Cancel { .. } | JobStep::Replay | JobStep::Discard { .. } => JOBS_LEVEL,
             }
         } else {

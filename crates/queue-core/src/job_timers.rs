@@ -56,7 +56,7 @@ impl Partition {
             let Some((_, home)) = self.jobs.next_replay().filter(|(at, _)| *at <= self.clock) else {
                 return;
             };
-            let row = self.jobs.replay_candidate(home);
+            let row = self.jobs.replay_candidate(home, self.level);
             let row = row.filter(|row| !self.has_lost_key(home.queue, *row));
             let slot = row
                 .and_then(|row| self.jobs.read(row).slot)

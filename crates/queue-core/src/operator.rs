@@ -6,12 +6,12 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use types::{QueueKey, TenantId, WallTime};
+use types::{MessageId, QueueKey, TenantId, WallTime};
 
 use crate::key_details::{KeyDetails, KeyUse};
 use crate::placement::Placement;
 use crate::tenant::{Quotas, Tenant};
-use crate::{Bulk, BulkChange, LossCause, Losses, QueueError, SealChange, Sealing, TaskId};
+use crate::{Bulk, BulkChange, LossCause, Losses, QueueError, SealChange, Sealing};
 
 /// The feature level from which on operators can change the state.
 pub const OPERATOR_LEVEL: u32 = 2;
@@ -143,7 +143,7 @@ pub enum OperatorChange {
     /// Forgets the recent losses of an account, or of all. From feature level 19 on.
     ForgetLosses(Option<TenantId>),
     /// Changes the record of a bulk action. From feature level 19 on.
-    Bulk(TaskId, BulkChange),
+    Bulk(MessageId, BulkChange),
 }
 
 /// Somebody with a personal token. The state only keeps the rights; the admin API enforces them.

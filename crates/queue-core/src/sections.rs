@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use job_core::{Ended, Home, Ledger, Tables};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use types::QueueId;
 
 use crate::codec::{
@@ -145,42 +146,15 @@ pub(crate) fn read(
             TOPICS => topics = TopicTable::read(input)?,
             SCHEDULES => schedules = ScheduleTable::read(input)?,
             HOSTING => hosting = Some(StoredHosting::read(input, operations)?),
-            OPERATORS => {
-                operations.operators = Arc::new(postcard(&mut decoder)?);
-                decoder.finish()?;
-            }
-            SEALING => {
-                operations.sealing = Arc::new(postcard(&mut decoder)?);
-                decoder.finish()?;
-            }
-            KEY_DETAILS => {
-                operations.key_details = Arc::new(postcard(&mut decoder)?);
-                decoder.finish()?;
-            }
-            LAST_BACKUP => {
-                operations.last_backup = Some(postcard(&mut decoder)?);
-                decoder.finish()?;
-            }
-            BULKS => {
-                operations.bulks = Arc::new(postcard(&mut decoder)?);
-                decoder.finish()?;
-            }
-            SELECTIONS => {
-                selections = postcard(&mut decoder)?;
-                decoder.finish()?;
-            }
-            LIMITS => {
-                limiters = postcard(&mut decoder)?;
-                decoder.finish()?;
-            }
-            HOLDS => {
-                holds = postcard(&mut decoder)?;
-                decoder.finish()?;
-            }
-            LOSSES => {
-                operations.losses = Arc::new(postcard(&mut decoder)?);
-                decoder.finish()?;
-            }
+            OPERATORS => operations.operators = Arc::new(read_value(decoder)?),
+            SEALING => operations.sealing = Arc::new(read_value(decoder)?),
+            KEY_DETAILS => operations.key_details = Arc::new(read_value(decoder)?),
+            LAST_BACKUP => operations.last_backup = Some(read_value(decoder)?),
+            BULKS => operations.bulks = Arc::new(read_value(decoder)?),
+            SELECTIONS => selections = read_value(decoder)?,
+            LIMITS => limiters = read_value(decoder)?,
+            HOLDS => holds = read_value(decoder)?,
+            LOSSES => operations.losses = Arc::new(read_value(decoder)?),
             JOBS => {
                 jobs.ended_before = decoder.u64()?;
                 jobs.swept = decoder.u32()?;
@@ -204,4 +178,11 @@ pub(crate) fn read(
     }
     let jobs = Ledger::restore(jobs, is_there).map_err(|_| DecodeError::Invalid("ledger of jobs"))?;
     Ok(((jobs, topics, selections, limiters, schedules, hosting), holds))
+}
+
+/// Reads a section that is one value.
+fn read_value<T: DeserializeOwned>(mut decoder: Decoder<'_>) -> Result<T, DecodeError> {
+    let value = postcard(&mut decoder)?;
+    decoder.finish()?;
+    Ok(value)
 }

@@ -31,4 +31,4 @@ pub use job_fields::BackoffJson;
 pub use openapi::{JobCalls, JobOperation};
 pub use routes::{CALLS, job_calls};
 pub use schedules::check_schedule;
-pub use view::metadata_of;
+pub use view::{EarlierErrorJson, metadata_of};

@@ -34,6 +34,9 @@ pub(super) struct JobView<'a> {
     run_at: Option<Time>,
     result: Option<ResultView<'a>>,
     error: Option<ErrorView<'a>>,
+    /// The code of the last error, also if `error.code` is `max_attempts`
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error_code: Option<&'a str>,
     /// Leases that expired in a row
     crashes: u8,
     /// How often it was submitted again
@@ -83,6 +86,9 @@ pub(super) struct TimelineView<'a> {
     #[schemars(with = "Option<serde_json::Value>")]
     pub(super) output: Option<&'a RawValue>,
     timeline: Vec<EventView<'a>>,
+    /// Up to 9 failures before the last one, oldest first; only with `payload=true`, and until the job ends
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    earlier_errors: Vec<EarlierErrorJson>,
     events_left_out: u32,
     last_repetition: Option<Time>,
 }
@@ -93,17 +99,43 @@ impl<'a> TimelineView<'a> {
             job: JobView::new(queue, job),
             payload,
             output: None,
+            earlier_errors: Vec::new(),
             timeline: job.timeline().into_iter().map(EventView).collect(),
             events_left_out: job.events.left_out(),
             last_repetition: job.repetitions.map(|(_, at)| Time(at)),
         }
     }
 
-    /// Adds the type and the stack trace of the job's last error, which can quote the payload.
+    /// Adds the type and the stack trace of the job's last error, and its earlier errors. All can quote the payload.
     pub(super) fn reveal_error(&mut self, job: &'a Job) {
+        self.earlier_errors = EarlierErrorJson::all_of(job);
         if let (Some(error), Some(detail)) = (&mut self.job.error, &job.extras().error_detail) {
             (error.error_type, error.stack) = (detail.error_type(), detail.stack());
         }
+    }
+}
+
+/// A failed attempt before the last one
+#[derive(Debug, Serialize, JsonSchema)]
+#[schemars(rename = "EarlierError")]
+pub struct EarlierErrorJson {
+    /// Starts again at 1 after a replay
+    attempt: u64,
+    at: Time,
+    code: Box<str>,
+    message: Box<str>,
+}
+
+impl EarlierErrorJson {
+    /// Returns the earlier errors of a job, oldest first.
+    pub fn all_of(job: &Job) -> Vec<Self> {
+        let errors = job.extras().earlier_errors.iter().cloned();
+        Vec::from_iter(errors.map(|error| Self {
+            attempt: error.attempt,
+            at: Time(error.at),
+            code: error.code,
+            message: error.message,
+        }))
     }
 }
 
@@ -375,6 +407,7 @@ impl<'a> JobView<'a> {
                 .as_ref()
                 .map(|result| ResultView::new(result, job.state)),
             error: job.error.as_ref().map(Into::into),
+            error_code: job.error_code(),
             crashes: job.crashes,
             repetitions: job.repetitions.map_or(0, |(count, _)| count),
             schedule: job.extras().schedule.as_deref(),

@@ -6,7 +6,7 @@ use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 
 use job_core::limits::{GROUPS_MAX, REMEMBERED_SECONDS};
-use job_core::{Counts, Group, Home, Job, Picture, Position, Quarantine, Selection};
+use job_core::{Counts, Group, Home, Job, OUT_OF_ATTEMPTS, Picture, Position, Quarantine, Selection};
 use serde::{Deserialize, Serialize};
 use types::{QueueKey, TenantId};
 
@@ -99,31 +99,40 @@ impl AdminApi {
         filter: &JobFilter,
         max_age: Option<u32>,
     ) -> Result<Arc<Computed<FoundJobs>>, AdminAnswer> {
-        let compute = async {
-            let jobs = self.jobs_of(&filter.scope, max_age).await?;
-            let (picture, homes, max) = (&jobs.picture, jobs.homes(&filter.scope), filter.max);
-            let (found, cost) = self.with_outline(picture, |outline| {
-                outline.newest(picture, &homes, &filter.selection, max + 1)
-            });
-            let mut counts = Counts::default();
-            for (_, own) in picture.counts.iter().filter(|(home, _)| homes.contains(home)) {
-                counts.iter_mut().zip(own).for_each(|(sum, count)| *sum += count);
-            }
-            let names = BTreeSet::from_iter(jobs.queues.values().map(|key| key.name.as_str()));
-            let forgotten = picture.remembers_since.zip(self.broker.time());
-            let remembered = forgotten.map_or(u64::MAX, |(since, now)| now.since(since).as_secs());
-            let with_key =
-                |(position, home, job): (Position, Home, Job)| (position, jobs.queues[&home].clone(), job);
-            let found = FoundJobs {
-                has_more: found.len() > max,
-                jobs: found.into_iter().take(max).map(with_key).collect(),
-                counts,
-                queues: names.into_iter().take(QUEUES_MAX).map(str::to_owned).collect(),
-                remembers_seconds: remembered.min(REMEMBERED_SECONDS.into()),
-            };
-            Ok((found, cost))
+        self.lookups
+            .jobs
+            .share(filter, max_age, self.read_jobs(filter, max_age))
+            .await
+    }
+
+    /// Returns a page that is not shared, and what it has cost.
+    pub(crate) async fn read_jobs(
+        &self,
+        filter: &JobFilter,
+        max_age: Option<u32>,
+    ) -> Result<(FoundJobs, Duration), AdminAnswer> {
+        let jobs = self.jobs_of(&filter.scope, max_age).await?;
+        let (picture, homes, max) = (&jobs.picture, jobs.homes(&filter.scope), filter.max);
+        let (found, cost) = self.with_outline(picture, |outline| {
+            outline.newest(picture, &homes, &filter.selection, max + 1)
+        });
+        let mut counts = Counts::default();
+        for (_, own) in picture.counts.iter().filter(|(home, _)| homes.contains(home)) {
+            counts.iter_mut().zip(own).for_each(|(sum, count)| *sum += count);
+        }
+        let names = BTreeSet::from_iter(jobs.queues.values().map(|key| key.name.as_str()));
+        let forgotten = picture.remembers_since.zip(self.broker.time());
+        let remembered = forgotten.map_or(u64::MAX, |(since, now)| now.since(since).as_secs());
+        let with_key =
+            |(position, home, job): (Position, Home, Job)| (position, jobs.queues[&home].clone(), job);
+        let found = FoundJobs {
+            has_more: found.len() > max,
+            jobs: found.into_iter().take(max).map(with_key).collect(),
+            counts,
+            queues: names.into_iter().take(QUEUES_MAX).map(str::to_owned).collect(),
+            remembers_seconds: remembered.min(REMEMBERED_SECONDS.into()),
         };
-        self.lookups.jobs.share(filter, max_age, compute).await
+        Ok((found, cost))
     }
 
     pub(crate) async fn list_quarantine(
@@ -175,7 +184,7 @@ impl FoundGroup {
     fn new(jobs: &Jobs, home: Home, all: &Quarantine<'_>, group: &Group<'_>) -> Self {
         let is_alone = || {
             let is_like = |other: &&Group<'_>| {
-                (other.code, other.payload_version) == (group.code, group.payload_version)
+                (other.error_code, other.payload_version) == (group.error_code, group.payload_version)
             };
             all.groups.len() < GROUPS_MAX && all.groups.iter().filter(is_like).count() == 1
         };
@@ -183,13 +192,15 @@ impl FoundGroup {
         Self {
             queue: jobs.queues[&home].clone(),
             code: group.code.map(str::to_owned),
+            error_code: group.error_code.map(str::to_owned),
             kind: group.kind.map(str::to_owned),
             payload_version: group.payload_version,
             count: group.count,
             first: group.first,
             last: group.last,
-            // A filter without a kind selects every kind.
-            is_selectable: group.kind.is_some() || is_alone(),
+            // A filter without a kind selects every kind, and `max_attempts` every error.
+            is_selectable: (group.kind.is_some() || is_alone())
+                && (group.error_code != Some(OUT_OF_ATTEMPTS) || all.groups.len() == 1),
             replaying: replay.map(|(_, replay)| (replay.replayed, replay.to_replay())),
         }
     }

@@ -1,6 +1,10 @@
-//! Lists and timelines of jobs across queues.
+//! Lists, timelines and bulk actions of jobs across queues.
 
+pub(crate) mod bulk_work;
+pub(crate) mod criteria;
 pub(crate) mod endpoints;
+pub(crate) mod input_search;
 pub(crate) mod lists;
+pub(crate) mod matches;
 pub(crate) mod row;
 pub(crate) mod timeline;

@@ -49,6 +49,8 @@ pub(crate) struct JobRow {
     max_attempts: u16,
     /// The code of its last failure, or why it was quarantined or discarded
     reason: Option<String>,
+    /// The code of its last error, also if `reason` is `max_attempts`
+    error_code: Option<String>,
     created: String,
     age_seconds: f64,
     /// The age of its last event
@@ -69,6 +71,7 @@ impl JobRow {
             attempt: job.attempt,
             max_attempts: job.max_attempts,
             reason: job.error.as_ref().map(|error| error.code.to_string()),
+            error_code: job.error_code().map(str::to_owned),
             created: timestamp(created),
             age_seconds: seconds_between(created, now),
             changed_seconds_ago: seconds_between(changed, now),

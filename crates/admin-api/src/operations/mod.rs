@@ -1,5 +1,6 @@
 //! Long-running operations.
 
+pub(crate) mod bulk;
 pub(crate) mod endpoints;
 pub(crate) mod moves;
 pub(crate) mod operation;

@@ -1,13 +1,17 @@
-//! Operations: whatever takes long, in one form. These are the tasks that move or delete the messages of a queue, and the moves
+//! Operations: whatever takes long, in one form. These are the tasks that move or delete the messages of a queue, bulk actions, and the moves
 //! of accounts between partitions.
 
 use std::cmp::Reverse;
 
-use queue_core::{AccountMove, MovePhase, MoveTask, Origins, SelectiveTask, TaskFailure, TaskStatus};
+use job_core::Action;
+use queue_core::{
+    AccountMove, Bulk, BulkKind, BulkStatus, MovePhase, MoveTask, Origins, SelectiveTask, TaskFailure,
+    TaskStatus,
+};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use turns::aside;
-use types::{QueueKey, TenantId, WallTime};
+use types::{QueueKey, QueueName, TenantId, WallTime};
 
 use crate::operations::moves::{move_id, operation_id};
 use crate::parts::{Question, numbers};
@@ -31,6 +35,10 @@ enum OperationKind {
     Redrive,
     Delete,
     AccountMove,
+    RunJobs,
+    ReplayJobs,
+    CancelJobs,
+    DiscardJobs,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
@@ -47,6 +55,8 @@ enum OperationState {
 enum OperationError {
     NoDestination,
     NoSource,
+    Interrupted,
+    Refused,
 }
 
 /// A long-running operation
@@ -64,11 +74,13 @@ pub(crate) struct Progress {
     pub(crate) id: String,
     kind: OperationKind,
     state: OperationState,
-    /// Messages moved or deleted so far; bytes for the move of an account
+    /// Messages or jobs handled so far; bytes for the move of an account
     done: u64,
-    /// Messages to take when it started
+    /// Messages or jobs that a bulk action left alone, because they had changed or gone
+    skipped: u64,
+    /// Messages or jobs selected at the start
     total: u64,
-    /// Maximum number of messages per second
+    /// Maximum number of messages or jobs per second
     rate: Option<u32>,
     /// How long the rest takes at that rate; null without one, and when it has ended
     seconds_left: Option<u64>,
@@ -76,7 +88,7 @@ pub(crate) struct Progress {
     error: Option<String>,
     error_code: Option<OperationError>,
     started: String,
-    /// ACCOUNT/QUEUE, or the account that moves
+    /// ACCOUNT/QUEUE, or ACCOUNT if the operation is not about one queue
     source: String,
     /// ACCOUNT/QUEUE; null if each message returns to the queue it came from, or is deleted
     destination: Option<String>,
@@ -102,6 +114,13 @@ impl Operation {
         }
     }
 
+    pub(crate) fn of_bulk(api: &AdminApi, bulk: &Bulk) -> Self {
+        Self {
+            progress: Progress::of_bulk(api, bulk),
+            age_seconds: api.seconds_since(bulk.started),
+        }
+    }
+
     pub(crate) fn of_move(api: &AdminApi, stored: &AccountMove) -> Self {
         let progress = Progress {
             id: operation_id(stored.id),
@@ -113,6 +132,7 @@ impl Operation {
                 MovePhase::Cancelled => OperationState::Cancelled,
             },
             done: stored.copied_bytes,
+            skipped: 0,
             total: stored.total_bytes,
             rate: None,
             seconds_left: None,
@@ -135,6 +155,58 @@ impl Operation {
 }
 
 impl Progress {
+    fn of_bulk(api: &AdminApi, bulk: &Bulk) -> Self {
+        let Bulk { plan, progress, .. } = bulk;
+        let (state, error_code, cause) = match bulk.status(api.broker.wall_now()) {
+            BulkStatus::Running => (OperationState::Running, None, None),
+            BulkStatus::Completed => (OperationState::Completed, None, None),
+            BulkStatus::Cancelled => (OperationState::Cancelled, None, None),
+            BulkStatus::Interrupted => (OperationState::Failed, Some(OperationError::Interrupted), None),
+            BulkStatus::Refused(cause) => {
+                (OperationState::Failed, Some(OperationError::Refused), Some(cause))
+            }
+        };
+        let tenant = plan.account;
+        let name = |name: &QueueName| {
+            api.name_of(&QueueKey {
+                tenant,
+                name: name.clone(),
+            })
+        };
+        let path = |queue: &QueueName| format!("{tenant}/{}", name(queue));
+        let left = plan.total.saturating_sub(progress.done + progress.skipped);
+        Self {
+            id: bulk.id.to_string(),
+            kind: match plan.kind {
+                BulkKind::MoveMessages => OperationKind::Redrive,
+                BulkKind::DeleteMessages => OperationKind::Delete,
+                BulkKind::Jobs(Action::Run) => OperationKind::RunJobs,
+                BulkKind::Jobs(Action::Replay) => OperationKind::ReplayJobs,
+                BulkKind::Jobs(Action::Cancel) => OperationKind::CancelJobs,
+                BulkKind::Jobs(Action::Discard) => OperationKind::DiscardJobs,
+            },
+            state,
+            done: progress.done,
+            skipped: progress.skipped,
+            total: plan.total,
+            rate: plan.rate,
+            seconds_left: plan
+                .rate
+                .filter(|_| state == OperationState::Running)
+                .map(|rate| left.div_ceil(rate.max(1).into())),
+            error: error_code.map(|code| cause.as_deref().unwrap_or(code.text()).to_owned()),
+            error_code,
+            started: bulk.started.to_rfc3339(),
+            source: plan.queue.as_ref().map_or_else(|| tenant.to_string(), path),
+            destination: plan.destination.as_ref().map(path),
+            account: tenant.to_string(),
+            queue: plan.queue.as_ref().map(name).unwrap_or_default(),
+            destinations: plan.destination.iter().map(name).collect(),
+            from_partition: None,
+            to_partition: None,
+        }
+    }
+
     fn new(api: &AdminApi, source: &QueueKey, task: &MoveTask) -> Self {
         let (state, error_code) = match task.status {
             TaskStatus::Running => (OperationState::Running, None),
@@ -173,6 +245,7 @@ impl Progress {
             },
             state,
             done: task.moved,
+            skipped: 0,
             total: task.to_move,
             rate: task.rate,
             seconds_left: task
@@ -198,6 +271,8 @@ impl OperationError {
         match self {
             Self::NoDestination => "the destination was deleted or has another type",
             Self::NoSource => "a message has no queue to return to: name a destination",
+            Self::Interrupted => "the server that ran it stopped or lost contact",
+            Self::Refused => "the server refused a step",
         }
     }
 }
@@ -311,6 +386,11 @@ impl AdminApi {
             let mut listed: Vec<(WallTime, Operation)> = moves
                 .map(|stored| (stored.started, Operation::of_move(self, stored)))
                 .collect();
+            let bulks = self.directory.said().bulks;
+            let wanted = bulks
+                .iter()
+                .filter(|bulk| question.wants(self, bulk.plan.account));
+            listed.extend(wanted.map(|bulk| (bulk.started, Operation::of_bulk(self, bulk))));
             let mut total = listed.len();
             for (_, part) in gathered.parts {
                 total += part.total;
@@ -345,9 +425,9 @@ impl AdminApi {
         })
     }
 
-    /// Returns the account whose partition has an operation. Every instance knows the moves of accounts, so they have none.
+    /// Returns the account whose partition has an operation. Every instance knows bulk actions and the moves of accounts, so they have none.
     pub(crate) async fn account_of_operation(&self, id: &str) -> Result<Option<TenantId>, AdminAnswer> {
-        if move_id(id).is_some() {
+        if move_id(id).is_some() || self.bulk(id).is_some() {
             return Ok(None);
         }
         let gathered = self.gather(&TaskQuestion { id: id.to_owned() }, None).await?;

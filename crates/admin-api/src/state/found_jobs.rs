@@ -24,6 +24,7 @@ pub(crate) struct FoundGroups {
 pub(crate) struct FoundGroup {
     pub(crate) queue: QueueKey,
     pub(crate) code: Option<String>,
+    pub(crate) error_code: Option<String>,
     pub(crate) kind: Option<String>,
     pub(crate) payload_version: u32,
     pub(crate) count: u64,

@@ -30,6 +30,10 @@ pub struct Lookups {
     pub(crate) retries: Recent<Computed<BTreeMap<QueueId, Retries>>>,
     /// Held by the search that is under way.
     pub(crate) find_turn: tokio::sync::Mutex<()>,
+    /// Held while matching jobs are counted, or their inputs searched.
+    pub(crate) count_turn: tokio::sync::Mutex<()>,
+    /// Held while a bulk action picks its jobs, so that waiting requests hold no list.
+    pub(crate) pick_turn: tokio::sync::Mutex<()>,
     /// What follows from a sample, with that sample.
     pub(crate) usages: Mutex<(Weak<Sample>, Arc<Usages>)>,
     pub(crate) findings: tokio::sync::Mutex<(Weak<Sample>, Arc<QueueFindings>, FirstSeen)>,

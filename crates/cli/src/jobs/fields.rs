@@ -21,18 +21,18 @@ pub(crate) struct JobFields {
     /// Version of the payload's format [default: 1].
     #[arg(long, value_name = "N")]
     payload_version: Option<u32>,
-    /// Failed attempts until the job is quarantined [default: the queue's max receives, or 10].
+    /// Failed attempts before the job is quarantined [default: the queue's max receives, or 10].
     #[arg(long, value_name = "N")]
     max_attempts: Option<u16>,
     #[command(flatten)]
     attempts: Attempts,
-    /// While a job of the queue holds this key, no other is submitted.
+    /// Skips the submission while another job in the queue holds this key.
     #[arg(long, value_name = "KEY")]
     unique_key: Option<String>,
-    /// When the job frees its key: at its end, at its first delivery, or also when it is quarantined [default: ended].
+    /// When the job releases its key: when it ends, when it starts, or also when it is quarantined [default: ended].
     #[arg(long, value_name = "WHEN", value_parser = ["ended", "started", "failed"], requires = "unique_key")]
     unique_until: Option<String>,
-    /// An entry that the handler can read; up to 7.
+    /// Metadata for the handler; up to 7 entries.
     #[arg(long, value_name = "NAME=VALUE", value_parser = entry)]
     metadata: Vec<(String, String)>,
 }
@@ -53,19 +53,19 @@ pub(super) struct Content {
 /// How long an attempt may take, and how long to wait for the next.
 #[derive(Debug, Args)]
 pub(super) struct Attempts {
-    /// Time after which an attempt fails, up to 30d [default: none].
+    /// Timeout of each attempt, up to 30d [default: none].
     #[arg(long, value_name = "DURATION", value_parser = seconds)]
     pub(super) timeout: Option<u64>,
-    /// Wait after the first failure [default: 5s].
+    /// Delay before the first retry [default: 5s].
     #[arg(long, value_name = "DURATION", value_parser = seconds)]
     backoff: Option<u64>,
-    /// How much longer each wait is than the one before, 1 to 100 [default: 2].
+    /// Multiplier for each further retry delay, 1 to 100 [default: 2].
     #[arg(long, value_name = "FACTOR", value_parser = number)]
     backoff_factor: Option<f64>,
-    /// Longest wait, up to 7d [default: 15m].
+    /// Maximum retry delay, up to 7d [default: 15m].
     #[arg(long, value_name = "DURATION", value_parser = seconds)]
     backoff_max: Option<u64>,
-    /// Share of a wait that may be taken off at random, 0 to 1 [default: 0.5].
+    /// Maximum fraction by which a retry delay is randomly shortened, 0 to 1 [default: 0.5].
     #[arg(long, value_name = "SHARE", value_parser = number)]
     backoff_jitter: Option<f64>,
 }

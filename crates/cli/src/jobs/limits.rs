@@ -25,13 +25,13 @@ const NONE: &str = "none";
 pub(super) struct Limits {
     /// The queue.
     queue: String,
-    /// Most jobs that run at once.
+    /// Maximum number of running jobs.
     #[arg(long, value_name = "N", value_parser = count)]
     concurrency: Option<Value>,
-    /// Most jobs of one group that run at once.
+    /// Maximum number of running jobs per group.
     #[arg(long, value_name = "N", value_parser = count)]
     concurrency_per_group: Option<Value>,
-    /// Most jobs that start in a period, such as 100/m or 5/10s.
+    /// Rate limit for starting jobs, such as 100/m or 5/10s.
     #[arg(long, value_name = "N/PERIOD", value_parser = rate)]
     rate: Option<Value>,
     /// Removes all limits.

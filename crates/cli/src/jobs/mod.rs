@@ -1,7 +1,11 @@
 //! `holdfast jobs`: submits, inspects, replays and runs background jobs.
 
+mod all_schedules;
+mod bulk;
 pub(crate) mod fields;
+mod filter;
 mod limits;
+mod list;
 pub(crate) mod printed;
 mod process_group;
 mod program;
@@ -19,7 +23,7 @@ use crate::connection::session::{Common, Session};
 use crate::display::output::print;
 
 const AFTER_HELP: &str = "\
-A job is a message with an id. However often it is submitted, it succeeds once.
+A job is a message with an ID. It succeeds at most once, no matter how often it is submitted.
 
 Examples:
   holdfast jobs submit exports/export-42 --kind export --payload '{\"report\":\"sales\"}'
@@ -28,9 +32,14 @@ Examples:
   holdfast jobs timeline exports/export-42
   holdfast jobs quarantine exports
   holdfast jobs replay exports --code unknown_report_kind --canary 10 --rate 50/s
+  holdfast jobs list --input ana@example.com
+  holdfast jobs run --state waiting --code ConnectionError
+  holdfast jobs cancel exports/export-42 exports/export-43
 
-Exit codes: 0 done, 1 failed, 2 invalid argument, 4 no such queue or job, 5 not possible in the current state, not
-confirmed or not ended in time, 6 key not accepted, 7 the server is unavailable or throttling.";
+Actions on several jobs need the operator token; only the replay of one queue works with an access key.
+
+Exit codes: 0 done, 1 failed, 2 invalid argument, 3 some named jobs were skipped, 4 no such queue or job, 5 not allowed
+in the current state, not confirmed or timed out, 6 key or token not accepted, 7 server unavailable or throttling.";
 
 #[derive(Debug, Subcommand)]
 enum Verb {
@@ -63,8 +72,7 @@ pub fn run(matches: &ArgMatches) -> ExitCode {
     match verb {
         Verb::Work(arguments) => work::run(&arguments, &common),
         Verb::Call(verb) => {
-            let printed =
-                Session::open(&common).and_then(|mut session| verb.perform(&mut session, common.json));
+            let printed = Session::open(&common).and_then(|mut session| verb.perform(&mut session, &common));
             printed.map_or_else(|failure| failure.report(common.json), print)
         }
     }

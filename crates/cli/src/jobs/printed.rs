@@ -10,6 +10,9 @@ use crate::display::table::Table;
 use crate::display::terminal::blank;
 use crate::display::verbatim;
 
+/// The name of a document's schema, the document, and how to print it for people.
+pub(super) type Output = (&'static str, Value, fn(&Value) -> String);
+
 /// The states of a job, in the order of its life.
 pub(super) const STATES: [&str; 7] = [
     "queued",
@@ -86,7 +89,10 @@ pub(super) fn job(job: &Value) -> String {
     lines.push(("blocked_submits", text(job, "blocked_submissions")));
     lines.push(("result", text(result, "key")));
     lines.push(("result_state", text(result, "state")));
-    lines.push(("error_code", text(error, "code")));
+    lines.push(("error_code", error_code(job)));
+    if text(error, "code") != error_code(job) {
+        lines.push(("reason", text(error, "code")));
+    }
     lines.push(("error_type", text(error, "error_type")));
     lines.push(("error", text(error, "message")));
     lines.extend(["payload", "body", "output_bytes", "output"].map(|name| (name, text(job, name))));
@@ -97,7 +103,40 @@ pub(super) fn job(job: &Value) -> String {
         .lines()
         .map(blank);
     lines.extend(std::iter::once("stack").chain(std::iter::repeat("")).zip(stack));
+    let earlier = items(job, "earlier_errors").map(|error| {
+        let [attempt, at, code, message] = ["attempt", "at", "code", "message"].map(|name| text(error, name));
+        format!("attempt {attempt}  {at}  {code}: {message}")
+    });
+    lines.extend(
+        std::iter::once("earlier_errors")
+            .chain(std::iter::repeat(""))
+            .zip(earlier),
+    );
+    let is_revealed = job.get("payload").or_else(|| job.get("body")).is_some();
+    let has_ended = matches!(
+        job["state"].as_str(),
+        Some("succeeded" | "cancelled" | "discarded")
+    );
+    if !error.is_null() && !is_revealed && !has_ended {
+        let name = format!("{}/{}", text(job, "queue"), text(job, "id"));
+        let (name, tenant) = (quote(&name), tenant(job));
+        lines.push((
+            "error_details",
+            format!("holdfast jobs show {name}{tenant} --payload"),
+        ));
+    }
     labelled(&lines)
+}
+
+/// Returns the error code of a job or group. Older servers send only the reason, under one of three names.
+fn error_code(row: &Value) -> String {
+    let codes = [
+        &row["error_code"],
+        &row["error"]["code"],
+        &row["reason"],
+        &row["code"],
+    ];
+    blank(codes.into_iter().find_map(Value::as_str).unwrap_or("-"))
 }
 
 /// Returns a line for each name whose value is known.
@@ -138,7 +177,7 @@ pub(super) fn list(page: &Value) -> String {
             text(job, "payload_version"),
             attempt(job),
             ago(&job["created"]),
-            text(&job["error"], "code"),
+            error_code(job),
         ]
     };
     let rows: Vec<_> = items(page, "jobs").map(row).collect();
@@ -165,6 +204,65 @@ pub(super) fn list(page: &Value) -> String {
             "ended jobs are remembered for {}\n",
             age(&page["remembers_since"])
         )
+}
+
+pub(super) fn list_all(page: &Value) -> String {
+    let row = |job: &Value| {
+        [
+            format!("{}/{}", text(job, "queue"), text(job, "id")),
+            text(job, "state"),
+            text(job, "kind"),
+            attempt(job),
+            ago(&job["created"]),
+            error_code(job),
+            text(job, "account"),
+        ]
+    };
+    let rows: Vec<_> = items(page, "jobs").map(row).collect();
+    let header = ["JOB", "STATE", "KIND", "ATTEMPT", "CREATED", "ERROR", "ACCOUNT"];
+    let mut printed = match rows.is_empty() {
+        true => "no jobs found\n".to_owned(),
+        false => Table::new(header, &rows)
+            .optional(&["ACCOUNT", "ATTEMPT", "KIND", "CREATED"])
+            .text(),
+    };
+    if let Some(searched) = page["searched"].as_u64() {
+        printed += &format!("searched {}\n", counted(searched, "payload"));
+    }
+    if let Some(next) = page["next"].as_str() {
+        printed += &format!("more: --after {}\n", quote(next));
+    }
+    printed
+}
+
+pub(super) fn quarantine_all(quarantine: &Value) -> String {
+    let row = |group: &Value| {
+        [
+            text(group, "queue"),
+            error_code(group),
+            text(group, "kind"),
+            text(group, "payload_version"),
+            text(group, "count"),
+            ago(&group["since"]),
+            text(group, "account"),
+        ]
+    };
+    let rows: Vec<_> = items(quarantine, "groups").map(row).collect();
+    let Some([queue, code, .., account]) = rows.first() else {
+        return "no quarantined jobs\n".to_owned();
+    };
+    let header = ["QUEUE", "CODE", "KIND", "VERSION", "JOBS", "FIRST", "ACCOUNT"];
+    let table = Table::new(header, &rows)
+        .optional(&["ACCOUNT", "KIND", "VERSION", "FIRST"])
+        .text();
+    // Only the admin API counts groups. An access key needs no `--tenant`, and could not use it.
+    let tenant = quarantine
+        .get("total_groups")
+        .map_or_else(String::new, |_| format!(" --tenant {account}"));
+    let (total, code) = (counted(&quarantine["count"], "job"), quote(code));
+    format!(
+        "{table}total: {total}\ntry: holdfast jobs replay {queue}{tenant} --code {code} --canary 10 --rate 50/s\n"
+    )
 }
 
 pub(super) fn timeline(job: &Value) -> String {
@@ -239,7 +337,7 @@ fn details(event: &Value) -> String {
 pub(super) fn quarantine(quarantine: &Value) -> String {
     let row = |group: &Value| {
         [
-            text(group, "code"),
+            error_code(group),
             text(group, "kind"),
             text(group, "payload_version"),
             text(group, "count"),
@@ -253,7 +351,7 @@ pub(super) fn quarantine(quarantine: &Value) -> String {
     let mut printed = match rows.is_empty() {
         true => format!("{queue} has no quarantined jobs\n"),
         false => {
-            let header = ["CODE", "KIND", "VERSION", "JOBS", "FIRST", "LAST", "ONE OF THEM"];
+            let header = ["CODE", "KIND", "VERSION", "JOBS", "FIRST", "LAST", "EXAMPLE"];
             let optional = ["KIND", "VERSION", "LAST", "FIRST"];
             Table::new(header, &rows).optional(&optional).text()
         }
@@ -326,8 +424,8 @@ fn ago(value: &Value) -> String {
 }
 
 fn age(value: &Value) -> String {
-    let (number, unit) = coarse(Timestamp::now().as_second() - time(value).as_second());
-    format!("{number}{unit}")
+    let seconds = Timestamp::now().as_second() - time(value).as_second();
+    crate::display::time::age(u64::try_from(seconds).unwrap_or(0))
 }
 
 fn gap(millis: i64) -> String {

@@ -1,39 +1,39 @@
-//! The verbs of `holdfast jobs` that make a call or two and print the answer.
+//! The commands of `holdfast jobs` that make a call or two and print the answer.
 
 use std::str::FromStr;
 
+use admin_model::jobs::BulkJobAction;
 use clap::{Args, Subcommand};
 use client::{Action, Method};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
+use super::bulk::{self, Targets, usage};
 use super::fields::{Content, JobFields, given, random_id};
+use super::filter::query;
 use super::limits::{self, Limits};
-use super::printed::{self, STATES};
+use super::list::{self, List};
+use super::printed::{self, Output};
 use super::wait::until_succeeded;
-use crate::connection::operator::{items, part, text, with_schema};
-use crate::connection::session::{Session, account_of, confirm, name_of};
+use crate::connection::operator::{part, text, with_schema};
+use crate::connection::session::{Common, Session, account_of, confirm, name_of};
 use crate::display::output::{complain, counted};
 use crate::display::time::{moment, seconds};
 use crate::invocation::dry_run;
 use crate::invocation::failure::{Failure, Kind};
 use crate::invocation::queue_arg::split_job;
-use crate::transfer::rate;
-
-/// Most jobs that the server lists in one answer.
-const PAGE: usize = 100;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Verb {
-    /// Submits a job. Submitting it again changes nothing.
+    /// Submits a job. Submitting the same ID again has no effect.
     Submit(Box<Submit>),
-    /// Lists the jobs of a queue, sorted by id.
+    /// Lists or searches the jobs of one queue or of all.
     List(List),
-    /// Shows a job.
+    /// Shows a job and its last error.
     Show {
         #[command(flatten)]
         job: OneJob,
-        /// Also shows the payload, and the type and stack trace of the last error. They are kept until the job ends.
+        /// Also shows the payload, the stack trace and the errors of earlier attempts. They are kept until the job ends.
         #[arg(long)]
         payload: bool,
         /// Also shows the output of a job that has succeeded.
@@ -48,46 +48,38 @@ pub(super) enum Verb {
         #[arg(long, value_name = "DURATION", value_parser = seconds)]
         timeout: Option<u64>,
     },
-    /// Makes a delayed job, or one that waits for a retry, due now.
-    Run(OneJob),
-    /// Shows what happened to a job, event by event.
+    /// Runs delayed jobs and pending retries now.
+    Run(Targets),
+    /// Shows the events of a job.
     Timeline(OneJob),
-    /// Cancels a job. The worker of a running job is asked to stop.
+    /// Cancels jobs. The worker of a running job is asked to stop.
     Cancel {
         #[command(flatten)]
-        job: OneJob,
-        /// Cancels a running job at once, and revokes its lease.
+        targets: Targets,
+        /// Cancels one running job immediately, and revokes its lease.
         #[arg(long)]
         force: bool,
-        /// Skips the confirmation.
-        #[arg(long)]
-        yes: bool,
     },
-    /// Discards a job, and deletes its payload.
-    Discard {
-        #[command(flatten)]
-        job: OneJob,
-        /// Reason, for the timeline [default: discarded].
-        #[arg(long)]
-        code: Option<String>,
-        /// Skips the confirmation.
-        #[arg(long)]
-        yes: bool,
-    },
-    /// Groups the quarantined jobs of a queue by error code, and shows the latest replay.
+    /// Discards one job, or many quarantined jobs, and deletes their payloads.
+    ///
+    /// With one job, --code sets the reason in its timeline [default: discarded].
+    Discard(Targets),
+    /// Groups quarantined jobs by error code. For one queue, also shows the latest replay.
     Quarantine {
-        /// The queue that the jobs were submitted to.
-        queue: String,
+        /// The queue that the jobs were submitted to [default: all queues].
+        queue: Option<String>,
     },
-    /// Runs quarantined jobs again: one job, or all matching jobs of a queue.
-    Replay(Replay),
-    /// Shows or changes how many jobs of a queue may run at once, and how fast.
+    /// Retries quarantined jobs: by ID, by filter, or all of a queue.
+    ///
+    /// With one job, --payload or --body replaces its input, and --payload-version sets the version of the new input.
+    Replay(Box<Replay>),
+    /// Shows or changes the concurrency and rate limits of a queue.
     Limits(Limits),
 }
 
 #[derive(Debug, Args)]
 pub(super) struct OneJob {
-    /// Queue and job id, such as exports/export-42.
+    /// Queue and job ID, such as exports/export-42.
     #[arg(value_name = "QUEUE/ID")]
     name: JobName,
 }
@@ -100,7 +92,7 @@ struct JobName {
 
 #[derive(Debug, Args)]
 pub(super) struct Submit {
-    /// Queue and job id, such as exports/export-42. Without an id, the job gets a random one.
+    /// Queue and job ID, such as exports/export-42. Without an ID, the job gets a random one.
     #[arg(value_name = "QUEUE[/ID]")]
     name: String,
     #[command(flatten)]
@@ -117,87 +109,42 @@ pub(super) struct Submit {
 }
 
 #[derive(Debug, Args)]
-pub(super) struct List {
-    /// The queue.
-    queue: String,
-    /// Only jobs in this state.
-    #[arg(long, value_parser = STATES)]
-    state: Option<String>,
-    /// Only jobs of this kind.
-    #[arg(long)]
-    kind: Option<String>,
-    /// Only jobs whose last error has this code.
-    #[arg(long)]
-    code: Option<String>,
-    /// Only jobs with this payload version.
-    #[arg(long, value_name = "N")]
-    payload_version: Option<u32>,
-    /// Only jobs whose id starts with this text.
-    #[arg(long)]
-    prefix: Option<String>,
-    /// Starts after this job id.
-    #[arg(long, value_name = "ID")]
-    after: Option<String>,
-    /// Maximum number of jobs.
-    #[arg(long, value_name = "N", default_value = "100")]
-    limit: std::num::NonZeroUsize,
-}
-
-#[derive(Debug, Args)]
 pub(super) struct Replay {
-    /// One job, or a queue for all of its quarantined jobs.
-    #[arg(value_name = "QUEUE[/ID]")]
-    name: String,
-    /// For one job, the version of its new payload; for a queue, only jobs with this version.
-    #[arg(long, value_name = "N")]
-    payload_version: Option<u32>,
-    /// Only jobs with this error code.
-    #[arg(long)]
-    code: Option<String>,
-    /// Only jobs of this kind.
-    #[arg(long)]
-    kind: Option<String>,
+    #[command(flatten)]
+    targets: Targets,
     /// Replays N jobs first and waits until they end; stops if one is quarantined again.
     #[arg(long, value_name = "N")]
     canary: Option<u64>,
-    /// Maximum rate [default: as fast as the server can].
-    #[arg(long, value_name = "N/s", value_parser = rate)]
-    rate: Option<u64>,
     /// Maximum number of jobs.
     #[arg(long, value_name = "N")]
     max: Option<u64>,
-    /// Cancels the replay that is running.
+    /// Stops the running replay of the queue.
     #[arg(long, conflicts_with_all = ["code", "kind", "canary", "rate", "max", "payload_version"])]
     stop: bool,
     #[command(flatten)]
     content: Content,
-    /// Skips the confirmation.
-    #[arg(long)]
-    yes: bool,
 }
 
-/// The name of a document's schema, the document, and how to print it for people.
-type Output = (&'static str, Value, fn(&Value) -> String);
-
 impl Verb {
-    /// Runs the verb, and returns what it prints.
-    pub(super) fn perform(&self, session: &mut Session, as_json: bool) -> Result<String, Failure> {
-        let (schema, mut document, print) = self.call(session, as_json)?;
+    /// Runs the command, and returns what it prints.
+    pub(super) fn perform(&self, session: &mut Session, common: &Common) -> Result<String, Failure> {
+        let (schema, mut document, print) = self.call(session, common)?;
         if let Some(tenant) = session.tenant() {
             document["tenant"] = tenant.into();
         }
-        Ok(if as_json {
+        Ok(if common.json {
             with_schema(schema, document)
         } else {
             print(&document)
         })
     }
 
-    fn call(&self, session: &mut Session, as_json: bool) -> Result<Output, Failure> {
+    fn call(&self, session: &mut Session, common: &Common) -> Result<Output, Failure> {
+        let as_json = common.json;
         let output: Output = match self {
             Self::Submit(submit) => submit.perform(session, as_json)?,
             Self::Limits(arguments) => ("jobs.limits", arguments.call(session)?, limits::printed),
-            Self::List(list) => ("jobs.list", list.call(session)?, printed::list),
+            Self::List(list) => list.call(session, common)?,
             Self::Show { job, payload, output } => (
                 "jobs.show",
                 job.name.show(session, *payload, *output)?,
@@ -208,34 +155,62 @@ impl Verb {
                 job.name.wait(session, *timeout, as_json)?,
                 printed::ended,
             ),
-            Self::Run(job) => ("jobs.run", job.name.run(session)?, printed::state),
+            Self::Run(targets) => match JobName::only(targets, None)? {
+                Some(job) => ("jobs.run", job.run(session)?, printed::state),
+                None => many(targets, BulkJobAction::Run, session, common)?,
+            },
             Self::Timeline(job) => (
                 "jobs.timeline",
                 job.name.call(session, Method::Get, "")?,
                 printed::timeline,
             ),
-            Self::Cancel { job, force, yes } => (
-                "jobs.cancel",
-                job.name.end(session, "cancel", json!({ "force": force }), *yes)?,
-                printed::cancelled,
-            ),
-            Self::Discard { job, code, yes } => (
-                "jobs.discard",
-                job.name.end(session, "discard", json!({ "code": code }), *yes)?,
-                printed::state,
-            ),
-            Self::Quarantine { queue } => (
+            Self::Cancel { targets, force } => match JobName::only(targets, None)? {
+                Some(job) => (
+                    "jobs.cancel",
+                    job.end(session, "cancel", json!({ "force": force }), targets.yes)?,
+                    printed::cancelled,
+                ),
+                None if *force => return Err(usage("--force applies to one job", "name it as QUEUE/ID")),
+                None => many(targets, BulkJobAction::Cancel, session, common)?,
+            },
+            Self::Discard(targets) => match JobName::only(targets, Some("--code"))? {
+                Some(job) => {
+                    let input = json!({ "code": targets.filter.code });
+                    (
+                        "jobs.discard",
+                        job.end(session, "discard", input, targets.yes)?,
+                        printed::state,
+                    )
+                }
+                None => many(targets, BulkJobAction::Discard, session, common)?,
+            },
+            Self::Quarantine { queue: Some(queue) } => (
                 "jobs.quarantine",
                 quarantine(session, queue)?,
                 printed::quarantine,
             ),
-            Self::Replay(replay) => match replay.name.parse() {
-                Ok(job) => ("jobs.replay", replay.one(session, &job)?, printed::state),
-                Err(_) => ("jobs.bulk_replay", replay.all(session)?, printed::replay),
-            },
+            Self::Quarantine { queue: None } => (
+                "jobs.quarantine_all",
+                list::quarantine(session, common)?,
+                printed::quarantine_all,
+            ),
+            Self::Replay(replay) => replay.call(session, common)?,
         };
         Ok(output)
     }
+}
+
+fn many(
+    targets: &Targets,
+    action: BulkJobAction,
+    session: &mut Session,
+    common: &Common,
+) -> Result<Output, Failure> {
+    Ok((
+        "jobs.bulk",
+        targets.perform(action, session, common)?,
+        bulk::printed,
+    ))
 }
 
 impl FromStr for JobName {
@@ -251,6 +226,10 @@ impl FromStr for JobName {
 }
 
 impl JobName {
+    fn only(targets: &Targets, own_option: Option<&str>) -> Result<Option<Self>, Failure> {
+        Ok(targets.one(own_option)?.and_then(|name| name.parse().ok()))
+    }
+
     fn call(&self, session: &mut Session, method: Method, rest: &str) -> Result<Value, Failure> {
         let queue = session.own_queue(&self.queue)?;
         session.rest(
@@ -332,50 +311,37 @@ impl Submit {
     }
 }
 
-impl List {
-    fn call(&self, session: &mut Session) -> Result<Value, Failure> {
-        let queue = session.own_queue(&self.queue)?;
-        let mut search = json!({
-            "state": self.state,
-            "kind": self.kind,
-            "code": self.code,
-            "payload_version": self.payload_version,
-            "prefix": self.prefix,
-            "after": self.after,
-        });
-        let mut jobs = Vec::new();
-        loop {
-            search["max"] = PAGE.min(self.limit.get() - jobs.len()).into();
-            let mut page = session.rest(Method::Get, &format!("/jobs/{}{}", part(&queue), query(&search)))?;
-            jobs.extend(items(&page, "jobs").cloned());
-            if page["next"].is_null() || jobs.len() >= self.limit.get() {
-                page["jobs"] = jobs.into();
-                return Ok(page);
-            }
-            search["after"] = page["next"].take();
-        }
-    }
-}
-
 impl Replay {
-    fn one(&self, session: &mut Session, job: &JobName) -> Result<Value, Failure> {
-        if self.stop
-            || self.code.is_some()
-            || self.kind.is_some()
-            || self.canary.or(self.rate).or(self.max).is_some()
-        {
-            let cause = "--code, --kind, --canary, --rate, --max and --stop apply to a whole queue";
-            return Err(Failure::new(
-                Kind::Usage,
-                "cannot replay the job",
-                cause,
-                "leave them out, or name only the queue",
+    fn call(&self, session: &mut Session, common: &Common) -> Result<Output, Failure> {
+        let Targets {
+            names, all, filter, ..
+        } = &self.targets;
+        let job = JobName::only(&self.targets, Some("--payload-version"))?;
+        if job.is_none() && (self.content.read()?.is_some() || self.content.group.is_some()) {
+            return Err(usage(
+                "--payload, --body and --group apply to one job",
+                "name the job as QUEUE/ID",
             ));
         }
+        match (job, &names[..]) {
+            // The replay of one queue needs only an access key, and continues after a restart.
+            (None, [queue]) if !all && filter.state.is_none() && !filter.has_text() => {
+                Ok(("jobs.bulk_replay", self.all(session, queue)?, printed::replay))
+            }
+            _ if self.stop || self.canary.or(self.max).is_some() => Err(usage(
+                "--canary, --max and --stop apply to a whole queue",
+                "name only the queue, without --all, --state or a text search",
+            )),
+            (Some(job), _) => Ok(("jobs.replay", self.one(session, &job)?, printed::state)),
+            (None, _) => many(&self.targets, BulkJobAction::Replay, session, common),
+        }
+    }
+
+    fn one(&self, session: &mut Session, job: &JobName) -> Result<Value, Failure> {
         let input = json!({
             "body": self.content.read()?,
             "group": self.content.group,
-            "payload_version": self.payload_version,
+            "payload_version": self.targets.filter.payload_version,
         });
         if dry_run::is_dry_run() {
             // The server would look for the job only in the write.
@@ -384,17 +350,8 @@ impl Replay {
         job.call(session, Method::Post(given(input)), "/replay")
     }
 
-    fn all(&self, session: &mut Session) -> Result<Value, Failure> {
-        if self.content.read()?.is_some() || self.content.group.is_some() {
-            let cause = "--payload, --body and --group apply to one job";
-            return Err(Failure::new(
-                Kind::Usage,
-                "cannot replay the queue",
-                cause,
-                "name the job as QUEUE/ID",
-            ));
-        }
-        let queue = &session.own_queue(&self.name)?;
+    fn all(&self, session: &mut Session, given: &str) -> Result<Value, Failure> {
+        let queue = &session.own_queue(given)?;
         let method = if self.stop {
             Method::Delete
         } else {
@@ -407,8 +364,9 @@ impl Replay {
 
     /// Counts the jobs that match, asks, and returns the request.
     fn plan(&self, session: &mut Session, queue: &str) -> Result<Value, Failure> {
+        let filter = &self.targets.filter;
         let mut plan =
-            json!({ "code": self.code, "kind": self.kind, "payload_version": self.payload_version });
+            json!({ "code": filter.code, "kind": filter.kind, "payload_version": filter.payload_version });
         let found = session.rest(
             Method::Get,
             &format!("/quarantine/{}{}", part(queue), query(&plan)),
@@ -417,7 +375,8 @@ impl Replay {
             .as_u64()
             .unwrap_or(0)
             .min(self.max.unwrap_or(u64::MAX));
-        (plan["canary"], plan["rate"], plan["max"]) = (self.canary.into(), self.rate.into(), self.max.into());
+        (plan["canary"], plan["rate"], plan["max"]) =
+            (self.canary.into(), self.targets.rate.into(), self.max.into());
         let (plan, what) = (
             given(plan),
             format!("replay {} of {queue}", counted(count, "quarantined job")),
@@ -446,7 +405,7 @@ impl Replay {
         let url = session.queue_url(queue)?;
         confirm(
             &format!("This will {what} in account {}", account_of(&url)),
-            self.yes,
+            self.targets.yes,
         )?;
         Ok(plan)
     }
@@ -475,18 +434,4 @@ fn quarantine(session: &mut Session, given: &str) -> Result<Value, Failure> {
         replay => replay?,
     };
     Ok(quarantine)
-}
-
-/// Returns the fields that are not null as a query string.
-fn query(fields: &Value) -> String {
-    let given = fields
-        .as_object()
-        .into_iter()
-        .flatten()
-        .filter(|(_, value)| !value.is_null());
-    let separators = std::iter::once('?').chain(std::iter::repeat('&'));
-    given
-        .zip(separators)
-        .map(|((name, _), separator)| format!("{separator}{name}={}", part(&text(fields, name))))
-        .collect()
 }

@@ -19,7 +19,6 @@ use types::limits::VISIBILITY_SECONDS_MAX;
 use super::fields::{Attempts, entry};
 use super::program::{ExitCodes, Program};
 use super::stopping_file::StoppingFile;
-use crate::connection::refusal::NO_JOBS_OR_TOPICS;
 use crate::connection::session::{Common, Session};
 use crate::display::output::complain;
 use crate::display::time::seconds;
@@ -41,10 +40,10 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(super) struct Arguments {
-    /// The queues to work on, the most urgent first.
+    /// Queues to process, highest priority first.
     #[arg(required_unless_present = "queue_list", value_name = "QUEUE")]
     queues: Vec<String>,
-    /// The same, separated by commas.
+    /// Queues as a comma-separated list.
     #[arg(
         long = "queues",
         value_name = "A,B",
@@ -52,13 +51,13 @@ pub(super) struct Arguments {
         conflicts_with = "queues"
     )]
     queue_list: Vec<String>,
-    /// Creates the queues that are given by name and do not exist, with default settings.
+    /// Creates missing queues with default settings, if they are given by name.
     #[arg(long)]
     create_queues: bool,
     /// Runs only jobs of these kinds; others wait a day for another worker [default: all].
     #[arg(long, value_name = "KIND", value_delimiter = ',', value_parser = NonEmptyStringValueParser::new())]
     kind: Vec<String>,
-    /// Serves the queues by weight instead of in strict order; the others have the weight 1.
+    /// Uses weighted instead of strict priority; the default weight is 1.
     #[arg(long, value_name = "QUEUE=N", value_parser = weight)]
     weight: Vec<(String, u32)>,
     /// Number of jobs to run at once.
@@ -67,7 +66,7 @@ pub(super) struct Arguments {
     /// Time until a job runs again if this worker dies, 1s to 12h [default: the queue's visibility timeout].
     #[arg(long, value_name = "TIME", value_parser = lease)]
     lease: Option<Duration>,
-    /// Time that running jobs get to finish after Ctrl-C or SIGTERM.
+    /// Grace period for running jobs after Ctrl-C or SIGTERM.
     #[arg(long, value_name = "TIME", default_value = "25s", value_parser = seconds)]
     grace: u64,
     /// Name of this worker in timelines [default: HOSTNAME and the process id].
@@ -75,12 +74,12 @@ pub(super) struct Arguments {
     name: Option<String>,
     #[command(flatten)]
     attempts: Attempts,
-    /// Failed attempts until a job is quarantined [default: the queue's max receives, or 10].
+    /// Failed attempts before a job is quarantined [default: the queue's max receives, or 10].
     #[arg(long, value_name = "N")]
     max_attempts: Option<u16>,
     #[command(flatten)]
     exit_codes: ExitCodes,
-    /// Answers GET /live and GET /ready at this address.
+    /// Serves GET /live and GET /ready at this address.
     #[arg(long, value_name = "HOST:PORT")]
     health: Option<String>,
     /// Stores the command's standard output, JSON or else text, as the job's output; up to 16 KiB.
@@ -135,12 +134,12 @@ fn connect(arguments: &Arguments, common: &Common) -> Result<(Client, Vec<String
             Kind::Usage,
             "a worker needs an access key",
             "the operator token cannot claim jobs",
-            "create a key with `holdfast key create`, set HOLDFAST_ACCESS_KEY_ID and HOLDFAST_SECRET_ACCESS_KEY, and leave out --tenant",
+            "create a key with `holdfast key create --tenant ACCOUNT`, set HOLDFAST_ACCESS_KEY_ID and HOLDFAST_SECRET_ACCESS_KEY, and run this without --tenant",
         ));
     }
     // A worker would keep trying a server that has no jobs. Other refusals may be those of a key that can only claim.
     if let Err(failure) = session.rest(Method::Get, &format!("/jobs/{}?max=1", queues[0]))
-        && failure.hint == NO_JOBS_OR_TOPICS
+        && failure.is_unknown_path()
     {
         return Err(failure);
     }

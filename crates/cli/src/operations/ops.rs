@@ -18,12 +18,12 @@ use crate::invocation::failure::{Failure, Kind};
 /// How often an operation that is watched is looked at.
 const WATCH: Duration = Duration::from_millis(500);
 
-/// The kind of operation that moves an account to another partition. It counts bytes, where the others count messages.
+/// The kind of operation that moves an account to another partition. It counts bytes, where the others count messages or jobs.
 const ACCOUNT_MOVE: &str = "account_move";
 
 #[derive(Debug, Subcommand)]
 enum OpsVerb {
-    /// Lists up to 1,000 operations, newest first. Running ones are left out last.
+    /// Lists up to 1,000 operations, newest first. Running operations take priority.
     List {
         /// Only operations of this account.
         #[arg(long, value_name = "ACCOUNT")]
@@ -31,17 +31,17 @@ enum OpsVerb {
     },
     /// Shows an operation.
     Show {
-        /// Id of the operation.
+        /// Operation ID.
         id: String,
     },
     /// Shows progress until an operation ends; fails if it did not complete.
     Watch {
-        /// Id of the operation.
+        /// Operation ID.
         id: String,
     },
-    /// Cancels an operation. What it has done stays done; an account that was being moved stays where it was.
+    /// Cancels an operation. Finished work is not undone; a moving account stays in its old partition.
     Cancel {
-        /// Id of the operation.
+        /// Operation ID.
         id: String,
     },
 }
@@ -72,11 +72,19 @@ pub(crate) fn watch(operator: &Operator, id: &str, is_silent: bool) -> Result<Va
     let look = || operator.get(&format!("/operations/{}", part(id)));
     let mut operation = look()?;
     let total = operation["total"].as_u64().unwrap_or_default();
-    let done = |operation: &Value| operation["done"].as_u64().unwrap_or_default();
-    let doing = if operation["kind"] == "delete" {
-        "deleting"
-    } else {
-        "moving"
+    let done = |operation: &Value| {
+        ["done", "skipped"]
+            .iter()
+            .filter_map(|name| operation[name].as_u64())
+            .sum::<u64>()
+    };
+    let doing = match operation["kind"].as_str() {
+        Some("delete") => "deleting",
+        Some("run_jobs") => "starting",
+        Some("replay_jobs") => "replaying",
+        Some("cancel_jobs") => "cancelling",
+        Some("discard_jobs") => "discarding",
+        _ => "moving",
     };
     let is_move = operation["kind"] == ACCOUNT_MOVE;
     let progress = match is_move {
@@ -108,9 +116,17 @@ pub(crate) fn watch(operator: &Operator, id: &str, is_silent: bool) -> Result<Va
         true => {
             "the account stays where it was, with all its messages; once the cause is gone, start the move again"
         }
-        false => "what it has done stays done; start it again for the rest",
+        false => "finished work is kept; run the command again for the rest",
     };
     Err(Failure::new(Kind::Failed, what, cause, hint))
+}
+
+fn progress(operation: &Value) -> String {
+    let done = format!("{}/{}", amount(operation, "done"), amount(operation, "total"));
+    match operation["skipped"].as_u64() {
+        Some(skipped @ 1..) => format!("{done} ({skipped} skipped)"),
+        Some(0) | None => done,
+    }
 }
 
 fn amount(operation: &Value, name: &str) -> String {
@@ -166,7 +182,7 @@ fn ops(operator: &Operator, verb: OpsVerb, as_json: bool) -> Result<String, Fail
             text(operation, "id"),
             text(operation, "kind"),
             text(operation, "state"),
-            format!("{}/{}", amount(operation, "done"), amount(operation, "total")),
+            progress(operation),
             text(operation, "rate"),
             source(operation),
             destinations(operation),

@@ -24,6 +24,7 @@ fn paged(
 ) -> Vec<String> {
     let (picture, mut ids) = (ledger.picture(), Vec::new());
     let mut selection = Selection {
+        is_unfinished: false,
         state,
         ..Selection::default()
     };

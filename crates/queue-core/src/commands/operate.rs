@@ -33,11 +33,7 @@ pub(super) fn apply(
         OperatorChange::RestoreTenant { tenant, record } => restore(partition, *tenant, record)?,
         OperatorChange::DeleteTenant { tenant } => delete(partition, *tenant)?,
         OperatorChange::SuspendTenant { tenant, is_suspended } => suspend(partition, *tenant, *is_suspended)?,
-        OperatorChange::SetQuotas { tenant, quotas } => {
-            managed(partition, *tenant)?.quotas = *quotas;
-            partition.note_holds_of(*tenant);
-            partition.accounts.set_quotas(*tenant, *quotas);
-        }
+        OperatorChange::SetQuotas { tenant, quotas } => set_quotas(partition, *tenant, *quotas)?,
         OperatorChange::AddKey {
             tenant,
             id,
@@ -80,12 +76,22 @@ pub(super) fn apply(
             };
             add_operator(partition, name, operator)?;
         }
-        OperatorChange::RemoveOperator { name } => {
-            let removed = Arc::make_mut(&mut partition.operations.operators).remove(name);
-            removed.ok_or(QueueError::NoSuchKey)?;
-        }
+        OperatorChange::RemoveOperator { name } => remove_operator(partition, name)?,
     }
     Ok(Outcome::Done)
+}
+
+fn set_quotas(partition: &mut Partition, tenant: TenantId, quotas: Quotas) -> Result<(), QueueError> {
+    managed(partition, tenant)?.quotas = quotas;
+    partition.note_holds_of(tenant);
+    partition.accounts.set_quotas(tenant, quotas);
+    Ok(())
+}
+
+fn remove_operator(partition: &mut Partition, name: &str) -> Result<(), QueueError> {
+    let removed = Arc::make_mut(&mut partition.operations.operators).remove(name);
+    removed.ok_or(QueueError::NoSuchKey)?;
+    Ok(())
 }
 
 fn suspend(partition: &mut Partition, tenant: TenantId, is_suspended: bool) -> Result<(), QueueError> {

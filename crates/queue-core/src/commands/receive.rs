@@ -433,9 +433,11 @@ impl Take<'_> {
         let mut delivery = partition.delivery(self.id, slot);
         delivery.claim = worker.map(|_| {
             let mut job = partition.job_in_hand(slot);
-            // A worker has no use for the last stack trace, and the answers between nodes have no room for it.
-            job.iter_mut()
-                .for_each(|job| job.extras_mut().error_detail = None);
+            // A worker has no use for stack traces and earlier errors, and the answers between nodes have no room for them.
+            if let Some(job) = &mut job {
+                job.extras_mut().error_detail = None;
+                job.extras_mut().earlier_errors.clear();
+            }
             Box::new(Claim {
                 job,
                 lease_until: self.context.wall.plus_seconds(seconds),

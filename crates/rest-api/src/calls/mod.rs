@@ -192,7 +192,7 @@ async fn decide(
     let wanted = match step {
         JobStep::Cancel { .. } => Some(State::Cancelled),
         JobStep::Discard { .. } => Some(State::Discarded),
-        JobStep::Work(..) | JobStep::Replay | JobStep::Run => None,
+        JobStep::Work(..) | JobStep::Replay | JobStep::Run | JobStep::IfUnchanged { .. } => None,
     };
     let is_run = matches!(step, JobStep::Run);
     let told = context.broker.tell_job(key.clone(), JobCall { id, step }).await;

@@ -21,7 +21,7 @@ pub(crate) struct ShowJob;
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 struct Query {
-    /// Adds the payload, and the type and stack trace of the last error. They are kept until the job ends
+    /// Adds the payload, the type and stack trace of the last error, and earlier errors. They are kept until the job ends
     payload: bool,
     /// Adds the output, if the job has one
     output: bool,
@@ -33,7 +33,7 @@ impl Call for ShowJob {
     const METHOD: &'static str = "GET";
     const PATH: &'static str = "/jobs/{queue}/{id}";
     const SUMMARY: &'static str = "Shows the job with its `timeline`: the first 8 and the last 56 events. With `wait` it answers when the \
-         job has ended or is quarantined, or when the time is over. `payload=true` adds the payload, and `error_type` and `stack` in \
+         job has ended or is quarantined, or when the time is over. `payload=true` adds the payload, `earlier_errors`, and `error_type` and `stack` in \
          `error`; they are kept until the job ends.";
     const TAKES: &'static str = "`?payload=true`, `output=true`, `wait` (seconds, up to 20)";
     const ACCESS: Access = READER;

@@ -25,6 +25,9 @@ struct Groups<'a> {
 #[derive(Serialize, JsonSchema)]
 #[schemars(inline)]
 struct Group<'a> {
+    /// The code of their last error
+    error_code: Option<&'a str>,
+    /// `max_attempts` if all of them have used up their attempts; otherwise `error_code`
     code: Option<&'a str>,
     kind: Option<&'a str>,
     payload_version: u32,
@@ -38,7 +41,7 @@ struct Group<'a> {
 impl Call for ShowQuarantine {
     const METHOD: &'static str = "GET";
     const PATH: &'static str = "/quarantine/{queue}";
-    const SUMMARY: &'static str = "Counts the quarantined jobs, and shows up to 1,000 `groups` by `code`, `kind` and `payload_version`, the \
+    const SUMMARY: &'static str = "Counts the quarantined jobs, and shows up to 1,000 `groups` by `error_code`, `kind` and `payload_version`, the \
          largest first. Each has its `count`, the times `first` and `last`, and the `id` of one job.";
     const TAKES: &'static str = "`?code`, `kind`, `payload_version`";
     const ACCESS: Access = READER;
@@ -58,6 +61,7 @@ impl Call for ShowQuarantine {
         let reply = pictures.read(context.broker, key.tenant, |picture| {
             let quarantine = picture.quarantine(home, &filter);
             let groups = quarantine.groups.iter().map(|group| Group {
+                error_code: group.error_code,
                 code: group.code,
                 kind: group.kind,
                 payload_version: group.payload_version,

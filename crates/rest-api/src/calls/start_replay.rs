@@ -1,6 +1,6 @@
 //! Starts a bulk replay of quarantined jobs.
 
-use job_core::{Picture, ReplayPlan};
+use job_core::{ERROR_HISTORY_LEVEL, Picture, ReplayPlan};
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -13,6 +13,7 @@ pub(crate) struct StartReplay;
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Body {
+    /// The code of the last error, or `max_attempts` for all jobs that have used up their attempts
     code: Option<String>,
     kind: Option<String>,
     payload_version: Option<u32>,
@@ -46,6 +47,12 @@ impl Call for StartReplay {
         let until = body.until.map(|text| time("until", &text)).transpose()?;
         let home = context.broker.job_summary(key.clone()).await?.home;
         let pictures = &path.resources.pictures;
+        if let Err(too_low) = context.broker.require_level(ERROR_HISTORY_LEVEL) {
+            let needs_level = |picture: &Picture| picture.selects_by_error_code(home, &filter);
+            if pictures.read(context.broker, key.tenant, needs_level).await? {
+                return Err(refused(too_low));
+            }
+        }
         let count = match until {
             // The count decides which jobs are replayed, so it is not taken from a shared picture.
             Some(until) => {

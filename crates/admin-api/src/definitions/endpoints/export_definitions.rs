@@ -30,7 +30,7 @@ pub(crate) struct ExportDefinitions;
 
 /// Asks for the definitions of a partition, as sorted lines: each a key, and one item of a list.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct ExportQuestion {}
+pub(crate) struct ExportQuestion {}
 
 /// [`Definitions`] in pieces. An error breaks the connection, so that a part is not taken for the whole.
 pub(crate) struct DefinitionsStream(mpsc::Receiver<io::Result<String>>);

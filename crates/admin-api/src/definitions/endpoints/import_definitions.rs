@@ -58,13 +58,13 @@ struct Difference {
 
 /// Has a partition import the queues, topics and schedules of its accounts.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct ImportQuestion {
+pub(crate) struct ImportQuestion {
     wanted: Definitions,
     is_dry: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct ImportPart {
+pub(crate) struct ImportPart {
     differences: Vec<Encoded>,
     refused: BTreeMap<String, String>,
     warnings: Vec<String>,

@@ -2,20 +2,28 @@
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use job_core::{Counts, Filter, Position, Selection, State, Word};
+use admin_model::jobs::JobCriteria;
+use job_core::{Counts, Position, State};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use types::{PartitionId, WallTime};
 
-use crate::jobs::lists::{JobFilter, QUEUES_MAX, given};
+use crate::jobs::criteria::{Criteria, read, read_version};
+use crate::jobs::input_search::InputSearch;
+use crate::jobs::lists::{JobFilter, QUEUES_MAX};
 use crate::jobs::row::JobRow;
 use crate::parts::{Encoded, Question, encoded, numbers};
-use crate::protocol::refusals::invalid;
 use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+use crate::state::found_jobs::FoundJobs;
 
 const PAGE: usize = 50;
 const PAGE_MAX: usize = 200;
+/// Most inputs that one page reads in a partition.
+const SEARCHED_MAX: usize = 2_000;
+/// How long it may read them.
+const SEARCH_TIME: Duration = Duration::from_secs(2);
 
 pub(crate) struct ListJobs;
 
@@ -30,13 +38,16 @@ pub(crate) struct JobsQuery {
     state: Option<String>,
     /// Only jobs of this kind
     kind: Option<String>,
-    /// Only jobs whose last failure has this code
+    /// Only jobs with this error code; `max_attempts` for all that have used up their attempts
     reason: Option<String>,
     /// Only jobs with this payload version
     payload_version: Option<String>,
     /// Only jobs whose ids contain this, in any case
     #[serde(default)]
     text: String,
+    /// Only unfinished jobs whose input contains this text, ignoring case; needs the right to read bodies, and the audit log records it
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    input: Option<String>,
     /// `next` of the previous page
     after: Option<String>,
     /// Jobs per page, 1 to 200
@@ -51,6 +62,9 @@ pub(crate) struct JobList {
     jobs: Vec<Encoded>,
     /// `after` for the next page; null on the last page
     next: Option<String>,
+    /// With `input`: how many inputs were read. A page reads up to 2,000 in each partition, so even an empty page can have a `next`
+    #[serde(skip_serializing_if = "Option::is_none")]
+    searched: Option<usize>,
     counts: JobCounts,
     /// The names of up to 100 queues that have jobs
     queues: Vec<String>,
@@ -63,8 +77,13 @@ pub(crate) struct JobList {
 }
 
 /// One page of a partition's jobs.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct JobsPart {
+    #[serde(default)]
+    searched: usize,
+    /// The last job that a search has read, if older ones are left.
+    #[serde(default)]
+    stopped_at: Option<Place>,
     jobs: Vec<(Place, Encoded)>,
     has_more: bool,
     counts: Counts,
@@ -104,18 +123,16 @@ impl Endpoint for ListJobs {
     type Reply = JobList;
 
     async fn run(api: &AdminApi, call: Call<Self>) -> Result<JobList, AdminAnswer> {
-        let JobFilter { scope, max, .. } = filter(api, call.query.clone())?;
+        let (JobFilter { scope, max, .. }, search) = filter(api, call.query.clone())?;
         let gathered = api.gather(&call.query, scope.only()).await?.require_any()?;
         let mut all = JobsPart {
-            jobs: Vec::new(),
-            has_more: false,
-            counts: Counts::default(),
-            queues: BTreeSet::new(),
             remembers_seconds: u64::MAX,
-            age_seconds: 0.0,
+            ..JobsPart::default()
         };
         for (_, part) in gathered.parts {
             all.jobs.extend(part.jobs);
+            all.searched += part.searched;
+            all.stopped_at = all.stopped_at.max(part.stopped_at);
             all.has_more |= part.has_more;
             all.counts
                 .iter_mut()
@@ -125,13 +142,16 @@ impl Endpoint for ListJobs {
             all.remembers_seconds = all.remembers_seconds.min(part.remembers_seconds);
             all.age_seconds = all.age_seconds.max(part.age_seconds);
         }
+        // A page ends where the first search has stopped, or the next page would miss jobs of that partition.
+        all.jobs.retain(|(place, _)| Some(*place) >= all.stopped_at);
         all.jobs.sort_by_key(|(place, _)| Reverse(*place));
         all.has_more |= all.jobs.len() > max;
         all.jobs.truncate(max);
         let last = all.jobs.last().filter(|_| all.has_more);
         let count = |state: State| all.counts[state as usize];
         Ok(JobList {
-            next: last.map(|(place, _)| place.text()),
+            next: last.map(|(place, _)| *place).or(all.stopped_at).map(Place::text),
+            searched: search.map(|_| all.searched),
             counts: JobCounts {
                 queued: count(State::Queued),
                 running: count(State::Running),
@@ -155,32 +175,77 @@ impl Question for JobsQuery {
     type Part = JobsPart;
 
     async fn answer(&self, api: &AdminApi) -> Result<JobsPart, AdminAnswer> {
-        let computed = api.list_jobs(&filter(api, self.clone())?, self.max_age).await?;
-        let (found, partition) = (&computed.answer, api.broker.partition_id());
+        let (filter, search) = filter(api, self.clone())?;
+        if let Some(search) = search {
+            return Box::pin(JobsPart::search(api, filter, &search)).await;
+        }
+        let computed = api.list_jobs(&filter, self.max_age).await?;
+        Ok(JobsPart {
+            age_seconds: computed.age_seconds(),
+            ..JobsPart::new(api, &computed.answer)
+        })
+    }
+}
+
+impl JobsPart {
+    fn new(api: &AdminApi, found: &FoundJobs) -> Self {
         let (tenants, now) = (api.directory.said().tenants, api.broker.wall_now());
         let jobs = found.jobs.iter().map(|(position, queue, job)| {
-            let Position { created, row } = *position;
             (
-                Place {
-                    created,
-                    partition,
-                    row,
-                },
+                Place::new(api, *position),
                 encoded(&JobRow::new(queue, job, &tenants, now)),
             )
         });
-        Ok(JobsPart {
+        Self {
             jobs: jobs.collect(),
             has_more: found.has_more,
             counts: found.counts,
             queues: found.queues.iter().cloned().collect(),
             remembers_seconds: found.remembers_seconds,
-            age_seconds: computed.age_seconds(),
+            ..Self::default()
+        }
+    }
+
+    async fn search(
+        api: &AdminApi,
+        mut filter: JobFilter,
+        search: &InputSearch,
+    ) -> Result<Self, AdminAnswer> {
+        let page = std::mem::replace(&mut filter.max, SEARCHED_MAX);
+        let _turn = api.lookups.count_turn.lock().await;
+        let (mut found, _) = api.read_jobs(&filter, None).await?;
+        let names = Vec::from_iter(
+            found
+                .jobs
+                .iter()
+                .map(|(_, key, job)| (key.clone(), job.spec.id.clone())),
+        );
+        let results = search.run(api, &names, page, SEARCH_TIME).await?;
+        let searched = results.len();
+        let last = found.jobs[..searched]
+            .last()
+            .filter(|_| found.has_more || searched < names.len());
+        let stopped_at = last.map(|(position, ..)| Place::new(api, *position));
+        let mut results = results.into_iter();
+        found.jobs.retain(|_| results.next() == Some(true));
+        Ok(Self {
+            searched,
+            stopped_at,
+            has_more: false,
+            ..Self::new(api, &found)
         })
     }
 }
 
 impl Place {
+    fn new(api: &AdminApi, Position { created, row }: Position) -> Self {
+        Self {
+            created,
+            partition: api.broker.partition_id(),
+            row,
+        }
+    }
+
     fn parse(text: &str) -> Option<Self> {
         let (millis, rest) = text.split_once('-')?;
         let (row, partition) = rest.split_once('-').unwrap_or((rest, "0"));
@@ -213,55 +278,37 @@ impl Place {
     }
 }
 
-fn filter(api: &AdminApi, query: JobsQuery) -> Result<JobFilter, AdminAnswer> {
-    const WORD: &str = "it must have 1 to 64 letters, digits, '.', '_' and '-'";
-    let word = |text: &str| text.parse::<Word>().ok();
-    let states = format!("it must be one of {}", State::ALL.map(State::name).join(", "));
-    let state = |text: &str| State::ALL.into_iter().find(|state| state.name() == text);
-    let position = |text: &str| Some(Place::parse(text)?.position_in(api.broker.partition_id()));
-    let version = |text: &str| text.parse().ok();
-    Ok(JobFilter {
-        scope: api.scope(query.tenant, query.queue)?,
-        selection: Selection {
-            state: read("state", query.state, state, &states)?,
-            filter: Filter {
-                code: read("reason", query.reason, word, WORD)?,
-                kind: read("kind", query.kind, word, WORD)?,
-                payload_version: read(
-                    "payload_version",
-                    query.payload_version,
-                    version,
-                    "it must be a whole number",
-                )?,
-            },
-            text: query.text,
-            before: read(
-                "after",
-                query.after,
-                position,
-                "it must be `next` of the previous page",
-            )?,
-        },
-        max: query.max.unwrap_or(PAGE).clamp(1, PAGE_MAX),
-    })
-}
-
-fn read<T>(
-    name: &str,
-    value: Option<String>,
-    parse: impl Fn(&str) -> Option<T>,
-    rule: &str,
-) -> Result<Option<T>, AdminAnswer> {
-    let refuse = |text: &str| {
-        invalid(
-            format!("{name} cannot be {text:?}"),
-            rule,
-            "correct it, or leave it out",
-        )
+fn filter(api: &AdminApi, query: JobsQuery) -> Result<(JobFilter, Option<InputSearch>), AdminAnswer> {
+    let asked = JobCriteria {
+        queue: query.queue,
+        state: query.state,
+        kind: query.kind,
+        reason: query.reason,
+        payload_version: read_version(query.payload_version)?,
+        text: Some(query.text),
+        input: query.input,
     };
-    given(value)
-        .map(|text| parse(&text).ok_or_else(|| refuse(&text)))
-        .transpose()
+    let Criteria {
+        scope,
+        mut selection,
+        input,
+    } = Criteria::new(api, query.tenant, asked)?;
+    let position = |text: &str| Some(Place::parse(text)?.position_in(api.broker.partition_id()));
+    selection.before = read(
+        "after",
+        query.after,
+        position,
+        "it must be `next` of the previous page",
+    )?;
+    let max = query.max.unwrap_or(PAGE).clamp(1, PAGE_MAX);
+    Ok((
+        JobFilter {
+            scope,
+            selection,
+            max,
+        },
+        input,
+    ))
 }
 
 #[cfg(test)]

@@ -50,14 +50,14 @@ pub(crate) struct QuarantineGroups {
 
 /// Asks for the largest groups of a partition.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct QuarantineQuestion {
+pub(crate) struct QuarantineQuestion {
     scope: Scope,
     max: usize,
     max_age: Option<u32>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct QuarantinePart {
+pub(crate) struct QuarantinePart {
     /// Each with its size and its beginning.
     groups: Vec<(u64, WallTime, Encoded)>,
     total_groups: usize,
@@ -71,6 +71,9 @@ struct QuarantineGroup {
     /// The name of the account, if it is managed
     tenant: Option<String>,
     queue: String,
+    /// The code of their last error
+    error_code: Option<String>,
+    /// `max_attempts` if all of them have used up their attempts; otherwise `error_code`
     reason: Option<String>,
     kind: Option<String>,
     payload_version: u32,
@@ -104,7 +107,7 @@ impl Endpoint for ListQuarantine {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/quarantine";
     const SUMMARY: &'static str =
-        "Groups the quarantined jobs of all queues by reason, kind and payload version";
+        "Groups the quarantined jobs of all queues by error code, kind and payload version";
     const ACCESS: Access = Access::Viewer;
     type Path = Nothing;
     type Query = QuarantineQuery;
@@ -170,11 +173,12 @@ impl Question for QuarantineQuestion {
 }
 
 fn shown(group: &FoundGroup, tenants: &Tenants, now: WallTime) -> QuarantineGroup {
-    let code = group.code.clone().filter(|_| group.is_selectable);
+    let code = group.error_code.clone().filter(|_| group.is_selectable);
     QuarantineGroup {
         account: group.queue.tenant.to_string(),
         tenant: name_of(tenants, group.queue.tenant),
         queue: group.queue.name.to_string(),
+        error_code: group.error_code.clone(),
         reason: group.code.clone(),
         kind: group.kind.clone(),
         payload_version: group.payload_version,

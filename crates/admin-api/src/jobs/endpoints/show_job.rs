@@ -6,7 +6,7 @@ use broker::BrokerError;
 use job_core::limits::REMEMBERED_SECONDS;
 use job_core::{ErrorDetail, Job, JobId, State};
 use queue_core::{Content, QueueError};
-use rest_api::{BackoffJson, metadata_of};
+use rest_api::{BackoffJson, EarlierErrorJson, metadata_of};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use topics::timestamp;
@@ -32,7 +32,7 @@ pub(crate) struct JobPath {
 #[derive(Debug, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct JobQuery {
-    /// Shows input, output, metadata, result, checkpoint, unique key, error type, stack trace, and the texts of error and progress; needs the right to read bodies, and the audit log records it
+    /// Shows input, output, metadata, result, checkpoint, unique key, error type, stack trace, and the texts of errors and progress; needs the right to read bodies, and the audit log records it
     #[serde(default)]
     reveal: bool,
     /// Has no effect: a job is always read afresh
@@ -113,6 +113,8 @@ struct JobContents {
     error_type: Option<String>,
     /// The stack trace of the last error; null once the job has ended
     stack: Option<String>,
+    /// Up to 9 failures before the last one, oldest first; empty once the job has ended
+    earlier_errors: Vec<EarlierErrorJson>,
     checkpoint: Option<String>,
     result: Option<JobResult>,
 }
@@ -200,6 +202,7 @@ async fn reveal(api: &AdminApi, key: &QueueKey, job: &Job) -> Result<JobContents
         error_message: message.filter(|message| !message.is_empty()).map(str::to_owned),
         error_type: detail.and_then(ErrorDetail::error_type).map(str::to_owned),
         stack: detail.and_then(ErrorDetail::stack).map(str::to_owned),
+        earlier_errors: EarlierErrorJson::all_of(job),
         checkpoint: job.checkpoint.as_ref().map(|checkpoint| checkpoint.0.to_string()),
         result: job.result.as_ref().map(|result| JobResult {
             key: result.key.to_string(),

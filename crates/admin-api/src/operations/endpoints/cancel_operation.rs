@@ -10,7 +10,7 @@ pub(crate) struct CancelOperation;
 impl Endpoint for CancelOperation {
     const METHOD: Method = Method::POST;
     const PATH: &'static str = "/api/v1/operations/{id}/cancel";
-    const SUMMARY: &'static str = "Cancels an operation; messages already moved or deleted stay so";
+    const SUMMARY: &'static str = "Cancels an operation; finished work is not undone";
     const ACCESS: Access = Access::Operator;
     const RUNS: Runs = Runs::AtOperation;
     type Path = OperationPath;
@@ -22,6 +22,9 @@ impl Endpoint for CancelOperation {
         let id = call.path.id;
         if let Some(id) = move_id(&id) {
             return Ok(Operation::of_move(api, &api.cancel_move(id).await?));
+        }
+        if let Some(bulk) = api.bulk(&id) {
+            return api.cancel_bulk(&bulk).await;
         }
         let (source, task) = api.operation(&id).await?;
         let target = format!("{}/{}", source.tenant, source.name);

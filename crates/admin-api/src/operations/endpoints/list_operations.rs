@@ -23,7 +23,7 @@ impl Endpoint for ListOperations {
     const METHOD: Method = Method::GET;
     const PATH: &'static str = "/api/v1/operations";
     const SUMMARY: &'static str =
-        "Lists long-running operations: moves and deletes of many messages, and moves of accounts";
+        "Lists long-running operations: bulk actions on messages and jobs, and moves of accounts";
     const ACCESS: Access = Access::Viewer;
     type Path = Nothing;
     type Query = OperationsQuery;

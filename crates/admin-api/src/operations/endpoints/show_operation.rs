@@ -21,6 +21,9 @@ impl Endpoint for ShowOperation {
         if let Some(id) = move_id(&call.path.id) {
             return Ok(Operation::of_move(api, &api.account_move(id).await?));
         }
+        if let Some(bulk) = api.bulk(&call.path.id) {
+            return Ok(Operation::of_bulk(api, &bulk));
+        }
         let (source, task) = api.operation(&call.path.id).await?;
         Ok(Operation::new(api, &source, &task))
     }

@@ -279,6 +279,7 @@ impl Known {
     pub(super) fn call(&mut self, queue: &mut Queue, step: &JobStep) -> Result<(), Refused> {
         match step {
             JobStep::Work(handle, step) => return self.work(queue, *handle, step),
+            JobStep::IfUnchanged { action, .. } => return self.call(queue, &JobStep::from(*action)),
             _ if self.has_ended() => return Err(Refused::Ended),
             JobStep::Cancel { is_forced: false } if self.state == State::Running => {
                 self.is_cancel_requested = true

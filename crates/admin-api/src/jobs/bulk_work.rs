@@ -1,0 +1,97 @@
+//! The steps of a bulk action on jobs that were picked at its start.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use broker::BrokerError;
+use futures_util::future::join_all;
+use job_core::{Action, Home, Pick};
+use queue_core::{JobCall, JobStep, QueueError};
+use types::QueueKey;
+
+use crate::operations::bulk::{BulkWork, Step};
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::refused;
+use crate::state::api::AdminApi;
+
+/// What is left of an action. It holds no picture between steps, which would keep every changed row in memory twice.
+pub(crate) struct JobWork {
+    pub(crate) action: Action,
+    pub(crate) queues: BTreeMap<Home, QueueKey>,
+    /// The oldest first.
+    pub(crate) picks: VecDeque<Pick>,
+    /// Skipped jobs that no step has reported yet.
+    pub(crate) skipped: u64,
+}
+
+impl BulkWork for JobWork {
+    async fn step(&mut self, api: &AdminApi, max: usize) -> Result<Step, AdminAnswer> {
+        let calls = self.next_calls(api, max).await?;
+        let sent = Vec::from_iter(
+            calls
+                .iter()
+                .map(|(_, key, call)| api.broker.tell_job(key.clone(), call.clone())),
+        );
+        let answers = join_all(sent).await;
+        let (mut done, mut failure) = (0, None);
+        for ((pick, ..), answer) in calls.into_iter().zip(answers).rev() {
+            match answer {
+                Ok(answer) if answer.refused.is_none() => done += 1,
+                Ok(_)
+                | Err(BrokerError::Queue(
+                    QueueError::JobConflict | QueueError::NoSuchJob | QueueError::NoSuchQueue,
+                )) => self.skipped += 1,
+                // The stamp makes it safe to repeat a call whose outcome is unknown.
+                Err(error) => {
+                    self.picks.push_front(pick);
+                    failure = Some(error);
+                }
+            }
+        }
+        match failure.filter(|_| done == 0) {
+            Some(error) => Err(refused(&error)),
+            None => Ok(Step {
+                done,
+                skipped: std::mem::take(&mut self.skipped),
+                is_last: self.picks.is_empty(),
+            }),
+        }
+    }
+}
+
+impl JobWork {
+    /// Takes up to `max` picks, and returns calls that can be applied in any order.
+    async fn next_calls(
+        &mut self,
+        api: &AdminApi,
+        max: usize,
+    ) -> Result<Vec<(Pick, QueueKey, JobCall)>, AdminAnswer> {
+        let picture = api.broker.job_picture().await.map_err(|error| refused(&error))?;
+        let mut calls = Vec::new();
+        for pick in std::iter::from_fn(|| self.picks.pop_front()).take(max) {
+            let found = picture
+                .picked(pick)
+                .and_then(|row| Some((self.queues.get(&row.home)?, row.job)));
+            let Some((key, job)) = found else {
+                self.skipped += 1;
+                continue;
+            };
+            let step = JobStep::IfUnchanged {
+                stamp: job.stamp(),
+                action: self.action,
+            };
+            calls.push((
+                pick,
+                key.clone(),
+                JobCall {
+                    id: job.spec.id,
+                    step,
+                },
+            ));
+            // Replayed jobs must return to their message group in the order in which they left it.
+            if self.action == Action::Replay && key.name.is_fifo() {
+                break;
+            }
+        }
+        Ok(calls)
+    }
+}

@@ -1,0 +1,76 @@
+//! Checks the filter of a request. Lists, counts and bulk actions share it, so they select the same jobs.
+
+use admin_model::jobs::JobCriteria;
+use job_core::{Filter, Selection, State, Word};
+
+use crate::jobs::input_search::InputSearch;
+use crate::jobs::lists::{Scope, given};
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::invalid;
+use crate::state::api::AdminApi;
+
+/// A valid filter that the caller may use.
+pub(crate) struct Criteria {
+    pub(crate) scope: Scope,
+    pub(crate) selection: Selection,
+    pub(crate) input: Option<InputSearch>,
+}
+
+impl Criteria {
+    pub(crate) fn new(
+        api: &AdminApi,
+        tenant: Option<String>,
+        asked: JobCriteria,
+    ) -> Result<Self, AdminAnswer> {
+        const WORD: &str = "it must have 1 to 64 letters, digits, '.', '_' and '-'";
+        let word = |text: &str| text.parse::<Word>().ok();
+        let states = format!("it must be one of {}", State::ALL.map(State::name).join(", "));
+        let state = |text: &str| State::ALL.into_iter().find(|state| state.name() == text);
+        let input = given(asked.input)
+            .map(|text| InputSearch::new(api, &text))
+            .transpose()?;
+        Ok(Self {
+            scope: api.scope(tenant, asked.queue)?,
+            selection: Selection {
+                state: read("state", asked.state, state, &states)?,
+                filter: Filter {
+                    code: read("reason", asked.reason, word, WORD)?,
+                    kind: read("kind", asked.kind, word, WORD)?,
+                    payload_version: asked.payload_version,
+                },
+                text: asked.text.unwrap_or_default(),
+                before: None,
+                is_unfinished: input.is_some(),
+            },
+            input,
+        })
+    }
+}
+
+pub(crate) fn read_version(value: Option<String>) -> Result<Option<u32>, AdminAnswer> {
+    read(
+        "payload_version",
+        value,
+        |text| text.parse().ok(),
+        "it must be a whole number",
+    )
+}
+
+/// Parses an optional parameter, or refuses it with its rule.
+pub(crate) fn read<T>(
+    name: &str,
+    value: Option<String>,
+    parse: impl Fn(&str) -> Option<T>,
+    rule: &str,
+) -> Result<Option<T>, AdminAnswer> {
+    let refuse = |text: &str| {
+        invalid(
+            format!("{name} cannot be {text:?}"),
+            rule,
+            "correct it, or leave it out",
+        )
+    };
+    given(value)
+        .map(|text| parse(&text).ok_or_else(|| refuse(&text)))
+        .transpose()
+}

@@ -1,0 +1,107 @@
+//! `POST /api/v1/tenants/{tenant}/job-actions`: runs, replays, cancels or discards many jobs.
+
+use std::collections::{BTreeSet, BinaryHeap};
+
+use admin_model::jobs::{JobActionRequest, NAMED_JOBS_MAX, OPERATION_JOBS_MAX};
+use queue_core::{BulkKind, BulkPlan};
+use turns::aside;
+
+use crate::accounts::account::AccountPath;
+use crate::jobs::bulk_work::JobWork;
+use crate::jobs::criteria::{Criteria, read};
+use crate::jobs::matches::{Match, action_of};
+use crate::operations::operation::Operation;
+use crate::protocol::refusals::invalid;
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+
+pub(crate) struct ActOnJobs;
+
+impl Endpoint for ActOnJobs {
+    const METHOD: Method = Method::POST;
+    const PATH: &'static str = "/api/v1/tenants/{tenant}/job-actions";
+    const SUMMARY: &'static str = "Starts an operation that runs, replays, cancels or discards the named jobs, or all that match a filter";
+    const ACCESS: Access = Access::Operator;
+    type Path = AccountPath;
+    type Query = Nothing;
+    type Body = JobActionRequest;
+    type Reply = Operation;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<Operation, AdminAnswer> {
+        let (account, asked) = (api.tenant(&call.path.tenant)?, call.body);
+        check(&asked).map_err(|cause| {
+            let hint = "send jobs, or send filter with the until of GET /api/v1/job-matches";
+            invalid("invalid selection of jobs", cause, hint)
+        })?;
+        let mut filter = asked.filter.clone().unwrap_or_default();
+        if let Some([first, rest @ ..]) = asked.jobs.as_deref()
+            && rest.iter().all(|job| job.queue == first.queue)
+        {
+            filter.queue = Some(first.queue.clone());
+        }
+        let queue = read(
+            "queue",
+            filter.queue.clone(),
+            |name| name.parse().ok(),
+            "it must be a queue name",
+        )?;
+        let criteria = Criteria::new(api, Some(account.to_string()), filter)?;
+        let work = Box::pin(pick(api, &criteria, &asked)).await?;
+        let plan = BulkPlan {
+            kind: BulkKind::Jobs(work.action),
+            account,
+            queue,
+            destination: None,
+            total: work.picks.len() as u64 + work.skipped,
+            rate: asked.rate,
+        };
+        api.start_bulk(plan, work).await
+    }
+}
+
+fn check(asked: &JobActionRequest) -> Result<(), &'static str> {
+    let named = asked.jobs.as_ref().map(Vec::len);
+    if named.is_some() == asked.filter.is_some() {
+        Err("exactly one of jobs and filter is required")
+    } else if asked.filter.is_some() != asked.until.is_some() {
+        Err("filter and until must be sent together")
+    } else if named.is_some_and(|count| !(1..=NAMED_JOBS_MAX).contains(&count)) {
+        Err("jobs takes 1 to 1,000 entries")
+    } else if asked.rate == Some(0) {
+        Err("rate must be at least 1")
+    } else {
+        Ok(())
+    }
+}
+
+/// Picks the jobs from one picture, so that none can join later.
+async fn pick(api: &AdminApi, criteria: &Criteria, asked: &JobActionRequest) -> Result<JobWork, AdminAnswer> {
+    let jobs = api.jobs_of(&criteria.scope, None).await?;
+    let _turn = api.lookups.pick_turn.lock().await;
+    let named = BTreeSet::from_iter(
+        asked
+            .jobs
+            .iter()
+            .flatten()
+            .map(|job| (job.queue.as_str(), job.id.as_str())),
+    );
+    let (action, mut picks) = (action_of(asked.action), BinaryHeap::new());
+    let mut keep = |job: Match<'_>| {
+        let is_chosen = match asked.until {
+            Some(until) => job.changed.as_millis() <= until,
+            None => named.contains(&(job.queue.name.as_str(), &*job.id)),
+        };
+        if is_chosen {
+            picks.push(job.pick);
+        }
+        if picks.len() > OPERATION_JOBS_MAX {
+            picks.pop();
+        }
+    };
+    jobs.each_match(api, criteria, Some(action), &mut keep).await?;
+    Ok(JobWork {
+        action,
+        queues: jobs.queues,
+        skipped: named.len().saturating_sub(picks.len()) as u64,
+        picks: aside(|| picks.into_sorted_vec()).into(),
+    })
+}

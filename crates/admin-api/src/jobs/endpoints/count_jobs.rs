@@ -1,0 +1,103 @@
+//! `GET /api/v1/job-matches`: the count before a bulk action.
+
+use std::collections::BTreeMap;
+
+use admin_model::jobs::{AccountMatches, BulkJobAction, JobCriteria, JobMatches};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::jobs::criteria::{Criteria, read_version};
+use crate::jobs::matches::{Match, action_of};
+use crate::parts::Question;
+use crate::routing::endpoint::{Access, AdminAnswer, AdminApi, Call, Endpoint, Method, Nothing};
+
+pub(crate) struct CountJobs;
+
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct JobMatchesQuery {
+    /// Only jobs whose state allows this action
+    action: Option<BulkJobAction>,
+    /// Only jobs of this account
+    tenant: Option<String>,
+    /// Only jobs of queues with this name
+    queue: Option<String>,
+    /// queued, running, waiting or quarantined
+    state: Option<String>,
+    /// Only jobs of this kind
+    kind: Option<String>,
+    /// Only jobs with this error code; `max_attempts` for all that have used up their attempts
+    reason: Option<String>,
+    /// Only jobs with this payload version
+    payload_version: Option<String>,
+    /// Only jobs whose id contains this text, ignoring case
+    text: Option<String>,
+    /// Only jobs whose input contains this text; needs the right to read bodies, and other filters that leave at most 10,000 jobs
+    input: Option<String>,
+    /// Has no effect: a count is always current
+    #[serde(rename = "max_age")]
+    _max_age: Option<u32>,
+}
+
+impl Endpoint for CountJobs {
+    const METHOD: Method = Method::GET;
+    const PATH: &'static str = "/api/v1/job-matches";
+    const SUMMARY: &'static str = "Counts the unfinished jobs that match a filter, before a bulk action";
+    const ACCESS: Access = Access::Viewer;
+    type Path = Nothing;
+    type Query = JobMatchesQuery;
+    type Body = Nothing;
+    type Reply = JobMatches;
+
+    async fn run(api: &AdminApi, call: Call<Self>) -> Result<JobMatches, AdminAnswer> {
+        let only = call.query.clone().criteria(api)?.scope.only();
+        let gathered = api.gather(&call.query, only).await?.require_all()?;
+        let accounts = Vec::from_iter(gathered.parts.into_iter().flat_map(|(_, part)| part));
+        Ok(JobMatches {
+            count: accounts.iter().map(|account| account.count).sum(),
+            accounts,
+        })
+    }
+}
+
+impl Question for JobMatchesQuery {
+    const NAME: &'static str = "job_matches";
+    type Part = Vec<AccountMatches>;
+
+    async fn answer(&self, api: &AdminApi) -> Result<Self::Part, AdminAnswer> {
+        let criteria = self.clone().criteria(api)?;
+        let _turn = api.lookups.count_turn.lock().await;
+        let jobs = api.jobs_of(&criteria.scope, None).await?;
+        let mut accounts = BTreeMap::new();
+        let mut count = |job: Match<'_>| {
+            let own = accounts
+                .entry(job.queue.tenant)
+                .or_insert_with(|| AccountMatches {
+                    account: job.queue.tenant.to_string(),
+                    count: 0,
+                    until: 0,
+                });
+            own.count += 1;
+            // The fence comes from the jobs' own times, so this node's clock does not matter.
+            own.until = own.until.max(job.changed.as_millis());
+        };
+        jobs.each_match(api, &criteria, self.action.map(action_of), &mut count)
+            .await?;
+        Ok(accounts.into_values().collect())
+    }
+}
+
+impl JobMatchesQuery {
+    fn criteria(self, api: &AdminApi) -> Result<Criteria, AdminAnswer> {
+        let asked = JobCriteria {
+            queue: self.queue,
+            state: self.state,
+            kind: self.kind,
+            reason: self.reason,
+            payload_version: read_version(self.payload_version)?,
+            text: self.text,
+            input: self.input,
+        };
+        Criteria::new(api, self.tenant, asked)
+    }
+}

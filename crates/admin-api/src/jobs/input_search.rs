@@ -1,0 +1,84 @@
+//! Searches the inputs of jobs for a text. There is no index, so each search reads a limited number of them.
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use broker::BrokerError;
+use futures_util::future::join_all;
+use job_core::JobId;
+use queue_core::{Content, QueueError};
+use types::QueueKey;
+
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::{invalid, refused};
+use crate::state::api::{AdminApi, Said};
+
+/// Longest search text.
+const TEXT_BYTES_MAX: usize = 1_024;
+/// Inputs that are in memory at once.
+const BATCH: usize = 8;
+
+/// A text to look for, ignoring case.
+pub(crate) struct InputSearch {
+    lowercase: String,
+}
+
+impl InputSearch {
+    /// Refuses a caller who may not read bodies: matches alone would give an input away.
+    pub(crate) fn new(api: &AdminApi, text: &str) -> Result<Self, AdminAnswer> {
+        api.caller.require_bodies()?;
+        if text.len() > TEXT_BYTES_MAX {
+            return Err(invalid(
+                "the search text is too long",
+                format!("the limit is {TEXT_BYTES_MAX} bytes"),
+                "search for a part of it",
+            ));
+        }
+        Ok(Self {
+            lowercase: text.to_lowercase(),
+        })
+    }
+
+    /// Returns whether each of the first jobs matches. It stops when the time is over, or at `enough` matches.
+    pub(crate) async fn run(
+        &self,
+        api: &AdminApi,
+        jobs: &[(QueueKey, JobId)],
+        enough: usize,
+        time: Duration,
+    ) -> Result<Vec<bool>, AdminAnswer> {
+        let accounts = BTreeSet::from_iter(jobs.iter().map(|(key, _)| key.tenant));
+        for account in accounts {
+            let said = Said {
+                action: "jobs.search",
+                target: &account.to_string(),
+                detail: "",
+            };
+            api.note_once_a_minute(said).await?;
+        }
+        let (began, mut results, mut found) = (Instant::now(), Vec::new(), 0);
+        for batch in jobs.chunks(BATCH) {
+            let reads = Vec::from_iter(batch.iter().map(|(key, id)| self.matches(api, key, id)));
+            for result in join_all(reads).await {
+                let matches = result.map_err(|error| refused(&error))?;
+                found += usize::from(matches);
+                results.push(matches);
+            }
+            if found >= enough || began.elapsed() >= time {
+                break;
+            }
+        }
+        Ok(results)
+    }
+
+    async fn matches(&self, api: &AdminApi, key: &QueueKey, id: &JobId) -> Result<bool, BrokerError> {
+        let stored = match api.broker.job_content(key.clone(), id.clone()).await {
+            Err(BrokerError::Queue(QueueError::NoSuchQueue | QueueError::NoSuchJob)) => None,
+            stored => stored?,
+        };
+        let content = stored
+            .as_ref()
+            .and_then(|stored| Content::decode(&stored.bytes).ok());
+        Ok(content.is_some_and(|content| content.body.to_lowercase().contains(&self.lowercase)))
+    }
+}

@@ -1,0 +1,92 @@
+//! Finds the jobs that a bulk action would take, for its count and for its start.
+
+use std::time::Duration;
+
+use admin_model::jobs::BulkJobAction;
+use job_core::{Action, JobId, Pick};
+use turns::aside;
+use types::{QueueKey, WallTime};
+
+use crate::jobs::criteria::Criteria;
+use crate::jobs::lists::Jobs;
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::invalid;
+use crate::state::api::AdminApi;
+
+/// Most inputs that a count or a start reads.
+const SEARCHED_MAX: usize = 10_000;
+/// How long it may read them.
+const SEARCH_TIME: Duration = Duration::from_secs(5);
+
+/// A job that matches.
+pub(crate) struct Match<'a> {
+    pub(crate) pick: Pick,
+    pub(crate) queue: &'a QueueKey,
+    pub(crate) id: JobId,
+    pub(crate) changed: WallTime,
+}
+
+impl Jobs {
+    /// Reports each job that meets the criteria, and whose state allows the action.
+    pub(crate) async fn each_match(
+        &self,
+        api: &AdminApi,
+        criteria: &Criteria,
+        action: Option<Action>,
+        found: &mut (dyn FnMut(Match<'_>) + Send),
+    ) -> Result<(), AdminAnswer> {
+        let Some(search) = &criteria.input else {
+            aside(|| self.candidates(criteria, action).for_each(found));
+            return Ok(());
+        };
+        let candidates = aside(|| Vec::from_iter(self.candidates(criteria, action).take(SEARCHED_MAX + 1)));
+        if candidates.len() > SEARCHED_MAX {
+            return Err(too_many());
+        }
+        let names = Vec::from_iter(candidates.iter().map(|job| (job.queue.clone(), job.id.clone())));
+        let results = search.run(api, &names, usize::MAX, SEARCH_TIME).await?;
+        if results.len() < candidates.len() {
+            return Err(too_many());
+        }
+        candidates
+            .into_iter()
+            .zip(results)
+            .filter(|(_, matches)| *matches)
+            .for_each(|(job, _)| found(job));
+        Ok(())
+    }
+
+    fn candidates(&self, criteria: &Criteria, action: Option<Action>) -> impl Iterator<Item = Match<'_>> {
+        let homes = self.homes(&criteria.scope);
+        self.picture
+            .picks(&criteria.selection, move |home| homes.contains(&home))
+            .filter(move |(_, row)| action.is_none_or(|action| action.applies_to(row.job.state)))
+            .map(|(pick, row)| Match {
+                pick,
+                queue: &self.queues[&row.home],
+                changed: row.job.changed(),
+                id: row.job.spec.id,
+            })
+    }
+}
+
+pub(crate) const fn action_of(asked: BulkJobAction) -> Action {
+    match asked {
+        BulkJobAction::Run => Action::Run,
+        BulkJobAction::Replay => Action::Replay,
+        BulkJobAction::Cancel => Action::Cancel,
+        BulkJobAction::Discard => Action::Discard,
+    }
+}
+
+fn too_many() -> AdminAnswer {
+    let cause = format!(
+        "a bulk action searches at most {SEARCHED_MAX} inputs, for at most {} s",
+        SEARCH_TIME.as_secs()
+    );
+    invalid(
+        "there are too many inputs to search",
+        cause,
+        "narrow the filter by queue, state, kind or error code",
+    )
+}

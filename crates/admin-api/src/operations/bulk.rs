@@ -1,0 +1,258 @@
+//! Runs a bulk action in short steps on the node that took the request, and reports its progress to the journal.
+
+use std::time::Duration;
+
+use broker::BrokerError;
+use job_core::Action;
+pub(crate) use queue_core::BulkPlan;
+use queue_core::{
+    ACCOUNT_BULKS_MAX, Bulk, BulkChange, BulkKind, BulkProgress, BulkStatus, DIAGNOSIS_LEVEL, Operations,
+    OperatorChange, QueueError, RUNNING_BULKS_MAX, TaskId,
+};
+use tokio::time::{Instant, sleep_until};
+
+use crate::operations::operation::Operation;
+use crate::parts::pause;
+use crate::protocol::answer::AdminAnswer;
+use crate::protocol::refusals::{conflict, refused};
+use crate::state::api::{AdminApi, Said};
+
+/// Most items of one step.
+const STEP_MAX: u32 = 100;
+/// Steps per second under a rate limit.
+const PACED_STEPS: u32 = 10;
+/// How often progress is stored.
+const REPORT_EVERY: Duration = Duration::from_millis(500);
+/// How long a step or a report is retried while the server is unavailable.
+const RETRY_FOR: Duration = Duration::from_secs(10);
+/// How long a start waits for the end, so that small actions need no polling.
+const START_WAIT: Duration = Duration::from_secs(1);
+/// How long a cancellation waits for the last step.
+const CANCEL_WAIT: Duration = Duration::from_secs(3);
+
+/// The part of a bulk action that knows its items.
+pub(crate) trait BulkWork: Send + 'static {
+    /// Handles up to `max` items. A step that fails with 429 or 503 is repeated.
+    fn step(&mut self, api: &AdminApi, max: usize) -> impl Future<Output = Result<Step, AdminAnswer>> + Send;
+}
+
+/// What one step has done.
+#[derive(Debug, Default)]
+pub(crate) struct Step {
+    pub(crate) done: u64,
+    pub(crate) skipped: u64,
+    pub(crate) is_last: bool,
+}
+
+/// The task that carries out one action.
+struct Runner {
+    api: AdminApi,
+    id: TaskId,
+    plan: BulkPlan,
+    progress: BulkProgress,
+}
+
+impl AdminApi {
+    /// Records an action, notes it in the audit log, and runs it in the background.
+    pub(crate) async fn start_bulk(
+        &self,
+        plan: BulkPlan,
+        work: impl BulkWork,
+    ) -> Result<Operation, AdminAnswer> {
+        // A dry run ends at the first write, so what the state machine would refuse is refused here too.
+        self.broker
+            .require_level(DIAGNOSIS_LEVEL)
+            .map_err(|error| not_started(&error))?;
+        if !Bulk::has_room(&self.directory.said().bulks, plan.account, self.broker.wall_now()) {
+            return Err(not_started(&QueueError::TaskRunning.into()));
+        }
+        let id = self.broker.new_message_id();
+        let start = OperatorChange::Bulk(id, BulkChange::Start(Box::new(plan.clone())));
+        self.broker
+            .operate(start.clone())
+            .await
+            .map_err(|error| not_started(&error))?;
+        let runner = Runner {
+            api: self.clone(),
+            id,
+            plan,
+            progress: BulkProgress::default(),
+        };
+        tokio::spawn(Box::pin(runner.run(work)));
+        self.directory.heard(&start).await;
+        self.bulk_after(id, START_WAIT).await
+    }
+
+    /// Finds a bulk action of the caller's accounts.
+    pub(crate) fn bulk(&self, id: &str) -> Option<Bulk> {
+        let is_it = |bulk: &&Bulk| self.caller.sees(bulk.plan.account) && bulk.id.to_string() == id;
+        self.directory.said().bulks.iter().find(is_it).cloned()
+    }
+
+    pub(crate) async fn cancel_bulk(&self, bulk: &Bulk) -> Result<Operation, AdminAnswer> {
+        let id = bulk.id.to_string();
+        let cancelled = match bulk.is_running(self.broker.wall_now()) {
+            true => {
+                self.broker
+                    .operate(OperatorChange::Bulk(bulk.id, BulkChange::Cancel))
+                    .await
+            }
+            false => Err(QueueError::NoSuchTask.into()),
+        };
+        if cancelled == Err(QueueError::NoSuchTask.into()) {
+            let hint = format!("see its result: holdfast ops show {id}");
+            return Err(conflict(
+                "conflict",
+                "cannot cancel the operation".to_owned(),
+                "it has already ended".to_owned(),
+                &hint,
+            ));
+        }
+        cancelled.map_err(|error| refused(&error))?;
+        let said = Said {
+            action: "operation.cancel",
+            target: &target(&bulk.plan),
+            detail: &id,
+        };
+        self.note(&self.caller.actor, said).await?;
+        self.bulk_after(bulk.id, CANCEL_WAIT).await
+    }
+
+    /// Returns an action when it has ended, or after this time.
+    async fn bulk_after(&self, id: TaskId, wait: Duration) -> Result<Operation, AdminAnswer> {
+        let has_ended = |said: &Operations| {
+            said.bulks
+                .iter()
+                .any(|bulk| bulk.id == id && bulk.progress.status != BulkStatus::Running)
+        };
+        self.directory.wait_until(wait, has_ended).await;
+        let bulk = self
+            .bulk(&id.to_string())
+            .ok_or_else(|| refused(&BrokerError::Unknown))?;
+        Ok(Operation::of_bulk(self, &bulk))
+    }
+}
+
+impl Runner {
+    async fn run(mut self, work: impl BulkWork) {
+        let ended = self.take_steps(work).await;
+        self.progress.status = ended.unwrap_or_else(|refusal| BulkStatus::Refused(refusal.cause().into()));
+        self.api.recent.forget();
+        self.api.lookups.forget();
+        if let Err(error) = self.report().await {
+            tracing::warn!(operation = %self.id, done = self.progress.done, %error, "bulk action interrupted");
+        }
+    }
+
+    async fn take_steps(&mut self, mut work: impl BulkWork) -> Result<BulkStatus, AdminAnswer> {
+        self.note().await?;
+        let max = self
+            .plan
+            .rate
+            .map_or(STEP_MAX, |rate| (rate / PACED_STEPS).clamp(1, STEP_MAX));
+        let (mut reported, mut succeeded) = (Instant::now(), Instant::now());
+        loop {
+            // The report precedes the step: a node that was suspended learns here that its action counts as interrupted.
+            if reported.elapsed() >= REPORT_EVERY {
+                if self.report().await.is_err() {
+                    return Ok(BulkStatus::Interrupted);
+                }
+                reported = Instant::now();
+            }
+            if self.is_cancelled() {
+                return Ok(BulkStatus::Cancelled);
+            }
+            let began = Instant::now();
+            let step = match Box::pin(work.step(&self.api, max as usize)).await {
+                Err(refusal)
+                    if matches!(refusal.status.as_u16(), 429 | 503) && succeeded.elapsed() < RETRY_FOR =>
+                {
+                    pause().await;
+                    continue;
+                }
+                step => step?,
+            };
+            succeeded = Instant::now();
+            self.progress.done += step.done;
+            self.progress.skipped += step.skipped;
+            // Items of an account that has moved to another partition look as if they were gone.
+            if !self.api.is_home_of(self.plan.account) {
+                return Err(refused(&BrokerError::Moving));
+            }
+            if step.is_last {
+                return Ok(BulkStatus::Completed);
+            }
+            if let Some(rate) = self.plan.rate {
+                sleep_until(began + Duration::from_secs(step.done) / rate.max(1)).await;
+            }
+        }
+    }
+
+    fn is_cancelled(&self) -> bool {
+        let bulks = self.api.directory.said().bulks;
+        bulks
+            .iter()
+            .any(|bulk| bulk.id == self.id && bulk.is_cancel_requested)
+    }
+
+    async fn report(&self) -> Result<(), BrokerError> {
+        let began = Instant::now();
+        loop {
+            let report = OperatorChange::Bulk(self.id, BulkChange::Report(self.progress.clone()));
+            let result = self.api.broker.operate(report).await;
+            if matches!(
+                result,
+                Ok(()) | Err(BrokerError::Queue(_) | BrokerError::Stopping)
+            ) || began.elapsed() >= RETRY_FOR
+            {
+                return result;
+            }
+            pause().await;
+        }
+    }
+
+    async fn note(&self) -> Result<(), AdminAnswer> {
+        let (action, items) = match self.plan.kind {
+            BulkKind::MoveMessages => ("messages.move", "messages"),
+            BulkKind::DeleteMessages => ("messages.delete", "messages"),
+            BulkKind::Jobs(Action::Run) => ("jobs.run", "jobs"),
+            BulkKind::Jobs(Action::Replay) => ("jobs.replay", "jobs"),
+            BulkKind::Jobs(Action::Cancel) => ("jobs.cancel", "jobs"),
+            BulkKind::Jobs(Action::Discard) => ("jobs.discard", "jobs"),
+        };
+        let destination = self
+            .plan
+            .destination
+            .as_ref()
+            .map_or_else(String::new, |name| format!(" to {name}"));
+        let detail = format!("{} {items}{destination}, operation {}", self.plan.total, self.id);
+        let said = Said {
+            action,
+            target: &target(&self.plan),
+            detail: &detail,
+        };
+        self.api.note(&self.api.caller.actor, said).await
+    }
+}
+
+fn target(plan: &BulkPlan) -> String {
+    match &plan.queue {
+        Some(queue) => format!("{}/{queue}", plan.account),
+        None => plan.account.to_string(),
+    }
+}
+
+fn not_started(error: &BrokerError) -> AdminAnswer {
+    if *error != BrokerError::Queue(QueueError::TaskRunning) {
+        return refused(error);
+    }
+    let cause = format!(
+        "at most {ACCOUNT_BULKS_MAX} bulk actions run at once in an account, and {RUNNING_BULKS_MAX} in all"
+    );
+    conflict(
+        "operation_running",
+        "cannot start the operation".to_owned(),
+        cause,
+        "wait for one to end, or cancel one: holdfast ops list",
+    )
+}

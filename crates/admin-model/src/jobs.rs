@@ -1,0 +1,89 @@
+//! Counting jobs, and acting on many of them at once.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Most jobs that one request can name.
+pub const NAMED_JOBS_MAX: usize = 1_000;
+/// Most jobs that one operation takes: the oldest.
+pub const OPERATION_JOBS_MAX: usize = 1_000_000;
+
+/// What happens to the jobs. `run` takes queued and waiting jobs, `cancel` also running ones, and `replay` and `discard` quarantined ones
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+#[allow(
+    missing_docs,
+    reason = "comments would turn the schema's list of words into `oneOf`"
+)]
+pub enum BulkJobAction {
+    Run,
+    Replay,
+    Cancel,
+    Discard,
+}
+
+/// Selects unfinished jobs. A field that is absent or empty matches every job
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct JobCriteria {
+    /// Only jobs of this queue
+    pub queue: Option<String>,
+    /// queued, running, waiting or quarantined
+    pub state: Option<String>,
+    /// Only jobs of this kind
+    pub kind: Option<String>,
+    /// Only jobs with this error code; `max_attempts` for all that have used up their attempts
+    pub reason: Option<String>,
+    /// Only jobs with this payload version
+    pub payload_version: Option<u32>,
+    /// Only jobs whose id contains this text, ignoring case
+    pub text: Option<String>,
+    /// Only jobs whose input contains this text, ignoring case; needs the right to read bodies
+    pub input: Option<String>,
+}
+
+/// How many jobs match
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct JobMatches {
+    /// In all accounts together
+    pub count: u64,
+    /// The accounts that have matches
+    pub accounts: Vec<AccountMatches>,
+}
+
+/// The matching jobs of one account
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct AccountMatches {
+    /// Account number
+    pub account: String,
+    /// How many jobs match
+    pub count: u64,
+    /// Pass this with the action, which then leaves out jobs that have arrived or changed since the count
+    pub until: u64,
+}
+
+/// An action on `jobs`, or on all jobs that match `filter`
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct JobActionRequest {
+    /// What happens to the jobs
+    pub action: BulkJobAction,
+    /// 1 to 1,000 jobs
+    pub jobs: Option<Vec<NamedJob>>,
+    /// The filter that was counted
+    pub filter: Option<JobCriteria>,
+    /// `until` of the count; required with `filter`
+    pub until: Option<u64>,
+    /// Maximum number of jobs per second
+    pub rate: Option<u32>,
+}
+
+/// One job of the account
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NamedJob {
+    /// The queue that the job was submitted to
+    pub queue: String,
+    /// The id of the job
+    pub id: String,
+}

@@ -1,0 +1,287 @@
+//! `jobs run`, `replay`, `cancel` and `discard` for many jobs: counts them, asks, and follows the operation.
+
+use admin_model::jobs::{BulkJobAction, JobActionRequest, JobMatches, NamedJob, OPERATION_JOBS_MAX};
+use clap::Args;
+use serde_json::{Value, json};
+
+use super::filter::{Filter, account, operator_options, query};
+use crate::connection::operator::{Operator, items, text};
+use crate::connection::session::{Common, Session, confirm};
+use crate::display::output::{complain, counted};
+use crate::invocation::dry_run;
+use crate::invocation::failure::{Failure, Kind};
+use crate::invocation::queue_arg::{queue_name, split_job};
+use crate::operations::ops;
+use crate::transfer::rate;
+
+#[derive(Debug, Args)]
+pub(super) struct Targets {
+    /// Jobs of one queue, such as exports/export-42, or the queue that a filter applies to [default: all queues].
+    #[arg(value_name = "QUEUE[/ID]")]
+    pub(super) names: Vec<String>,
+    /// Selects all jobs whose state allows the action.
+    #[arg(long)]
+    pub(super) all: bool,
+    #[command(flatten)]
+    pub(super) filter: Filter,
+    /// Maximum jobs per second [default: no limit].
+    #[arg(long, value_name = "N/s", value_parser = rate)]
+    pub(super) rate: Option<u64>,
+    /// Prints the ID of the operation instead of waiting for it.
+    #[arg(long)]
+    detach: bool,
+    /// Skips the confirmation.
+    #[arg(long)]
+    pub(super) yes: bool,
+}
+
+/// The request for one account.
+struct Planned {
+    account: String,
+    count: u64,
+    request: JobActionRequest,
+}
+
+impl Targets {
+    /// Returns the job, if exactly one is named. `own` is the option of the filter that means something else for one job.
+    pub(super) fn one(&self, own: Option<&str>) -> Result<Option<&str>, Failure> {
+        let [name] = &self.names[..] else {
+            return Ok(None);
+        };
+        if split_job(name).is_none() {
+            return Ok(None);
+        }
+        let filter = &self.filter;
+        let options = [
+            ("--all", self.all),
+            ("--state", filter.state.is_some()),
+            ("--kind", filter.kind.is_some()),
+            ("--code", filter.code.is_some()),
+            ("--payload-version", filter.payload_version.is_some()),
+            ("a text search", filter.has_text()),
+            ("--rate", self.rate.is_some()),
+        ];
+        match options
+            .iter()
+            .find(|(option, is_given)| *is_given && Some(*option) != own)
+        {
+            Some((option, _)) => Err(usage(
+                &format!("{option} applies to a whole queue"),
+                "leave it out, or name only the queue",
+            )),
+            None => Ok(Some(name)),
+        }
+    }
+
+    /// Starts an operation in each account that has matches, and returns them.
+    pub(super) fn perform(
+        &self,
+        action: BulkJobAction,
+        session: &mut Session,
+        common: &Common,
+    ) -> Result<Value, Failure> {
+        let (queue, jobs) = self.queue_and_jobs()?;
+        let account = account(session, common, queue)?;
+        let operator = Operator::open(&operator_options(common))?;
+        let plans = match account {
+            Some(account) if !jobs.is_empty() => vec![Planned {
+                account,
+                count: jobs.len() as u64,
+                request: JobActionRequest {
+                    jobs: Some(jobs),
+                    ..self.request(action)
+                },
+            }],
+            account => self.count(&operator, action, account, queue.map(queue_name))?,
+        };
+        self.ask(&operator, action, queue, &plans)?;
+        let mut operations = Vec::new();
+        for Planned { account, request, .. } in plans {
+            let started = operator
+                .post(&format!("/tenants/{account}/job-actions"), json!(request))
+                .map_err(explained)?;
+            operations.push(self.follow(&operator, started, common.json)?);
+        }
+        Ok(json!({ "action": action, "operations": operations }))
+    }
+
+    fn queue_and_jobs(&self) -> Result<(Option<&str>, Vec<NamedJob>), Failure> {
+        let jobs = Vec::from_iter(self.names.iter().filter_map(|name| split_job(name)));
+        let has_filter = self.all || self.filter != Filter::default();
+        let hint = "name jobs as QUEUE/ID, or pass --all or a filter such as --state waiting";
+        match jobs.first() {
+            None if !has_filter => Err(usage("no job is selected", hint)),
+            None if self.names.len() <= 1 => Ok((self.names.first().map(String::as_str), Vec::new())),
+            Some(_) if has_filter => Err(usage("job IDs and a filter cannot be combined", hint)),
+            Some(&(first, _))
+                if jobs.len() == self.names.len() && jobs.iter().all(|(queue, _)| *queue == first) =>
+            {
+                let named = jobs.iter().map(|&(queue, id)| NamedJob {
+                    queue: queue_name(queue).to_owned(),
+                    id: id.to_owned(),
+                });
+                Ok((Some(first), named.collect()))
+            }
+            Some(_) | None => Err(usage(
+                "the arguments must be one queue, or jobs of one queue",
+                hint,
+            )),
+        }
+    }
+
+    fn request(&self, action: BulkJobAction) -> JobActionRequest {
+        JobActionRequest {
+            action,
+            jobs: None,
+            filter: None,
+            until: None,
+            rate: self.rate.map(|rate| u32::try_from(rate).unwrap_or(u32::MAX)),
+        }
+    }
+
+    fn count(
+        &self,
+        operator: &Operator,
+        action: BulkJobAction,
+        account: Option<String>,
+        queue: Option<&str>,
+    ) -> Result<Vec<Planned>, Failure> {
+        let criteria = self.filter.criteria(queue);
+        let mut asked = json!(criteria);
+        (asked["action"], asked["tenant"]) = (json!(action), account.into());
+        let found = operator
+            .get(&format!("/job-matches{}", query(&asked)))
+            .map_err(explained)?;
+        let found: JobMatches = serde_json::from_value(found).map_err(|error| {
+            Failure::new(
+                Kind::Failed,
+                "cannot read the count",
+                error.to_string(),
+                "use the same version as the server",
+            )
+        })?;
+        if found.count == 0 {
+            let (verb, states) = words(action);
+            return Err(Failure::new(
+                Kind::NotFound,
+                format!("there is nothing to {verb}"),
+                format!("no {states} job matches"),
+                "list the jobs: holdfast jobs list",
+            ));
+        }
+        let max = OPERATION_JOBS_MAX as u64;
+        if found.accounts.iter().any(|found| found.count > max) {
+            complain(format!(
+                "warning: an operation takes the oldest {max} jobs; repeat the command for the rest"
+            ));
+        }
+        Ok(Vec::from_iter(found.accounts.into_iter().map(|found| Planned {
+            account: found.account,
+            count: found.count.min(max),
+            request: JobActionRequest {
+                filter: Some(criteria.clone()),
+                until: Some(found.until),
+                ..self.request(action)
+            },
+        })))
+    }
+
+    /// Asks for confirmation. A dry run ends here, once the server has checked the requests.
+    fn ask(
+        &self,
+        operator: &Operator,
+        action: BulkJobAction,
+        queue: Option<&str>,
+        plans: &[Planned],
+    ) -> Result<(), Failure> {
+        let count: u64 = plans.iter().map(|plan| plan.count).sum();
+        let accounts = match plans {
+            [only] => format!("account {}", only.account),
+            _ => format!("{} accounts", plans.len()),
+        };
+        let loss = match action {
+            BulkJobAction::Cancel | BulkJobAction::Discard => ", and delete each payload",
+            BulkJobAction::Run | BulkJobAction::Replay => "",
+        };
+        let what = format!(
+            "{} {} of {} in {accounts}{loss}",
+            words(action).0,
+            counted(count, "job"),
+            queue.map_or("all queues", queue_name)
+        );
+        for plan in plans.iter().filter(|_| dry_run::is_dry_run()) {
+            operator
+                .ask(
+                    &format!("/dry-run/tenants/{}/job-actions", plan.account),
+                    &json!(plan.request),
+                )
+                .map_err(explained)?;
+        }
+        dry_run::stop_before(|| (what.clone(), json!({ "action": action, "jobs": count })))?;
+        confirm(&format!("This will {what}"), self.yes)
+    }
+
+    fn follow(&self, operator: &Operator, started: Value, as_json: bool) -> Result<Value, Failure> {
+        let (id, is_running) = (text(&started, "id"), started["state"] == "running");
+        if is_running && self.detach {
+            return Ok(started);
+        }
+        if is_running && !as_json {
+            complain(format!(
+                "the server continues after Ctrl-C; to stop it: holdfast ops cancel {id}"
+            ));
+        }
+        let ended = ops::watch(operator, &id, as_json)?;
+        if ended["skipped"] != 0 && self.names.len() > 1 {
+            let what = format!("{} of {} jobs were skipped", ended["skipped"], ended["total"]);
+            return Err(Failure::new(
+                Kind::Partial,
+                what,
+                "they do not exist, or their state does not allow the action",
+                "check their states: holdfast jobs list",
+            ));
+        }
+        Ok(ended)
+    }
+}
+
+pub(super) fn printed(document: &Value) -> String {
+    let line = |operation: &Value| {
+        let (id, source) = (text(operation, "id"), text(operation, "source"));
+        if operation["state"] == "running" {
+            return format!("{source}: started; to follow it: holdfast ops watch {id}\n");
+        }
+        let skipped = match operation["skipped"].as_u64() {
+            Some(count @ 1..) => format!("; skipped {count} that had changed or whose unique key is taken"),
+            Some(0) | None => String::new(),
+        };
+        format!(
+            "{source}: {} completed for {}{skipped}\n",
+            text(document, "action"),
+            counted(&operation["done"], "job")
+        )
+    };
+    items(document, "operations").map(line).collect()
+}
+
+pub(super) fn usage(cause: &str, hint: &str) -> Failure {
+    Failure::new(Kind::Usage, "no job was changed", cause, hint)
+}
+
+/// Returns the name of an action, and the states that allow it.
+const fn words(action: BulkJobAction) -> (&'static str, &'static str) {
+    match action {
+        BulkJobAction::Run => ("run", "queued or waiting"),
+        BulkJobAction::Replay => ("replay", "quarantined"),
+        BulkJobAction::Cancel => ("cancel", "queued, waiting or running"),
+        BulkJobAction::Discard => ("discard", "quarantined"),
+    }
+}
+
+fn explained(mut failure: Failure) -> Failure {
+    if failure.is_unknown_path() {
+        "this server has no bulk actions: upgrade it, or name one job at a time"
+            .clone_into(&mut failure.hint);
+    }
+    failure
+}

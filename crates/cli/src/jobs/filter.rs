@@ -1,0 +1,102 @@
+//! The options that select jobs, for lists and bulk actions.
+
+use admin_model::jobs::JobCriteria;
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser as NonEmpty;
+use serde_json::Value;
+
+use super::printed::STATES;
+use crate::connection::operator::{OperatorOptions, part, text};
+use crate::connection::session::{Common, Session, account_of};
+use crate::invocation::failure::{Failure, Kind};
+
+#[derive(Debug, Default, PartialEq, Eq, Args)]
+pub(super) struct Filter {
+    /// Only jobs in this state.
+    #[arg(long, value_parser = STATES)]
+    pub(super) state: Option<String>,
+    /// Only jobs of this kind.
+    #[arg(long, value_parser = NonEmpty::new())]
+    pub(super) kind: Option<String>,
+    /// Only jobs whose last error has this code; max_attempts selects all that ran out of attempts.
+    #[arg(long, value_parser = NonEmpty::new())]
+    pub(super) code: Option<String>,
+    /// Only jobs with this payload version.
+    #[arg(long, value_name = "N")]
+    pub(super) payload_version: Option<u32>,
+    /// Only jobs whose ID contains this text; needs the operator token.
+    #[arg(long, value_name = "TEXT", value_parser = NonEmpty::new())]
+    id_contains: Option<String>,
+    /// Only unfinished jobs whose payload contains this text; needs an operator token that can read bodies.
+    #[arg(long, value_name = "TEXT", value_parser = NonEmpty::new())]
+    input: Option<String>,
+}
+
+impl Filter {
+    /// Whether it searches for a text, which only the admin API can do.
+    pub(super) const fn has_text(&self) -> bool {
+        self.id_contains.is_some() || self.input.is_some()
+    }
+
+    pub(super) fn criteria(&self, queue: Option<&str>) -> JobCriteria {
+        JobCriteria {
+            queue: queue.map(str::to_owned),
+            state: self.state.clone(),
+            kind: self.kind.clone(),
+            reason: self.code.clone(),
+            payload_version: self.payload_version,
+            text: self.id_contains.clone(),
+            input: self.input.clone(),
+        }
+    }
+}
+
+pub(super) fn operator_options(common: &Common) -> OperatorOptions {
+    OperatorOptions {
+        target: common.target.clone(),
+        token: None,
+        json: common.json,
+    }
+}
+
+/// Returns the account of the queue, of `--tenant` or of the access key; `None` stands for all that the operator token can see.
+pub(super) fn account(
+    session: &mut Session,
+    common: &Common,
+    queue: Option<&str>,
+) -> Result<Option<String>, Failure> {
+    if let Some(queue) = queue {
+        return common.account.of(queue, &operator_options(common)).map(Some);
+    }
+    if !uses_key(session) {
+        return Ok(common.account.tenant.clone());
+    }
+    match session.queue_urls("")?.first() {
+        Some(url) => Ok(Some(account_of(url).to_owned())),
+        None => Err(Failure::new(
+            Kind::NotFound,
+            "no jobs found",
+            "the account of the access key has no queues",
+            "choose another account with --tenant",
+        )),
+    }
+}
+
+/// Whether an access key chooses the account.
+pub(super) fn uses_key(session: &Session) -> bool {
+    session.access.has_key && session.tenant().is_none()
+}
+
+/// Returns the fields that are not null as a query string.
+pub(super) fn query(fields: &Value) -> String {
+    let given = fields
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter(|(_, value)| !value.is_null());
+    let separators = std::iter::once('?').chain(std::iter::repeat('&'));
+    given
+        .zip(separators)
+        .map(|((name, _), separator)| format!("{separator}{name}={}", part(&text(fields, name))))
+        .collect()
+}

@@ -1,0 +1,91 @@
+//! What an operator does to many jobs at once, and how each of them is recognised later.
+
+use serde::{Deserialize, Serialize};
+use types::WallTime;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
+
+use crate::picture::{Detail, contains};
+use crate::row::{Head, Mark};
+use crate::{Home, Job, Picture, Row, Selection, State};
+
+/// An action on many jobs. Variants are stored by their place.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Action {
+    /// Ends a delay, or the wait for a retry.
+    Run,
+    /// Returns a quarantined job to its queue.
+    Replay,
+    /// Ends a job, or asks its worker to stop.
+    Cancel,
+    /// Gives up a quarantined job.
+    Discard,
+}
+
+impl Action {
+    /// Whether the action takes jobs in this state.
+    pub const fn applies_to(self, state: State) -> bool {
+        match self {
+            Self::Run => matches!(state, State::Queued | State::Waiting),
+            Self::Cancel => matches!(state, State::Queued | State::Waiting | State::Running),
+            Self::Replay | Self::Discard => matches!(state, State::Quarantined),
+        }
+    }
+}
+
+/// A selected job, in 24 bytes whatever the length of its id. The oldest sorts first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Pick {
+    /// The job's place in the quarantine, or else the time of its last event.
+    order: u64,
+    row: usize,
+    stamp: u64,
+}
+
+impl Job {
+    /// Returns a hash of the job's id and timeline, which changes with every event.
+    pub fn stamp(&self) -> u64 {
+        xxh3_64_with_seed(self.events.bytes(), xxh3_64(self.spec.id.as_bytes()))
+    }
+
+    /// Returns the time of the job's last event.
+    pub fn changed(&self) -> WallTime {
+        self.events
+            .iter()
+            .last()
+            .map(|event| event.at)
+            .unwrap_or_default()
+    }
+}
+
+impl Picture {
+    /// Returns the unfinished jobs that a selection finds in the wanted queues, in the order of their rows.
+    pub fn picks(
+        &self,
+        selection: &Selection,
+        is_wanted: impl Fn(Home) -> bool,
+    ) -> impl Iterator<Item = (Pick, Row)> {
+        self.rows.iter().enumerate().filter_map(move |(row, bytes)| {
+            let bytes = bytes.as_ref()?;
+            let (head, rest) = Head::read(bytes);
+            let matches = !head.state.has_ended()
+                && selection.state.is_none_or(|state| state == head.state)
+                && is_wanted(head.home)
+                && contains(head.id, selection.text.as_bytes())
+                && Detail::read(rest).matches(&selection.filter);
+            let found = matches.then(|| Row::read(bytes))?;
+            let order = if let Mark::Quarantined(number) = found.mark {
+                number
+            } else {
+                found.job.changed().as_millis()
+            };
+            let stamp = found.job.stamp();
+            Some((Pick { order, row, stamp }, found))
+        })
+    }
+
+    /// Returns a job that was picked from an earlier picture, unless it has changed since.
+    pub fn picked(&self, pick: Pick) -> Option<Row> {
+        let found = Row::read(self.rows.get(pick.row)?.as_ref()?);
+        (found.job.stamp() == pick.stamp).then_some(found)
+    }
+}

@@ -1,0 +1,74 @@
+//! Why the attempts of a job failed: the code of the last error, and the texts of earlier ones.
+
+use serde::{Deserialize, Serialize};
+use types::WallTime;
+
+use crate::limits::{EARLIER_ERRORS_BYTES_MAX, EARLIER_ERRORS_MAX};
+use crate::{Event, EventKind, Failure, Timeline};
+
+/// The feature level from which a job keeps earlier errors, and a bulk replay selects by the last error.
+pub const ERROR_HISTORY_LEVEL: u32 = 19;
+
+/// The reason of a job that was quarantined because it had no attempts left.
+pub const OUT_OF_ATTEMPTS: &str = "max_attempts";
+
+/// A failed attempt before the last one. Its message may quote the payload, so `Debug` never shows it.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EarlierError {
+    /// The number of the attempt. It starts again at 1 after a replay.
+    pub attempt: u64,
+    /// When the attempt failed.
+    pub at: WallTime,
+    /// The code that the worker reported.
+    pub code: Box<str>,
+    /// The text that the worker reported.
+    pub message: Box<str>,
+}
+
+impl std::fmt::Debug for EarlierError {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "EarlierError({}, {})", self.attempt, self.code)
+    }
+}
+
+impl EarlierError {
+    /// Adds a job's last failure to the earlier ones, before another one replaces it.
+    pub(crate) fn keep(kept: &mut Vec<Self>, last: Option<&Failure>, events: &Timeline) {
+        let failed = events
+            .iter()
+            .filter(|event| event.kind == EventKind::Failed)
+            .last();
+        let Some((event, error)) = failed.zip(last) else {
+            return;
+        };
+        let last = Self {
+            attempt: event.number,
+            at: event.at,
+            code: event.word.unwrap_or_default().into(),
+            message: error.message().into(),
+        };
+        kept.push(last);
+        let bytes = |error: &Self| error.code.len() + error.message.len();
+        while kept.len() > EARLIER_ERRORS_MAX
+            || kept.iter().map(bytes).sum::<usize>() > EARLIER_ERRORS_BYTES_MAX
+        {
+            kept.remove(0);
+        }
+    }
+}
+
+/// Finds the error behind a stored reason. It is read from the timeline, so jobs of earlier releases have it too.
+pub(crate) fn error_code<'a>(reason: &'a str, events: impl Iterator<Item = Event<'a>>) -> &'a str {
+    if reason != OUT_OF_ATTEMPTS {
+        return reason;
+    }
+    let (mut last, mut at_quarantine) = (reason, reason);
+    for event in events {
+        if matches!(event.kind, EventKind::Failed | EventKind::LeaseExpired) {
+            last = event.word.unwrap_or(event.kind.name());
+        } else if event.kind == EventKind::Quarantined {
+            at_quarantine = last;
+        }
+    }
+    at_quarantine
+}
