@@ -4,13 +4,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use broker::{Held, Recovered, Reply, Taken, decode_reply, encode_reply, recover, write_snapshot};
+use broker::{
+    Held, Read, Recovered, Reply, Request, Taken, decode_reply, decode_request, encode_reply, encode_request,
+    recover, write_snapshot,
+};
 use journal::{Place, Replay};
 use queue_core::{
-    AttributeChange, Command, Content, Context, DELIVERY_LEVEL, Denied, EntryEncoder, MessageView,
-    OperatorChange, Outcome, Partition, PeekOptions, Publication, Publish, PublishEntry, QueueError, Quota,
-    Quotas, SUBSCRIPTIONS_DELETED, SharedContent, Subscription, TOPICS_LEVEL, Texts, TopicChange, TopicError,
-    TopicStep, entry_hash,
+    AttributeChange, Command, Content, Context, DELIVERY_LEVEL, Denied, EntryEncoder, Fate, MessageView,
+    Obstacle, OperatorChange, Outcome, Partition, PeekOptions, Publication, Publish, PublishEntry,
+    QueueError, Quota, Quotas, SUBSCRIPTIONS_DELETED, SharedContent, Subscription, TOPICS_LEVEL, Texts,
+    TopicChange, TopicError, TopicStep, TopicTotals, entry_hash,
 };
 use simulator::Random;
 use types::{LogIndex, MessageId, Slot, TenantId, Timestamp, WallTime, limits};
@@ -680,6 +683,32 @@ fn a_publish_that_queues_refuse_and_the_count_of_deleted_subscriptions_keep_thei
             .map(|bytes| hex(bytes)),
     );
     assert_eq!(fixture("topics-denied-1.txt", &written), written);
+}
+
+#[test]
+fn the_totals_of_a_topic_keep_their_bytes_between_nodes() {
+    let fates = [
+        Fate::Delivered,
+        Fate::Filtered,
+        Fate::DeadLettered(Obstacle::QueueMissing),
+        Fate::DeadLettered(Obstacle::Denied),
+        Fate::Dropped(Obstacle::QueueType),
+        Fate::Dropped(Obstacle::NeedsEnvelope),
+        Fate::GivenUp { is_dead_letter: true },
+    ];
+    let request = Request::Read(Read::TopicTotals { key: topic("t") });
+    let reply = Reply::TopicTotals(Box::new(TopicTotals {
+        since: WallTime::from_millis(1_000),
+        published: 28,
+        subscriptions: [(3, Vec::from_iter(fates.into_iter().zip(1..)))].into(),
+    }));
+    let (asked, answered) = (encode_request(&request), encode_reply(&reply));
+    assert_eq!(
+        (decode_request(&asked), decode_reply(&answered)),
+        (Ok(request), Ok(reply))
+    );
+    let written = hex(&asked) + &hex(&answered);
+    assert_eq!(fixture("forward-1-topic-totals.txt", &written), written);
 }
 
 fn received(real: &mut Twins) -> Reply {
