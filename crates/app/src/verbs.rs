@@ -46,7 +46,15 @@ static VERBS: &[Verb] = &[
     Verb {
         describe: || topics::commands().into(),
         run: topics::run,
-        reads: &["topic list", "topic show", "sub list", "sub test", "group list"],
+        reads: &[
+            "topic list",
+            "topic show",
+            "topic recent",
+            "sub list",
+            "sub stats",
+            "sub test",
+            "group list",
+        ],
     },
     verb!(redrive::command, redrive::run, ["redrive list"]),
     verb!(
