@@ -27,6 +27,7 @@ export function dropStaleSelections() {
  * @returns {RowSelection<Row>}
  */
 export function selection(name, rows, { key, label = key, total, hasMore = (total ?? 0) > rows.length }) {
+  dropStaleSelections();
   const state = states.get(name) ?? { keys: new Set(), isAll: false };
   states.set(name, state);
   const selected = rows.filter((row) => state.isAll || state.keys.has(key(row)));

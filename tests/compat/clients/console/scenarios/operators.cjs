@@ -75,11 +75,11 @@ visit("a viewer is offered no actions, and gets no bodies and nothing of other a
   await page.rows("Messages").getByRole("button").click();
   await page.sees("You need permission to read message bodies.");
   const screens = { [ORDERS]: "Retention", "/": "exports", "/jobs": "export-1", "/jobs/shop/exports/export-1": "Waiting for a worker", "/topics": "order-events",
-    "/accounts": shop.id, "/server": "one node", "/activity": "Audit log" };
+    "/accounts": shop.id, "/server": "single node", "/activity": "Audit log" };
   for (const [path, text] of Object.entries(screens)) {
     if (path !== ORDERS) await page.go(path);
     await page.sees(text);
-    const offered = page.main.getByRole("button", { name: /…$|^(New|Send|Change|Pause$|More$|Show (bodies|input))/ });
+    const offered = page.main.getByRole("button", { name: /…$|^(New|Send|Edit|Pause$|More$|Show (bodies|input))/ });
     assert.deepEqual(await offered.allInnerTexts(), [], `${path} offers ${await offered.allInnerTexts()}`);
   }
   assert.doesNotMatch((await Promise.all(answers)).join(), new RegExp(`card 4111|videos|${media.id}`));
