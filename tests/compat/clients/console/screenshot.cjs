@@ -18,7 +18,9 @@ const SIZES = { wide: { width: 1360, height: 900 }, narrow: { width: 360, height
 async function withServer(binary, work) {
   const home = fs.mkdtempSync(path.join(tmpdir(), "holdfast-screenshot-"));
   const flags = ["--dev", "--config", "none", "--port", "0", "--control-port", "0", "--data-dir", home];
-  const server = spawn(binary, ["serve", ...flags], { stdio: ["ignore", "ignore", "inherit"], env: { HOLDFAST_LOG: "error" } });
+  // Without a seal key, the access keys of the scene would be a finding.
+  const env = { HOLDFAST_LOG: "error", HOLDFAST_SEAL_KEY: "the-seal-key-of-a-throwaway-demo-server" };
+  const server = spawn(binary, ["serve", ...flags], { stdio: ["ignore", "ignore", "inherit"], env });
   const ended = once(server, "exit");
   try {
     const endpoints = path.join(home, "endpoints.json");
@@ -63,7 +65,7 @@ withServer(binary, async (api) => {
   const traffic = goOn(stop.signal);
   const browser = await launch();
   if (target === "--all") await shootAll(browser, api, folder);
-  else await shoot(browser, api, SCREENS.queues, { viewport: { width: 1200, height: 720 } }, { path: target });
+  else await shoot(browser, api, SCREENS.queues, { viewport: { width: 1200, height: 840 } }, { path: target });
   await browser.close();
   stop.abort();
   await traffic;
