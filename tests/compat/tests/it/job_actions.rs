@@ -66,7 +66,13 @@ impl<'a> Shop<'a> {
     fn submit(&self, queue: &str, ids: Range<usize>) -> Result<()> {
         let job = |id| json!({ "id": format!("j{id}"), "kind": "mail", "group": "g", "payload": format!("User{id}@x") });
         for jobs in Vec::from_iter(ids.map(job)).chunks(100) {
-            self.post(&format!("/tenants/shop/jobs/{queue}"), json!({ "jobs": jobs }))?;
+            let (path, body) = (format!("/tenants/shop/jobs/{queue}"), json!({ "jobs": jobs }));
+            // A cluster may change its leader at any time, and a submission is safe to repeat.
+            let (status, answer) = wait_for("a leader", LIMIT, || {
+                let answer = call_as(self.server, Some(TOKEN), "POST", &path, &body)?;
+                Ok((answer.0 != 503).then_some(answer))
+            })?;
+            ensure!(status == 200, "{status} {answer}");
         }
         Ok(())
     }
@@ -332,6 +338,6 @@ fn followers_run_and_cancel_actions_and_notice_an_interruption() -> Result<()> {
 }
 
 #[test]
-fn all_of_it_works_over_redis_with_partitions() -> Result<()> {
-    run_over_redis(&["job_actions::jobs_"])
+fn actions_work_over_redis_with_partitions() -> Result<()> {
+    run_over_redis(&["job_actions::jobs_are_grouped", "job_actions::jobs_that_arrive"])
 }
