@@ -35,6 +35,8 @@ async function inFourActions(page, work) {
 
 async function assertGoodOnAPhone(page) {
   await page.setViewportSize(NARROW);
+  // axe-core counts a control that has scrolled under the sticky header as too small.
+  await page.evaluate(() => window.scrollTo(0, 0));
   await assertFits(page);
   await assertAccessible(page);
   await page.setViewportSize(WIDE);
