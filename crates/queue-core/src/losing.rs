@@ -3,16 +3,25 @@
 use std::sync::Arc;
 
 use job_core::Advance;
-use types::{QueueId, Slot, TopicKey};
+use types::{QueueId, Slot, TenantId, TopicKey};
 
 use crate::{DIAGNOSIS_LEVEL, Denied, LossCause, LossSite, Losses, Partition, Topic};
 
 impl Partition {
     /// Returns what the partition has lost.
-    pub fn losses(&self) -> &Arc<Losses> {
-        match self.level >= DIAGNOSIS_LEVEL {
-            true => &self.operations.losses,
-            false => &self.unstored_losses,
+    pub fn losses(&self) -> Arc<Losses> {
+        let mut all = Arc::clone(&self.operations.losses);
+        // Losses during an upgrade stay listed when the feature level rises.
+        if !self.unstored_losses.is_empty() {
+            Arc::make_mut(&mut all).absorb(&self.unstored_losses);
+        }
+        all
+    }
+
+    /// Removes the names from the losses of a deleted account, whose number may be given to somebody else.
+    pub(crate) fn anonymize_losses(&mut self, account: TenantId) {
+        for losses in [&mut self.operations.losses, &mut self.unstored_losses] {
+            Arc::make_mut(losses).anonymize(account);
         }
     }
 

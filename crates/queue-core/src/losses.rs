@@ -95,6 +95,27 @@ impl Losses {
         hours.push((now, count.saturating_add(same_hour.map_or(0, |(_, count)| count))));
     }
 
+    /// Adds the totals and the rows of another record.
+    pub(crate) fn absorb(&mut self, other: &Self) {
+        for (cause, theirs) in &other.causes {
+            let tally = self.causes.entry(*cause).or_default();
+            tally.total = tally.total.saturating_add(theirs.total);
+            for (site, hours) in &theirs.rows {
+                tally.merge(site.clone(), hours);
+            }
+        }
+    }
+
+    /// Counts the losses of an account as those of the whole partition.
+    pub(crate) fn anonymize(&mut self, account: TenantId) {
+        for tally in self.causes.values_mut() {
+            let own = tally.rows.extract_if(.., |site, _| site.account == Some(account));
+            for (_, hours) in Vec::from_iter(own) {
+                tally.merge(LossSite::default(), &hours);
+            }
+        }
+    }
+
     /// Removes the rows of one account, or of all. The totals stay, because a counter never falls.
     pub(crate) fn forget(&mut self, account: Option<TenantId>) {
         for tally in self.causes.values_mut() {
@@ -106,6 +127,19 @@ impl Losses {
 }
 
 impl Tally {
+    fn merge(&mut self, site: LossSite, more: &[(Timestamp, u64)]) {
+        let hours = self.rows.entry(site).or_default();
+        hours.extend(more);
+        hours.sort_unstable();
+        hours.dedup_by(|later, kept| {
+            let is_same_hour = hour(later.0) == hour(kept.0);
+            if is_same_hour {
+                *kept = (later.0, kept.1.saturating_add(later.1));
+            }
+            is_same_hour
+        });
+    }
+
     fn sweep(&mut self, now: Timestamp) {
         if std::mem::replace(&mut self.swept_hour, hour(now)) != hour(now) {
             self.rows.retain(|_, hours| {

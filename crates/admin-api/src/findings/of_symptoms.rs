@@ -3,7 +3,7 @@
 use admin_model::findings::FindingCode as Code;
 use types::WallTime;
 
-use super::finding::FindingLevel::{Critical, Warning};
+use super::finding::FindingLevel::{Critical, Held, Warning};
 use super::finding::{Finding, FindingSubject, Numbers};
 use super::nodes::Node;
 use super::vitals::NodeStatus;
@@ -84,7 +84,7 @@ fn shared(nodes: &[Node], now: WallTime) -> Vec<Finding> {
         add((Code::FrequentElections, Warning), counted(count));
     }
     if let Some(count @ 1..) = serving().map(|vitals| vitals.unwatched_queues).max() {
-        add((Code::QueuesUnwatched, Warning), counted(count));
+        add((Code::QueuesUnwatched, Held), counted(count));
     }
     let remembered_seconds = serving()
         .filter_map(|vitals| vitals.jobs_remembered_seconds)

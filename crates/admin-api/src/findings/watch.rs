@@ -24,8 +24,8 @@ pub struct Watch {
     meters: Mutex<Meters>,
     last_backup: Mutex<Option<Instant>>,
     second_copies: Mutex<Vec<(u32, TenantId)>>,
-    /// When the metrics were last scraped, and how many queues they left out.
-    last_scrape: Mutex<Option<(Instant, u64)>>,
+    /// The recent scrape that asked for the most queues: when, for how many, and how many it left out.
+    widest_scrape: Mutex<Option<(Instant, usize, u64)>>,
     pub(crate) survey: tokio::sync::Mutex<(Option<Arc<Survey>>, FirstSeen, ReplicaHistory)>,
 }
 
@@ -47,7 +47,7 @@ impl Watch {
             meters: Mutex::default(),
             last_backup: Mutex::default(),
             second_copies: Mutex::default(),
-            last_scrape: Mutex::default(),
+            widest_scrape: Mutex::default(),
             survey: tokio::sync::Mutex::default(),
         }
     }
@@ -63,17 +63,17 @@ impl Watch {
 
     /// Notes a scrape that asked for the series of at most `wanted` of the `queues`. One that wants none misses none.
     pub fn note_scrape(&self, queues: usize, wanted: usize) {
-        if wanted > 0 {
-            let left_out = queues.saturating_sub(wanted) as u64;
-            *self.last_scrape.lock().unwrap_or_else(PoisonError::into_inner) =
-                Some((Instant::now(), left_out));
+        let mut widest = self.widest_scrape.lock().unwrap_or_else(PoisonError::into_inner);
+        let recent = widest.filter(|(at, ..)| at.elapsed() < SCRAPE_COUNTS_FOR);
+        if wanted >= recent.map_or(1, |(_, most, _)| most) {
+            *widest = Some((Instant::now(), wanted, queues.saturating_sub(wanted) as u64));
         }
     }
 
     pub(crate) fn unwatched_queues(&self) -> u64 {
-        let last = *self.last_scrape.lock().unwrap_or_else(PoisonError::into_inner);
-        last.filter(|(at, _)| at.elapsed() < SCRAPE_COUNTS_FOR)
-            .map_or(0, |(_, left_out)| left_out)
+        let widest = *self.widest_scrape.lock().unwrap_or_else(PoisonError::into_inner);
+        let recent = widest.filter(|(at, ..)| at.elapsed() < SCRAPE_COUNTS_FOR);
+        recent.map_or(0, |(.., left_out)| left_out)
     }
 
     pub(crate) fn uptime(&self) -> Duration {

@@ -231,7 +231,7 @@ mod tests {
         let found = Found {
             queues: partition.queue_views(),
             topics: Vec::new(),
-            losses: partition.losses().clone(),
+            losses: partition.losses(),
             at: partition.clock(),
             wall: WallTime::default(),
             taken: Instant::now(),

@@ -186,7 +186,7 @@ impl<R> Owner<R> {
                 self.complete_views(&mut queues);
                 Reply::Queues(Shown(Arc::new(queues)))
             }
-            Look::Losses => Reply::Losses(Shown(Arc::clone(self.partition.losses()))),
+            Look::Losses => Reply::Losses(Shown(self.partition.losses())),
             Look::State | Look::StateFor(_) => {
                 Reply::State(self.shown.state.at(self.index, || self.partition.snapshot()))
             }

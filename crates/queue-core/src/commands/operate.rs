@@ -185,6 +185,7 @@ fn delete(partition: &mut Partition, id: TenantId) -> Result<(), QueueError> {
     for key in removed.iter().flat_map(|tenant| tenant.keys.keys()) {
         partition.operations.forget_key(key);
     }
+    partition.anonymize_losses(id);
     // The number may be given to somebody else later.
     for operator in Arc::make_mut(&mut partition.operations.operators).values_mut() {
         operator.accounts.remove(&id);

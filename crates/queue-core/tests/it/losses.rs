@@ -30,8 +30,9 @@ fn account(number: u32) -> TenantId {
 }
 
 fn recent(node: &Node) -> Vec<(LossCause, u64)> {
-    let losses = node.partition.losses().recent(node.partition.clock());
-    losses.map(|loss| (loss.cause, loss.count)).collect()
+    let losses = node.partition.losses();
+    let recent = losses.recent(node.partition.clock());
+    recent.map(|loss| (loss.cause, loss.count)).collect()
 }
 
 fn purge(queue: &mut JobQueue, messages: u32) {
@@ -77,11 +78,8 @@ fn a_full_record_drops_names_but_no_counts_and_has_room_again_after_a_day() {
         (0..40).for_each(|number| delete_queue_with_a_message(&mut node, account(tenant), number));
     }
     let named = |node: &Node, tenant| {
-        let sites = node
-            .partition
-            .losses()
-            .recent(node.partition.clock())
-            .map(|loss| loss.site);
+        let losses = node.partition.losses();
+        let sites = losses.recent(node.partition.clock()).map(|loss| loss.site);
         sites
             .filter(|site| site.account == Some(account(tenant)) && site.queue.is_some())
             .count()
@@ -99,6 +97,19 @@ fn a_full_record_drops_names_but_no_counts_and_has_room_again_after_a_day() {
     node.tick(24 * HOUR_MILLIS);
     delete_queue_with_a_message(&mut node, account(1), 99);
     assert_eq!(named(&node, 1), 1);
+}
+
+#[test]
+fn the_losses_of_a_deleted_account_keep_their_count_but_no_names() {
+    let (mut queue, tenant) = (JobQueue::new(false, false), account(7));
+    let name = "shop".into();
+    queue.operate(OperatorChange::CreateTenant { tenant, name });
+    (0..2).for_each(|number| delete_queue_with_a_message(&mut queue.node, tenant, number));
+    queue.operate(OperatorChange::DeleteTenant { tenant });
+    let losses = queue.node.partition.losses();
+    let rows = losses.recent(queue.node.partition.clock());
+    let rows = Vec::from_iter(rows.map(|loss| (loss.site.clone(), loss.count)));
+    assert_eq!(rows, [(queue_core::LossSite::default(), 2)]);
 }
 
 #[test]
@@ -143,6 +154,9 @@ fn below_its_level_the_record_is_shown_but_is_no_part_of_the_state() {
         queue.node.apply(&Command::RaiseLevel {
             level: DIAGNOSIS_LEVEL,
         });
+        purge(&mut queue, 1);
+        let count = if restarts { 1 } else { 4 };
+        assert_eq!(recent(&queue.node), [(LossCause::Purged, count)]);
         (before, queue.node.partition.state_hash())
     });
     assert_eq!(states[0], states[1]);

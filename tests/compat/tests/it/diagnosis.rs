@@ -64,7 +64,7 @@ fn all_show(server: &Server, expected: &[&str]) -> Result<()> {
 
 fn metrics_show(server: &Server, expected: &[&str]) -> Result<()> {
     wait_for("the findings in the metrics", LIMIT, || {
-        let reply = server.get("/metrics")?;
+        let reply = server.get("/metrics?queues=0")?;
         let page = reply.text();
         let codes = page
             .lines()
