@@ -53,6 +53,8 @@ pub(crate) struct MessageSelection {
     attribute: Option<String>,
     /// With `until`: only messages in this state: any, visible or delayed
     state: Option<String>,
+    /// With `text`, `attribute` or `state`: the count that was confirmed. The call fails if more match now, and never takes more
+    expected: Option<u64>,
     /// With `until`: rate limit in messages per second, 1 to 500
     rate: Option<u32>,
     /// For a move: a queue of the same account and type. Without it, each message returns to where it came from
@@ -176,6 +178,8 @@ impl MessageSelection {
             Err("sequences takes 1 to 100 numbers")
         } else if count.is_some() && (self.source.is_some() || self.rate.is_some() || self.is_search()) {
             Err("source, text, attribute, state and rate require until, not sequences")
+        } else if self.expected.is_some() && !self.is_search() {
+            Err("expected requires text, attribute or state")
         } else if self.text.as_deref() == Some("") {
             Err("text is empty, and would match every message")
         } else if matches!(self.state.as_deref(), Some("in_flight" | "in-flight")) {
@@ -259,6 +263,9 @@ impl Request<'_> {
     }
 
     async fn start_search(&self, api: &AdminApi, asked: &MessageSelection) -> Result<Handled, AdminAnswer> {
+        if asked.text.is_some() {
+            api.caller.require_bodies()?;
+        }
         self.look(api, |_, _| ()).await?;
         let filter = MessageFilter {
             state: asked.state.clone(),
@@ -270,7 +277,7 @@ impl Request<'_> {
             ..MessageFilter::default()
         };
         let scan = Scan::open(api, self.key, &filter).await?;
-        let operation = matching::start(api, scan, self.action.clone(), asked.rate).await?;
+        let operation = matching::start(api, scan, self.action.clone(), asked.rate, asked.expected).await?;
         api.recent.forget();
         Ok(Handled {
             operation: Some(operation),

@@ -20,6 +20,8 @@ struct Matching {
     action: DisposalAction,
     /// Matches of the current batch that are still to do.
     pending: Vec<(Sequence, Slot)>,
+    /// How many more may be taken. Messages change their state meanwhile, so more can match than were counted.
+    allowance: u64,
 }
 
 /// Starts the operation on all that a scan finds.
@@ -28,8 +30,9 @@ pub(crate) async fn start(
     scan: Scan,
     action: DisposalAction,
     rate: Option<u32>,
+    expected: Option<u64>,
 ) -> Result<Operation, AdminAnswer> {
-    let (total, has_source) = count(api, scan.clone()).await?;
+    let (total, has_source) = count(api, scan.clone(), expected.unwrap_or(u64::MAX)).await?;
     if action == DisposalAction::MoveBack && total > 0 && !has_source {
         let cause = "none of the matches has a source queue".to_owned();
         return Err(conflict(
@@ -59,23 +62,32 @@ pub(crate) async fn start(
             scan,
             action,
             pending,
+            allowance: total,
         },
     )
     .await
 }
 
-/// Returns the number of matches, and whether any has a source queue.
-async fn count(api: &AdminApi, mut scan: Scan) -> Result<(u64, bool), AdminAnswer> {
+/// Returns the number of matches, and whether any has a source queue. Fails if more match than were confirmed.
+async fn count(api: &AdminApi, mut scan: Scan, expected: u64) -> Result<(u64, bool), AdminAnswer> {
     let (began, mut total, mut has_source) = (Instant::now(), 0, false);
+    let mut is_estimate = false;
     while scan.position().is_some() {
-        if began.elapsed() > COUNT_TIME_MAX {
-            scan.search = None;
-        }
+        is_estimate |= began.elapsed() > COUNT_TIME_MAX && scan.search.take().is_some();
         let batch = scan.batch(api, false).await?;
         total += batch.len() as u64;
+        if total > expected && !is_estimate {
+            let cause = format!("more than the confirmed {expected} match now");
+            return Err(conflict(
+                "more_matches",
+                "no messages were changed".to_owned(),
+                cause,
+                "count them again",
+            ));
+        }
         has_source |= batch.iter().any(|one| one.message.dead_letter_source.is_some());
     }
-    Ok((total, has_source))
+    Ok((total.min(expected), has_source))
 }
 
 impl BulkWork for Matching {
@@ -94,9 +106,13 @@ impl BulkWork for Matching {
                 .extend(batch.iter().map(|one| (one.message.sequence, one.message.slot)));
             self.scan.note_search(api).await?;
         }
-        let count = self.pending.len().min(max);
+        let count = (self.pending.len().min(max) as u64).min(self.allowance) as usize;
         if count == 0 {
-            return Ok(Step::default());
+            let skipped = std::mem::take(&mut self.pending).len() as u64;
+            return Ok(Step {
+                skipped,
+                ..Step::default()
+            });
         }
         let disposal = Disposal {
             incarnation: self.scan.queue,
@@ -107,6 +123,7 @@ impl BulkWork for Matching {
         let results = api.broker.dispose(self.scan.key.clone(), disposal).await;
         let done = results.map_err(|error| refused(&error))?.iter().flatten().count() as u64;
         self.pending.drain(..count);
+        self.allowance -= count as u64;
         Ok(Step {
             done,
             skipped: count as u64 - done,

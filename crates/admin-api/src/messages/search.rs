@@ -17,7 +17,7 @@ pub(crate) const SEARCHED_MAX: usize = 10_000;
 const TIME_MAX: Duration = Duration::from_millis(200);
 /// Messages that are read together.
 const BATCH: usize = 256;
-/// A shorter text counts only at the start of an id. Ids are random digits: `404` is somewhere in about one of 100.
+/// A shorter text matches no ID. IDs are random: `42` starts one in 256, and a delete of the matches would take those too.
 const INSIDE_ID_BYTES_MIN: usize = 8;
 
 /// A case-insensitive text and an exact attribute that messages must have.
@@ -48,13 +48,16 @@ impl Search {
         let mut search = Self::new(text.unwrap_or_default(), caller.reads_bodies);
         if let Some(attribute) = attribute {
             caller.require_bodies()?;
-            let (name, value) = attribute.split_once('=').ok_or_else(|| {
-                invalid(
-                    "invalid attribute filter",
-                    format!("{attribute:?} has no value"),
-                    "use NAME=VALUE",
-                )
-            })?;
+            let (name, value) = attribute
+                .split_once('=')
+                .filter(|(_, value)| !value.is_empty())
+                .ok_or_else(|| {
+                    invalid(
+                        "invalid attribute filter",
+                        format!("{attribute:?} has no value"),
+                        "use NAME=VALUE",
+                    )
+                })?;
             search.attribute = Some((name.to_owned(), value.to_owned()));
         }
         Ok((search.attribute.is_some() || !search.lowercase.is_empty()).then_some(search))
@@ -111,14 +114,11 @@ impl Search {
             has_it(attribute.name) || matches!(attribute.value, AttributeValue::Text(text) if has_it(text))
         };
         let is_in_content = || has_it(content.body) || content.attributes.iter().any(is_in);
-        self.matches_id(&id.to_string()) || (self.in_bodies && is_in_content())
+        self.lowercase.is_empty() || self.matches_id(&id.to_string()) || (self.in_bodies && is_in_content())
     }
 
     fn matches_id(&self, id: &str) -> bool {
-        match self.lowercase.len() < INSIDE_ID_BYTES_MIN {
-            true => id.starts_with(&self.lowercase),
-            false => id.contains(&self.lowercase),
-        }
+        self.lowercase.len() >= INSIDE_ID_BYTES_MIN && id.contains(&self.lowercase)
     }
 }
 
@@ -142,13 +142,13 @@ mod tests {
     use super::Search;
 
     #[test]
-    fn a_short_text_counts_only_at_the_start_of_an_id() {
+    fn a_short_text_matches_no_id() {
         let id = "5fea7756-0ea4-451a-a703-a558b2404e27";
         let finds = |text| Search::new(text, true).matches_id(id);
-        for text in [id, "5F", "5fea7756", "A558B2404E27", "b2404e27"] {
+        for text in [id, "5fea7756", "A558B2404E27", "b2404e27"] {
             assert!(finds(text), "{text}");
         }
-        for text in ["404", "b2", "-", "2404e27", "b2404e28"] {
+        for text in ["5F", "5fea775", "404", "b2", "-", "2404e27", "b2404e28"] {
             assert!(!finds(text), "{text}");
         }
     }

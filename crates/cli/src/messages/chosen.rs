@@ -215,7 +215,7 @@ impl Choice {
             ..self.search.filter(from)
         };
         let count = queue.count(&mut filter)?;
-        body["until"] = count.until.into();
+        (body["until"], body["expected"]) = (count.until.into(), count.matches.into());
         (body["text"], body["attribute"]) = (filter.text.into(), filter.attribute.into());
         Ok((body, counted(count.matches, "matching message")))
     }

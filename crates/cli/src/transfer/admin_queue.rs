@@ -19,7 +19,7 @@ pub(crate) struct Search {
     #[arg(long, value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub(crate) text: Option<String>,
     /// Only messages with this exact attribute value.
-    #[arg(long, value_name = "NAME=VALUE", value_parser = pair)]
+    #[arg(long, value_name = "NAME=VALUE", value_parser = attribute_filter)]
     pub(crate) attr: Option<(String, String)>,
 }
 
@@ -37,6 +37,15 @@ impl Search {
             ..MessageFilter::default()
         }
     }
+}
+
+/// Parses `NAME=VALUE`. No attribute is empty, so an empty value is a mistake, such as an unset shell variable.
+fn attribute_filter(text: &str) -> Result<(String, String), String> {
+    let (name, value) = pair(text)?;
+    if value.is_empty() {
+        return Err("the value is empty".to_owned());
+    }
+    Ok((name, value))
 }
 
 /// A message as the command line names it.

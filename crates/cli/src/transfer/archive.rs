@@ -12,6 +12,7 @@ use serde_json::{Map, Value};
 use super::outgoing::kept;
 use super::records::RECORD_BYTES_MAX;
 use crate::display::terminal::escape_lines;
+use crate::invocation::failure::{Failure, Kind};
 
 /// The output, and which messages it has.
 pub(super) struct Archive {
@@ -155,6 +156,32 @@ fn read_ids(file: &File) -> io::Result<Found> {
         found.ends_its_line = !is_last;
     }
     Ok(found)
+}
+
+pub(super) fn unopened(path: &Path, error: &io::Error) -> Failure {
+    let (kind, hint) = if error.kind() == ErrorKind::AlreadyExists {
+        (
+            Kind::Precondition,
+            "use another file, or append to this one with --append",
+        )
+    } else if error.kind() == ErrorKind::InvalidInput {
+        (Kind::Usage, "name a new file with --to")
+    } else {
+        (Kind::Failed, "use a file that you can write")
+    };
+    Failure::new(
+        kind,
+        format!("cannot export to {}", shown(path)),
+        error.to_string(),
+        hint,
+    )
+}
+
+pub(super) fn shown(path: &Path) -> String {
+    match is_stdout(path) {
+        true => "standard output".to_owned(),
+        false => path.display().to_string(),
+    }
 }
 
 #[cfg(test)]

@@ -4,11 +4,11 @@ use admin_model::messages::MessageFilter;
 use serde_json::json;
 
 use super::admin_queue::AdminQueue;
-use super::archive;
+use super::archive::{self, shown, unopened};
+use super::arguments::Export;
 use super::draft::Draft;
-use super::export::{shown, unopened};
+use super::ended::Ended;
 use super::sender::{Queue, Sender};
-use super::{Ended, Export};
 use crate::connection::operator::{Operator, part};
 use crate::connection::session::account_of;
 use crate::display::output::counted;
@@ -46,16 +46,27 @@ pub(super) fn connect(
     }
 }
 
+/// Returns a line about the messages that the default state leaves out, if there are any.
+fn left_out(arguments: &Export, queue: &Queue) -> String {
+    match arguments.state.is_none() && queue.hidden > 0 {
+        true => format!(
+            "skipped {} in flight or delayed; include them with --state any\n",
+            queue.hidden
+        ),
+        false => String::new(),
+    }
+}
+
 pub(super) fn run(
     arguments: &Export,
     sender: &Sender,
     source: &AdminQueue,
-    queue: &str,
+    counts: &Queue,
 ) -> Result<Ended, Failure> {
-    let to = &arguments.to;
+    let (to, queue) = (&arguments.to, &counts.name);
     archive::check(to, arguments.append, false).map_err(|error| unopened(to, &error))?;
     let mut filter = arguments.search.filter(arguments.from.as_deref());
-    filter.state.clone_from(&arguments.state);
+    filter.state = Some(arguments.state.as_deref().unwrap_or("visible").to_owned());
     let limit = arguments.limit.unwrap_or(u64::MAX);
     let total = source.count(&mut filter)?.matches.min(limit);
     let what =
@@ -90,9 +101,9 @@ pub(super) fn run(
     Ok(Ended {
         document: json!({
             "schema": "holdfast.export/v1", "queue": queue, "file": to, "written": written, "of": total, "deleted": false,
-            "received": false, "left_visible": null, "left_hidden": null,
+            "received": false, "left_visible": counts.visible, "left_hidden": counts.hidden,
         }),
-        text: what("wrote", written) + "\n",
+        text: what("wrote", written) + "\n" + &left_out(arguments, counts),
         failure: (unreadable > 0).then(|| {
             let what = format!("the export is missing {}", counted(unreadable, "message"));
             Failure::new(

@@ -1,13 +1,12 @@
 //! `holdfast export`: messages into a file. With `--delete` a message goes only when the disk has it.
 
-use std::io::{self, ErrorKind};
-use std::path::Path;
-
 use serde_json::{Value, json};
 
-use super::archive::{self, Archive};
+use super::archive::{self, Archive, shown, unopened};
+use super::arguments::Export;
+use super::download;
+use super::ended::Ended;
 use super::sender::{HIDDEN_SECONDS, Queue, Sender};
-use super::{Ended, Export, download};
 use crate::display::output::{complain, counted};
 use crate::display::progress::Progress;
 use crate::invocation::dry_run;
@@ -25,7 +24,7 @@ pub(super) fn run(arguments: &Export) -> Result<Ended, Failure> {
         let queue = sender.own_queue(&arguments.queue)?;
         let has_filter = arguments.search.is_set() || arguments.from.is_some() || arguments.state.is_some();
         match download::connect(arguments, &sender, &queue)? {
-            Ok(source) => return download::run(arguments, &sender, &source, &queue.name),
+            Ok(source) => return download::run(arguments, &sender, &source, &queue),
             Err(failure) if has_filter => return Err(failure),
             Err(failure) => obstacle = Some(failure),
         }
@@ -160,30 +159,4 @@ fn export(
         progress.at(seen);
     }
     Ok(())
-}
-
-pub(super) fn unopened(path: &Path, error: &io::Error) -> Failure {
-    let (kind, hint) = if error.kind() == ErrorKind::AlreadyExists {
-        (
-            Kind::Precondition,
-            "use another file, or append to this one with --append",
-        )
-    } else if error.kind() == ErrorKind::InvalidInput {
-        (Kind::Usage, "name a new file with --to")
-    } else {
-        (Kind::Failed, "use a file that you can write")
-    };
-    Failure::new(
-        kind,
-        format!("cannot export to {}", shown(path)),
-        error.to_string(),
-        hint,
-    )
-}
-
-pub(super) fn shown(path: &Path) -> String {
-    match archive::is_stdout(path) {
-        true => "standard output".to_owned(),
-        false => path.display().to_string(),
-    }
 }

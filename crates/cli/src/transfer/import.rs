@@ -2,13 +2,14 @@
 
 use serde_json::{Map, Value, json};
 
+use super::arguments::Import;
 use super::checkpoint::{Checkpoint, Refused, State};
+use super::ended::Ended;
 use super::fields::{self, Notes};
 use super::outgoing::{Outgoing, batch_length};
 use super::records::Position;
 use super::sender::{BATCH, Queue, Sender, is_without_dry_runs};
 use super::source::{FORM, Source};
-use super::{Ended, Import};
 use crate::display::output::{complain, counted};
 use crate::display::progress::Progress;
 use crate::invocation::dry_run;

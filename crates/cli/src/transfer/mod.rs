@@ -5,9 +5,11 @@
 
 mod admin_queue;
 mod archive;
+mod arguments;
 mod checkpoint;
 mod download;
 mod draft;
+mod ended;
 mod export;
 mod fields;
 mod import;
@@ -20,22 +22,16 @@ mod saved;
 mod sender;
 mod source;
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
-use clap::{ArgMatches, Args, Command, FromArgMatches, Parser};
-use serde_json::Value;
+use clap::{ArgMatches, Args, Command, FromArgMatches};
 
 pub(crate) use admin_queue::{AdminQueue, MessageArg, Search, typed};
 pub(crate) use pace::rate;
 pub use saved::{SavedQueue, export_saved};
 
-use crate::connection::session::Common;
-use crate::display::output::{complain, print, text_or_json};
-use crate::invocation::failure::Failure;
-
-/// The options of `export` that need the admin API.
-const FILTERS: [&str; 4] = ["text", "attr", "from", "state"];
+use arguments::{Export, Import, Move};
+use ended::finish;
 
 const CODES: &str = "\
 Exit codes: 0 done, 1 failed, 2 invalid argument, 3 some messages were skipped, 4 no such queue or file, 5 not possible in
@@ -50,7 +46,7 @@ counts are new.
 With --from-context and --to-context the queues are on different servers, such as AWS and Holdfast. With --follow it keeps moving new
 messages, retries while a server is unavailable, and exits with 0 on Ctrl-C or SIGTERM.
 
-For a dead-letter queue, the server can do this itself: holdfast redrive start.
+For a dead-letter queue, the server can do this itself: `holdfast redrive start QUEUE`.
 
 Examples:
   holdfast move orders orders-new
@@ -59,7 +55,7 @@ Examples:
 
 const AFTER_EXPORT: &str = "\
 Each line of the file is one message, as ReceiveMessage returns it. Without --delete, the export reads through the admin API and
-changes no message. It includes delayed and in-flight messages, but none that arrive after it starts. The file appears only when complete.
+changes no message. It skips later arrivals; --state any adds delayed and in-flight messages. The file appears only when complete.
 
 That needs an operator token that may read bodies. Without one, or against AWS or an older server, the export warns, then receives the
 messages and returns them to the queue. This hides them meanwhile and raises their receive counts, which can move them to a dead-letter
@@ -88,83 +84,6 @@ messages may be sent twice; a FIFO queue detects such duplicates for 5 minutes.
 Examples:
   holdfast import orders.jsonl orders
   holdfast export orders --to - | holdfast import - orders-copy";
-
-#[derive(Debug, Parser)]
-struct Move {
-    /// Source queue.
-    source: String,
-    /// Destination queue [default: with a context for either side, the name of the source].
-    #[arg(required_unless_present_any = ["from_context", "to_context"])]
-    destination: Option<String>,
-    /// Saved server and keys of the source. --tenant then applies only to the destination.
-    #[arg(long, value_name = "NAME")]
-    from_context: Option<String>,
-    /// Saved server and keys of the destination.
-    #[arg(long, value_name = "NAME")]
-    to_context: Option<String>,
-    /// Keeps moving messages as they arrive, until it is stopped.
-    #[arg(long)]
-    follow: bool,
-    /// Maximum number of messages [default: all that can be received at the start; with --follow, no limit].
-    #[arg(long, value_name = "N")]
-    limit: Option<u64>,
-    /// Maximum rate [default: as fast as possible].
-    #[arg(long, value_name = "N/s", value_parser = rate)]
-    rate: Option<u64>,
-    #[command(flatten)]
-    common: Common,
-}
-
-#[derive(Debug, Parser)]
-struct Export {
-    /// The queue.
-    queue: String,
-    /// Output file, one message per line; - for standard output.
-    #[arg(long, value_name = "FILE", value_parser = crate::backup::local_path)]
-    to: PathBuf,
-    /// Deletes each message once it is safely on disk.
-    #[arg(long, conflicts_with_all = FILTERS)]
-    delete: bool,
-    #[command(flatten)]
-    search: Search,
-    /// Only messages that were dead-lettered from this queue; "" for those without a source queue.
-    #[arg(long, value_name = "QUEUE")]
-    from: Option<String>,
-    /// Only messages in this state.
-    #[arg(long, value_parser = ["any", "visible", "delayed", "in-flight"])]
-    state: Option<String>,
-    /// Appends to an existing file, and skips messages that it already has.
-    #[arg(long)]
-    append: bool,
-    /// Reads the queue from the backups in this directory or at s3://BUCKET/PREFIX, instead of from a server.
-    #[arg(long, value_name = "DIR", conflicts_with = "delete", conflicts_with_all = FILTERS)]
-    from_backup: Option<PathBuf>,
-    /// ID of the backup, as shown by `holdfast backup list` [default: the newest].
-    #[arg(long, value_name = "ID", requires = "from_backup", conflicts_with = "delete")]
-    backup: Option<String>,
-    /// Maximum number of messages [default: all that are in the queue at the start].
-    #[arg(long, value_name = "N")]
-    limit: Option<u64>,
-    #[command(flatten)]
-    common: Common,
-}
-
-#[derive(Debug, Parser)]
-struct Import {
-    /// Input file; - for standard input.
-    file: PathBuf,
-    /// The queue.
-    queue: String,
-    #[command(flatten)]
-    common: Common,
-}
-
-/// What was done, and why it ended early if it did.
-struct Ended {
-    document: Value,
-    text: String,
-    failure: Option<Failure>,
-}
 
 /// Returns the commands.
 pub fn commands() -> [Command; 3] {
@@ -213,27 +132,6 @@ pub fn run(name: &str, matches: &ArgMatches) -> ExitCode {
         }
     };
     finish(ended, as_json, has_taken_stdout)
-}
-
-/// Prints what was done, and returns the exit code.
-fn finish(ended: Result<Ended, Failure>, as_json: bool, has_taken_stdout: bool) -> ExitCode {
-    match ended {
-        Ok(Ended {
-            document,
-            text,
-            failure,
-        }) => {
-            let summary = text_or_json(as_json, &document, text);
-            let code = if has_taken_stdout {
-                complain(summary.trim_end());
-                ExitCode::SUCCESS
-            } else {
-                print(summary)
-            };
-            failure.map_or(code, |failure| failure.report(as_json))
-        }
-        Err(failure) => failure.report(as_json),
-    }
 }
 
 #[cfg(test)]

@@ -2,9 +2,10 @@
 
 use serde_json::{Value, json};
 
+use super::arguments::Move;
+use super::ended::Ended;
 use super::route::{Lane, Moved, Route};
 use super::sender::{Queue, Sender};
-use super::{Ended, Move};
 use crate::connection::access::Target;
 use crate::connection::ports::{is_one_process, is_same_address};
 use crate::connection::session::{Account, Common};

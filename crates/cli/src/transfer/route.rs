@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::Move;
+use super::arguments::Move;
 use super::outgoing::{Outgoing, batch_length};
 use super::pace::Pace;
 use super::sender::{BATCH, HIDDEN_SECONDS, Queue, Sender, interrupted};

@@ -7,9 +7,9 @@ use std::process::ExitCode;
 use clap::{ArgMatches, FromArgMatches};
 use serde_json::{Value, json};
 
-use super::archive::{self, Archive};
-use super::export::{shown, unopened};
-use super::{Ended, Export, finish};
+use super::archive::{self, Archive, shown, unopened};
+use super::arguments::Export;
+use super::ended::{Ended, finish};
 use crate::display::output::counted;
 use crate::display::progress::Progress;
 use crate::invocation::dry_run;

@@ -1,6 +1,6 @@
 // The dialogs that change a queue or its messages.
 import { html } from "../lit/lit-html.js";
-import { call, go, link, path, post } from "../page.js";
+import { call, go, link, page, path, post } from "../page.js";
 import { button, copy } from "./controls.js";
 import { area, ask, attributeFields, attributesOf, field } from "./dialog.js";
 import { period, say, w } from "./words.js";
@@ -122,6 +122,12 @@ export const moreActions = (queue, incarnation) => [
 /** The last bulk action on a search, and the screen that shows its progress. @type {{ operation?: Api.Operation, place?: string }} */
 export const lastOperation = {};
 
+/** A refusal often means that the counts on the screen are outdated. @type {(failure: Failure) => never} */
+function reloadAndFail(failure) {
+  page.refresh(true);
+  throw failure;
+}
+
 /**
  * Moves or deletes the `n` messages that were shown: `selection` is fixed before the dialog opens.
  * `sources` are the queues that they go back to, if they all can.
@@ -136,7 +142,7 @@ export const handle = (verb, queue, n, selection, sources) => ask({
   confirm: verb == "delete" && n > 1 ? queue.name : undefined,
   run: async ({ destination, rate }) => {
     const { done, skipped, operation } = /** @type {Api.Handled} */ (await post(path`/queues/${queue.account}/${queue.name}/messages/${verb}`,
-      { ...selection, destination: destination || undefined, rate: +rate || undefined }));
+      { ...selection, destination: destination || undefined, rate: +rate || undefined }).catch(reloadAndFail));
     const left = [...new Set(skipped.map(({ reason }) => w.skipped[reason]))].join(", ");
     if (skipped.length && !done) throw { message: say(w.handled, { done, n, left }) };
     if (!operation) return say(w.handled, { done, n, left: left || null });

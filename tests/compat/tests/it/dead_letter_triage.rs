@@ -224,7 +224,7 @@ fn a_bulk_action_shows_progress_is_cancelled_and_spares_later_arrivals() -> Resu
     )?;
     desk.holds("copy --text timeout", 4_200)?;
     desk.holds("dead", 6_310)?;
-    desk.holds("dead --text timeout-2000", 2)?;
+    desk.holds("dead --text timeout-2000", 4)?;
 
     // The pipe is not read, so the export cannot have finished when it is killed.
     let mut export = desk
@@ -245,9 +245,54 @@ fn a_bulk_action_shows_progress_is_cancelled_and_spares_later_arrivals() -> Resu
 }
 
 #[test]
+fn nothing_is_taken_beyond_what_was_asked_for() -> Result<()> {
+    let server = Server::dev()?;
+    let desk = Desk::new(&server, ACCOUNT)?;
+    let sent = desk.json("send dead x")?;
+    let id = sent["message_id"].as_str().context("no ID")?;
+    desk.holds(&format!("dead --text {}", &id[..7]), 0)?;
+    desk.holds(&format!("dead --text {}", &id[..8]), 1)?;
+    desk.exits(2, "messages delete dead --yes --text=", "--text")?;
+    desk.exits(
+        2,
+        "messages delete dead --yes --attr error=",
+        "the value is empty",
+    )?;
+
+    desk.run("receive dead --visibility 1h")?;
+    desk.run("send dead y")?;
+    desk.exits(
+        0,
+        "export dead --to one",
+        "wrote 1 message of dead to one\nskipped 1 in flight",
+    )?;
+    let all = desk.json("export dead --to all --state any")?;
+    ensure!(
+        all["written"] == 2 && all["left_visible"] == 1 && all["left_hidden"] == 1,
+        "{all}"
+    );
+
+    let count = desk.json("messages count dead --state visible")?;
+    desk.run("messages release dead 1")?;
+    let confirmed = json!({ "incarnation": count["incarnation"], "until": count["until"], "state": "visible", "expected": count["matches"] });
+    let (status, answer) = call_as(
+        &server,
+        None,
+        "POST",
+        &format!("/queues/{ACCOUNT}/dead/messages/delete"),
+        &confirmed,
+    )?;
+    ensure!(
+        status == 409 && answer["error"]["code"] == "more_matches",
+        "{answer}"
+    );
+    desk.holds("dead", 2)
+}
+
+#[test]
 fn an_export_counts_no_receive_or_warns_first() -> Result<()> {
     let server = Server::start(Launch::with_keys().variable("HOLDFAST_ADMIN_TOKEN", TOKEN))?;
-    let desk = Desk::new(&server, ACCOUNT)?;
+    let desk = Desk::new(&server, harness::ACCOUNT)?;
     desk.run("send work hi --attr total:Number=12")?;
     desk.exits(2, "send work hi --attr total:Int=12", "String, Number or Binary")?;
     for file in ["one", "two", "three"] {
@@ -359,8 +404,7 @@ fn roles_and_guards_hold_for_every_route() -> Result<()> {
         ("/1/release", json!({}), [403, 409]),
         ("/delete", search("attribute", "error=timeout"), [403, 403]),
         ("/delete", search("text", ""), [403, 400]),
-        // Without the right to read bodies, only IDs are searched.
-        ("/delete", search("text", "timeout"), [403, 200]),
+        ("/delete", search("text", "timeout"), [403, 403]),
     ] {
         let method = if body.is_null() { "GET" } else { "POST" };
         let path = format!("/queues/{ACCOUNT}/dead/messages{path}");

@@ -101,13 +101,14 @@ export function matchActions(queue) {
       const { matches, with_source, incarnation, until } = currentTally() ?? await countAll(at, filter);
       const selection = { ...filter, incarnation, until };
       if (verb == "download") await download(queue, selection, matches);
-      else handle(verb, queue, matches, selection, with_source == matches ? (filter.source ?? w.sourceQueues) : "");
+      else handle(verb, queue, matches, { ...selection, expected: matches }, with_source == matches ? (filter.source ?? w.sourceQueues) : "");
     } catch (error) {
       notify(reason(/** @type {Failure} */ (error)));
     }
   }
 
-  return bulkButtons(start);
+  // Without the right to read bodies, a text finds only IDs, which are selected one by one.
+  return filter.text && !page.session?.reads_bodies ? "" : bulkButtons(start);
 }
 
 /** @type {(start: (verb: "move" | "delete" | "download") => void) => View} */

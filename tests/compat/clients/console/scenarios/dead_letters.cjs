@@ -35,6 +35,8 @@ async function deadLetters(name, total) {
 
 async function assertGoodScreen(page) {
   await page.setViewportSize(NARROW);
+  // Whatever is scrolled under the sticky header would count as too small.
+  await page.evaluate(() => globalThis.scrollTo(0, 0));
   await assertFits(page);
   await assertAccessible(page);
   await page.setViewportSize(WIDE);
