@@ -52,6 +52,10 @@ declare global {
     list: Api.MessageList;
     /** The open message, uncut. */
     whole?: Api.Message;
+    /** The message that the address names. */
+    linked?: Api.Message;
+    /** The last bulk action that was started on this screen. */
+    operation?: Api.Operation;
   }
 
   type Format = (n?: number | null) => string;

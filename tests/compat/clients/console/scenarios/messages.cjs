@@ -150,7 +150,7 @@ visit("settings change, a refusal stays in its dialog, and a queue is paused, pu
   await assertGoodDialog(page);
   await page.field("Visibility timeout (s)").fill("45");
   await page.submit("Save");
-  await page.sees(/Retention\s*2 h\s*Visibility timeout\s*45 s/, page.role("region", "Settings"));
+  await page.sees(/Retention period\s*2 h\s*Visibility timeout\s*45 s/, page.role("region", "Settings"));
   assert.equal((await attributes("tuned")).VisibilityTimeout, "45");
 
   await page.push("Pause");
