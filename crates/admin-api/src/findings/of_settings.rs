@@ -66,3 +66,23 @@ pub(crate) fn of_suspended(tenants: &Tenants, now: WallTime) -> impl Iterator<It
         )
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn insecure_links_are_one_notice_for_the_whole_cluster() {
+        let (mut nodes, now) = (vec![Node::default(); 3], WallTime::default());
+        assert!(of_settings(&nodes, now).is_empty());
+        for insecure in [1, 2] {
+            nodes[insecure].vitals.has_insecure_links = true;
+            let found = of_settings(&nodes, now).into_iter();
+            let found = Vec::from_iter(found.map(|one| (one.code, one.level, one.subject)));
+            assert_eq!(
+                found,
+                [(FindingCode::LinksInsecure, Held, FindingSubject::default())]
+            );
+        }
+    }
+}

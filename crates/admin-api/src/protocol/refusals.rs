@@ -178,7 +178,15 @@ pub(crate) fn refused_action(refusal: &OperatorRefusal) -> AdminAnswer {
         code: refusal.code,
         message: "the request failed".to_owned(),
         cause: refusal.message.clone(),
-        hint: "code and cause are those of SQS or SNS".to_owned(),
+        hint: match status {
+            StatusCode::NOT_FOUND => "check the name and the account",
+            StatusCode::FORBIDDEN => {
+                "check the policy, and the account's state and limits: GET /api/v1/tenants"
+            }
+            _ if status.is_server_error() => "try again shortly",
+            _ => "correct what the cause names, then send the request again",
+        }
+        .to_owned(),
         retryable: status.is_server_error(),
     };
     with_reason(AdminAnswer::refused(status, &error), refusal.reason)

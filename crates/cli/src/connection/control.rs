@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use admin_model::error::AdminError;
 use bytes::Bytes;
 use client::{CallError, Endpoint, Method, reason_of};
 use http::{HeaderMap, HeaderValue, Response, StatusCode};
@@ -130,8 +131,16 @@ pub(crate) fn unavailable(url: &Endpoint, cause: String) -> Failure {
 
 /// Says what the server says, and ends with the code that tells of it.
 pub(crate) fn refusal(url: &Endpoint, status: StatusCode, document: &Value) -> Failure {
-    let error = &document["error"];
-    let text = |name: &str, otherwise: &str| error[name].as_str().unwrap_or(otherwise).to_owned();
+    let error = admin_error(
+        document,
+        AdminError {
+            code: String::new(),
+            message: "the server refused the request".to_owned(),
+            cause: format!("{url} answered {status}"),
+            hint: "use the control port of a server of this version".to_owned(),
+            retryable: false,
+        },
+    );
     let kind = match status {
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Kind::Auth,
         StatusCode::NOT_FOUND => Kind::NotFound,
@@ -140,24 +149,28 @@ pub(crate) fn refusal(url: &Endpoint, status: StatusCode, document: &Value) -> F
         StatusCode::SERVICE_UNAVAILABLE => Kind::Unavailable,
         _ => Kind::Failed,
     };
-    let failure = Failure::new(
-        kind,
-        text("message", "the server refused the request"),
-        text("cause", &format!("{url} answered {status}")),
-        with_verbs(text("hint", "use the control port of a server of this version")),
-    );
-    identified(failure, &text("code", ""), None)
+    let failure = Failure::new(kind, error.message, error.cause, with_verbs(error.hint));
+    identified(failure, &error.code, None)
+}
+
+/// Reads an error document. Other ports and proxies send only some of its fields, or none; `fallback` has the rest.
+fn admin_error(document: &Value, fallback: AdminError) -> AdminError {
+    let mut error = json!(fallback);
+    let sent = document["error"].as_object().into_iter().flatten();
+    for (name, value) in sent.filter(|(_, value)| !value.is_null()) {
+        error[name] = value.clone();
+    }
+    serde_json::from_value(error).unwrap_or(fallback)
 }
 
 /// Returns the refusal of an action of SQS, if this is one: its codes begin with a capital letter.
 pub(crate) fn refused_action(failure: &Failure) -> Option<CallError> {
-    let error = &failure.document.as_ref()?["error"];
-    let text = |name: &str| error[name].as_str().unwrap_or_default().to_owned();
-    let code = text("code");
+    let error = failure.document.as_ref()?["error"].clone();
+    let AdminError::<String> { code, cause, .. } = serde_json::from_value(error).ok()?;
     is_aws_code(&code).then(|| CallError::Refused {
         status: StatusCode::BAD_REQUEST.as_u16(),
         code,
-        message: text("cause"),
+        message: cause,
         reason: failure.reason(),
     })
 }
@@ -207,6 +220,17 @@ fn with_verbs(hint: String) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_error_document_may_lack_fields_or_have_more() {
+        let fallback =
+            json!({ "code": "", "message": "refused", "cause": "", "hint": "", "retryable": false });
+        let fallback: AdminError = serde_json::from_value(fallback).unwrap();
+        let read = |error| admin_error(&json!({ "error": error }), fallback.clone());
+        let partial = read(json!({ "code": "gone", "hint": null, "later": 1 }));
+        assert_eq!([partial.code, partial.message], ["gone", "refused"]);
+        assert_eq!(read(json!("bad gateway")), fallback);
+    }
 
     #[test]
     fn a_hint_names_a_verb_and_no_path() {

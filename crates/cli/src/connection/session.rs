@@ -34,6 +34,9 @@ const START_REST: Duration = Duration::from_millis(50);
 const AWS_KEY_HINT: &str =
     "use a valid AWS key whose IAM policy allows this; a temporary key also needs AWS_SESSION_TOKEN";
 const KEY_OR_TOKEN_HINT: &str = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to a key of this server, or unset them to use the operator token";
+const FIRST_ACCOUNT_HINT: &str = "create an account with `holdfast tenant create NAME`, or pick one from `holdfast tenant list`; then add --tenant NAME";
+/// The code of the failure when an operator has to choose an account.
+pub(crate) const NO_ACCOUNT_CHOSEN: &str = "no_account_chosen";
 /// The account of queues for which none was named.
 pub(crate) const DEFAULT_ACCOUNT: &str = "000000000000";
 
@@ -53,7 +56,7 @@ pub(crate) struct Common {
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct Account {
     /// Account that owns the queues, by number or name; needs the operator token [default: the account of the key].
-    #[arg(long, global = true, value_name = "ACCOUNT")]
+    #[arg(long, global = true, value_name = "ACCOUNT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     pub(crate) tenant: Option<String>,
 }
 
@@ -502,12 +505,17 @@ impl Session {
 /// Finds the account that an operator without a key means: the only one that has queues.
 fn sole_account(operator: &Operator, what: &str) -> Result<String, Failure> {
     let hint = "choose an account with --tenant; `holdfast status` shows the account of each queue";
-    let refused = |cause| Failure::new(Kind::Usage, what, cause, hint);
+    let refused =
+        |cause, hint| Failure::new(Kind::Usage, what, cause, hint).with_code(NO_ACCOUNT_CHOSEN, None);
     let first = operator.get("/queues?max=1")?;
     outage::require_whole(&first, what)?;
     let account = first["queues"][0]["account"].as_str();
-    let account =
-        account.ok_or_else(|| refused("no account has queues yet, and no access key selects one"))?;
+    let account = account.ok_or_else(|| {
+        refused(
+            "no account has queues yet, and no access key selects one",
+            FIRST_ACCOUNT_HINT,
+        )
+    })?;
     // Skips to the last name that a queue can have. An older server starts at the top instead, and is read to the end.
     let mut after = format!("{account}/{}", "z".repeat(80));
     loop {
@@ -516,6 +524,7 @@ fn sole_account(operator: &Operator, what: &str) -> Result<String, Failure> {
         if items(&page, "queues").any(|queue| queue["account"] != account) {
             return Err(refused(
                 "several accounts have queues, and no access key selects one",
+                hint,
             ));
         }
         match page["next"].as_str() {

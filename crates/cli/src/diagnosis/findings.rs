@@ -1,6 +1,6 @@
 //! Fetches and prints the server's findings for `status`, `top` and `doctor`. What could not be checked is always said.
 
-use admin_model::findings::{Finding, FindingCode, FindingList, remedy};
+use admin_model::findings::{Finding, FindingCode, FindingLevel, FindingList, remedy};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -93,7 +93,9 @@ impl Diagnosis {
         let mut lines = Vec::from_iter(self.gap().map(|gap| labelled("unknown", &escape(&gap))));
         for finding in self.findings().iter().take(max) {
             let text = sentence(finding) + &age(finding);
-            lines.push(labelled(finding.level.name(), &text));
+            let is_notice = finding.level == FindingLevel::Held;
+            let label = if is_notice { "notice" } else { finding.level.name() };
+            lines.push(labelled(label, &text));
             // Commands are not wrapped, so that they can be copied.
             lines.extend(
                 finding

@@ -79,7 +79,7 @@ fn problem(finding: &Finding) -> Option<String> {
         Code::Growing => format!("backlog growing by {}/min, {} waiting", grouped(numbers.per_minute?), visible?),
         Code::Expiring => format!("the oldest message expires in {}", duration(numbers.first_expires_in_seconds?)),
         Code::GroupBlocked => format!("group{} blocked for {age}, {} waiting", clause(" ", numbers.group.as_ref()), count("message")?),
-        Code::NewDeadLetters => format!("{}{from} in the last 10 min{expiry}", count("new dead letter")?),
+        Code::NewDeadLetters => format!("{}{from} in the last 10 min{}{expiry}", count("new dead letter")?, clause(", ", numbers.visible.map(|all| grouped(all) + " waiting in total"))),
         Code::DeadLetters => format!("{}{expiry}", count("dead letter")?),
         Code::Quarantine => format!("{} in quarantine", count("job")?),
         Code::BlockedSubmissions => format!("{} skipped: a quarantined job holds the unique key", count("submission")?),

@@ -8,6 +8,7 @@ use serde_json::Value;
 use types::Reason;
 
 use crate::display::output::{complain, print, print_line};
+use crate::invocation::hints::with_account;
 
 /// The ways to fail that a script may tell apart, each with its exit code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -175,7 +176,7 @@ impl Failure {
                 code: self.kind,
                 message: &self.what,
                 cause: &self.cause,
-                hint: &self.hint,
+                hint: &with_account(&self.hint),
                 retryable: self.kind == Kind::Unavailable,
             },
         };
@@ -189,7 +190,7 @@ impl fmt::Display for Failure {
         let indented = |text: &str| text.replace('\n', "\n         ");
         writeln!(f, "error: {}", indented(&self.what))?;
         writeln!(f, "  cause: {}", indented(&self.cause))?;
-        writeln!(f, "  try:   {}", indented(&self.hint))?;
+        writeln!(f, "  try:   {}", indented(&with_account(&self.hint)))?;
         write!(
             f,
             "  code:  {} (exit {})",

@@ -5,6 +5,7 @@ pub(crate) mod dry_run;
 pub(crate) mod failure;
 #[cfg(test)]
 pub(crate) mod help;
+pub mod hints;
 pub(crate) mod interrupt;
 pub(crate) mod queue_arg;
 pub(crate) mod text_source;

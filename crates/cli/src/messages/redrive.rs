@@ -15,6 +15,7 @@ use crate::display::output::{counted, print};
 use crate::display::progress::Progress;
 use crate::display::table::table;
 use crate::invocation::failure::{Failure, Kind};
+use crate::invocation::hints::with_account;
 use crate::invocation::queue_arg::queue_name;
 use crate::messages::chosen::{self, Choice, Disposal};
 use crate::transfer::rate;
@@ -160,7 +161,9 @@ fn perform(mut session: Session, verb: &Verb, as_json: bool) -> Result<String, F
             let handle = &output["TaskHandle"];
             let mut document =
                 json!({ "schema": "holdfast.redrive.start/v1", "queue": queue, "task": handle });
-            let mut text = format!("moving messages out of {queue}; see `holdfast redrive list {queue}`\n");
+            let mut text = with_account(&format!(
+                "moving messages out of {queue}; see `holdfast redrive list {queue}`\n"
+            ));
             if *wait {
                 let task = watch(&mut session, queue, &source["QueueArn"], handle, as_json)?;
                 let moved = completed(queue, &task)?;

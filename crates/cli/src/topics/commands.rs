@@ -3,11 +3,13 @@
 use std::process::ExitCode;
 
 use clap::{ArgMatches, Args, Command, FromArgMatches, Subcommand};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{group, subscription, topic};
-use crate::connection::operator::with_schema;
-use crate::connection::session::{Common, Session};
+use crate::connection::operator::{Operator, items, text, with_schema};
+use crate::connection::outage;
+use crate::connection::session::{Common, NO_ACCOUNT_CHOSEN, Session};
+use crate::display::output::complain;
 use crate::invocation::failure::{Failure, finish};
 
 const AFTER_HELP: &str = r#"Examples:
@@ -54,10 +56,16 @@ pub fn run(name: &str, matches: &ArgMatches) -> ExitCode {
 fn run_verb<V: Subcommand>(name: &str, matches: &ArgMatches, perform: Perform<V>) -> ExitCode {
     const OWN: &str = "the matches are those of this command";
     let common = Common::from_arg_matches(matches).expect(OWN);
-    let verb = matches.subcommand_name().expect(OWN);
+    let (verb, arguments) = matches.subcommand().expect(OWN);
+    let lists_all = verb == "list" && !matches!(arguments.try_get_one::<String>("topic"), Ok(Some(_)));
+    let run = |session: &mut Session| perform(session, V::from_arg_matches(matches).expect(OWN));
     let done = Session::open(&common).and_then(|mut session| {
-        session.locate(&format!("cannot run {name} {verb}"))?;
-        let (document, text) = perform(&mut session, V::from_arg_matches(matches).expect(OWN))?;
+        let (document, text) = match session.locate(&format!("cannot run {name} {verb}")) {
+            Err(failure) if lists_all && failure.code() == NO_ACCOUNT_CHOSEN => {
+                across_accounts(&common, run)?
+            }
+            located => located.and_then(|()| run(&mut session))?,
+        };
         Ok(if common.json {
             with_schema(&format!("{name}.{verb}"), document)
         } else {
@@ -65,6 +73,42 @@ fn run_verb<V: Subcommand>(name: &str, matches: &ArgMatches, perform: Perform<V>
         })
     });
     finish(done, common.json)
+}
+
+/// Joins the lists of all accounts that the operator token can see.
+fn across_accounts(
+    common: &Common,
+    list: impl Fn(&mut Session) -> Result<(Value, String), Failure>,
+) -> Result<(Value, String), Failure> {
+    let accounts = Operator::find(&common.target, None)?.get("/tenants")?;
+    outage::require_whole(&accounts, "cannot list the accounts")?;
+    let (mut all, mut tables, mut common) = (Vec::new(), Vec::new(), common.clone());
+    for account in items(&accounts, "tenants").chain(items(&accounts, "unmanaged")) {
+        let number = text(account, "account");
+        let name = account["name"].as_str().unwrap_or(&number);
+        common.account.tenant = Some(number.clone());
+        let (document, table) = match list(&mut Session::open(&common)?) {
+            Err(failure) if failure.is_denied() => {
+                complain(format_args!(
+                    "warning: account {name} is left out: {}",
+                    failure.cause
+                ));
+                continue;
+            }
+            listed => listed?,
+        };
+        if items(&document, "items").next().is_some() {
+            tables.push(format!("account {name}\n{table}"));
+        }
+        for mut item in items(&document, "items").cloned() {
+            item["account"] = number.as_str().into();
+            all.push(item);
+        }
+    }
+    if tables.is_empty() {
+        tables.push("none in any account\n".to_owned());
+    }
+    Ok((json!({ "items": all }), tables.join("\n")))
 }
 
 #[cfg(test)]

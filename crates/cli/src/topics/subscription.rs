@@ -10,7 +10,7 @@ use super::new_queues::NewQueues;
 use super::sns::{add_attributes, name_in, stored_name};
 use crate::connection::operator::{Operator, items, text};
 use crate::connection::session::{Session, confirm};
-use crate::display::output::counted;
+use crate::display::output::{complain, counted};
 use crate::display::shell::quote;
 use crate::display::table::{Table, table};
 use crate::invocation::dry_run::is_dry_run;
@@ -243,6 +243,7 @@ fn subscribe(
     let what = format!("cannot subscribe {subscriber} to {topic}");
     let created = queues.create_for(session, &what, "Subscribe", &input)?;
     let output = session.sns(&what, "Subscribe", &input)?;
+    warn_of_own_dlq(&endpoint, &attributes);
     Ok((
         json!({ "topic": topic, "subscriber": subscriber, "arn": output["SubscriptionArn"] }),
         format!("{created}subscribed {subscriber} to {topic}{remark}\n"),
@@ -265,6 +266,7 @@ fn set(session: &mut Session, named: &Named, settings: Settings) -> Result<(Valu
     for input in &calls {
         session.sns(&what, "SetSubscriptionAttributes", input)?;
     }
+    warn_of_own_dlq(&text(&listed, "Endpoint"), &attributes);
     for (name, value) in &attributes {
         document["attributes"][name] = value.as_str().into();
     }
@@ -276,6 +278,18 @@ fn set(session: &mut Session, named: &Named, settings: Settings) -> Result<(Valu
             named.text()
         ),
     ))
+}
+
+/// The server accepts a subscription's own queue as its dead-letter queue, but that saves no message.
+fn warn_of_own_dlq(endpoint: &str, attributes: &[(String, String)]) {
+    let policy = attributes.iter().rfind(|(name, _)| name == "RedrivePolicy");
+    let policy = policy.and_then(|(_, policy)| serde_json::from_str::<Value>(policy).ok());
+    if policy.is_some_and(|policy| policy["deadLetterTargetArn"] == endpoint) {
+        complain(format_args!(
+            "warning: {} is the subscription's own queue, so messages that it rejects are still lost; choose another queue with --dlq",
+            name_in(endpoint)
+        ));
+    }
 }
 
 /// Returns the inputs of SetSubscriptionAttributes: one for all attributes, unless the server takes only one at a time.

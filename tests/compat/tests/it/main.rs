@@ -78,6 +78,7 @@ mod older_programs;
 mod older_server;
 mod operator_lists;
 mod operator_verbs;
+mod operator_hints;
 mod operators;
 mod outbox;
 mod outbox_databases;

@@ -88,6 +88,12 @@ impl Endpoint for ListFindings {
     }
 }
 
+impl FindingsQuestion {
+    fn accepts(&self, code: FindingCode) -> bool {
+        self.accepts_any_code || FIRST_CODES.contains(&code)
+    }
+}
+
 impl Question for FindingsQuestion {
     const NAME: &'static str = "findings";
     type Part = Vec<SentFinding>;
@@ -98,8 +104,32 @@ impl Question for FindingsQuestion {
         Ok(found
             .seen_by(&api.caller, self.only)
             .into_iter()
-            .filter(|finding| self.accepts_any_code || FIRST_CODES.contains(&finding.code))
+            .filter(|finding| self.accepts(finding.code))
             .map(SentFinding::from)
             .collect())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_older_instance_gets_only_the_codes_that_it_knows() {
+        let accepted = |question: &str| {
+            let question: FindingsQuestion = serde_json::from_str(question).unwrap();
+            let codes = FindingCode::ALL.iter().filter(|code| question.accepts(**code));
+            let mut names = Vec::from_iter(codes.map(|code| code.name()));
+            names.sort_unstable();
+            names
+        };
+        assert_eq!(
+            accepted(r#"{"only":null,"max_age":null}"#).join(" "),
+            "account_limit growing new_dead_letters paused quarantine undeleted unread"
+        );
+        assert_eq!(
+            accepted(r#"{"accepts_any_code":true}"#).len(),
+            FindingCode::ALL.len()
+        );
     }
 }

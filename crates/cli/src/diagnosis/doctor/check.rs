@@ -1,11 +1,12 @@
 //! One line of the report, and how the report is printed.
 
-use admin_model::findings::{Finding, FindingCode as Code};
+use admin_model::findings::{Finding, FindingCode as Code, FindingLevel};
 use serde::Serialize;
 use serde_json::json;
 
 use crate::diagnosis::findings::runbook;
 use crate::diagnosis::sentences::sentence;
+use crate::display::output::counted;
 use crate::invocation::failure::Failure;
 
 /// The names of the checks that findings appear under. Other codes are named by their subject.
@@ -61,6 +62,9 @@ pub(super) struct Check {
     /// Findings that would only repeat this line.
     #[serde(skip)]
     covers: Vec<(Code, Scope)>,
+    /// Whether people read this warning as a notice. In JSON it stays a warning, which scripts rely on.
+    #[serde(skip)]
+    is_notice: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -90,6 +94,7 @@ impl Check {
             see: None,
             codes: Vec::new(),
             covers: Vec::new(),
+            is_notice: false,
         }
     }
 
@@ -113,7 +118,7 @@ impl Check {
         Self::warning(check, found, next).at(Level::Failure)
     }
 
-    /// Shows a finding as a warning, whatever its level: a backlog does not keep this shell from using the server.
+    /// Shows a finding as a warning at worst: a backlog does not keep this shell from using the server.
     pub(super) fn of(finding: &Finding) -> Self {
         let name = match NAMES
             .iter()
@@ -130,6 +135,7 @@ impl Check {
         Self {
             see: finding.remedy.is_some().then(|| runbook(finding)),
             codes: vec![finding.code.clone()],
+            is_notice: finding.level == FindingLevel::Held,
             ..Self::warning(name, sentence(finding), next)
         }
     }
@@ -161,6 +167,7 @@ impl Check {
                 .iter()
                 .any(|(code, scope)| *code == finding.known_code() && is_meant(scope));
         if is_same && !self.codes.contains(&finding.code) {
+            self.is_notice = finding.level == FindingLevel::Held && (self.is_notice || self.codes.is_empty());
             self.codes.push(finding.code.clone());
             self.see = Some(runbook(finding));
         }
@@ -181,6 +188,7 @@ pub(super) fn written(checks: &[Check], as_json: bool) -> String {
         let sign = match check.level {
             Level::Ok => "ok     ",
             Level::Note => "note   ",
+            Level::Warning if check.is_notice => "notice ",
             Level::Warning => "warning",
             Level::Failure => "FAILED ",
         };
@@ -193,8 +201,13 @@ pub(super) fn written(checks: &[Check], as_json: bool) -> String {
         format!("{sign}  {}\n{next}{see}", check.found)
     };
     let lines: String = checks.iter().map(line).collect();
+    let is_notice = |check: &&Check| check.level == Level::Warning && check.is_notice;
+    let (warnings, notices) = match checks.iter().filter(is_notice).count() {
+        0 => (warnings, String::new()),
+        notices => (warnings - notices, counted(notices, "notice") + ", "),
+    };
     format!(
-        "{lines}{failures} failed, {warnings} warning{}, {} ok\n",
+        "{lines}{failures} failed, {warnings} warning{}, {notices}{} ok\n",
         if warnings == 1 { "" } else { "s" },
         count(Level::Ok)
     )

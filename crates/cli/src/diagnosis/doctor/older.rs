@@ -57,6 +57,15 @@ pub(super) fn stand_in(code: Code, subject: FindingSubject, numbers: Numbers) ->
         ..Finding::default()
     };
     finding.remedy = remedy(&finding);
+    let chosen = [
+        Code::Paused,
+        Code::AccountSuspended,
+        Code::WeakDurability,
+        Code::KeysUnencrypted,
+    ];
+    if !chosen.contains(&code) {
+        finding.level = FindingLevel::Warning;
+    }
     Check::of(&finding)
 }
 

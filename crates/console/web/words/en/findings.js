@@ -16,7 +16,7 @@ export default {
   moreNotices: "{n} more {n|notice|notices}",
   findings: {
     paused: "Paused. {visible} {visible|message|messages} waiting.",
-    new_dead_letters: "{count} new dead {count|letter|letters}[ from {source}] in the last 10 min.[ The first expires in {first_expires_in_seconds}.]",
+    new_dead_letters: "{count} new dead {count|letter|letters}[ from {source}] in the last 10 min[, {visible} waiting in total].[ The first expires in {first_expires_in_seconds}.]",
     dead_letters: "{count} dead {count|letter|letters}.[ The first expires in {first_expires_in_seconds}.]",
     unread: "No consumers. {visible} {visible|message|messages} waiting.[ The first expires in {first_expires_in_seconds}.]",
     undeleted: "Messages are being received but not deleted.",

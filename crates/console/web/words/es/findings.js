@@ -17,7 +17,7 @@ export default {
   moreNotices: "{n} {n|nota|notas} más",
   findings: {
     paused: "La entrega está en pausa. {visible} {visible|mensaje espera|mensajes esperan}.",
-    new_dead_letters: "{count} {count|mensaje fallido|mensajes fallidos}[ de {source}] en 10 minutos.[ El primero caduca en {first_expires_in_seconds}.]",
+    new_dead_letters: "{count} {count|mensaje fallido|mensajes fallidos}[ de {source}] en 10 minutos[, {visible} en total].[ El primero caduca en {first_expires_in_seconds}.]",
     dead_letters: "{count} {count|mensaje fallido|mensajes fallidos}.[ El primero caduca en {first_expires_in_seconds}.]",
     unread: "Sin consumidores. {visible} {visible|mensaje|mensajes} en espera.[ El primero caduca en {first_expires_in_seconds}.]",
     undeleted: "Los mensajes se reciben, pero no se eliminan.",

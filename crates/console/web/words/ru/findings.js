@@ -17,7 +17,7 @@ export default {
   moreNotices: "Ещё к сведению: {n}",
   findings: {
     paused: "Доставка на паузе. Сообщений ждёт: {visible}.",
-    new_dead_letters: "За 10 минут пришло недоставленных[ из {source}]: {count}.[ Первое истечёт через {first_expires_in_seconds}.]",
+    new_dead_letters: "За 10 минут пришло недоставленных[ из {source}]: {count}[, всего {visible}].[ Первое истечёт через {first_expires_in_seconds}.]",
     dead_letters: "Недоставленных сообщений: {count}.[ Первое истечёт через {first_expires_in_seconds}.]",
     unread: "Нет получателей. Сообщений ждёт: {visible}.[ Первое истечёт через {first_expires_in_seconds}.]",
     undeleted: "Сообщения получают, но не удаляют.",
