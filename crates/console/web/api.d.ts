@@ -38,6 +38,16 @@ export type AccountChange = {
   suspended?: boolean | null;
 };
 
+/** The matching jobs of one account */
+export type AccountMatches = {
+  /** Account number */
+  account: string;
+  /** How many jobs match */
+  count: number;
+  /** Pass this with the action, which then leaves out jobs that have arrived or changed since the count */
+  until: number;
+};
+
 /** Limits of an account; a field that is missing or null means no limit */
 export type AccountQuotas = {
   /** Bytes stored */
@@ -104,6 +114,8 @@ export type AdminError = {
   hint: string;
   /** What failed. */
   message: string;
+  /** True if nobody can sign in, because the server has no token. */
+  no_token?: boolean | null;
   /** True if the caller lacks the right to read bodies. */
   reads_bodies?: boolean | null;
   /** Whether a retry can succeed. */
@@ -141,6 +153,9 @@ export type BackupReport = {
   /** The id of the backup: 1 to 64 letters, digits and hyphens */
   backup: string;
 };
+
+/** What happens to the jobs. `run` takes queued and waiting jobs, `cancel` also running ones, and `replay` and `discard` quarantined ones */
+export type BulkJobAction = "run" | "replay" | "cancel" | "discard";
 
 export type BulkReplay = {
   canary: number;
@@ -209,6 +224,8 @@ export type ClaimedJob = {
     /** The stack trace; only with `payload=true` */
     stack?: string | null;
   } | null;
+  /** The code of the last error, also if `error.code` is `max_attempts` */
+  error_code?: string | null;
   /** From 18 on, reports can have `error_type`, `stack` and `max_attempts` */
   feature_level?: number;
   group: string | null;
@@ -360,7 +377,47 @@ export type Delivery = {
   state: QueueState;
 };
 
+/** Why a message is not delivered */
+export type DeliveryCause = {
+  /** Such as `wrong_type` or `queue_missing`; the guide to topics lists them all */
+  code: string;
+  /** The value, type or spelling that the message has */
+  found?: string | null;
+  /** The key of the filter policy */
+  key?: string | null;
+  /** That type */
+  needs?: string | null;
+  /** The operator that needs another type */
+  operator?: string | null;
+};
+
+/** Messages that a subscription's queue could not take, for one cause */
+export type DeliveryFailure = {
+  /** The same for programs */
+  causes?: DeliveryCause[];
+  /** How many */
+  messages: number;
+  /** Why it is not delivered, in English */
+  reason?: string | null;
+  /** Where it ends up */
+  result: MatchResult;
+};
+
 export type DeliveryState = "visible" | "delayed" | "in_flight";
+
+/** What became of those messages at one subscription */
+export type DeliveryTotals = {
+  /** Added to its dead-letter queue instead */
+  dead_lettered: number;
+  /** Added to its queue; for a webhook, sent or still to be sent */
+  delivered: number;
+  /** Added to no queue */
+  dropped: number;
+  /** The last two by cause */
+  failures: DeliveryFailure[];
+  /** Did not match its filter policy */
+  filtered: number;
+};
 
 /** A difference */
 export type Difference = {
@@ -383,6 +440,29 @@ export type Differences = {
 /** Where a write is when it is answered */
 export type Durability = "synced" | "unsynced" | "memory" | "unknown";
 
+/** A failed attempt before the last one */
+export type EarlierError = {
+  at: string;
+  /** Starts again at 1 after a replay */
+  attempt: number;
+  code: string;
+  message: string;
+};
+
+/** One page of an export; the export is complete only when `next` is null */
+export type ExportPage = {
+  /** Identifies this queue among all that ever had its name */
+  incarnation: number;
+  /** Messages as ReceiveMessage returns them and `holdfast import` reads them */
+  messages: unknown[];
+  /** `after` for the next page; null on the last page. An empty page may have a next one */
+  next?: number | null;
+  /** Messages that are left out because their stored content cannot be read */
+  unreadable: number;
+  /** The last sequence number included */
+  until: number;
+};
+
 export type FilterScope = "attributes" | "body";
 
 export type FindResults = {
@@ -401,7 +481,7 @@ export type Finding = {
   age_seconds: number;
   /** How far a clock is ahead; negative if it is behind */
   ahead_seconds?: number | null;
-  /** The Prometheus alert for the same trouble */
+  /** The code's own Prometheus alert; the catch-all alerts cover the others */
   alert?: string | null;
   /** Since the last backup was reported; absent if none was */
   backup_age_seconds?: number | null;
@@ -409,16 +489,20 @@ export type Finding = {
   /** The option that raises the limit of one account or address */
   client_option?: string | null;
   code: FindingCode;
-  /** New dead letters, quarantined jobs, blocked submissions, failed requests in a row, throttled requests per second, dropped entries, or logs */
+  /** How many messages, jobs, requests, keys or other things the code is about; for `throttled`, per second */
   count?: number | null;
   /** Where the node has saved dropped entries */
   file?: string | null;
   /** Until the oldest message reaches the retention */
   first_expires_in_seconds?: number | null;
   free_bytes?: number | null;
+  /** The blocked message group */
+  group?: string | null;
   in_flight?: number | null;
   level: FindingLevel;
   limit?: FindingLimit | null;
+  /** Why messages were or will be lost, as in docs/guarantees.md */
+  loss?: string | null;
   max?: number | null;
   /** The option that raises its capacity, or that names the certificate */
   option?: string | null;
@@ -426,13 +510,19 @@ export type Finding = {
   per_minute?: number | null;
   /** Requests that it refused within the last minute */
   refusals?: number | null;
+  /** A command for a POSIX shell that fixes it or shows its cause; it never deletes anything */
+  remedy?: string | null;
+  /** How long finished jobs are remembered */
+  remembered_seconds?: number | null;
   /** A shared resource, as in docs/reference/resources.md */
   resource?: string | null;
   /** Anchor in docs/operations/runbooks.md */
   runbook: string;
   /** Until the disk is full at this pace, or the certificate expires */
   seconds_left?: number | null;
-  /** Since when this node has seen it */
+  /** The sequence number of the message that blocks it */
+  sequence?: number | null;
+  /** When this node first saw it; for lost messages, the time of the last loss */
   since: string;
   /** The queue that dead letters came from, if it is only one */
   source?: string | null;
@@ -447,17 +537,20 @@ export type Finding = {
   visible?: number | null;
 };
 
-/** What was found */
-export type FindingCode = "redis_down" | "partition_unavailable" | "no_leader" | "entries_dropped" | "no_majority" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "clock_skew" | "disk_full" | "disk_low" | "slow_disk" | "memory_low" | "seal_key" | "node_down" | "node_behind" | "no_vote" | "backup_overdue" | "certificate" | "account_limit" | "throttled" | "unread" | "undeleted" | "growing" | "new_dead_letters" | "quarantine" | "blocked_submissions" | "webhook_failing" | "paused";
+/** What was found; later versions add codes */
+export type FindingCode = "redis_down" | "partition_unavailable" | "no_leader" | "entries_dropped" | "contents_damaged" | "no_majority" | "no_replica" | "no_witnesses" | "replicas_below_majority" | "second_copy" | "orphan_log" | "clock_skew" | "disk_full" | "disk_low" | "slow_disk" | "memory_low" | "seal_key" | "keys_rejected" | "node_down" | "node_behind" | "no_vote" | "frequent_elections" | "overloaded" | "server_errors" | "expired_signatures" | "incomplete" | "backup_overdue" | "certificate" | "account_limit" | "throttled" | "missing_queue" | "subscription_blocked" | "group_blocked" | "expiring" | "unread" | "undeleted" | "growing" | "new_dead_letters" | "dead_letters" | "quarantine" | "blocked_submissions" | "webhook_failing" | "schedule_refused" | "messages_expired" | "deliveries_dropped" | "contents_lost" | "jobs_forgotten" | "queues_unwatched" | "keys_unencrypted" | "weak_durability" | "links_insecure" | "account_suspended" | "paused" | "writes_lost" | "messages_removed" | "runs_skipped" | "unknown";
 
-/** critical: requests are refused, or messages are about to be lost; held: an operator has stopped something */
-export type FindingLevel = "critical" | "warning" | "held";
+/** critical: requests are rejected, or messages are about to be lost; held: a state that an operator chose */
+export type FindingLevel = "critical" | "held" | "warning";
 
 /** A limit on what an account holds */
-export type FindingLimit = "queues" | "messages" | "bytes" | "in_flight";
+export type FindingLimit = "queues" | "messages" | "bytes" | "in_flight" | "other";
 
+/** Everything that needs attention */
 export type FindingList = {
-  /** Until the first disk is full, at the pace of the last hour; null if none is filling */
+  /** Whether every node and partition was checked. Absent before version 0.2 */
+  complete?: boolean | null;
+  /** Until the first disk is full, at the rate of the last hour; null if none is filling */
   disk_seconds_left?: number | null;
   /** The worst first, then the oldest */
   findings: Finding[];
@@ -488,9 +581,9 @@ export type FindingSubject = {
 
 export type Found = {
   account: string;
-  /** The name of a queue or topic, or the id of a job or message */
+  /** The name of a queue, topic or schedule, or the id of a job or message */
   name: string;
-  /** The queue of a job or message */
+  /** The queue of a schedule, job or message */
   queue?: string | null;
   /** The sequence number of a message */
   sequence?: number | null;
@@ -501,7 +594,7 @@ export type Found = {
   type: FoundType;
 };
 
-export type FoundType = "queue" | "topic" | "job" | "message";
+export type FoundType = "queue" | "topic" | "schedule" | "job" | "message";
 
 /** The body of `POST /api/v1/tenants/{tenant}/quarantine/{queue}/replay` that replays these jobs, and none that come later */
 export type GroupReplay = {
@@ -589,6 +682,8 @@ export type Job = {
     /** The stack trace; only with `payload=true` */
     stack?: string | null;
   } | null;
+  /** The code of the last error, also if `error.code` is `max_attempts` */
+  error_code?: string | null;
   id: string;
   kind: string | null;
   /** Calls of workers that no longer had it */
@@ -627,6 +722,20 @@ export type Job = {
 
 export type JobAction = "run" | "cancel" | "replay" | "discard";
 
+/** An action on `jobs`, or on all jobs that match `filter` */
+export type JobActionRequest = {
+  /** What happens to the jobs */
+  action: BulkJobAction;
+  /** The filter that was counted */
+  filter?: JobCriteria | null;
+  /** 1 to 1,000 jobs */
+  jobs?: NamedJob[] | null;
+  /** Maximum number of jobs per second */
+  rate?: number | null;
+  /** `until` of the count; required with `filter` */
+  until?: number | null;
+};
+
 export type JobAttempt = {
   attempt: number;
   /** Whether an earlier attempt had saved it */
@@ -642,6 +751,8 @@ export type JobAttempt = {
 
 export type JobContents = {
   checkpoint?: string | null;
+  /** Up to 9 failures before the last one, oldest first; empty once the job has ended */
+  earlier_errors: EarlierError[];
   error_message?: string | null;
   /** The type of the last error; null once the job has ended */
   error_type?: string | null;
@@ -671,6 +782,24 @@ export type JobCounts = {
   waiting: number;
 };
 
+/** Selects unfinished jobs. A field that is absent or empty matches every job */
+export type JobCriteria = {
+  /** Only jobs whose input contains this text, ignoring case; needs the right to read bodies */
+  input?: string | null;
+  /** Only jobs of this kind */
+  kind?: string | null;
+  /** Only jobs with this payload version */
+  payload_version?: number | null;
+  /** Only jobs of this queue */
+  queue?: string | null;
+  /** Only jobs with this error code; `max_attempts` for all that have used up their attempts */
+  reason?: string | null;
+  /** queued, running, waiting or quarantined */
+  state?: string | null;
+  /** Only jobs whose id contains this text, ignoring case */
+  text?: string | null;
+};
+
 export type JobDetail = {
   account: string;
   /** What its state allows */
@@ -692,6 +821,8 @@ export type JobDetail = {
   /** The age of its last event */
   changed_seconds_ago: number;
   created: string;
+  /** The code of its last error, also if `reason` is `max_attempts` */
+  error_code?: string | null;
   /** The first 8 and the last 56 stored events, those that they imply, and repetitions last */
   events: JobEvent[];
   /** The input is deleted when the job ends */
@@ -784,6 +915,16 @@ export type JobList = {
   /** For how long a job is known after its end */
   remembers_seconds: number;
   sample_age_seconds: number;
+  /** With `input`: how many inputs were read. A page reads up to 2,000 in each partition, so even an empty page can have a `next` */
+  searched?: number | null;
+};
+
+/** How many jobs match */
+export type JobMatches = {
+  /** The accounts that have matches */
+  accounts: AccountMatches[];
+  /** In all accounts together */
+  count: number;
 };
 
 /** What a worker's call answers with. */
@@ -823,6 +964,8 @@ export type JobRow = {
   /** The age of its last event */
   changed_seconds_ago: number;
   created: string;
+  /** The code of its last error, also if `reason` is `max_attempts` */
+  error_code?: string | null;
   id: string;
   kind?: string | null;
   max_attempts: number;
@@ -866,6 +1009,8 @@ export type JobWithTimeline = {
   /** Leases that expired in a row */
   crashes: number;
   created: string | null;
+  /** Up to 9 failures before the last one, oldest first; only with `payload=true`, and until the job ends */
+  earlier_errors?: EarlierError[];
   /** How often it was replayed */
   epoch: number;
   error: {
@@ -878,6 +1023,8 @@ export type JobWithTimeline = {
     /** The stack trace; only with `payload=true` */
     stack?: string | null;
   } | null;
+  /** The code of the last error, also if `error.code` is `max_attempts` */
+  error_code?: string | null;
   events_left_out: number;
   id: string;
   kind: string | null;
@@ -960,6 +1107,11 @@ export type Key = {
   expired: boolean;
   expires?: string | null;
   expires_in_seconds?: number | null;
+  label?: string | null;
+  /** When it last authenticated a request on any node, to within a minute; null if no use is recorded. Uses before feature level 19 are not */
+  last_used?: string | null;
+  /** How long ago that was */
+  last_used_seconds?: number | null;
   /** Whether this node can decrypt its secret */
   readable: boolean;
   /** Permissions; if empty, everything is allowed */
@@ -967,13 +1119,16 @@ export type Key = {
 };
 
 export type KeyChange = {
-  /** Seconds from now; null for never */
-  expires_in_seconds: number | null;
+  /** Seconds from now; null for never. If it is left out, the expiry stays */
+  expires_in_seconds?: number | null;
+  /** What the key is for; at most 100 characters. Null or an empty text removes the label */
+  label?: string | null;
 };
 
 export type KeyEnd = {
   access_key_id: string;
   expires?: string | null;
+  label?: string | null;
 };
 
 export type KeyList = {
@@ -983,6 +1138,8 @@ export type KeyList = {
 export type KeyWish = {
   /** How long the key is valid; by default, it never expires */
   expires_in_seconds?: number | null;
+  /** What the key is for; at most 100 characters */
+  label?: string | null;
   /** Permissions: admin, send:NAME or recv:NAME, where NAME is a queue or topic and may end in *; if empty, everything is allowed */
   scopes?: string[];
 };
@@ -992,6 +1149,16 @@ export type LastJob = {
   /** The time of its tick, or of the call that ran it */
   at: string;
   job_id: string;
+};
+
+/** The last job of a schedule */
+export type LastRun = {
+  /** When it was due, or was started with `run` */
+  at: string;
+  /** The id of the job */
+  job_id: string;
+  /** The state of the job; null if it is forgotten or cannot be read now */
+  state?: string | null;
 };
 
 /** One of the limits of an account */
@@ -1011,6 +1178,8 @@ export type LimitsOfQueue = {
 
 /** Where a subscription leads */
 export type Match = {
+  /** The same for programs */
+  causes?: DeliveryCause[];
   /** Credentials in a URL are masked; for a viewer, so are its path and query */
   endpoint: string;
   /** Tells the subscriptions of a topic apart */
@@ -1018,14 +1187,16 @@ export type Match = {
   protocol: string;
   /** The queue that gets the messages; for a webhook, its own queue, which a viewer is not shown */
   queue?: string | null;
-  /** Why it would not be delivered */
+  /** Why it is not delivered, in English */
   reason?: string | null;
+  /** Where it ends up */
   result: MatchResult;
   /** The name of its queue or consumer group, or else its endpoint */
   target: string;
   type: SubscriberType;
 };
 
+/** Where a published message ends up at one subscription */
 export type MatchResult = "delivered" | "filtered" | "dead_lettered" | "dropped" | "skipped";
 
 export type Matches = {
@@ -1043,16 +1214,24 @@ export type Message = {
   body_cut?: boolean;
   /** The queue that it was dead-lettered from */
   dead_letter_source?: string | null;
+  /** For a single message: the text of a base64 body or published message, with the arguments of a Celery task decoded too */
+  decoded?: string | null;
   first_received?: string | null;
   /** Whether it carries a job */
   is_job: boolean;
   message_deduplication_id?: string | null;
   message_group_id?: string | null;
   message_id?: string | null;
+  /** The message inside, if `body` is an SNS envelope */
+  published?: PublishedMessage | null;
   receive_count: number;
+  /** Default destination of a resend: its source queue, or the queue of the subscription that failed */
+  resend_to?: string | null;
   sent: string;
   sequence: number;
   state: DeliveryState;
+  /** The topic that it was published to */
+  topic?: string | null;
   /** What is left of its delay or visibility timeout */
   visible_in_seconds?: number | null;
 };
@@ -1065,6 +1244,28 @@ export type MessageAttribute = {
   type: string;
   /** The text, or the number of bytes of a binary value */
   value: string;
+};
+
+/** One page of a count; add up the pages until `next` is null */
+export type MessageCount = {
+  /** With `by`: up to 100 attribute names of the matches */
+  attribute_names: string[];
+  /** Identifies this queue among all that ever had its name */
+  incarnation: number;
+  /** Number of matching messages */
+  matches: number;
+  /** With `by`: matches without the attribute */
+  missing: number;
+  /** `after` for the next page; null on the last page */
+  next?: number | null;
+  /** With `by`: matches whose value is not listed, such as a binary one or one above 256 bytes */
+  other: number;
+  /** The last sequence number included; a move, delete or export with it leaves out later arrivals */
+  until: number;
+  /** With `by`: matches for each value; at most 1,000 values */
+  values: { [key: string]: number };
+  /** Matches that have a source queue */
+  with_source: number;
 };
 
 /** A page of messages */
@@ -1080,18 +1281,34 @@ export type MessageList = {
   searched_bodies: boolean;
 };
 
+/** Conditions for making an in-flight message visible */
+export type MessageRelease = {
+  /** Fails if the queue was recreated since it had this incarnation */
+  incarnation?: number | null;
+  /** Fails if the message was received again since it had this receive count */
+  receive_count?: number | null;
+};
+
 /** Which messages to take: either `sequences`, or `until` */
 export type MessageSelection = {
+  /** With `until`: only messages with this exact attribute, as NAME=VALUE */
+  attribute?: string | null;
   /** For a move: a queue of the same account and type. Without it, each message returns to where it came from */
   destination?: string | null;
+  /** With `text`, `attribute` or `state`: the count that was confirmed. The call fails if more match now, and never takes more */
+  expected?: number | null;
   /** `incarnation` of the list that showed them */
   incarnation: number;
-  /** With `until`: at most so many messages a second, 1 to 500 */
+  /** With `until`: rate limit in messages per second, 1 to 500 */
   rate?: number | null;
   /** 1 to 100 messages, taken at once */
   sequences?: number[] | null;
   /** With `until`: only those that were dead-lettered from this queue; empty for those that were not dead-lettered */
   source?: string | null;
+  /** With `until`: only messages in this state: any, visible or delayed */
+  state?: string | null;
+  /** With `until`: only messages that contain this text, as in the list of messages */
+  text?: string | null;
   /** All messages up to this sequence, taken by an operation */
   until?: number | null;
 };
@@ -1138,9 +1355,17 @@ export type NamedAccount = {
   name?: string | null;
 };
 
+/** One job of the account */
+export type NamedJob = {
+  /** The id of the job */
+  id: string;
+  /** The queue that the job was submitted to */
+  queue: string;
+};
+
 export type NewAccount = {
-  /** Account number, 12 digits */
-  account: string;
+  /** Account number, 12 digits; by default a random one */
+  account?: string | null;
   /** Letters, digits, hyphens, underscores and dots, at most 64 */
   name: string;
   quotas?: AccountQuotas;
@@ -1150,7 +1375,12 @@ export type NewAccount = {
 export type NewKey = {
   access_key_id: string;
   account: string;
+  /** The URL of the data port, for SDKs */
+  endpoint: string;
   expires?: string | null;
+  label?: string | null;
+  /** The region to sign requests for */
+  region: string;
   /** Permissions; if empty, everything is allowed */
   scopes: string[];
   secret_access_key: string;
@@ -1249,7 +1479,7 @@ export type Operation = {
   destination?: string | null;
   /** Names of the queues that messages move to, as far as they are known */
   destinations: string[];
-  /** Messages moved or deleted so far; bytes for the move of an account */
+  /** Messages or jobs handled so far; bytes for the move of an account */
   done: number;
   /** Why it failed */
   error?: string | null;
@@ -1260,23 +1490,25 @@ export type Operation = {
   kind: OperationKind;
   /** The name of `source` */
   queue: string;
-  /** Maximum number of messages per second */
+  /** Maximum number of messages or jobs per second */
   rate?: number | null;
   /** How long the rest takes at that rate; null without one, and when it has ended */
   seconds_left?: number | null;
-  /** ACCOUNT/QUEUE, or the account that moves */
+  /** Messages or jobs that a bulk action left alone, because they had changed or gone */
+  skipped: number;
+  /** ACCOUNT/QUEUE, or ACCOUNT if the operation is not about one queue */
   source: string;
   started: string;
   state: OperationState;
   /** The partition that it moves to */
   to_partition?: number | null;
-  /** Messages to take when it started */
+  /** Messages or jobs selected at the start */
   total: number;
 };
 
-export type OperationError = "no_destination" | "no_source";
+export type OperationError = "no_destination" | "no_source" | "interrupted" | "refused";
 
-export type OperationKind = "redrive" | "delete" | "account_move";
+export type OperationKind = "redrive" | "delete" | "account_move" | "run_jobs" | "replay_jobs" | "cancel_jobs" | "discard_jobs";
 
 /** Operations, newest first */
 export type OperationList = {
@@ -1337,7 +1569,7 @@ export type Outlook = {
 export type OutlookLevel = "good" | "held" | "warning" | "critical";
 
 /** How a queue is doing; the first that fits */
-export type OutlookState = "paused" | "new_dead_letters" | "quiet" | "unread" | "undeleted" | "growing" | "draining" | "idle" | "keeps_up";
+export type OutlookState = "paused" | "new_dead_letters" | "dead_letters" | "quiet" | "unread" | "blocked" | "undeleted" | "growing" | "expiring" | "draining" | "idle" | "keeps_up";
 
 export type PartitionList = {
   /** Partitions whose counts are unknown */
@@ -1410,12 +1642,74 @@ export type ProposedMoves = {
   moves: ProposedMove[];
 };
 
+/** The latest publishes to a topic through this node */
+export type PublishList = {
+  /** Up to 50, newest first */
+  publishes: PublishRecord[];
+  /** Whether the server records them, which it does only with --dev */
+  recorded: boolean;
+};
+
+/** One published message */
+export type PublishRecord = {
+  /** When it was published */
+  at: string;
+  /** The first 200 characters of its body */
+  body: string;
+  /** Subscriptions whose queue got it */
+  delivered: number;
+  /** Whether it was deduplicated, and so went to no subscription */
+  duplicate: boolean;
+  /** The ID that its publisher got */
+  message_id: string;
+  /** For the first 100 of them */
+  results: PublishResult[];
+  /** Subscriptions that were receiving messages */
+  subscriptions: number;
+};
+
+/** What became of a published message at one subscription */
+export type PublishResult = {
+  /** The same for programs */
+  causes?: DeliveryCause[];
+  /** Tells the subscriptions of a topic apart */
+  number: number;
+  /** Why it is not delivered, in English */
+  reason?: string | null;
+  /** Where it ends up */
+  result: MatchResult;
+  /** The name of its queue or consumer group, or else its endpoint */
+  target: string;
+};
+
+/** Messages published to a topic through all nodes, as the leader has counted them */
+export type PublishTotals = {
+  /** Without duplicates */
+  published: number;
+  /** When counting began: the topic's creation, or else the last start, change of leader or move of the account */
+  since: string;
+};
+
+/** The contents of an SNS envelope */
+export type PublishedMessage = {
+  /** Binary values are in base64; empty in a list with `cut` */
+  attributes: { [key: string]: MessageAttribute };
+  body: string;
+  /** Whether `body` is only the beginning */
+  body_cut: boolean;
+  subject?: string | null;
+  topic_arn: string;
+};
+
 export type QuarantineGroup = {
   account: string;
   count: number;
+  /** The code of their last error */
+  error_code?: string | null;
   kind?: string | null;
   payload_version: number;
   queue: string;
+  /** `max_attempts` if all of them have used up their attempts; otherwise `error_code` */
   reason?: string | null;
   /** Null for jobs without a kind if a replay would also take other groups */
   replay?: GroupReplay | null;
@@ -1494,6 +1788,7 @@ export type QueueCounts = {
 
 export type QueueDetails = {
   account: string;
+  arn: string;
   /** The attributes that GetQueueAttributes returns */
   attributes: { [key: string]: string };
   bytes: number;
@@ -1548,6 +1843,8 @@ export type QueueDetails = {
   /** The first 100 topics that lead to it */
   topics: QueueTopic[];
   type: QueueType;
+  /** The queue URL, for SDKs */
+  url: string;
   visible: number;
 };
 
@@ -1585,8 +1882,11 @@ export type QueueList = {
 export type QueueQuarantine = {
   count: number;
   groups: ({
+    /** `max_attempts` if all of them have used up their attempts; otherwise `error_code` */
     code: string | null;
     count: number;
+    /** The code of their last error */
+    error_code: string | null;
     first: string;
     /** One of its jobs */
     id: string;
@@ -1607,6 +1907,14 @@ export type QueueShow = "all" | "with_messages" | "dead_letters" | "paused";
 
 /** A paused queue accepts messages, but does not deliver them */
 export type QueueState = "ok" | "paused";
+
+/** Queues that can subscribe to a topic */
+export type QueueSuggestions = {
+  /** Whether a queue of the account has exactly this name */
+  exists: boolean;
+  /** Up to 20 similar names, closest first */
+  names: string[];
+};
 
 /** Sums over all queues of the accounts, whatever the other filters are */
 export type QueueSums = {
@@ -1681,6 +1989,12 @@ export type Refusal = {
   error: AdminError;
 };
 
+/** A message whose visibility timeout was ended */
+export type ReleasedMessage = {
+  /** Its sequence number */
+  sequence: number;
+};
+
 export type ReplayProgress = {
   replayed: number;
   to_replay: number;
@@ -1701,6 +2015,36 @@ export type ReportResults = {
   /** Absent without a `claim`, or if it was refused: a claim of its own then says why */
   jobs?: ClaimedJob[];
   results: ReportResult[];
+};
+
+/** How the copy of a message differs from the original */
+export type Resend = {
+  /** Replaces all attributes, in the form of SendMessage's MessageAttributes */
+  attributes?: { [key: string]: unknown } | null;
+  /** Replaces the whole body */
+  body?: string | null;
+  /** Deletes the original after the copy is stored */
+  delete_original?: boolean;
+  /** A queue of the same account; by default the source queue, or the queue of the subscription that failed */
+  destination?: string | null;
+  /** Fails if the queue was recreated since it had this incarnation */
+  incarnation?: number | null;
+  /** Replaces the message group */
+  message_group_id?: string | null;
+  /** Replaces the published message, and keeps the SNS envelope around it */
+  published_body?: string | null;
+};
+
+/** A copy that was sent */
+export type Resent = {
+  /** Why `delete_original` failed; the copy was sent all the same */
+  delete_error?: string | null;
+  /** The queue that has the copy */
+  destination: string;
+  /** ID of the copy */
+  message_id: string;
+  /** Whether the original was deleted */
+  original_deleted: boolean;
 };
 
 export type Restore = {
@@ -1803,10 +2147,133 @@ export type Schedule = {
   warning?: CronWarning | null;
 };
 
+/** The parts of a schedule that need the right to read bodies */
+export type ScheduleContents = {
+  /** The payload as text, exactly as it was given */
+  input: string;
+  /** Texts for the handler */
+  metadata: { [key: string]: string };
+  /** Runs are skipped while another job holds this key */
+  unique_key?: string | null;
+};
+
+/** One schedule */
+export type ScheduleDetail = {
+  /** The account number */
+  account: string;
+  /** Null if it runs at a fixed interval */
+  cron?: string | null;
+  /** Null if it has a cron expression */
+  every_seconds?: number | null;
+  /** The message group of its jobs */
+  group?: string | null;
+  /** The kind of its jobs */
+  kind?: string | null;
+  /** Null until it has submitted a job */
+  last?: LastRun | null;
+  /** Null for the default */
+  max_attempts?: number | null;
+  /** Which missed runs are made up: latest, all or none */
+  missed: string;
+  /** Unique within the queue */
+  name: string;
+  /** Its next five runs, in UTC; none while it is paused */
+  next: string[];
+  /** Whether a run starts while the last job is unfinished: allow or skip */
+  overlap: string;
+  /** A paused schedule submits no jobs */
+  paused: boolean;
+  /** The payload version of its jobs */
+  payload_version: number;
+  /** The queue that gets its jobs */
+  queue: string;
+  /** Null without `reveal` */
+  revealed?: ScheduleContents | null;
+  /** Grows with each change and each run */
+  revision: number;
+  /** Runs that submitted no job: they were missed, or another job was in the way */
+  skipped: number;
+  /** The name of the account, if it is managed */
+  tenant?: string | null;
+  /** The longest time for one attempt */
+  timeout_seconds?: number | null;
+  /** The time zone of `cron` */
+  timezone: string;
+  /** Present if Debian's cron reads the days of `cron` differently */
+  warning?: ScheduleWarning | null;
+};
+
+/** Any fields of `PUT /schedules/{queue}/{name}` except `paused`. Null resets a field, and fields that are left out keep their values */
+export type ScheduleEdit = { [key: string]: unknown };
+
+/** One page of schedules, ordered by account, queue and name */
+export type ScheduleList = {
+  /** Partitions that are unavailable, and so are not covered */
+  missing_partitions?: number[];
+  /** `after` for the next page; null on the last page */
+  next?: string | null;
+  /** The schedules on this page */
+  schedules: ScheduleRow[];
+  /** Schedules that match, on all pages */
+  total: number;
+};
+
 export type SchedulePage = {
   /** What to pass as `after`, if there are more */
   next: string | null;
   schedules: Schedule[];
+};
+
+/** A schedule without its payload, metadata and unique key */
+export type ScheduleRow = {
+  /** The account number */
+  account: string;
+  /** Null if it runs at a fixed interval */
+  cron?: string | null;
+  /** Null if it has a cron expression */
+  every_seconds?: number | null;
+  /** The message group of its jobs */
+  group?: string | null;
+  /** The kind of its jobs */
+  kind?: string | null;
+  /** Null until it has submitted a job */
+  last?: LastRun | null;
+  /** Null for the default */
+  max_attempts?: number | null;
+  /** Which missed runs are made up: latest, all or none */
+  missed: string;
+  /** Unique within the queue */
+  name: string;
+  /** Its next five runs, in UTC; none while it is paused */
+  next: string[];
+  /** Whether a run starts while the last job is unfinished: allow or skip */
+  overlap: string;
+  /** A paused schedule submits no jobs */
+  paused: boolean;
+  /** The payload version of its jobs */
+  payload_version: number;
+  /** The queue that gets its jobs */
+  queue: string;
+  /** Runs that submitted no job: they were missed, or another job was in the way */
+  skipped: number;
+  /** The name of the account, if it is managed */
+  tenant?: string | null;
+  /** The longest time for one attempt */
+  timeout_seconds?: number | null;
+  /** The time zone of `cron` */
+  timezone: string;
+  /** Present if Debian's cron reads the days of `cron` differently */
+  warning?: ScheduleWarning | null;
+};
+
+/** The two meanings of an ambiguous cron expression */
+export type ScheduleWarning = {
+  /** An expression that requires both; null if no date matches both */
+  both?: string | null;
+  /** An expression for what the schedule does: it runs when the day or the weekday matches */
+  either: string;
+  /** The warning in English */
+  message: string;
 };
 
 export type SealRotation = {
@@ -1964,8 +2431,12 @@ export type Source = {
   messages: number;
   /** The most receives that one had before it came here */
   receives: number;
-  /** Name of the queue; null for messages that were not dead-lettered */
+  /** Whether that sample has messages that came through no topic */
+  sent_directly: boolean;
+  /** Name of the queue; null for messages that came from a topic or were sent directly */
   source?: string | null;
+  /** For dead letters of subscriptions: the topics found in a sample of them */
+  topics: string[];
 };
 
 /** The messages of a queue by where they came from */
@@ -2008,6 +2479,8 @@ export type Subscription = {
   arn?: string | null;
   /** Attributes as for SetSubscriptionAttributes */
   attributes: { [key: string]: string };
+  /** Gets the messages that cannot be delivered */
+  dead_letter_queue?: string | null;
   /** Credentials in a URL are masked; for a viewer, so are its path and query */
   endpoint: string;
   /** Its filter policy, as JSON text */
@@ -2029,18 +2502,22 @@ export type Subscription = {
   state: SubscriptionState;
   /** The name of its queue or consumer group, or else its endpoint */
   target: string;
+  /** Null if the topic's `totals` are */
+  totals?: DeliveryTotals | null;
   type: SubscriberType;
 };
 
 export type SubscriptionList = {
   subscriptions: Subscription[];
+  /** Null without a leader, and until all nodes have feature level 19 */
+  totals?: PublishTotals | null;
 };
 
-/** `pending` is not confirmed yet; `unsupported` has a protocol that gets no messages */
-export type SubscriptionState = "ok" | "pending" | "queue_missing" | "unsupported";
+/** `pending` is not confirmed yet; `denied` has a queue whose policy refuses the topic; `queue_type` leads from a standard topic to a FIFO queue; `unsupported` has a protocol that gets no messages */
+export type SubscriptionState = "ok" | "pending" | "queue_missing" | "denied" | "queue_type" | "unsupported";
 
 export type TestAttribute = {
-  /** String, Number or String.Array */
+  /** String, Number, String.Array or Binary */
   type: string;
   value: string;
 };
@@ -2085,6 +2562,8 @@ export type Topic = {
   subscriptions: number;
   /** The name of the account, if it is managed */
   tenant?: string | null;
+  /** Only with `subscribers`; missing without a leader, and until all nodes have feature level 19 */
+  totals?: PublishTotals | null;
   type: QueueType;
 };
 
