@@ -22,7 +22,7 @@ pub enum BulkJobAction {
     Discard,
 }
 
-/// Selects unfinished jobs. A field that is absent or empty matches every job
+/// Selects unfinished jobs. A field that is absent matches every job; an empty one is refused
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct JobCriteria {

@@ -156,6 +156,7 @@ impl Ledger {
         let replays = self.tables.replays.iter();
         let running = replays.filter(|(_, replay)| replay.status == ReplayStatus::Running);
         Picture {
+            level: crate::ERROR_HISTORY_LEVEL,
             rows: self.tables.rows.clone(),
             counts: Vec::from_iter(self.tallies.iter().map(|(home, tally)| (*home, tally.counts))),
             replays: Vec::from_iter(running.map(|(home, replay)| (*home, replay.clone()))),

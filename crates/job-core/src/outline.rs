@@ -122,7 +122,7 @@ impl Outline {
             let (head, rest) = Head::read(bytes);
             if head.state == State::Quarantined && homes.contains(&head.home) {
                 let groups = found.entry(head.home).or_default();
-                groups.add(head.id, &Detail::read(rest));
+                groups.add(head.id, &Detail::read(rest), picture.level);
             }
         }
         let found = found.into_iter();

@@ -11,7 +11,7 @@ use cow::CowVec;
 use serde::Deserialize;
 use types::{Timestamp, WallTime};
 
-use crate::error_history::error_code;
+use crate::error_history::{ERROR_HISTORY_LEVEL, error_code};
 use crate::limits::GROUPS_MAX;
 use crate::row::Head;
 use crate::{FailureClass, Filter, Home, Job, Replay, Row, State, Timeline};
@@ -28,6 +28,8 @@ pub struct Picture {
     pub replays: Vec<(Home, Replay)>,
     /// The time since which every job that ended is still known; none if no job was forgotten yet.
     pub remembers_since: Option<Timestamp>,
+    /// The feature level of the partition.
+    pub(crate) level: u32,
 }
 
 /// Which jobs of a queue to list.
@@ -122,10 +124,13 @@ pub(crate) struct Groups<'a> {
 }
 
 impl<'a> Groups<'a> {
-    pub(crate) fn add(&mut self, id: &'a [u8], detail: &Detail<'a>) {
+    pub(crate) fn add(&mut self, id: &'a [u8], detail: &Detail<'a>, level: u32) {
+        let code = match level >= ERROR_HISTORY_LEVEL {
+            true => detail.error_code(),
+            false => detail.code(),
+        };
         self.count += 1;
-        let key @ (error_code, kind, payload_version) =
-            (detail.error_code(), detail.kind, detail.payload_version);
+        let key @ (error_code, kind, payload_version) = (code, detail.kind, detail.payload_version);
         if self.groups.len() == GROUPS_MAX && !self.groups.contains_key(&key) {
             return;
         }
@@ -171,6 +176,12 @@ impl std::fmt::Debug for Picture {
 }
 
 impl Picture {
+    /// Sets the feature level. Below 19, a bulk replay selects only by the stored reason, so quarantined jobs are grouped by that.
+    #[must_use]
+    pub fn at_level(self, level: u32) -> Self {
+        Self { level, ..self }
+    }
+
     /// Returns how many rows a question reads.
     pub fn rows(&self) -> usize {
         self.rows.len()
@@ -203,7 +214,7 @@ impl Picture {
     pub fn quarantine(&self, home: Home, filter: &Filter) -> Quarantine<'_> {
         let mut groups = Groups::default();
         for (id, detail) in self.quarantined(home, filter) {
-            groups.add(id, &detail);
+            groups.add(id, &detail, self.level);
         }
         groups.finish()
     }

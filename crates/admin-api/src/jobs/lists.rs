@@ -200,7 +200,8 @@ impl FoundGroup {
             last: group.last,
             // A filter without a kind selects every kind, and `max_attempts` every error.
             is_selectable: (group.kind.is_some() || is_alone())
-                && (group.error_code != Some(OUT_OF_ATTEMPTS) || all.groups.len() == 1),
+                && (group.error_code != Some(OUT_OF_ATTEMPTS)
+                    || all.groups.iter().all(|other| other.code == other.error_code)),
             replaying: replay.map(|(_, replay)| (replay.replayed, replay.to_replay())),
         }
     }

@@ -216,11 +216,9 @@ impl<R> Owner<R> {
                 Reply::Received(slots.into_iter().filter_map(|slot| self.show(slot)).collect())
             }
             Look::Clock => Reply::Clock(self.clock.now(self.monotonic)),
-            Look::Jobs => Reply::Picture(
-                self.shown
-                    .jobs
-                    .at(self.index, || self.partition.ledger().picture()),
-            ),
+            Look::Jobs => Reply::Picture(self.shown.jobs.at(self.index, || {
+                self.partition.ledger().picture().at_level(self.partition.level())
+            })),
             Look::JobOutput(key, id) => {
                 let queue = self.partition.queue_id(&key);
                 let slot = queue.and_then(|queue| self.partition.job_output(queue, &id));

@@ -2,6 +2,7 @@
 
 use admin_model::jobs::{BulkJobAction, JobActionRequest, JobMatches, NamedJob, OPERATION_JOBS_MAX};
 use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
 use serde_json::{Value, json};
 
 use super::filter::{Filter, account, operator_options, query};
@@ -17,7 +18,7 @@ use crate::transfer::rate;
 #[derive(Debug, Args)]
 pub(super) struct Targets {
     /// Jobs of one queue, such as exports/export-42, or the queue that a filter applies to [default: all queues].
-    #[arg(value_name = "QUEUE[/ID]")]
+    #[arg(value_name = "QUEUE[/ID]", value_parser = NonEmptyStringValueParser::new())]
     pub(super) names: Vec<String>,
     /// Selects all jobs whose state allows the action.
     #[arg(long)]

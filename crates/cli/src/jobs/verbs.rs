@@ -15,7 +15,7 @@ use super::limits::{self, Limits};
 use super::list::{self, List};
 use super::printed::{self, Output};
 use super::wait::until_succeeded;
-use crate::connection::operator::{part, text, with_schema};
+use crate::connection::operator::{items, part, text, with_schema};
 use crate::connection::session::{Common, Session, account_of, confirm, name_of};
 use crate::display::output::{complain, counted};
 use crate::display::time::{moment, seconds};
@@ -375,8 +375,10 @@ impl Replay {
             .as_u64()
             .unwrap_or(0)
             .min(self.max.unwrap_or(u64::MAX));
+        // Jobs that are quarantined during the prompt stay: the oldest go first, and no more than were counted.
+        plan["until"] = last_quarantined(&found).into();
         (plan["canary"], plan["rate"], plan["max"]) =
-            (self.canary.into(), self.targets.rate.into(), self.max.into());
+            (self.canary.into(), self.targets.rate.into(), count.into());
         let (plan, what) = (
             given(plan),
             format!("replay {} of {queue}", counted(count, "quarantined job")),
@@ -409,6 +411,16 @@ impl Replay {
         )?;
         Ok(plan)
     }
+}
+
+/// Returns when the last of the counted jobs was quarantined, if the groups cover them all. A server without `error_code` may refuse `until`.
+fn last_quarantined(found: &Value) -> Option<&str> {
+    let groups = || items(found, "groups").filter(|group| group.get("error_code").is_some());
+    let covered: u64 = groups().filter_map(|group| group["count"].as_u64()).sum();
+    groups()
+        .filter_map(|group| group["last"].as_str())
+        .max()
+        .filter(|_| found["count"] == covered)
 }
 
 fn quarantine(session: &mut Session, given: &str) -> Result<Value, Failure> {

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use anyhow::{Context, Result, ensure};
 use harness::cluster::{LIMIT, Trio};
-use harness::{Server, run_over_redis, wait_for};
+use harness::{Launch, Scratch, Server, run_over_redis, wait_for};
 use serde_json::{Value, json};
 
 use crate::operators::{TOKEN, call_as, done, managed};
@@ -90,6 +90,21 @@ impl<'a> Shop<'a> {
         Ok(id.to_owned())
     }
 
+    /// Submits a job that runs out of attempts, the last time with this code.
+    fn exhaust(&self, id: usize, code: &str) -> Result<()> {
+        self.submit("q", id..id + 1)?;
+        self.fail("q", "Early", 0)?;
+        self.fail("q", code, 0).map(drop)
+    }
+
+    fn replay(&self, plan: &Value) -> Result<()> {
+        let path = "/tenants/shop/quarantine/q/replay";
+        self.post(path, plan.clone())?;
+        wait_for("the replay", LIMIT, || {
+            Ok((self.get(path)?["status"] == "completed").then_some(()))
+        })
+    }
+
     fn operation(&self, started: &Value, holds: impl Fn(&Value) -> bool) -> Result<Value> {
         let path = format!("/operations/{}", started["id"].as_str().context("an id")?);
         // An interruption shows after 30 seconds of silence.
@@ -121,9 +136,7 @@ fn jobs_are_grouped_listed_and_replayed_by_their_last_error() -> Result<()> {
         .iter()
         .enumerate()
     {
-        shop.submit("q", id..id + 1)?;
-        shop.fail("q", "Early", 0)?;
-        shop.fail("q", code, 0)?;
+        shop.exhaust(id, code)?;
     }
     shop.submit("other", 9..10)?;
     assert_eq!(shop.ids("--code ConnectionError")?, ["j1", "j2"]);
@@ -197,6 +210,15 @@ fn jobs_are_chosen_by_id_or_filter_after_a_count() -> Result<()> {
     ] {
         shop.shell.fails(&words(line), code, says)?;
     }
+    for empty in [&[""][..], &["--tenant", ""], &["--kind", ""]] {
+        assert_eq!(
+            shop.shell
+                .run(&[&words("jobs cancel --all --yes"), empty].concat())?
+                .1,
+            2,
+            "{empty:?}"
+        );
+    }
     assert_eq!(shop.count("waiting")?, 4);
     assert_eq!(shop.get("/operations")?["total"], 0);
     shop.run("jobs run --state waiting --code Down --yes")?;
@@ -269,6 +291,8 @@ fn jobs_are_searched_by_input_in_bounded_pages_by_those_who_may() -> Result<()> 
         ("until", Value::Null),
         ("jobs", json!([])),
         ("rate", json!(0)),
+        ("filter", json!({ "queue": "" })),
+        ("filter", json!({ "input": "" })),
         ("filter", json!({ "code": "x" })),
     ] {
         let mut bad = all.clone();
@@ -280,6 +304,45 @@ fn jobs_are_searched_by_input_in_bounded_pages_by_those_who_may() -> Result<()> 
         );
     }
     assert_eq!(shop.count("cancelled")?, 1);
+    Ok(())
+}
+
+#[test]
+fn the_replay_of_a_queue_takes_only_the_jobs_that_were_counted() -> Result<()> {
+    let server = managed()?;
+    let shop = Shop::create(&server)?;
+    shop.exhaust(0, "Down")?;
+    shop.exhaust(1, "Down")?;
+    // A dry run prints the request that would be sent after the prompt.
+    let planned = shop.shell.json(&words("jobs replay q --code Down --dry-run"))?;
+    shop.run("jobs discard q/j0 --yes")?;
+    shop.exhaust(2, "Down")?;
+    shop.replay(&planned["input"])?;
+    assert_eq!(shop.ids("--state quarantined")?, ["j2"]);
+    Ok(())
+}
+
+#[test]
+fn below_level_19_groups_can_still_be_replayed() -> Result<()> {
+    let folder = Scratch::new("job-actions")?;
+    let faults = folder.path().join("faults.toml");
+    std::fs::write(&faults, "feature_level = 18")?;
+    let server = Server::start(
+        Launch::dev()
+            .variable("HOLDFAST_ADMIN_TOKEN", TOKEN)
+            .variable("HOLDFAST_FAULTS", &faults.to_string_lossy()),
+    )?;
+    let shop = Shop::create(&server)?;
+    shop.exhaust(0, "Down")?;
+    shop.exhaust(1, "Other")?;
+    for line in ["jobs replay q --code Down", "jobs discard --all"] {
+        let (said, code) = shop.shell.run(&words(&format!("{line} --tenant shop --yes")))?;
+        ensure!(code != 0 && said.contains("upgrade"), "{said}");
+    }
+    let groups = &shop.get("/quarantine")?["groups"];
+    assert_eq!(column(groups, "error_code"), ["max_attempts"]);
+    shop.replay(&groups[0]["replay"])?;
+    assert_eq!(shop.count("queued")?, 2);
     Ok(())
 }
 
@@ -303,7 +366,7 @@ fn check_progress_and_fence(shop: &Shop<'_>, watcher: &Shop<'_>) -> Result<()> {
     let ended = watcher.operation(&rest, |shown| shown["state"] == "completed")?;
     assert_eq!(ended["done"], ended["total"]);
     assert_eq!(
-        shop.ids("q --state queued")?,
+        shop.ids("q --state queued --tenant shop")?,
         Vec::from_iter((1_000..1_020).map(|id| format!("j{id}")))
     );
     assert_eq!(shop.ids("--input user1015@")?, ["j1015"]);

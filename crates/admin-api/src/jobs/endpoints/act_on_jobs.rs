@@ -60,7 +60,16 @@ impl Endpoint for ActOnJobs {
 
 fn check(asked: &JobActionRequest) -> Result<(), &'static str> {
     let named = asked.jobs.as_ref().map(Vec::len);
-    if named.is_some() == asked.filter.is_some() {
+    // An unset variable in a script must not widen the selection.
+    let mut texts = asked
+        .filter
+        .iter()
+        .flat_map(|by| [&by.queue, &by.state, &by.kind, &by.reason, &by.text, &by.input])
+        .flatten()
+        .chain(asked.jobs.iter().flatten().flat_map(|job| [&job.queue, &job.id]));
+    if texts.any(String::is_empty) {
+        Err("a name or a field of the filter is empty")
+    } else if named.is_some() == asked.filter.is_some() {
         Err("exactly one of jobs and filter is required")
     } else if asked.filter.is_some() != asked.until.is_some() {
         Err("filter and until must be sent together")
