@@ -782,7 +782,7 @@ export type JobCounts = {
   waiting: number;
 };
 
-/** Selects unfinished jobs. A field that is absent or empty matches every job */
+/** Selects unfinished jobs. A field that is absent matches every job; an empty one is refused */
 export type JobCriteria = {
   /** Only jobs whose input contains this text, ignoring case; needs the right to read bodies */
   input?: string | null;
