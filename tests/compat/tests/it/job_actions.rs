@@ -404,3 +404,8 @@ fn followers_run_and_cancel_actions_and_notice_an_interruption() -> Result<()> {
 fn actions_work_over_redis_with_partitions() -> Result<()> {
     run_over_redis(&["job_actions::jobs_are_grouped", "job_actions::jobs_that_arrive"])
 }
+
+#[test]
+fn filters_work_over_redis_with_partitions() -> Result<()> {
+    run_over_redis(&["job_actions::jobs_are_chosen", "job_actions::jobs_are_searched"])
+}

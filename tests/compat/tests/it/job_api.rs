@@ -143,7 +143,11 @@ fn a_list_is_sorted_filtered_and_paged() -> Result<()> {
     }
     shell.done(&words("jobs cancel exports/b-07 --yes"))?;
     shell.done(&words("jobs cancel exports/b-07 --yes"))?;
-    shell.fails(&words("move exports elsewhere"), 5, "has background jobs")?;
+    shell.fails(
+        &words("move exports elsewhere"),
+        5,
+        "has unfinished background jobs",
+    )?;
     shell.done(&words("jobs discard exports/b-08 --code obsolete --yes"))?;
     for (options, count, first, next) in [
         ("--limit 150", 150, "a-00", json!("b-49")),

@@ -46,7 +46,8 @@ function planRows(rows) {
 /** Counts the matches. With `until`, jobs that arrive after the count are left alone. @type {(verb: Api.JobAction, query: Query) => Promise<Plan>} */
 async function planMatches(verb, query) {
   const matches = /** @type {Api.JobMatches} */ (await call("GET", withQuery("/job-matches", { ...query, action: verb })));
-  const filter = { ...query, tenant: undefined, payload_version: query.payload_version ? Number(query.payload_version) : undefined };
+  const given = Object.fromEntries(Object.entries(query).filter(([, value]) => value));
+  const filter = { ...given, tenant: undefined, payload_version: query.payload_version ? Number(query.payload_version) : undefined };
   return { count: matches.count, requests: new Map(matches.accounts.map(({ account, until }) => [account, { filter, until }])) };
 }
 
