@@ -46,8 +46,8 @@ pub(crate) struct Model {
     pub(crate) now: u64,
     /// The feature level, by which some rules differ.
     level: u32,
-    /// The cause of each loss, from the level on at which they are stored.
-    pub(crate) losses: Option<Vec<LossCause>>,
+    /// The cause of each loss, and the feature level at its time.
+    pub(crate) losses: Vec<(LossCause, u32)>,
     pub(crate) queues: Vec<Queue>,
     /// Names of deleted queues, and when each was deleted.
     deleted: Vec<(QueueKey, u64)>,
@@ -247,9 +247,7 @@ impl Model {
                 queue.messages.remove(at);
                 queue.order_groups();
                 self.seen.expiries += 1;
-                self.losses
-                    .iter_mut()
-                    .for_each(|losses| losses.push(LossCause::Expired));
+                self.losses.push((LossCause::Expired, self.level));
             }
             let known = queue.remembered.len();
             queue.remembered.retain(|entry| now < entry.accepted_at + 300_000);
@@ -259,9 +257,8 @@ impl Model {
     }
 
     fn lose(&mut self, cause: LossCause, messages: usize) {
-        if let Some(losses) = &mut self.losses {
-            losses.extend(std::iter::repeat_n(cause, messages));
-        }
+        self.losses
+            .extend(std::iter::repeat_n((cause, self.level), messages));
     }
 
     /// Returns how long something lasts that ends by itself: from level 3 on never less than that, as the clock shows whole
@@ -323,6 +320,7 @@ impl Model {
     /// Takes note of a restart.
     pub(crate) fn restarted(&mut self) {
         self.seen.restarts += 1;
+        self.losses.retain(|(_, level)| *level >= 19);
         self.seen.tasks_restarted += self.task_times().count() as u64;
     }
 

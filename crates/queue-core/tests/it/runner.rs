@@ -263,16 +263,10 @@ impl<S: Subject> Run<S> {
     }
 
     fn compare_losses(&self) -> Verdict {
-        let Some(known) = &self.model.losses else {
-            return Ok(());
-        };
+        let (known, shown) = (&self.model.losses, self.subject.partition().losses());
         LossCause::ALL.iter().try_for_each(|cause| {
-            let count = known.iter().filter(|known| *known == cause).count() as u64;
-            must_be(
-                cause.name(),
-                &self.subject.partition().losses().total(*cause),
-                &count,
-            )
+            let count = known.iter().filter(|(known, _)| known == cause).count() as u64;
+            must_be(cause.name(), &shown.total(*cause), &count)
         })
     }
 

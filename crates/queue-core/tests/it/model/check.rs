@@ -158,7 +158,6 @@ impl Model {
             Command::RaiseLevel { level } => {
                 self.seen.levels_raised += u64::from(*level > self.level);
                 self.level = self.level.max(*level);
-                self.losses = self.losses.take().or((*level >= 19).then(Vec::new));
                 if self.level >= 5 {
                     self.queues.iter_mut().for_each(|queue| queue.delay_anew(1));
                 }

@@ -100,10 +100,8 @@ impl Model {
             let retention = queue.retention_millis();
             let is_gone = |message: &Message| message.uid == uid && now >= message.age_from + retention;
             let held = queue.messages.len();
-            if let Some(losses) = &mut self.losses {
-                let gone = queue.messages.iter().filter(|message| is_gone(message));
-                losses.extend(gone.map(|_| LossCause::Expired));
-            }
+            let gone = queue.messages.iter().filter(|message| is_gone(message));
+            self.losses.extend(gone.map(|_| (LossCause::Expired, self.level)));
             queue.messages.retain(|message| !is_gone(message));
             queue.order_groups();
             queue.messages.len() < held
