@@ -2,7 +2,7 @@
 
 use std::io;
 use std::process::ExitCode;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use clap::{ArgMatches, Args, Command, FromArgMatches, Parser, value_parser};
@@ -98,6 +98,7 @@ fn push(arguments: &Arguments) -> Result<(), Failure> {
         is_until_empty: arguments.until_empty,
         as_json: arguments.common.json,
         backoff: Backoff::new(),
+        empty_answer: Once::new(),
         busy_groups: watch::Sender::default(),
         is_stopping: watch::Sender::new(false),
     });

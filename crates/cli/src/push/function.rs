@@ -70,6 +70,14 @@ impl Function {
         })
     }
 
+    /// Whether the URL is that of Lambda's Invoke, as emulators of Lambda serve it.
+    pub(super) fn is_lambda(&self) -> bool {
+        self.path_and_query
+            .path()
+            .trim_end_matches('/')
+            .ends_with("/invocations")
+    }
+
     pub(super) async fn connect(&self) -> Result<Stream, String> {
         match timeout(CONNECT_LIMIT, Stream::open(&self.origin)).await {
             Ok(Ok(stream)) => Ok(stream),

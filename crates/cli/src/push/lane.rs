@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 use std::convert::Infallible;
 use std::fmt::Display;
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use client::Stream;
@@ -26,6 +26,8 @@ const WAIT_SECONDS_UNTIL_EMPTY: u8 = 1;
 const RETRY: Duration = Duration::from_millis(500);
 /// How long a batch waits for an endpoint or a server that is away. After that, another consumer may have better luck.
 const PATIENCE: Duration = Duration::from_secs(60);
+const EMPTY_ANSWER: &str = "the answer is empty, which counts as success and deletes the batch; `sam local start-lambda` also \
+                            answers so when a function times out, so set --timeout below the function's timeout";
 
 /// What all lanes have in common.
 #[derive(Debug)]
@@ -35,6 +37,8 @@ pub(super) struct Shared {
     pub(super) is_until_empty: bool,
     pub(super) as_json: bool,
     pub(super) backoff: Backoff,
+    /// Gives the warning about empty answers.
+    pub(super) empty_answer: Once,
     /// The FIFO groups that the function is working on.
     pub(super) busy_groups: watch::Sender<HashSet<String>>,
     pub(super) is_stopping: watch::Sender<bool>,
@@ -258,6 +262,10 @@ impl Shared {
         };
         let event = event(queue_arn, messages).to_string();
         let answer = self.function.invoke(stream, event.into()).await;
+        if self.function.is_lambda() && answer.as_ref().is_ok_and(|body| body.trim_ascii().is_empty()) {
+            self.empty_answer
+                .call_once(|| Warning::default().give(self, EMPTY_ANSWER.to_owned()));
+        }
         let is_done = answer.and_then(|answer| successes(messages, &answer).map_err(Fault::Function));
         is_done.map_or_else(Delivery::Failed, Delivery::Answered)
     }

@@ -427,3 +427,29 @@ fn the_guide_to_push_works_as_written() -> Result<()> {
     let expected = ["shipping order 1", "2 messages: 1 succeeded, 1 failed"];
     follow_with("docs/guides/push.md", None, "", &expected)
 }
+
+#[test]
+fn an_empty_answer_deletes_the_batch_with_one_warning_if_it_comes_from_lambda() -> Result<()> {
+    let (server, function) = (Server::dev()?, Function::on(0)?);
+    for (path, body, warnings) in [
+        ("/2015-03-31/functions/f/invocations", "", 1),
+        ("/2015-03-31/functions/f/invocations?Qualifier=1", "\n", 1),
+        ("/2015-03-31/functions/f/invocations", "null", 0),
+        ("/events", "", 0),
+    ] {
+        queue_with(&server, "q", &["a", "b"])?;
+        let url = format!("{}{path}", function.url);
+        let mut push = Push::start(&Shell::of(&server), &["q", &url, "--batch", "1", "--until-empty"])?;
+        for _ in 0..2 {
+            function.next()?.answer("200 OK", body)?;
+        }
+        ensure!(push.end()?.success());
+        let log = push.log()?;
+        ensure!(
+            log.matches("set --timeout below").count() == warnings,
+            "{path}: {log}"
+        );
+        ensure!(server.sqs().counters("q")? == [0, 0, 0]);
+    }
+    Ok(())
+}
