@@ -14,6 +14,7 @@ use super::operations::{Operation, SERVICES, Service};
 use super::pages::Range;
 use super::printer::Printer;
 use super::profile::Variables;
+use super::real_cli::RealCli;
 use super::settings::Settings;
 use super::shape::{Shape, kebab_case};
 use super::{parameters, profile};
@@ -26,6 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(2);
 
 const ABOUT: &str = "\
 This is Holdfast's AWS CLI. Its commands are sqs, sns, sts and configure; `aws sqs help` lists the subcommands of one.
+For any other command it runs the next `aws` in PATH, with the same endpoint.
 
 Options: --endpoint-url URL, --region NAME, --profile NAME, --output json|text, --query JMESPATH, --no-paginate,
 --cli-binary-format base64. The other global options of the AWS CLI are accepted, and change nothing.
@@ -37,7 +39,7 @@ The default endpoint is AWS_ENDPOINT_URL, or else this machine at the port of GA
 pub fn run(arguments: Vec<OsString>) -> ExitCode {
     let words: Result<Vec<_>, _> = arguments.into_iter().skip(1).map(OsString::into_string).collect();
     let words = words.map_err(|word| Exit::usage(format!("{} is not valid UTF-8", word.display())));
-    match words.and_then(|words| perform(words, &|name| trimmed(env::var(name).ok()))) {
+    match words.and_then(|words| perform(&words, &|name| trimmed(env::var(name).ok()))) {
         Ok(text) => print(text),
         Err(Exit { code, text }) => {
             if !text.is_empty() {
@@ -48,8 +50,13 @@ pub fn run(arguments: Vec<OsString>) -> ExitCode {
     }
 }
 
-fn perform(words: Vec<String>, variable: Variables<'_>) -> Result<String, Exit> {
-    let (globals, words) = Options::take(words, &GLOBALS)?;
+fn perform(given: &[String], variable: Variables<'_>) -> Result<String, Exit> {
+    let (globals, words) = Options::take(given.to_vec(), &GLOBALS)?;
+    if let Some(name) = foreign_command(&words)
+        && let Some(real) = RealCli::find()
+    {
+        return Err(real.run(name, given, &globals, variable));
+    }
     if globals.has("version") {
         return Ok(format!("aws-cli/1 holdfast/{}\n", env!("CARGO_PKG_VERSION")));
     }
@@ -61,7 +68,10 @@ fn perform(words: Vec<String>, variable: Variables<'_>) -> Result<String, Exit> 
         None => return Err(Exit::usage("the following arguments are required: command")),
     };
     let service = SERVICES.into_iter().find(|service| service.name == name).ok_or_else(|| {
-        Exit::usage(format!("argument command: '{name}' is not available: this is Holdfast's AWS CLI, which has only sqs, sns and sts"))
+        Exit::usage(format!(
+            "argument command: '{name}' is not available: this is Holdfast's AWS CLI, which has only sqs, sns and sts, \
+             and PATH has no other `aws`. The image holdfast-localstack:4.14-full has the other services"
+        ))
     })?;
     let (operation, rest) = match rest.split_first() {
         _ if wants_help(rest) => {
@@ -100,6 +110,19 @@ fn perform(words: Vec<String>, variable: Variables<'_>) -> Result<String, Exit> 
         &options,
         Settings::of(service.name, &globals, variable)?,
     )
+}
+
+/// Returns the name of the command if only the real CLI can carry it out.
+fn foreign_command(words: &[String]) -> Option<&str> {
+    let words = Vec::from_iter(words.iter().map(String::as_str));
+    match words[..] {
+        ["configure", "get" | "set", setting, ..] if profile::is_nested(setting) => Some("configure"),
+        []
+        | ["help" | "sqs" | "sns", ..]
+        | ["sts", "get-caller-identity", ..]
+        | ["configure", "get" | "set" | "list", ..] => None,
+        [name, ..] => Some(name),
+    }
 }
 
 fn operation(service: &Service, name: &str) -> Result<&'static Operation, Exit> {

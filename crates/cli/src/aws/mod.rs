@@ -1,7 +1,7 @@
 //! `awslocal` and `aws`: the AWS CLI for SQS, SNS and STS, which the binary speaks when it is called by one of these names.
 //!
 //! It follows version 1, which LocalStack's image has, and takes the global options of version 2 as well. All that it knows of an
-//! action is its row in `operations.rs`. Start reading at `command.rs`.
+//! action is its row in `operations.rs`. Other services are left to the real CLI. Start reading at `command.rs`.
 
 mod api;
 mod arguments;
@@ -13,6 +13,7 @@ mod parameters;
 mod paramfile;
 mod printer;
 mod profile;
+mod real_cli;
 mod settings;
 mod shape;
 mod shorthand;

@@ -74,15 +74,9 @@ pub(super) fn configure(
     globals: &Options,
     variable: Variables<'_>,
 ) -> Result<String, Exit> {
-    // `default.region` and `profile.NAME.region` choose the profile themselves.
-    let locate = |setting: &str| {
-        let named = setting
-            .strip_prefix("profile.")
-            .and_then(|rest| rest.split_once('.'));
-        match named.or_else(|| Some((DEFAULT, setting.strip_prefix("default.")?))) {
-            Some((profile, name)) => Ok::<_, Exit>((Profile::read(profile, variable)?, name.to_owned())),
-            None => Ok((Profile::chosen(globals, variable)?, setting.to_owned())),
-        }
+    let locate = |setting: &str| match split_profile(setting) {
+        Some((profile, name)) => Ok::<_, Exit>((Profile::read(profile, variable)?, name.to_owned())),
+        None => Ok((Profile::chosen(globals, variable)?, setting.to_owned())),
     };
     match Vec::from_iter(words.iter().map(String::as_str))[..] {
         ["get", setting] => {
@@ -116,6 +110,21 @@ pub(super) fn configure(
     }
 }
 
+/// Whether a setting is part of another, as in `default.s3.addressing_style`.
+pub(super) fn is_nested(setting: &str) -> bool {
+    split_profile(setting)
+        .map_or(setting, |(_, name)| name)
+        .contains('.')
+}
+
+/// Splits `default.region` and `profile.NAME.region`, which choose the profile themselves.
+fn split_profile(setting: &str) -> Option<(&str, &str)> {
+    let named = setting
+        .strip_prefix("profile.")
+        .and_then(|rest| rest.split_once('.'));
+    named.or_else(|| Some((DEFAULT, setting.strip_prefix("default.")?)))
+}
+
 impl Section {
     fn read(path: Option<PathBuf>, header: String) -> Result<Self, Exit> {
         let text = match path
@@ -141,22 +150,42 @@ impl Section {
     }
 
     fn start(&self) -> Option<usize> {
-        self.lines.iter().position(|line| line.trim() == self.header)
+        let is_header = |line: &str| {
+            line.replace("[profile default]", "[default]")
+                .starts_with(&self.header)
+        };
+        self.lines.iter().position(|line| is_header(line.trim()))
     }
 
-    /// Returns the line of a setting, and its value. Indented lines belong to a nested setting, and do not count.
-    fn find(&self, name: &str) -> Option<(usize, &str)> {
-        let lines = self.lines.iter().enumerate().skip(self.start()? + 1);
+    /// Returns the lines of the section that are neither empty nor comments, with their numbers.
+    fn entries(&self) -> impl Iterator<Item = (usize, &str)> {
+        let first = self.start().map_or(self.lines.len(), |start| start + 1);
+        let lines = self.lines.iter().map(String::as_str).enumerate().skip(first);
         lines
-            .take_while(|(_, line)| !line.starts_with('['))
-            .find_map(|(at, line)| {
-                let (key, value) = line.split_once('=')?;
-                (key.trim_end() == name).then_some((at, value.trim()))
-            })
+            .take_while(|(_, line)| !line.trim().starts_with('['))
+            .filter(|(_, line)| !line.trim().is_empty() && !line.trim().starts_with(['#', ';']))
+    }
+
+    /// Returns the indentation of the first setting: a script may write the whole file indented.
+    fn margin(&self) -> &str {
+        self.entries()
+            .next()
+            .map_or("", |(_, line)| &line[..line.len() - line.trim_start().len()])
+    }
+
+    /// Returns the line of a setting, and its value. Lines beyond the margin belong to a nested setting, and do not count.
+    fn find(&self, name: &str) -> Option<(usize, &str)> {
+        let margin = self.margin();
+        self.entries().find_map(|(at, line)| {
+            let (key, value) = line.strip_prefix(margin).unwrap_or(line).split_once(['=', ':'])?;
+            key.trim_end()
+                .eq_ignore_ascii_case(name)
+                .then_some((at, value.trim()))
+        })
     }
 
     fn set(mut self, name: &str, value: &str) -> Result<(), Exit> {
-        let line = format!("{name} = {value}");
+        let line = format!("{}{name} = {value}", self.margin());
         match (self.find(name).map(|(at, _)| at), self.start()) {
             (Some(at), _) => self.lines[at] = line,
             (None, Some(start)) => self.lines.insert(start + 1, line),

@@ -12,6 +12,12 @@ use super::profile::{Profile, Variables};
 const PORT: &str = "4566";
 /// The key that `awslocal` uses if there is none.
 const KEY: &str = "test";
+/// Variables that rank below the profile. By the last, the server tells its init scripts its own region.
+const FALLBACK_REGIONS: [&str; 3] = [
+    "LOCALSTACK_DEFAULT_REGION",
+    "DEFAULT_REGION",
+    "AWSLOCAL_FALLBACK_REGION",
+];
 
 pub(super) struct Settings {
     pub(super) endpoint: Endpoint,
@@ -31,7 +37,7 @@ impl Settings {
                 .or_else(|| variables.iter().find_map(|name| variable(name)))
                 .or_else(|| profile.setting(&option.replace('-', "_")))
         };
-        let own_endpoint = format!("AWS_ENDPOINT_URL_{}", service.to_uppercase());
+        let own_endpoint = format!("AWS_ENDPOINT_URL_{}", service.to_uppercase().replace('-', "_"));
         let url = setting("endpoint-url", &[&own_endpoint, "AWS_ENDPOINT_URL"])
             .unwrap_or_else(|| local_url(variable));
         let mut endpoint = Endpoint::typed(&url)
@@ -51,8 +57,8 @@ impl Settings {
             of_variables.or(of_profile)
         };
         let (id, secret, token) = found.unwrap_or_else(|| (KEY.to_owned(), KEY.to_owned(), None));
-        let region =
-            setting("region", &["AWS_REGION", "AWS_DEFAULT_REGION"]).or_else(|| variable("DEFAULT_REGION"));
+        let region = setting("region", &["AWS_REGION", "AWS_DEFAULT_REGION"])
+            .or_else(|| FALLBACK_REGIONS.into_iter().find_map(variable));
         let (credentials, token) = (
             Credentials::new(Some((id, secret)), region),
             token.map(SessionToken::new),
@@ -84,6 +90,7 @@ fn key(place: Variables<'_>) -> Option<(String, String, Option<String>)> {
 
 /// Returns where the server listens, by the first address of `GATEWAY_LISTEN` or by `EDGE_PORT`.
 fn local_url(variable: Variables<'_>) -> String {
+    let variable = |name: &str| variable(&format!("LOCALSTACK_{name}")).or_else(|| variable(name));
     let addresses = variable("GATEWAY_LISTEN").unwrap_or_default();
     let first = addresses.split(',').next().unwrap_or_default().trim();
     let (host, port) = match first.rsplit_once(':').filter(|(_, port)| !port.ends_with(']')) {
@@ -106,6 +113,7 @@ mod tests {
     fn the_default_endpoint_is_on_this_machine() {
         for (set, expected) in [
             (("AWS_REGION", "eu-west-1"), "http://localhost:4566"),
+            (("LOCALSTACK_GATEWAY_LISTEN", ":4568"), "http://localhost:4568"),
             (("EDGE_PORT", "4567"), "http://localhost:4567"),
             (("GATEWAY_LISTEN", ":5000,0.0.0.0:443"), "http://localhost:5000"),
             (("GATEWAY_LISTEN", "[::]:5000"), "http://localhost:5000"),

@@ -1,0 +1,98 @@
+//! The real AWS CLI, which gets the commands of other services, aimed at the local server.
+
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::{env, fs, path};
+
+use super::arguments::Options;
+use super::exit::Exit;
+use super::profile::Variables;
+use super::settings::Settings;
+
+/// Lists the programs that a command has gone through. An `aws` may be a wrapper that calls `awslocal`, which must not call it again.
+const TRIED: &str = "AWSLOCAL_TRIED";
+/// Options of version 2 that version 1 refuses. Variables tell version 2 the same.
+const DROPPED: [(&str, &str, &str); 2] = [
+    ("--no-cli-pager", "AWS_PAGER", ""),
+    ("--no-cli-auto-prompt", "AWS_CLI_AUTO_PROMPT", "off"),
+];
+
+/// An `aws` in `PATH` that is not this program.
+pub(super) struct RealCli {
+    program: PathBuf,
+    tried: Vec<PathBuf>,
+}
+
+impl RealCli {
+    pub(super) fn find() -> Option<Self> {
+        let mut tried = Vec::from_iter(env::var_os(TRIED).iter().flat_map(env::split_paths));
+        tried.extend(env::current_exe().and_then(fs::canonicalize).ok());
+        let (program, file) = env::split_paths(&env::var_os("PATH")?).find_map(|directory| {
+            // A link keeps its name: version managers choose the program by it.
+            let program = path::absolute(directory.join("aws")).ok()?;
+            let file = program.canonicalize().ok()?;
+            (is_executable(&file) && !tried.contains(&file)).then_some((program, file))
+        })?;
+        tried.push(file);
+        Some(Self { program, tried })
+    }
+
+    /// Becomes the real CLI, so that input, output, signals and the exit code are its own. Returns only if that fails.
+    pub(super) fn run(
+        self,
+        name: &str,
+        words: &[String],
+        globals: &Options,
+        variable: Variables<'_>,
+    ) -> Exit {
+        match self.command(name, words, globals, variable) {
+            Ok(mut command) => self.cannot_run(&command.exec()),
+            Err(exit) => exit,
+        }
+    }
+
+    fn command(
+        &self,
+        name: &str,
+        words: &[String],
+        globals: &Options,
+        variable: Variables<'_>,
+    ) -> Result<Command, Exit> {
+        let service = if name == "s3api" { "s3" } else { name };
+        let settings = Settings::of(service, globals, variable)?;
+        let (url, key) = (settings.endpoint.to_string(), settings.credentials);
+        let mut command = Command::new(&self.program);
+        // Older versions know only the option. A command that calls a second service finds that one only by the variable.
+        if !globals.has("endpoint-url") {
+            command.args(["--endpoint-url", &url]);
+        }
+        command.env("AWS_ENDPOINT_URL", variable("AWS_ENDPOINT_URL").unwrap_or(url));
+        for word in words {
+            match DROPPED.iter().find(|(option, ..)| option == word) {
+                Some((_, name, value)) => command.env(name, value),
+                None => command.arg(word),
+            };
+        }
+        let tried = env::join_paths(&self.tried).map_err(|error| self.cannot_run(&error))?;
+        command
+            .env(TRIED, tried)
+            .env("AWS_EC2_METADATA_DISABLED", "true")
+            .env("AWS_DEFAULT_REGION", key.region)
+            .env("AWS_ACCESS_KEY_ID", key.access_key_id)
+            .env("AWS_SECRET_ACCESS_KEY", key.secret_access_key);
+        if let Some(token) = settings.session_token {
+            command.env("AWS_SESSION_TOKEN", token.as_str());
+        }
+        Ok(command)
+    }
+
+    fn cannot_run(&self, error: &dyn std::error::Error) -> Exit {
+        Exit::failed(format!("Unable to run {}: {error}", self.program.display()))
+    }
+}
+
+fn is_executable(file: &Path) -> bool {
+    fs::metadata(file).is_ok_and(|found| found.is_file() && found.permissions().mode() & 0o111 != 0)
+}
