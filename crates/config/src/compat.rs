@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use types::TenantId;
+use types::{QueueName, TenantId};
 
 use crate::queues::QueueOptions;
 
@@ -57,10 +57,24 @@ pub struct CompatOptions {
     pub cors_origins: Vec<String>,
     /// The directory that holds `ready.d` and the other stages of init scripts.
     pub init_dir: Option<PathBuf>,
+    /// INIT_SCRIPTS_PATH: where LocalStack had its init scripts before version 2.
+    pub legacy_init_dir: PathBuf,
+    /// The names in SERVICES, in lower case.
+    pub services: Vec<String>,
+    /// EAGER_SERVICE_LOADING: whether services count as running before their first call.
+    pub is_eager: bool,
+    /// ENFORCE_IAM: whether a queue's policy can keep a topic's messages out.
+    pub enforces_iam: bool,
     /// Whether the server starts empty, in a directory of its own that it removes when it stops.
     pub is_temporary: bool,
     /// The account of all queues under ElasticMQ's preset.
     pub account: TenantId,
+    /// What URLs and ARNs show of that account, if `aws.accountId` is not twelve digits.
+    pub account_name: Option<String>,
+    /// Each queue with `copyTo`, and the queue that also gets its messages.
+    pub copy_to: Vec<(QueueName, QueueName)>,
+    /// Each queue with `moveTo`, and the queue that gets its messages instead.
+    pub move_to: Vec<(QueueName, QueueName)>,
     /// The settings of a queue that is created when a request names it; the key is a placeholder.
     pub auto_create: Option<QueueOptions>,
 }
@@ -74,8 +88,15 @@ impl Default for CompatOptions {
             endpoint_strategy: None,
             cors_origins: Vec::new(),
             init_dir: None,
+            legacy_init_dir: "/docker-entrypoint-initaws.d".into(),
+            services: Vec::new(),
+            is_eager: false,
+            enforces_iam: false,
             is_temporary: false,
             account: TenantId::DEV,
+            account_name: None,
+            copy_to: Vec::new(),
+            move_to: Vec::new(),
             auto_create: None,
         }
     }

@@ -24,6 +24,8 @@ const VARIABLES: &[[&str; 2]] = names![
     "LS_LOG",
     "DEBUG",
     "SERVICES",
+    "EAGER_SERVICE_LOADING",
+    "INIT_SCRIPTS_PATH",
     "DEFAULT_REGION",
     "SQS_ENDPOINT_STRATEGY",
     "SQS_DELAY_PURGE_RETRY",
@@ -35,6 +37,9 @@ const VARIABLES: &[[&str; 2]] = names![
     "ENFORCE_IAM",
     "SQS_DISABLE_MAX_NUMBER_OF_MESSAGE_LIMIT",
 ];
+
+/// How the warning about services that nothing answers begins.
+const OTHER_SERVICES: &str = "SERVICES names";
 
 const STRATEGIES: [(&str, EndpointStrategy); 5] = [
     ("standard", EndpointStrategy::Standard),
@@ -94,7 +99,6 @@ fn take(
     match name {
         "DATA_DIR" => without_effect("PERSISTENCE=1 keeps data, and store.data_dir says where"),
         "USE_SSL" if is_on => without_effect("set server.tls_cert and server.tls_key for HTTPS"),
-        "ENFORCE_IAM" if is_on => without_effect("there is no IAM, and any credentials are accepted"),
         "SQS_DISABLE_MAX_NUMBER_OF_MESSAGE_LIMIT" if is_on => {
             without_effect("a receive returns at most 10 messages")
         }
@@ -116,6 +120,9 @@ fn take(
         "LS_LOG" => set(layer, &table::LOG_LEVEL, text.trim_end_matches("-internal"))?,
         "DEBUG" if is_on => layer.set(&table::LOG_LEVEL, "debug", origin),
         "SERVICES" => services(layer, text, origin),
+        "EAGER_SERVICE_LOADING" => layer.compat.is_eager = is_on,
+        "INIT_SCRIPTS_PATH" => layer.compat.legacy_init_dir = text.into(),
+        "ENFORCE_IAM" => layer.compat.enforces_iam = is_on,
         "DEFAULT_REGION" => set(layer, &table::REGION, text)?,
         "SQS_ENDPOINT_STRATEGY" => {
             let found = STRATEGIES
@@ -153,20 +160,28 @@ fn gateway(layer: &mut Layer, text: &str, origin: &Origin, is_open: bool) -> Opt
 }
 
 fn services(layer: &mut Layer, text: &str, origin: &Origin) {
-    // Old versions had a port after each name.
-    let names = text
-        .split([',', ' '])
-        .map(|name| name.split(':').next().unwrap_or_default());
-    let is_served =
-        |name: &str| ["", "sqs", "sqs-query", "sns", "sts"].contains(&name.to_lowercase().as_str());
-    let others: Vec<&str> = names.filter(|name| !is_served(name)).collect();
+    // Old versions had a port after each name. A list in Compose keeps the quotes around a value.
+    let names = text.split(|letter: char| letter.is_whitespace() || ",'\"".contains(letter));
+    let names = names.filter_map(|name| name.split([':', '=']).next());
+    layer.compat.services = names
+        .filter(|name| !name.is_empty())
+        .map(str::to_lowercase)
+        .collect();
+    let names = layer.compat.services.iter().map(String::as_str);
+    let others = Vec::from_iter(names.filter(|name| !["sqs", "sqs-query", "sns", "sts"].contains(name)));
     if !others.is_empty() {
-        let others = others.join(", ");
-        layer.note(
-            origin,
-            format!("SERVICES names {others}: Holdfast serves only sqs and sns, and answers others with 501"),
+        let note = format!(
+            "{OTHER_SERVICES} {}: Holdfast serves only sqs and sns, and answers others with 501; \
+             use the image holdfast-localstack:4.14-full, or set server.other_services_url",
+            others.join(", ")
         );
+        layer.note(origin, note);
     }
+}
+
+/// Takes back the warning about other services, for a server that passes their calls on.
+pub(super) fn allow_other_services(layer: &mut Layer) {
+    layer.notes.retain(|(_, note)| !note.starts_with(OTHER_SERVICES));
 }
 
 /// Reads `host`, `host:port` or `:port`; an IPv6 address is in brackets.

@@ -50,9 +50,12 @@ pub(crate) fn read(path: &Path, text: &str) -> Result<Layer, ConfigError> {
                 "LOCALSTACK_HOST" | "HOSTNAME_EXTERNAL" => {
                     "works with --compat localstack; or set server.public_url"
                 }
-                "SQS_ENDPOINT_STRATEGY" | "EXTRA_CORS_ALLOWED_ORIGINS" | "DISABLE_CORS_CHECKS" => {
-                    "works only as a variable, with --compat localstack"
-                }
+                "SQS_ENDPOINT_STRATEGY"
+                | "EXTRA_CORS_ALLOWED_ORIGINS"
+                | "DISABLE_CORS_CHECKS"
+                | "EAGER_SERVICE_LOADING"
+                | "INIT_SCRIPTS_PATH"
+                | "ENFORCE_IAM" => "works only as a variable, with --compat localstack",
                 _ => continue,
             };
             layer.note(&entry.origin, format!("{name} {advice}"));

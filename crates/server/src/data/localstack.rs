@@ -1,18 +1,22 @@
 //! LocalStack's own pages, and its answers to web pages that call the APIs.
 
+mod services;
+
 use std::io;
 use std::net::IpAddr;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Instant;
 
 use api_core::{LOCALSTACK_DOMAIN, Request};
+use config::CompatOptions;
 use http::StatusCode;
 use serde::Serialize;
-use serde_json::json;
 use serde_json::ser::{Formatter, Serializer};
+use serde_json::{Value, json};
 
-use super::own_page::OwnPage;
-use crate::node::{Health, PROCESS_ID};
+use self::services::{Services, States};
+use super::own_page::{OwnPage, directions};
+use crate::net::Origin;
+use crate::node::{Health, PROCESS_ID, Port};
 
 /// The release whose behaviour is followed. Clients choose features by it.
 const VERSION: &str = "4.14.0";
@@ -27,63 +31,67 @@ pub(crate) struct LocalStack {
     /// Origins that may call beside those of this machine; `*` is any.
     origins: Vec<String>,
     started: Instant,
-    is_sqs_running: AtomicBool,
-    is_sns_running: AtomicBool,
+    services: Services,
 }
 
 #[derive(Serialize)]
-struct HealthPage {
-    services: Services,
+struct HealthPage<'a> {
+    services: States<'a>,
     edition: &'static str,
     version: &'static str,
 }
 
-#[derive(Serialize)]
-struct Services {
-    sqs: &'static str,
-    sns: &'static str,
-}
-
 impl LocalStack {
-    pub(crate) fn new(origins: Vec<String>) -> Self {
+    pub(crate) fn new(compat: &CompatOptions) -> Self {
         Self {
-            origins,
+            origins: compat.cors_origins.clone(),
             started: Instant::now(),
-            is_sqs_running: AtomicBool::new(false),
-            is_sns_running: AtomicBool::new(false),
+            services: Services::new(compat),
         }
     }
 
     /// Takes note of a call, by the label of its action.
     pub(crate) fn note(&self, action: &str) {
         if sqs_api::ACTIONS.contains(&action) {
-            self.is_sqs_running.store(true, Relaxed);
-        } else if action.starts_with("sns:") {
-            self.is_sns_running.store(true, Relaxed);
+            self.note_service("sqs");
+        } else if let Some((service, _)) = action.split_once(':') {
+            self.note_service(service);
         }
     }
 
+    /// Takes note of a call, by the name that its service has in signatures.
+    pub(crate) fn note_service(&self, name: &str) {
+        self.services.note(name);
+    }
+
     /// Answers a request for one of the pages, or a browser's preflight request.
-    pub(crate) fn page(&self, request: &Request<'_>, health: &Health) -> Option<OwnPage> {
+    pub(crate) fn page(
+        &self,
+        request: &Request<'_>,
+        health: &Health,
+        origin: Option<&Origin>,
+    ) -> Option<OwnPage> {
         if request.method == "OPTIONS" && request.headers.contains("access-control-request-method") {
             return self.allowed_origin(request).map(|_| preflight(request));
         }
-        let page = request.path.strip_prefix("/_localstack/");
-        let page = page.filter(|_| matches!(request.method, "GET" | "HEAD"))?;
-        let document = match page.trim_end_matches('/') {
-            "health" => match health.ready() {
-                (StatusCode::OK, _) => Some(self.health()),
+        if !matches!(request.method, "GET" | "HEAD") {
+            return None;
+        }
+        let document = match request.path.trim_end_matches('/') {
+            "" => return is_probe(request).then(|| root(request, health)),
+            "/health" => Some(self.legacy_health(request, health, origin)),
+            "/_localstack/health" => match health.ready() {
+                (StatusCode::OK, _) => Some(self.health(health)),
                 not_ready => return Some(OwnPage::json(not_ready)),
             },
-            "info" => Some(self.info(health)),
-            "init" => health.scripts.document(None).map(spaced),
-            other => (other.strip_prefix("init/"))
-                .and_then(|stage| health.scripts.document(Some(stage)).map(spaced)),
+            other => self
+                .document(other.strip_prefix("/_localstack/")?, health)
+                .map(spaced),
         };
         Some(OwnPage::json(match document {
             Some(document) => (StatusCode::OK, document),
             None => {
-                let error = "Holdfast has only health, info, init and init/STAGE below /_localstack";
+                let error = "Holdfast has only health, info, init, init/STAGE, plugins, diagnose and usage below /_localstack";
                 (StatusCode::NOT_FOUND, spaced(json!({ "error": error })))
             }
         }))
@@ -113,27 +121,59 @@ impl LocalStack {
         headers.map(|(name, value)| (name, value.to_owned())).collect()
     }
 
-    fn health(&self) -> String {
-        let state = |is_running: &AtomicBool| {
-            if is_running.load(Relaxed) {
-                "running"
-            } else {
-                "available"
-            }
-        };
+    fn states(&self, health: &Health) -> States<'_> {
+        self.services.states(health.scripts.has_other_services())
+    }
+
+    fn health(&self, health: &Health) -> String {
         spaced(HealthPage {
-            services: Services {
-                sqs: state(&self.is_sqs_running),
-                sns: state(&self.is_sns_running),
-            },
+            services: self.states(health),
             edition: EDITION,
             version: VERSION,
         })
     }
 
-    fn info(&self, health: &Health) -> String {
+    /// Adds to the server's own `/health` what LocalStack had there before version 2. Each part keeps its spacing, for `grep`.
+    fn legacy_health(&self, request: &Request<'_>, health: &Health, origin: Option<&Origin>) -> String {
+        let (_, own) = health.health(Port::Sqs, request.host(), origin);
+        let (Some(fields), StatusCode::OK) = (own.trim_end().strip_suffix('}'), health.ready().0) else {
+            return own;
+        };
+        let scripts = if health.scripts.have_run() {
+            "initialized"
+        } else {
+            "initializing"
+        };
+        let (services, features) = (
+            spaced(self.states(health)),
+            spaced(json!({ "initScripts": scripts })),
+        );
+        format!(r#"{fields}, "services": {services}, "features": {features}}}"#)
+    }
+
+    fn document(&self, page: &str, health: &Health) -> Option<Value> {
+        match page {
+            "info" => Some(self.info(health)),
+            "init" => health.scripts.document(None),
+            "plugins" => Some(self.plugins(health)),
+            "diagnose" => Some(json!({ "info": self.info(health), "services": self.states(health) })),
+            // LocalStack shows here what it reports to its makers. Holdfast reports nothing.
+            "usage" => Some(json!({})),
+            other => health.scripts.document(Some(other.strip_prefix("init/")?)),
+        }
+    }
+
+    fn plugins(&self, health: &Health) -> Value {
+        let providers = self.states(health).0.into_iter().map(|(name, state)| {
+            let is_loaded = state == "running";
+            json!({ "name": format!("{name}:default"), "is_initialized": is_loaded, "is_loaded": is_loaded })
+        });
+        json!({ "localstack.aws.provider": Vec::from_iter(providers) })
+    }
+
+    fn info(&self, health: &Health) -> Value {
         let now = health.broker.wall_now().to_rfc3339();
-        spaced(json!({
+        json!({
             "version": VERSION,
             "holdfast_version": env!("CARGO_PKG_VERSION"),
             "edition": EDITION,
@@ -142,7 +182,7 @@ impl LocalStack {
             "system": std::env::consts::OS,
             "server_time_utc": now.get(.."2000-01-01T00:00:00".len()),
             "uptime": self.started.elapsed().as_secs(),
-        }))
+        })
     }
 }
 
@@ -158,6 +198,31 @@ pub(crate) fn is_this_machine(host: &str) -> bool {
     name.parse().is_ok_and(|address: IpAddr| address.is_loopback())
         || is_below("localhost")
         || is_below(LOCALSTACK_DOMAIN)
+}
+
+/// Whether a request for `/` only asks if the server is there: it is unsigned, and names no action and no bucket.
+fn is_probe(request: &Request<'_>) -> bool {
+    let mut names = request
+        .query
+        .unwrap_or_default()
+        .split('&')
+        .filter_map(|pair| pair.split('=').next());
+    !names.any(|name| ["Action", "X-Amz-Credential", "AWSAccessKeyId"].contains(&name))
+        && !["authorization", "x-amz-target"]
+            .iter()
+            .any(|name| request.headers.contains(name))
+        && !request.host().contains(".s3.")
+}
+
+fn root(request: &Request<'_>, health: &Health) -> OwnPage {
+    let empty = || OwnPage::new(StatusCode::OK, "text/plain; charset=utf-8", String::new());
+    match health.ready() {
+        (status @ StatusCode::OK, _) => OwnPage {
+            status,
+            ..directions(request, &health.endpoints).unwrap_or_else(empty)
+        },
+        not_ready => OwnPage::json(not_ready),
+    }
 }
 
 fn preflight(request: &Request<'_>) -> OwnPage {

@@ -32,9 +32,7 @@ impl ServerPages {
             health: control.health.clone(),
             reset: control.reset.clone(),
             preset: emulation::preset(options).and_then(|preset| match preset {
-                Preset::LocalStack => Some(PresetPages::LocalStack(LocalStack::new(
-                    options.compat.cors_origins.clone(),
-                ))),
+                Preset::LocalStack => Some(PresetPages::LocalStack(LocalStack::new(&options.compat))),
                 Preset::ElasticMq => Some(PresetPages::ElasticMq),
                 Preset::TinyMq => Some(PresetPages::TinyMq(Box::new(control.clone()))),
                 Preset::SharedSqs => None,
@@ -84,7 +82,7 @@ impl ServerPages {
             || self.reset.is_some() && request.path == reset::PATH;
         if may_be_extra
             && !self.is_other_page(request)
-            && let Some(page) = Box::pin(self.answer_extra(request)).await
+            && let Some(page) = Box::pin(self.answer_extra(request, origin)).await
         {
             return Some(page);
         }
@@ -106,14 +104,14 @@ impl ServerPages {
     }
 
     /// Answers a page of the preset or of `--dev`.
-    async fn answer_extra(&self, request: &Request<'_>) -> Option<OwnPage> {
+    async fn answer_extra(&self, request: &Request<'_>, origin: Option<&Origin>) -> Option<OwnPage> {
         let health = &self.health;
         if let Some(reset) = self.reset.as_ref().filter(|_| request.path == reset::PATH) {
             let has = |name: &str| request.headers.contains(name);
             return Some(reset.answer(request.method, request.query, has).await.into());
         }
         match (self.preset.as_ref()?, request.method, request.path) {
-            (PresetPages::LocalStack(localstack), _, _) => localstack.page(request, health),
+            (PresetPages::LocalStack(localstack), _, _) => localstack.page(request, health, origin),
             (PresetPages::ElasticMq, "GET" | "HEAD", "/health") => Some(match health.ready() {
                 (StatusCode::OK, _) => {
                     OwnPage::new(StatusCode::OK, "text/plain; charset=UTF-8", "OK".to_owned())

@@ -2,21 +2,21 @@
 //!
 //! Scripts run one after the other on a thread of their own. One that fails is logged, and the next one runs.
 
+mod environment;
 mod script;
 
 use std::io::{self, Write};
-use std::os::unix::fs::symlink;
+use std::net::{TcpStream, ToSocketAddrs};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{env, thread};
 
-use config::{Options, Preset};
+use config::{CompatOptions, Options, OtherServicesUrl, Preset};
 use rustix::process::{Pid, Signal, kill_process_group};
 use serde_json::{Value, json};
-use tempfile::TempDir;
 use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tracing::{error, info, warn};
@@ -25,9 +25,15 @@ use super::endpoints::Endpoints;
 
 /// The stages in their order. The scripts of each are in a directory of its name, such as `ready.d`.
 const STAGES: [&str; 4] = ["BOOT", "START", "READY", "SHUTDOWN"];
+const READY: usize = 2;
 const SHUTDOWN: usize = 3;
 /// Longest that the scripts of the last stage delay the stop.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(20);
+/// The pause between attempts to connect to the other services, and the time that each has.
+const CONNECT_PAUSE: Duration = Duration::from_millis(100);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// How often the log says that the scripts still wait for them.
+const WAIT_WARNING_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The scripts and how far they are. Clones are the same.
 #[derive(Debug, Clone, Default)]
@@ -41,6 +47,8 @@ struct Shared {
     url: String,
     region: String,
     scripts: Vec<(usize, PathBuf)>,
+    legacy_dir: PathBuf,
+    other_services: Option<OtherServicesUrl>,
     progress: Mutex<Progress>,
 }
 
@@ -53,22 +61,19 @@ struct Progress {
     running: Option<Pid>,
     /// The stages before this one start no further script.
     first_stage: usize,
+    has_other_services: bool,
 }
 
 impl InitScripts {
     pub(crate) fn find(options: &Options, endpoints: &Endpoints) -> Self {
-        let mut scripts = Vec::new();
-        if let Some(root) = &options.compat.init_dir {
-            for (stage, name) in STAGES.iter().enumerate() {
-                let found = script::find(&root.join(format!("{}.d", name.to_lowercase())));
-                scripts.extend(found.into_iter().map(|path| (stage, path)));
-            }
-        }
+        let scripts = scripts(&options.compat);
         Self(Arc::new(Shared {
             preset: options.compat.preset,
             found_at: Some(Instant::now()),
             url: endpoints.sqs.clone(),
             region: options.server.region.to_string(),
+            legacy_dir: options.compat.legacy_init_dir.clone(),
+            other_services: options.other_services_url.clone(),
             progress: Mutex::new(Progress {
                 states: vec!["UNKNOWN"; scripts.len()],
                 ..Progress::default()
@@ -98,11 +103,21 @@ impl InitScripts {
         Some(json!({ "completed": completed, "scripts": scripts }))
     }
 
+    /// Whether the scripts of the start have ended.
+    pub(crate) fn have_run(&self) -> bool {
+        self.0.progress().completed[READY]
+    }
+
+    /// Whether the target of `server.other_services_url` has accepted a connection.
+    pub(crate) fn has_other_services(&self) -> bool {
+        self.0.progress().has_other_services
+    }
+
     /// Runs the scripts of the start without waiting for them, and then prints the preset's line.
     pub(crate) fn start(&self) {
         match self.0.preset {
             Some(Preset::LocalStack) => self.spawn(|shared| {
-                if (0..SHUTDOWN).all(|stage| shared.run_stage(stage)) {
+                if shared.wait_for_other_services() && (0..SHUTDOWN).all(|stage| shared.run_stage(stage)) {
                     print("Ready.");
                 }
             }),
@@ -159,6 +174,27 @@ impl Shared {
         }
     }
 
+    /// Returns false if the server stops first. There is no deadline: scripts that ran too early would leave half a set-up.
+    fn wait_for_other_services(&self) -> bool {
+        let Some(url) = &self.other_services else {
+            return true;
+        };
+        info!(%url, "waiting for server.other_services_url to accept connections");
+        let mut logged_at = Instant::now();
+        while self.progress().first_stage < SHUTDOWN {
+            let Err(reason) = connect(url) else {
+                self.progress().has_other_services = true;
+                return true;
+            };
+            if logged_at.elapsed() >= WAIT_WARNING_INTERVAL {
+                warn!(%url, %reason, "the init scripts still wait for server.other_services_url");
+                logged_at = Instant::now();
+            }
+            thread::sleep(CONNECT_PAUSE);
+        }
+        false
+    }
+
     /// Returns whether the stage was completed, and not cut short by the stop of the server.
     fn run_stage(&self, stage: usize) -> bool {
         let scripts = self.scripts.iter().enumerate();
@@ -189,25 +225,8 @@ impl Shared {
     }
 
     fn run(&self, stage: usize, path: &Path) -> io::Result<ExitStatus> {
-        let mut command = script::command(path)?;
-        // A script must reach this server, whichever endpoint the user's own shell names.
-        let url = (self.url.replace("//0.0.0.0:", "//127.0.0.1:")).replace("//[::]:", "//[::1]:");
-        for variable in ["", "_SQS", "_SNS", "_STS"] {
-            command.env(format!("AWS_ENDPOINT_URL{variable}"), &url);
-        }
-        let defaults = [
-            ("AWS_ACCESS_KEY_ID", "test"),
-            ("AWS_SECRET_ACCESS_KEY", "test"),
-            ("AWS_DEFAULT_REGION", self.region.as_str()),
-        ];
-        let is_unset = |name: &str| env::var_os(name).is_none_or(|value| value.is_empty());
-        command.envs(defaults.into_iter().filter(|(name, _)| is_unset(name)));
-        let clients = clients().inspect_err(|error| warn!(%error, "cannot add awslocal to PATH"));
-        if let Ok(clients) = &clients {
-            let path = script::search_path().into_iter();
-            let path = env::join_paths(path.chain([clients.path().to_owned()]));
-            command.env("PATH", path.map_err(io::Error::other)?);
-        }
+        let mut command = script::command(path, path.starts_with(&self.legacy_dir))?;
+        let _clients = environment::prepare(&mut command, &self.url, &self.region)?;
         // Under the lock, so that a stop finds the script either running or not to be started.
         let mut progress = self.progress();
         if stage < progress.first_stage {
@@ -223,14 +242,33 @@ impl Shared {
     }
 }
 
-/// Makes a directory in which this binary has the names of the AWS CLI, for a machine without them.
-fn clients() -> io::Result<TempDir> {
-    let directory = TempDir::with_prefix("holdfast-bin-")?;
-    let binary = env::current_exe()?;
-    for name in ["awslocal", "aws"] {
-        symlink(&binary, directory.path().join(name))?;
+/// Returns the scripts with their stages. Those of the legacy directory take the place of an empty `ready.d`.
+fn scripts(compat: &CompatOptions) -> Vec<(usize, PathBuf)> {
+    let Some(root) = &compat.init_dir else {
+        return Vec::new();
+    };
+    let mut stages = STAGES.map(|name| script::find(&root.join(format!("{}.d", name.to_lowercase()))));
+    let legacy = script::find(&compat.legacy_init_dir);
+    if stages[READY].is_empty() {
+        stages[READY] = legacy;
+    } else if !legacy.is_empty() && legacy != stages[READY] {
+        let directory = compat.legacy_init_dir.display();
+        warn!(%directory, "these init scripts do not run, because ready.d has some");
     }
-    Ok(directory)
+    let stages = stages.into_iter().enumerate();
+    stages
+        .flat_map(|(stage, paths)| paths.into_iter().map(move |path| (stage, path)))
+        .collect()
+}
+
+/// Resolves the name each time: that of a container exists only once it runs.
+fn connect(url: &OtherServicesUrl) -> io::Result<()> {
+    let mut outcome = Err(io::ErrorKind::AddrNotAvailable.into());
+    for address in url.address().to_socket_addrs()? {
+        outcome =
+            outcome.or_else(|_: io::Error| TcpStream::connect_timeout(&address, CONNECT_TIMEOUT).map(drop));
+    }
+    outcome
 }
 
 fn print(line: &str) {

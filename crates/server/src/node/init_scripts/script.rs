@@ -43,10 +43,16 @@ pub(super) fn find(directory: &Path) -> Vec<PathBuf> {
 }
 
 /// Returns the command that runs a script: Python by `python3`, any other by its `#!` line, or else by a shell.
-pub(super) fn command(path: &Path) -> io::Result<Command> {
+/// LocalStack read a script of the legacy directory into Bash, so that one may use Bash's syntax after `#!/bin/sh`.
+pub(super) fn command(path: &Path, is_legacy: bool) -> io::Result<Command> {
     if path.extension().is_some_and(|extension| extension == "py") {
-        let mut command = Command::new(program("python3")?);
-        command.arg(path);
+        let with_remedy =
+            |error| io::Error::other(format!("{error}; the image holdfast-localstack:4.14-full has it"));
+        let mut command = Command::new(program("python3").map_err(with_remedy)?);
+        // Unbuffered, so that a line which a tool waits for appears when it is printed.
+        command
+            .args(["-u", "-c", include_str!("run_python.py")])
+            .arg(path);
         return Ok(command);
     }
     let bytes = fs::read(path)?;
@@ -59,6 +65,7 @@ pub(super) fn command(path: &Path) -> io::Result<Command> {
         words.next_if_eq(&"-S");
     }
     let interpreter = match words.next() {
+        Some(name) if is_legacy && name.ends_with("sh") => program("bash").or_else(|_| program(name))?,
         Some(name) => program(name)?,
         None => program("bash").or_else(|_| program("sh"))?,
     };
